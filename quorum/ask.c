@@ -358,9 +358,7 @@ void request_on_refuse(struct quorum *quorum, uint16_t from, const struct messag
         follow_on_refuse(quorum, request, from, message);
         return;
     }
-    /* Its end is told to those who own the partition too: nobody else may remember it. */
-    if (message->reason == REFUSE_SYNCING &&
-        owner_index(quorum, message->partition, quorum->options.self) >= 0) {
+    if (message->reason == REFUSE_SYNCING) {
         syncing_note(quorum, message->partition, from, true);
     }
     if (request != NULL && request->state == REQUEST_FORWARDED && request->forwarded_to == from &&

@@ -32,9 +32,16 @@ bool owner_ready(const struct quorum *quorum, uint16_t partition, unsigned owner
            (quorum->partitions[partition].others_syncing >> owner & 1) == 0;
 }
 
+/* Return the replica index of `member`, or -1 unless this node is a replica too. Only replicas are
+ * told when another one has caught up, so any other node would keep a stale status forever. */
+static int peer_replica_index(const struct quorum *quorum, uint16_t partition, uint16_t member)
+{
+    return quorum->holders[partition].self >= 0 ? owner_index(quorum, partition, member) : -1;
+}
+
 void syncing_note(struct quorum *quorum, uint16_t partition, uint16_t member, bool on)
 {
-    int owner = owner_index(quorum, partition, member);
+    int owner = peer_replica_index(quorum, partition, member);
 
     if (owner >= 0) {
         uint32_t bit = 1U << owner;
@@ -51,7 +58,7 @@ void syncing_note(struct quorum *quorum, uint16_t partition, uint16_t member, bo
 
 void syncing_note_forgot(struct quorum *quorum, uint16_t partition, uint16_t member)
 {
-    int owner = owner_index(quorum, partition, member);
+    int owner = peer_replica_index(quorum, partition, member);
 
     if (owner >= 0) {
         quorum->partitions[partition].others_forgot |= 1U << owner;

@@ -65,7 +65,8 @@ static inline bool syncing(const struct quorum *quorum, uint16_t partition)
 }
 /* Owner `owner` of the partition counts: it is live, and not SYNCING as far as we know. */
 bool owner_ready(const struct quorum *quorum, uint16_t partition, unsigned owner);
-/* Note that an owner is SYNCING, or not any more. */
+/* Record whether `member` is catching up. The call has no effect unless both `member` and this node
+ * are replicas of the partition. */
 void syncing_note(struct quorum *quorum, uint16_t partition, uint16_t member, bool syncing);
 /* And that it is, or will be, filled anew from others. */
 void syncing_note_forgot(struct quorum *quorum, uint16_t partition, uint16_t member);

@@ -253,6 +253,21 @@ static bool clocks_are_short(const struct sim *sim, char *words, size_t words_si
     return true;
 }
 
+/* Every node reports a quorum for every partition, whether or not it is a replica. */
+static bool quorums_are_reported(const struct sim *sim, char *words, size_t words_size)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        for (unsigned p = 0; p < sim->swarm.partitions && !member_has_left(sim, i); p++) {
+            if (!quorum_partition_reachable(node_quorum(sim->nodes[i].core), (uint16_t)p)) {
+                (void)snprintf(words, words_size, "n%u reports no quorum for partition %u", i + 1,
+                               p);
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 bool invariants_converged(struct sim *sim, char *words, size_t words_size)
 {
     unsigned owners[PARTITIONS_MAX];
@@ -284,5 +299,6 @@ bool invariants_converged(struct sim *sim, char *words, size_t words_size)
         }
     }
     return blobs_are_named(sim, words, words_size) && logs_are_empty(sim, words, words_size) &&
-           nothing_was_healed(sim, words, words_size) && clocks_are_short(sim, words, words_size);
+           nothing_was_healed(sim, words, words_size) && clocks_are_short(sim, words, words_size) &&
+           quorums_are_reported(sim, words, words_size);
 }
