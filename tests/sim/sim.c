@@ -207,13 +207,35 @@ static void hear_all(struct sim *sim)
     }
 }
 
+/* Return the number of replicas that wait for a rebuild or are being rebuilt. */
+static unsigned damaged_replicas(const struct sim *sim)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        for (unsigned p = 0; p < sim->swarm.partitions; p++) {
+            bool damaged = false;
+            count += state_knows(sim, i, (uint16_t)p, &damaged) && damaged;
+        }
+    }
+    return count;
+}
+
+/* Run until the replicas have converged. Damaged replicas are rebuilt one at a time, so the time
+ * limit restarts whenever their number reaches a new minimum. A replica that is rebuilt again and
+ * again reaches no new minimum, and the run fails. */
 static void settle(struct sim *sim)
 {
     /* A record that vanished before a restart is missed when owners compare what they hold. */
     uint64_t max_ms = (sim->swarm.faults[FAULT_VANISH] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
     uint64_t until_ns = sim->now_ns + max_ms * MILLI;
+    unsigned damaged_min = damaged_replicas(sim);
     char words[sizeof(sim->words)];
     while (sim->failed == CHECK_NONE && !invariants_converged(sim, words, sizeof(words))) {
+        unsigned damaged = damaged_replicas(sim);
+        if (damaged < damaged_min) {
+            damaged_min = damaged;
+            until_ns = sim->now_ns + max_ms * MILLI;
+        }
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_CONVERGENCE, "%d s after healing: %s", (int)(max_ms / 1000), words);
             invariants_explain(sim);
