@@ -123,7 +123,6 @@
     X(sync_skips_own_keys, "model", "full sync leaves what the sender does not list")              \
     X(sync_late_delta, "model", "a delta that full sync has judged already is applied")            \
     X(sync_cursor_early, "N2", "the cursor is durable before its keys")                            \
-    X(brief_unchecked, "model", "a clock told in brief is filled in with whatever is there")       \
     X(digest_omits, "D3", "clocks lost with a connection stay untold, digests have one bit")       \
     X(amnesiac_joins_one, "model", "an amnesiac has joined one owner and serves")                  \
     X(hint_acked_unsynced, "D9", "a fallback acknowledges a hint before its sync")                 \

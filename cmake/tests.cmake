@@ -73,8 +73,6 @@ add_test(NAME turn_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/tu
 add_test(NAME turn_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/turn_model.py --alarm)
 add_test(NAME retire_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/retire_model.py)
 add_test(NAME retire_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/retire_model.py --alarm)
-add_test(NAME brief_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/brief_model.py)
-add_test(NAME brief_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/brief_model.py --alarm)
 add_test(NAME expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py 4000)
 add_test(NAME expiry_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py --alarm)
 add_test(NAME clear_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clear_model.py 100 1)

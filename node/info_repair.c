@@ -58,8 +58,6 @@ void info_put_repair(struct clients *clients, enum face face, struct buf *out)
         {"clock_entries", s.clock_entries},
         {"clock_entries_max", s.clock_entries_max},
         {"clocks_sent", s.clocks_sent},
-        {"clocks_brief", s.clocks_brief},
-        {"clocks_unfilled", s.clocks_unfilled},
         {"digests_sent", s.digests_sent},
         {"digests_differing", s.digests_differing},
         {"states_sent", s.states_sent},

@@ -47,7 +47,7 @@ static void put_clocks(struct buf *out, const struct message *message)
     pack_array(out, message->clocks_count * 2);
     for (uint32_t i = 0; i < message->clocks_count; i++) {
         buf_clear(&encoded);
-        message_clock_encode(&message->clocks[i], &encoded);
+        clock_encode(&message->clocks[i].clock, &encoded);
         pack_u64(out, message->clocks[i].partition);
         pack_bin(out, buf_bytes(&encoded));
     }
@@ -263,10 +263,20 @@ static void get_clocks(struct unpack *in, struct arena *arena, struct message *m
 
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         uint64_t partition = unpack_u64(in);
-        bool bad =
-            partition > UINT16_MAX ||
-            message_clock_decode(&clocks[i], unpack_bin(in), WIRE_CLOCK_INTERVALS_MAX, arena) != OK;
+        struct reader reader = reader_of(unpack_bin(in));
+        struct clock clock;
+        clock_init(&clock);
+        bool bad = partition > UINT16_MAX ||
+                   clock_decode(&clock, &reader, WIRE_CLOCK_INTERVALS_MAX) != OK ||
+                   !reader_done(&reader);
         clocks[i].partition = (uint16_t)partition;
+        clocks[i].clock = (struct clock){
+            .intervals =
+                arena_copy(arena, clock.intervals, clock.count * sizeof(clock.intervals[0])),
+            .count = clock.count,
+            .capacity = clock.count,
+        };
+        clock_release(&clock);
         in->failed = in->failed || bad;
     }
     message->clocks = clocks;

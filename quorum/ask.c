@@ -291,19 +291,6 @@ void request_on_answer(struct quorum *quorum, uint16_t from, const struct messag
     }
 }
 
-void request_on_unfilled(struct quorum *quorum, uint16_t from, const struct message *message)
-{
-    struct request *request = request_find(quorum, message->request);
-    int owner = owner_index(quorum, message->partition, from);
-
-    if (request != NULL && request->partition == message->partition && owner >= 0 &&
-        request->state == REQUEST_ASKING && (request->asked >> owner & 1) != 0 &&
-        (request->answered >> owner & 1) == 0 &&
-        request->answers[owner].question == message->question) {
-        request_ask(quorum, request, (unsigned)owner);
-    }
-}
-
 void request_unanswered(struct quorum *quorum, struct request *request, enum outcome outcome,
                         uint32_t mask)
 {

@@ -294,11 +294,6 @@ bool clock_equal_before(const struct clock *a, const struct clock *b, unsigned g
     }
 }
 
-uint32_t clock_find_actor(const struct clock *clock, uint64_t actor)
-{
-    return clock_search(clock, (struct dot){actor, 0});
-}
-
 uint64_t clock_last(const struct clock *clock, uint64_t actor)
 {
     uint32_t at = clock_search(clock, (struct dot){actor, UINT64_MAX});
@@ -316,32 +311,6 @@ uint64_t clock_digest(const struct clock *clock)
     uint64_t digest = hash_xxh3(buf_bytes(&buf));
     buf_release(&buf);
     return digest;
-}
-
-static uint64_t digest_step(uint64_t digest, uint64_t value)
-{
-    digest = (digest ^ value) * 0x9e3779b97f4a7c15U; /* Odd: no two values have the same result. */
-    return digest ^ digest >> 32;
-}
-
-uint64_t clock_digest_without(const struct clock *clock, const struct clock *without)
-{
-    uint64_t digests[3] = {1, 2, 3}; /* Side by side: one would wait for itself. */
-    uint32_t j = 0;
-
-    for (uint32_t i = 0; i < clock->count; i++) {
-        const struct clock_interval *interval = &clock->intervals[i];
-        while (j < without->count && without->intervals[j].actor < interval->actor) {
-            j++;
-        }
-        if (j == without->count || without->intervals[j].actor != interval->actor) {
-            digests[0] = digest_step(digests[0], interval->actor);
-            digests[1] = digest_step(digests[1], interval->first);
-            digests[2] = digest_step(digests[2], interval->last);
-        }
-    }
-    uint64_t digest = digest_step(digest_step(digests[0], digests[1]), digests[2]);
-    return digest != 0 ? digest : 1;
 }
 
 void clock_encode(const struct clock *clock, struct buf *out)

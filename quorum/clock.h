@@ -83,17 +83,10 @@ bool clock_covers(const struct clock *clock, const struct clock *other);
 bool clock_equal(const struct clock *a, const struct clock *b);
 /* How many dots `clock` holds that `other` does not. */
 uint64_t clock_missing_count(const struct clock *clock, const struct clock *other);
-/* Where the intervals of an actor begin, or would. */
-uint32_t clock_find_actor(const struct clock *clock, uint64_t actor);
 /* The highest counter of an actor, 0 when it has none. */
 uint64_t clock_last(const struct clock *clock, uint64_t actor);
 /* XXH3-64 of the canonical encoding: equal sets have equal digests. */
 uint64_t clock_digest(const struct clock *clock);
-
-/* Of the entries of those actors that `without` has none of: equal ones have equal digests, never
- * 0.
- */
-uint64_t clock_digest_without(const struct clock *clock, const struct clock *without);
 
 /* Canonical: varint count of actors, then per actor its number (8 bytes), varint count of
  * intervals, then varint gap and varint length - 1 of each interval, counted from the end of the

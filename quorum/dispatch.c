@@ -1,5 +1,4 @@
 /* quorum/dispatch.c - who handles which message, and which scan. */
-#include "quorum/brief.h"
 #include "quorum/hint.h"
 #include "quorum/stamp.h"
 
@@ -150,15 +149,7 @@ void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
         arena_reset(&quorum->step);
     }
     hear_hlc(quorum, message->hlc);
-    bool fits = epochs_fit(quorum, from, message);
-    if (fits && message->clocks_count > 0) {
-        struct message whole = *message;
-        if (brief_fill(quorum, from, &whole)) {
-            message_dispatch(quorum, from, &whole);
-        } else if (message->type == MESSAGE_ANSWER) {
-            request_on_unfilled(quorum, from, message);
-        }
-    } else if (fits) {
+    if (epochs_fit(quorum, from, message)) {
         message_dispatch(quorum, from, message);
     }
     quorum->depth--;

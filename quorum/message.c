@@ -47,35 +47,6 @@ static void copy_clocks(struct message *message, struct arena *arena)
     message->clocks = clocks;
 }
 
-void message_clock_encode(const struct message_clock *clock, struct buf *out)
-{
-    clock_encode(&clock->clock, out);
-    if (clock->left_out != 0) {
-        buf_put_be64(out, clock->left_out);
-    }
-}
-
-enum err message_clock_decode(struct message_clock *clock, struct bytes in, uint32_t intervals_max,
-                              struct arena *arena)
-{
-    struct reader reader = reader_of(in);
-    struct clock decoded;
-
-    clock_init(&decoded);
-    enum err err = clock_decode(&decoded, &reader, intervals_max);
-    bool brief = reader_left(&reader) > 0;
-    clock->left_out = brief ? reader_be64(&reader) : 0;
-    clock->clock = (struct clock){
-        .intervals =
-            arena_copy(arena, decoded.intervals, decoded.count * sizeof(decoded.intervals[0])),
-        .count = decoded.count,
-        .capacity = decoded.count,
-    };
-    clock_release(&decoded);
-    bool canonical = reader_done(&reader) && brief == (clock->left_out != 0);
-    return err == OK && !canonical ? ERR_MALFORMED : err;
-}
-
 static void copy_op(struct message *message, struct arena *arena)
 {
     struct op *op = &message->op;

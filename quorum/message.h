@@ -60,15 +60,7 @@ enum refuse_reason {
 struct message_clock {
     uint16_t partition;
     struct clock clock; /* Owned by an arena when decoded: never released, never grown. */
-    /* Not 0: the clock is *brief*, and this is the digest of what it leaves out (quorum/brief.c).
-     */
-    uint64_t left_out;
 };
-
-void message_clock_encode(const struct message_clock *clock, struct buf *out);
-/* Decode what message_clock_encode wrote, into an arena. `partition` stays. */
-MUST_CHECK enum err message_clock_decode(struct message_clock *clock, struct bytes in,
-                                         uint32_t intervals_max, struct arena *arena);
 
 struct message_logged {
     struct dot dot;
@@ -129,7 +121,6 @@ struct message {
     uint32_t keys_count;
     bool complete;           /* STATE: all that was lacking is listed; SYNC_CHUNK: the last one;
                                 ASK: answer with your clock as well;
-                                CLOCKS: I can fill in brief ones;
                                 DELTA: nothing beside it will expire;
                                 REPAIR: who has denied one of the versions must have it. */
     bool truncated;          /* STATE: the log no longer reaches back; only a full sync helps;

@@ -38,19 +38,6 @@ struct dot partition_next_dot(const struct partition *partition, uint64_t actor)
     return (struct dot){actor, last + 1};
 }
 
-/* A write of this actor came: it moves to the first place. */
-static void note_writer(struct partition *partition, uint64_t actor)
-{
-    uint64_t *writers = partition->writers;
-    unsigned at = 0;
-
-    while (at < PARTITION_WRITERS_MAX - 1 && writers[at] != actor) {
-        at++; /* The last place is that of whoever wrote longest ago. */
-    }
-    memmove(&writers[1], &writers[0], at * sizeof(writers[0]));
-    writers[0] = actor;
-}
-
 bool partition_apply(struct partition *partition, struct object *object,
                      const struct version *version, const struct dot *replaced,
                      uint32_t replaced_count, struct arena *arena)
@@ -73,7 +60,6 @@ bool partition_apply(struct partition *partition, struct object *object,
         }
     }
     (void)clock_add(&partition->clock, version->dot);
-    note_writer(partition, version->dot.actor);
     partition->clock_version++;
     partition->tombstones_due = true; /* Our clock may cover the reports now. */
     object_tidy(object, &partition->clock);
@@ -207,7 +193,7 @@ void partition_unsee(struct partition *partition, unsigned owner)
 {
     ASSERT(owner < PARTITION_OWNERS_MAX);
     partition->seen_valid[owner] = false;
-    partition->told[owner] = partition->told_rest[owner] = 0;
+    partition->told[owner] = 0;
 }
 
 /* Collect the reports of all other owners. Return false while one is missing. */

@@ -8,10 +8,7 @@
 #include "quorum/dotlog.h"
 #include "quorum/object.h"
 
-enum {
-    PARTITION_OWNERS_MAX = 14, /* While they change: the old ones and the new. */
-    PARTITION_WRITERS_MAX = 8,
-};
+enum { PARTITION_OWNERS_MAX = 14 }; /* While they change: the old ones and the new. */
 
 struct transfer;
 
@@ -36,10 +33,6 @@ struct partition {
     uint64_t clock_version;                               /* Counts changes of the clock. */
     uint64_t told[PARTITION_OWNERS_MAX];          /* The clock_version last told to each owner. */
     uint32_t told_exchange[PARTITION_OWNERS_MAX]; /* In which exchange that was. */
-    /* Actors whose writes came last, the last one first; and the digest of all but these in our
-     * clock that each owner knows. See quorum/brief.h. */
-    uint64_t writers[PARTITION_WRITERS_MAX];
-    uint64_t told_rest[PARTITION_OWNERS_MAX];
     struct buf tombstones; /* Keys that may hold one: length u32, stored key. */
     uint32_t tombstones_count;
     bool tombstones_due;       /* One was noted, or more has been reported, since the last look. */

@@ -1,5 +1,4 @@
 /* quorum/quorum.c - life cycle, recovery, time and members. */
-#include "quorum/brief.h"
 #include "quorum/count.h"
 #include "quorum/hint.h"
 #include "quorum/stamp.h"
@@ -249,13 +248,6 @@ void send_message(struct quorum *quorum, uint16_t member, struct message *messag
     message->hlc = quorum->hlc;
     if (message->partition < quorum->options.partitions_count) {
         message->epoch = quorum->partitions[message->partition].epoch;
-    }
-    bool shortens = message->type == MESSAGE_CLOCKS || message->type == MESSAGE_ANSWER;
-    if (shortens && message->clocks_count > 0) {
-        struct message brief = *message;
-        brief_shorten(quorum, member, &brief);
-        quorum->options.io.send(quorum->options.io.context, member, &brief);
-        return;
     }
     quorum->options.io.send(quorum->options.io.context, member, message);
 }

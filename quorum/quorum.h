@@ -326,8 +326,7 @@ struct quorum_stats {
     uint64_t records_read, records_scanned; /* One by one, and in ranges. */
     uint64_t log_entries, log_bytes, log_segments, log_truncated, log_bytes_walked,
         tombstones_collected, versions_expired;
-    uint64_t clocks_sent, clocks_brief, clocks_unfilled, states_sent, states_joined, state_keys,
-        corrupt_records;
+    uint64_t clocks_sent, states_sent, states_joined, state_keys, corrupt_records;
     /* Intervals in the clocks of all partitions, and in the largest one: an actor has one or more.
      */
     uint64_t clock_entries, clock_entries_max;

@@ -4,7 +4,7 @@
  * and a part of the members the digests of what is believed of their clocks, so that no lost
  * message hides a difference for longer than DIGEST_EXCHANGES periods. An idle node thus sends to
  * a few members per period, and not to all. */
-#include "quorum/brief.h"
+#include "quorum/state.h"
 
 enum {
     CLOCKS_PER_MESSAGE = 256,
@@ -43,7 +43,7 @@ static void tell_digests(struct quorum *quorum, uint16_t member)
         return; /* The turn of others. */
     }
     uint8_t *bytes = arena_alloc(&quorum->step, 10 * (size_t)partitions);
-    struct message message = {.type = MESSAGE_CLOCKS, .complete = true, .digests = {bytes, 0}};
+    struct message message = {.type = MESSAGE_CLOCKS, .digests = {bytes, 0}};
 
     for (uint32_t p = 0; p < partitions; p++) {
         int theirs = owner_index(quorum, (uint16_t)p, member);
@@ -77,10 +77,6 @@ static void compare_digests(struct quorum *quorum, uint16_t from, const struct m
         }
         struct partition *partition = &quorum->partitions[p];
         uint64_t said = be64_at(message->digests.data + i + 2);
-        if (said == BRIEF_FAILED) {
-            partition->told[theirs] = partition->told_rest[theirs] = 0;
-            continue;
-        }
         bool settled = quorum->exchanges - partition->told_exchange[theirs] > 1;
         if (settled && partition->told[theirs] == partition->clock_version &&
             digest_of(&partition->clock, partition->epoch, syncing(quorum, p)) != said) {
@@ -103,7 +99,7 @@ static void tell_clocks(struct quorum *quorum, uint16_t member)
 {
     struct message_clock *clocks =
         ARENA_ARRAY(&quorum->step, struct message_clock, CLOCKS_PER_MESSAGE);
-    struct message message = {.type = MESSAGE_CLOCKS, .complete = true, .clocks = clocks};
+    struct message message = {.type = MESSAGE_CLOCKS, .clocks = clocks};
     uint32_t entries = 0;
     uint8_t *flagged = arena_alloc(&quorum->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
 
@@ -127,8 +123,7 @@ static void tell_clocks(struct quorum *quorum, uint16_t member)
         message.partition = message.clocks_count == 0 ? (uint16_t)p : message.partition;
         partition->told[theirs] = partition->clock_version;
         partition->told_exchange[theirs] = quorum->exchanges;
-        clocks[message.clocks_count++] =
-            (struct message_clock){.partition = (uint16_t)p, .clock = partition->clock};
+        clocks[message.clocks_count++] = (struct message_clock){(uint16_t)p, partition->clock};
         if (syncing(quorum, (uint16_t)p)) {
             /* Also while it only tells: no other copy may begin to be healed beside it. */
             bool heals = quorum_sync_reason(quorum, (uint16_t)p) == SYNC_DAMAGED;
@@ -173,7 +168,6 @@ void repair_on_clocks(struct quorum *quorum, uint16_t from, const struct message
             syncing_note(quorum, told->partition, from, false);
         }
     }
-    quorum->members[from].fills = message->complete;
     note_syncing(quorum, from, message);
     compare_digests(quorum, from, message);
 }
@@ -295,7 +289,6 @@ uint64_t repair_deadline_ns(const struct quorum *quorum)
 void repair_on_member(struct quorum *quorum, uint16_t member, bool live)
 {
     settle_again(quorum);
-    quorum->members[member].fills = false; /* Another version of the program may come back. */
     /* What it told us was durable and stays true; but it may have missed what we told it. */
     for (uint32_t p = 0; p < quorum->options.partitions_count; p++) {
         int owner = owner_index(quorum, (uint16_t)p, member);

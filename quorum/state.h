@@ -70,7 +70,6 @@ struct lag {
 struct member {
     bool live;
     bool silent; /* Not live, but it may be in a moment. */
-    bool fills;  /* It can fill in brief clocks, as it said. */
     bool stops;  /* It ends what it has begun, and coordinates nothing more for others. */
     struct latency latencies[LATENCY_KINDS];
     struct hedge_times times; /* Of its answers to questions that were not hedged. */
@@ -390,9 +389,6 @@ void request_on_loaded(struct quorum *quorum, uint64_t id, enum err err,
                        const struct object *object, uint64_t sequence);
 void request_on_durable(struct quorum *quorum, uint64_t id, uint64_t sequence);
 void request_on_answer(struct quorum *quorum, uint16_t from, const struct message *message);
-/* The clock in its answer left out what is not known here. Its sender has been told, and says all
- * when it is asked again. */
-void request_on_unfilled(struct quorum *quorum, uint16_t from, const struct message *message);
 /* An answer is here and waits for a large value: the request does so too, until then at least. */
 void request_hold(struct quorum *quorum, uint64_t id, uint64_t until_ns);
 void request_on_ack(struct quorum *quorum, uint16_t from, uint64_t id);

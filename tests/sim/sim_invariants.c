@@ -298,8 +298,6 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.sync_chunks, MARK_SYNC_CHUNK},
         {stats.sync_chunks_again, MARK_SYNC_AGAIN},
         {stats.sync_refusals, MARK_SYNC_REFUSED},
-        {stats.clocks_brief, MARK_BRIEF},
-        {stats.clocks_unfilled, MARK_BRIEF_LOST},
         {stats.adopted, MARK_ADOPTED},
         {stats.folded, MARK_FOLDED},
         {stats.clocks_closed, MARK_CLOCK_CLOSED},

@@ -121,8 +121,6 @@
     X(CLONE, "a copy of a machine ran beside it")                                                  \
     X(AMNESIAC, "a node could not prove its memory")                                               \
     X(HEALED, "an amnesiac has caught up")                                                         \
-    X(BRIEF, "a clock told without what its receiver knows")                                       \
-    X(BRIEF_LOST, "that could not be filled in")                                                   \
     X(ADOPTED, "a write that no clock had was put into one")                                       \
     X(FOLDED, "counters of a node's earlier starts became one")                                    \
     X(CLOCK_CLOSED, "actors that are no more left a clock")                                        \

@@ -75,7 +75,6 @@ static const enum aim AIMS[MUTANTS_END] = {
     [MUTANT_sync_late_delta] = AIM_LOGS,
     [MUTANT_sync_cursor_early] = AIM_LOGS,
     [MUTANT_sync_overtakes_load] = AIM_LOGS,
-    [MUTANT_brief_unchecked] = AIM_FORGET,
     [MUTANT_digest_omits] = AIM_CLOCKS,
     [MUTANT_reuse_actor] = AIM_CRASH,
     [MUTANT_retire_one_away] = AIM_RETIRE,

@@ -83,7 +83,6 @@ static bool state_equal(const struct message *a, const struct message *b)
 
     for (uint32_t i = 0; same && i < a->clocks_count; i++) {
         same = a->clocks[i].partition == b->clocks[i].partition &&
-               a->clocks[i].left_out == b->clocks[i].left_out &&
                clock_equal(&a->clocks[i].clock, &b->clocks[i].clock);
     }
     for (uint32_t i = 0; same && i < a->logged_count; i++) {

@@ -185,8 +185,7 @@ static inline void fill_state(struct maker *maker, struct message *message)
     uint32_t count = one ? 1 : some(maker);
     struct message_clock *clocks = ARENA_ARRAY(maker->arena, struct message_clock, count);
     for (uint32_t i = 0; i < count; i++) {
-        clocks[i] = (struct message_clock){(uint16_t)number(maker), some_clock(maker),
-                                           some(maker) == 0 ? 1 + number(maker) / 2 : 0};
+        clocks[i] = (struct message_clock){(uint16_t)number(maker), some_clock(maker)};
     }
     message->clocks = clocks;
     message->clocks_count = count;
