@@ -26,16 +26,3 @@ else()
     target_link_libraries(rocksdb_static INTERFACE ${ROCKS_${name}})
   endforeach()
 endif()
-# Its checksum is replaced by a faster one (storage/rocks_crc32c.h); the shared library keeps its own.
-set(ROCKS_crc32c _ZN7rocksdb6crc32c6ExtendEjPKcm)
-target_link_options(rocksdb_static INTERFACE
-  LINKER:--wrap=${ROCKS_crc32c} LINKER:--undefined=__wrap_${ROCKS_crc32c})
-# So is the search in its memtables (storage/rocks_skiplist.h), where their layout is the one known there.
-find_file(ROCKS_version rocksdb/version.h REQUIRED)
-file(STRINGS ${ROCKS_version} ROCKS_numbers REGEX "define ROCKSDB_(MAJOR|MINOR|PATCH) ")
-string(REGEX REPLACE "[^0-9;]" "" ROCKS_numbers "${ROCKS_numbers}")
-option(RINGFORT_ROCKS_SEARCH "Search RocksDB's memtables without the library's assertions" ON)
-if(RINGFORT_ROCKS_SEARCH AND ROCKS_numbers STREQUAL "7;8;3" AND CMAKE_SIZEOF_VOID_P EQUAL 8 AND NOT CMAKE_C_FLAGS MATCHES "-fsanitize=thread")
-  target_link_options(rocksdb_static INTERFACE
-    LINKER:--undefined=_ZN7rocksdb14InlineSkipListIRKNS_11MemTableRep13KeyComparatorEE6InsertILb0EEEbPKcPNS5_6SpliceEb)
-endif()

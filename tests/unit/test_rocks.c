@@ -20,7 +20,6 @@
 #include "base/prng.h"
 #include "storage/contract.h"
 #include "storage/memory.h"
-#include "storage/rocks_crc32c.h"
 #include "tests/lib/unit.h"
 
 enum { BATCH = 16 };
@@ -801,23 +800,6 @@ START_TEST(sync_and_scan_run_beside_commits)
 }
 END_TEST
 
-START_TEST(checksum_of_the_processor_is_that_of_the_library)
-{
-    char data[300] = {0};
-    struct prng prng;
-
-    ck_assert_uint_eq(rocks_crc32c(0, "123456789", 9), 0xe3069283); /* The catalogue's check. */
-    prng_init(&prng, 1);
-    for (unsigned round = 0; round < 20000; round++) {
-        uint32_t sum = (uint32_t)prng_next(&prng);
-        size_t begin = prng_below(&prng, 16), size = prng_below(&prng, sizeof(data) - 15);
-        data[prng_below(&prng, sizeof(data))] = (char)prng_next(&prng);
-        ck_assert_uint_eq(rocks_crc32c(sum, data + begin, size),
-                          rocks_crc32c_own(sum, data + begin, size));
-    }
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("rocks");
@@ -849,7 +831,6 @@ int main(void)
     tcase_add_test(rest, first_failed_write_is_the_last_one);
     tcase_add_test(rest, kill_loses_no_synced_batch_and_tears_none);
     tcase_add_test(rest, sync_and_scan_run_beside_commits);
-    tcase_add_test(rest, checksum_of_the_processor_is_that_of_the_library);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);
