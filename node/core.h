@@ -306,7 +306,6 @@ struct node {
     struct place place;
     struct quorum *quorum;
     uint64_t hash_seed; /* Of its tables. */
-    bool copies;        /* The shell can copy pieces of large values by itself. */
     struct clients *clients;
 
     struct connection **connections;

@@ -151,17 +151,6 @@ static bool on_member_frame(struct node *node, struct connection *connection,
     return fits;
 }
 
-/* Not a member that says hello, but a connection for pieces of large values: the shell's. */
-static void on_lane(struct node *node, struct connection *connection, const struct frame *frame)
-{
-    struct effect *effect = effect_add(node, EFFECT_PEER_LANE);
-
-    effect->id = connection->id;
-    effect->on = (frame->flags & 1) != 0;
-    effect->bytes = arena_copy_bytes(&node->step, frame->body);
-    peers_close(node, connection, false);
-}
-
 static bool on_frame(struct node *node, struct connection *connection, const struct frame *frame)
 {
     uint64_t id = connection->id;
@@ -184,9 +173,6 @@ static bool on_frame(struct node *node, struct connection *connection, const str
         hello_on_hello(node, connection, frame->body);
     } else if (frame->type == WIRE_PROOF) {
         hello_on_proof(node, connection, frame->body);
-    } else if (frame->type == WIRE_LANE && node->copies && !connection->dialed &&
-               !connection->hello_heard && frame->body.size == LANE_NONCE_SIZE) {
-        on_lane(node, connection, frame);
     } else {
         node->strangers++;
         peers_close(node, connection, true);

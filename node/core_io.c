@@ -108,7 +108,6 @@ static void io_put_piece(void *context, struct bytes key, struct bytes checksum,
     effect->family = STORAGE_BLOB;
     effect->key = arena_copy_bytes(&node->step, key);
     effect->bytes = (struct bytes){stored, checksum.size + piece.size};
-    effect->on = quorum_blob_is_urgent(node->quorum);
 }
 
 static void io_read(void *context, uint64_t id, int family, struct bytes key)
@@ -120,23 +119,6 @@ static void io_read(void *context, uint64_t id, int family, struct bytes key)
     effect->id = id;
     effect->family = (enum storage_family)family;
     effect->key = copy;
-}
-
-static void io_copy(void *context, uint64_t id, uint16_t member, const struct blob_span *span,
-                    bool urgent)
-{
-    struct node *node = node_of(context);
-    uint8_t encoded[BLOB_SPAN_SIZE];
-    const char *address = detect_address(node, member);
-
-    blob_span_encode(span, encoded);
-    struct effect *effect = effect_add(node, EFFECT_DISK_COPY);
-    effect->id = id;
-    effect->member = member;
-    effect->on = urgent;
-    effect->text = arena_copy(&node->step, address, strlen(address) + 1);
-    effect->bytes = arena_copy_bytes(&node->step, (struct bytes){encoded, sizeof(encoded)});
-    effect->sequence = (uint64_t)span->count * span->ref.piece_size;
 }
 
 void node_scan(struct node *node, uint64_t id, const struct storage_range *range)
@@ -219,7 +201,6 @@ struct quorum_io io_of_quorum(struct node *node)
         .context = node,
         .send = peers_send,
         .read = io_read,
-        .copy = node->copies ? io_copy : NULL,
         .piece = io_piece,
         .scan = io_scan,
         .scan_hints = io_scan_hints,

@@ -6,7 +6,6 @@
 #include "base/mutant.h"
 #include "node/spare.h"
 #include "node/store.h"
-#include "node/timeslice.h"
 
 enum {
     RECORD_SLACK = 1024 * 1024,
@@ -119,7 +118,6 @@ static void keep_file(struct disk *disk, const uint8_t *id)
 static void piece_put(struct disk *disk, const struct effect *effect)
 {
     keep_file(disk, effect->key.data);
-    atomic_store(&disk->files.is_urgent, effect->on);
     piece_files_write(&disk->files, effect->key, effect->bytes);
 }
 
@@ -145,25 +143,6 @@ static void remove_unnamed(struct disk *disk, uint64_t synced)
         }
         piece_files_remove(&disk->files, (struct bytes){first->id, BLOB_ID_SIZE});
         removal_free(first);
-    }
-}
-
-void disk_copy(struct disk *disk, const struct effect *effect)
-{
-    struct blob_span span;
-    bool is_span = blob_span_decode(effect->bytes, &span);
-
-    ASSERT(is_span);
-    keep_file(disk, span.ref.id);
-    disk->tasks_count++;
-    lanes_copy(&disk->lanes, effect->id,
-               lane_to(&disk->lanes, effect->member, effect->text, effect->on), &span);
-}
-
-void disk_lane(struct disk *disk, int fd, bool is_brisk, struct bytes nonce)
-{
-    if (fd >= 0) {
-        lanes_accept(&disk->lanes, fd, is_brisk, nonce);
     }
 }
 
@@ -256,13 +235,9 @@ static void on_synced(void *context)
 {
     struct disk *disk = context;
     uint64_t request;
-    enum err err;
 
     while (piece_files_kept(&disk->files, &request)) {
         tell_done(disk, request, ERR_NOT_FOUND);
-    }
-    while (lanes_copied(&disk->lanes, &request, &err)) {
-        tell_done(disk, request, err);
     }
     uv_mutex_lock(&disk->mutex);
     uint64_t synced = disk->synced;
@@ -297,7 +272,6 @@ static void sync_main(void *context)
 {
     struct disk *disk = context;
 
-    timeslice_shorten();
     uv_mutex_lock(&disk->mutex);
     for (;;) {
         while (disk->wanted == disk->synced && !disk->is_stopping) {
@@ -526,7 +500,6 @@ void disk_check(struct disk *disk, const struct storage_stats *stats)
                  disk->options->data_dir);
     }
     disk->merges_failed = stats->merges_failed;
-    lanes_tick(&disk->lanes);
 }
 
 bool disk_is_idle(const struct disk *disk)
@@ -550,7 +523,6 @@ void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *
     int result = uv_thread_create(&disk->thread, sync_main, disk);
     ASSERT(result == 0);
     piece_files_begin(&disk->files, disk->log, disk->options, storage, &disk->wake_loop);
-    lanes_begin(&disk->lanes, disk->options, &disk->files, &disk->wake_loop);
 }
 
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
@@ -587,7 +559,6 @@ void disk_end(struct disk *disk)
     while (!list_empty(&disk->removals)) { /* The next start finds what nothing names. */
         removal_free(CONTAINER_OF(disk->removals.next, struct removal, link));
     }
-    lanes_end(&disk->lanes);
     piece_files_end(&disk->files);
     uv_mutex_lock(&disk->mutex);
     disk->is_stopping = true;

@@ -18,7 +18,6 @@
 
 #include "base/list.h"
 #include "node/anchor.h"
-#include "node/lane.h"
 #include "node/log.h"
 #include "node/loop.h"
 #include "node/piece_files.h"
@@ -46,7 +45,6 @@ struct disk {
     unsigned pieces_count;           /* so many. */
     struct list scans_waiting;       /* For the open batch. */
     struct piece_files files;        /* Of large values, beside the store. */
-    struct lanes lanes;              /* Past the loop from and to other members. */
     uint64_t merges_failed;          /* Until the last look. */
     uint64_t merge_words_ns;         /* From then on the log tells of more. */
     struct list removals;            /* Files of them that go after a commit. */
@@ -76,10 +74,6 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
 /* The end of a turn, once all that is small has left: read one of the pieces that were asked for. A
  * piece takes as long as several small requests, so no turn holds two. */
 void disk_read_piece(struct disk *disk);
-/* Carry out an EFFECT_DISK_COPY, as node/lane.h says. Answered by EVENT_DISK_READ. */
-void disk_copy(struct disk *disk, const struct effect *effect);
-/* Another member copies pieces over this connection; `fd` may be -1. */
-void disk_lane(struct disk *disk, int fd, bool is_brisk, struct bytes nonce);
 /* Answered by EVENT_DISK_SCAN; begins once the open batch has been committed. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
 /* End the process if the store's own work has failed since: called with fresh stats now and then,

@@ -213,7 +213,6 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"large_values", s.blobs},
         {"large_pieces_fetched", s.blob_pieces_fetched},
         {"large_messages_waiting", s.blob_messages_waiting},
-        {"large_bytes_per_second_now", s.blob_speed},
         {"large_bytes_in_memory", clients->large_bytes},
         {"requests_in_flight", s.requests},
         {"loads_in_flight", s.loads},

@@ -1,8 +1,6 @@
 /* node/loop.c - turns first, then streams. */
 #include "node/loop.h"
 
-#include "node/timeslice.h"
-
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -106,7 +104,6 @@ void loop_release(struct loop *loop)
 
 void loop_run(struct loop *loop)
 {
-    timeslice_shorten();
     uv_run(&loop->uv, UV_RUN_DEFAULT);
 }
 

@@ -1,10 +1,13 @@
 #include "node/merger.h"
 
-#include "node/timeslice.h"
 #include "storage/rocks.h"
 
 #include <errno.h>
 #include <time.h>
+
+#include <sys/resource.h>
+
+enum { NICE = 10 }; /* Requests get the CPU before this thread. */
 
 enum { IDLE_LOOKS = 10, STEPS = 8, BYTES_PER_LOOK = 1024 * 1024 };
 
@@ -28,7 +31,8 @@ static void run(void *context)
 {
     struct merger *merger = context;
 
-    timeslice_give_way(false);
+    int result = setpriority(PRIO_PROCESS, 0 /* this thread */, NICE);
+    MAYBE(result != 0);
     enum err err = rocks_set_thorough(merger->storage, true);
     for (unsigned step = 0; err == OK && step < STEPS; step++) {
         rocks_give_back(merger->storage);

@@ -155,7 +155,6 @@ static void node_start(struct node *node, const struct event *event)
     ASSERT(event->seed != NULL);
     memcpy(node->seed, event->seed, sizeof(node->seed));
     memcpy(&seed, node->seed, sizeof(seed));
-    node->copies = event->on;
     prng_init(&node->prng, seed);
     for (unsigned i = 0; i < node->members_count; i++) {
         node->members[i].changed_ns = node->now.ns;

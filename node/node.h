@@ -59,8 +59,7 @@ struct witness {
 #define NODE_CONFIGURATION_RECORD "CONFIGURATION"
 
 enum event_type {
-    EVENT_START,          /* First, once. Uses seed, anchor, witness, machine, configuration; on:
-                             this shell can DISK_COPY. */
+    EVENT_START,          /* First, once. Uses seed, anchor, witness, machine, configuration. */
     EVENT_STOP,           /* Orderly stop: finish what runs, mark the directory clean. */
     EVENT_TURN,           /* The loop's turn ends: close the open batch. */
     EVENT_TIMER,          /* effects->deadline_ns has come. */
@@ -80,7 +79,7 @@ enum event_type {
     EVENT_PEER_PORT,    /* err: what came of a PEER_LISTEN; ERR_NOT_FOUND: it was not free. */
     EVENT_PEER_UDP,     /* address, bytes: came by UDP, from anybody. */
     EVENT_PAGE,         /* bytes: the path that somebody asks for by HTTP. */
-    EVENT_DISK_READ,    /* id, err, bytes: a DISK_READ or DISK_COPY is done. */
+    EVENT_DISK_READ,    /* id, err, bytes: a DISK_READ is done. */
     EVENT_DISK_SCAN,    /* id, err, entries, entries_count, more. */
     EVENT_DURABLE,      /* sequence: every commit up to it is durable. */
     EVENT_STATS,        /* stats. */
@@ -133,22 +132,16 @@ enum effect_type {
      * empty one: not any more. Sequence: it has sent so many bytes, and all of them are answered;
      * 0: only the address has changed. */
     EFFECT_CLIENT_HEIR,
-    EFFECT_PEER_LISTEN, /* Open the peer port, which was not needed so far: EVENT_PEER_PORT. On: if
-                           it is free. */
-    EFFECT_PEER_DIAL,   /* member, address: answered by EVENT_PEER_OPEN or EVENT_PEER_FAILED. */
-    EFFECT_PEER_SEND,   /* id, bytes. */
-    EFFECT_PEER_UDP,    /* member, address, bytes: a datagram; may get lost, nobody is told. */
-    EFFECT_PEER_CLOSE,  /* id; on: at once, even if something is unsent. */
-    /* id, bytes: a nonce, on: brisk. This is no member but a lane: take it over (node/lane.h). */
-    EFFECT_PEER_LANE,
-    EFFECT_PAGE,      /* sequence: the status, bytes: answer the EVENT_PAGE of this step. */
-    EFFECT_DISK_READ, /* id, family, key: read one record. */
-    EFFECT_DISK_SCAN, /* id, range. Sees all commits emitted before it. */
-    /* id, member, text: its address, bytes: a span, on: urgent. Have pieces of a large value copied
-     * from there; sequence: so many bytes. */
-    EFFECT_DISK_COPY,
-    /* family, key, bytes: into the open batch. Of a piece, on: urgent. */
-    EFFECT_DISK_PUT,
+    EFFECT_PEER_LISTEN,  /* Open the peer port, which was not needed so far: EVENT_PEER_PORT. On: if
+                            it is free. */
+    EFFECT_PEER_DIAL,    /* member, address: answered by EVENT_PEER_OPEN or EVENT_PEER_FAILED. */
+    EFFECT_PEER_SEND,    /* id, bytes. */
+    EFFECT_PEER_UDP,     /* member, address, bytes: a datagram; may get lost, nobody is told. */
+    EFFECT_PEER_CLOSE,   /* id; on: at once, even if something is unsent. */
+    EFFECT_PAGE,         /* sequence: the status, bytes: answer the EVENT_PAGE of this step. */
+    EFFECT_DISK_READ,    /* id, family, key: read one record. */
+    EFFECT_DISK_SCAN,    /* id, range. Sees all commits emitted before it. */
+    EFFECT_DISK_PUT,     /* family, key, bytes: into the open batch. */
     EFFECT_DISK_DELETE,  /* family, key: into the open batch. */
     EFFECT_DISK_COMMIT,  /* sequence, anchor: write the batch, sync, write the anchor, then
                             EVENT_DURABLE. */

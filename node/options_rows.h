@@ -168,9 +168,7 @@ static const struct option OPTIONS[] = {
     {"large-value-bytes", KIND_SIZE, FIELD(large_value_bytes), 4 * KB, 512 * MB, "256kb", NULL,
      "from this size on a value is kept and sent in pieces"},
     {"large-bytes-per-second", KIND_SIZE, FIELD(large_bytes_per_second), 64 * KB, 64 * GB, "512mb",
-     NULL,
-     "how fast such pieces are written and read, at most; beside small requests a 32nd of that, or "
-     "16mb, and twice as fast from node to node"},
+     NULL, "maximum rate at which this node writes, reads and fetches large values"},
     {"max-value-bytes", KIND_SIZE, FIELD(max_value_bytes), KB, 512 * MB, "64mb", NULL,
      "size of a value"},
     {"max-request-bytes", KIND_SIZE, FIELD(max_request_bytes), KB, GB, "128mb", NULL,

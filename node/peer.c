@@ -333,25 +333,6 @@ void peer_set_end(struct peer_set *set, uint64_t id)
     }
 }
 
-int peer_set_take(struct peer_set *set, uint64_t id)
-{
-    struct peer *peer = map_remove(&set->peers, id);
-    uv_os_fd_t fd;
-    int taken = -1;
-
-    if (peer != NULL && uv_fileno((const uv_handle_t *)&peer->stream.tcp, &fd) == 0) {
-        taken = fcntl(fd, F_DUPFD_CLOEXEC, 0); /* libuv closes its own. */
-    }
-    if (peer != NULL) {
-        stream_close(&peer->stream);
-    }
-    if (taken >= 0 && fcntl(taken, F_SETFL, 0) != 0) {
-        (void)close(taken);
-        taken = -1;
-    }
-    return taken;
-}
-
 void peer_set_drop(struct peer_set *set, uint64_t id)
 {
     struct peer *peer = map_remove(&set->peers, id);

@@ -33,8 +33,6 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes);
 /* Take what has come from each since the last poll, a piece of it at most. */
 void peer_set_look(struct peer_set *set);
 void peer_set_end(struct peer_set *set, uint64_t id);
-/* Leave a connection to the caller: return its descriptor, which blocks, or -1. */
-int peer_set_take(struct peer_set *set, uint64_t id);
 /* Close without sending what is unsent. */
 void peer_set_drop(struct peer_set *set, uint64_t id);
 /* Stop listening, give up dials, close every connection; loop_run must go on until all is

@@ -2,7 +2,6 @@
 
 #include "base/mutant.h"
 #include "node/spare.h"
-#include "node/timeslice.h"
 #include "quorum/blob.h"
 #include "storage/directory.h"
 
@@ -25,8 +24,6 @@ enum {
     PATH_SIZE = OPTIONS_TEXT_MAX + 64,
     NICE = 10, /* Of the thread: whoever waits for a small request goes first. */
     WRITEBACK = 1024 * 1024,
-    PAGE = 4096,
-    CALL_SIZE = 16 * 1024, /* Many kernels take no processor from a thread within one call. */
     SPARE_MAX = BLOB_OWED_MAX / BLOB_PIECE_MAX, /* Jobs. */
     SPARE_KEEP_S = 1,
     FILE_MODE = 0600,
@@ -65,7 +62,7 @@ static void file_close(struct piece_file *file)
         (void)close(file->fd); /* What could fail here fails in the sync. */
         file->fd = -1;
         file->grows = false;
-        file->unsynced_end = 0;
+        file->is_dirty = false;
     }
 }
 
@@ -108,17 +105,6 @@ static void end_if_failed(struct piece_files *files)
     }
 }
 
-/* What is durable leaves the system's memory: there it would take the place of what small requests
- * need, and room is made at their expense. It is read from the disk again. */
-static void forget_cached(const struct piece_files *files, const struct piece_file *file)
-{
-    for (off_t at = file->unsynced_begin / PAGE * PAGE; at < file->unsynced_end; at += WRITEBACK) {
-        int error = posix_fadvise(file->fd, at, WRITEBACK, POSIX_FADV_DONTNEED);
-        MAYBE(error != 0);
-        piece_files_rest(files);
-    }
-}
-
 static void file_sync(struct piece_files *files, struct piece_file *file)
 {
     bool syncs = files->options->sync != SYNC_OS && !MUTANT(disk_ack_unsynced);
@@ -126,10 +112,7 @@ static void file_sync(struct piece_files *files, struct piece_file *file)
     if (syncs && fdatasync(file->fd) != 0) {
         die(files, "sync", errno);
     }
-    if (syncs && !atomic_load(&files->is_urgent)) {
-        forget_cached(files, file);
-    }
-    file->unsynced_end = 0;
+    file->is_dirty = false;
 }
 
 /* NULL: it is not open. */
@@ -153,7 +136,7 @@ static struct piece_file *take_place(struct piece_files *files)
         struct piece_file *file = &files->open[i];
         place = file->fd < 0 || file->used < place->used ? file : place;
     }
-    if (place->fd >= 0 && place->unsynced_end > 0) {
+    if (place->fd >= 0 && place->is_dirty) {
         file_sync(files, place);
     }
     file_close(place);
@@ -211,11 +194,9 @@ static void write_piece(struct piece_files *files, const struct job *job)
     size_t done = 0;
 
     file->grows = file->grows || end > file->size;
-    file->unsynced_begin = file->unsynced_end > 0 ? MIN(file->unsynced_begin, at) : at;
-    file->unsynced_end = MAX(file->unsynced_end, end);
+    file->is_dirty = true;
     while (done < job->size) {
-        ssize_t size = pwrite(file->fd, job->stored + done,
-                              MIN(job->size - done, (size_t)CALL_SIZE), at + (off_t)done);
+        ssize_t size = pwrite(file->fd, job->stored + done, job->size - done, at + (off_t)done);
         if (size < 0 && errno != EINTR) {
             die(files, "write", errno);
         }
@@ -386,13 +367,6 @@ static void wait_for_job(struct piece_files *files)
     }
 }
 
-void piece_files_rest(const struct piece_files *files)
-{
-    if (!atomic_load(&files->is_urgent)) {
-        timeslice_rest();
-    }
-}
-
 static void run(void *context)
 {
     struct piece_files *files = context;
@@ -411,11 +385,7 @@ static void run(void *context)
         while (link != NULL) {
             struct job *job = CONTAINER_OF(link, struct job, link);
             link = link->next;
-            bool is_long = job->kind == JOB_WRITE;
             job_do(files, job);
-            if (is_long) {
-                piece_files_rest(files);
-            }
         }
     }
 }
@@ -424,7 +394,7 @@ static void run(void *context)
 
 /* Not before there is something to do. After a kill -9 clients see their connections end when the
  * last thread has, and one of low priority takes ten times as long for that on a busy machine. */
-void piece_files_expect(struct piece_files *files)
+static void start_thread(struct piece_files *files)
 {
     if (!files->has_thread) {
         int result = uv_thread_create(&files->thread, run, files);
@@ -459,33 +429,8 @@ static void job_add(struct piece_files *files, enum job_kind kind, struct bytes 
     if (stored.size > 0) {
         memcpy(job->stored, stored.data, stored.size);
     }
-    piece_files_expect(files);
+    start_thread(files);
     job_queue(files, job, key);
-}
-
-uint8_t *piece_files_take(struct piece_files *files)
-{
-    return job_new(files, JOB_WRITE)->stored;
-}
-
-void piece_files_give(struct piece_files *files, uint8_t *stored, struct bytes key, size_t size)
-{
-    struct job *job = CONTAINER_OF(stored, struct job, stored);
-
-    *job = (struct job){.kind = JOB_WRITE, .size = size};
-    if (size == 0) {
-        job_free(files, job);
-        return;
-    }
-    job_queue(files, job, key);
-}
-
-int piece_files_open(const struct piece_files *files, const uint8_t *id)
-{
-    char path[PATH_SIZE];
-
-    path_of(files, id, path);
-    return open(path, O_RDONLY | O_CLOEXEC);
 }
 
 void piece_files_write(struct piece_files *files, struct bytes key, struct bytes stored)

@@ -41,7 +41,7 @@ struct piece_file {
     int64_t size;
     uint64_t used; /* The larger, the later it was. */
     bool grows;    /* It has since it was last kept: so nothing names the value yet. */
-    int64_t unsynced_begin, unsynced_end; /* Written since its last sync; end 0: nothing was. */
+    bool is_dirty; /* Written since its last sync. */
 };
 
 struct piece_files {
@@ -61,7 +61,6 @@ struct piece_files {
     _Atomic(const char *) failed; /* NULL: nothing has. */
     int error;
     atomic_bool is_stopping;
-    atomic_bool is_urgent; /* Small requests need not come before large values. */
     /* Memory of jobs that are done: what is new has to be zeroed first. Who does not get the lock
      * at once does without. */
     uv_mutex_t spare_lock;
@@ -77,17 +76,6 @@ void piece_files_begin(struct piece_files *files, struct log *log, const struct 
 void piece_files_end(struct piece_files *files);
 /* Write a piece, which is copied. `key` is the value's id and the number of the piece. */
 void piece_files_write(struct piece_files *files, struct bytes key, struct bytes stored);
-/* The same for a piece that another thread receives: take memory for one, fill it, and hand it
- * over, which frees it. Size 0: nothing has come of it. */
-uint8_t *piece_files_take(struct piece_files *files);
-void piece_files_give(struct piece_files *files, uint8_t *stored, struct bytes key, size_t size);
-/* Such pieces will come. Called by the loop, as the file's thread has the priority of who starts it
- * at most. */
-void piece_files_expect(struct piece_files *files);
-/* Between two pieces, by any thread that handles many: small requests come first. */
-void piece_files_rest(const struct piece_files *files);
-/* Open a value's file to read it. Any thread. Return -1 if there is none. */
-int piece_files_open(const struct piece_files *files, const uint8_t *id);
 /* Make all durable that was written of a value so far; then piece_files_kept tells `request`. */
 void piece_files_keep(struct piece_files *files, struct bytes id, uint64_t request);
 /* Take one that is done. Return false when there is none. Ends the process after a failure. */

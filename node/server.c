@@ -93,10 +93,6 @@ static void carry_out_disk(struct server *server, const struct effect *effect)
     case EFFECT_DISK_SCAN:
         disk_scan(&server->disk, effect->id, &effect->range);
         break;
-    case EFFECT_DISK_COPY:
-        server->unlooked_bytes += effect->sequence;
-        disk_copy(&server->disk, effect);
-        break;
     case EFFECT_DISK_PUT:
         server->unlooked_bytes += effect->key.size + effect->bytes.size;
         disk_put(&server->disk, effect);
@@ -140,16 +136,11 @@ static void carry_out(struct server *server, const struct effect *effect)
             peer_set_end(&server->peers, effect->id);
         }
         break;
-    case EFFECT_PEER_LANE:
-        disk_lane(&server->disk, peer_set_take(&server->peers, effect->id), effect->on,
-                  effect->bytes);
-        break;
     case EFFECT_PAGE:
         http_on_page(&server->http, (unsigned)effect->sequence, effect->bytes);
         break;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
-    case EFFECT_DISK_COPY:
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
     case EFFECT_DISK_COMMIT:
@@ -276,7 +267,6 @@ static void node_begin(struct server *server)
     ASSERT(size == (ssize_t)sizeof(seed));
     process_machine(machine);
     struct event event = {.type = EVENT_START,
-                          .on = true,
                           .seed = seed,
                           .machine = machine,
                           .configuration = buf_bytes(&server->joined),

@@ -69,9 +69,6 @@ void intakes_on_timer(struct clients *clients)
         struct intake *intake = CONTAINER_OF(link, struct intake, link);
         bool is_due = intake->session->paused && intake->left > 0 && !intake_waits(intake->session);
         if (is_due) {
-            intake->at_ns = quorum_blob_turn(quorum_of(clients), clients->now);
-        }
-        if (is_due && !intake_waits(intake->session)) {
             session_run(intake->session, (struct bytes){NULL, 0});
         }
     }

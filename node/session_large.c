@@ -496,17 +496,6 @@ static void go_on(struct clients *clients, struct large *large)
     }
 }
 
-/* Small requests come first. */
-static bool has_turn(struct clients *clients, struct large *large)
-{
-    uint64_t now_ns = clients->now.ns;
-
-    if (next_ns(large) <= now_ns && now_ns < clients->large_until_ns) {
-        large->at_ns = quorum_blob_turn(quorum_of(clients), clients->now);
-    }
-    return next_ns(large) <= now_ns;
-}
-
 void larges_on_timer(struct clients *clients)
 {
     uint64_t last = clients->large_next;
@@ -521,7 +510,7 @@ void larges_on_timer(struct clients *clients)
         if (token > last) {
             break; /* It has come meanwhile. */
         }
-        if (has_turn(clients, large)) {
+        if (next_ns(large) <= clients->now.ns) {
             go_on(clients, large);
         }
         /* Any of them may have ended: look for the first one behind it. */

@@ -16,7 +16,6 @@ enum {
     WIRE_VERSION = 1,
     WIRE_HEADER_SIZE = 42,
     WIRE_CLOCK_INTERVALS_MAX = 65536,
-    LANE_NONCE_SIZE = 16,
 };
 
 /* Types that are no messages of the quorum belong to the connection itself. */
@@ -36,7 +35,6 @@ enum wire_type {
     WIRE_RUMORS = 13,         /* Who is alive and who is not; request 1: tell me yours. */
     WIRE_PUBLISH = 14,        /* A message for whoever listens at your clients. */
     WIRE_PUBLISHED = 15,      /* Bytes of them that I have taken in, as `request`. */
-    WIRE_LANE = 16,           /* Instead of HELLO: this connection is for pieces (node/lane.h). */
     WIRE_PUBLISH_PIECE = 128, /* Of a large message; or how much of them I have taken in. */
     WIRE_LISTENERS = 129, /* How many of your clients listen to these channels? Or the answer. */
 };

@@ -20,8 +20,7 @@ struct blob_reading {
     struct blob_ref ref;
     uint32_t index;
     struct blob_reader reader;
-    size_t owed;     /* Keeping: so many bytes. */
-    uint32_t copies; /* So many pieces are copied from another member; 0: none. */
+    size_t owed; /* Keeping: so many bytes. */
 };
 
 /* -- One blob. */
@@ -180,36 +179,6 @@ void blob_put(struct quorum *quorum, struct blob *blob, uint32_t index, struct b
     note_put(quorum, blob, index);
 }
 
-void blob_copy(struct quorum *quorum, struct blob *blob, uint16_t member, uint32_t count,
-               bool urgent)
-{
-    const struct quorum_io *io = &quorum->options.io;
-    struct blob_reading *reading = mem_alloc_zero(1, sizeof(*reading));
-
-    ASSERT(blob->copy == 0);
-    ASSERT(count > 0 && count <= blob->pieces - blob->have);
-    *reading = (struct blob_reading){.ref = blob->ref, .index = blob->have, .copies = count};
-    blob->copy = BLOB_READ_ID | ++quorum->blobs.read_next;
-    (void)map_set(&quorum->blobs.reads, blob->copy, reading);
-    blob->filled = MAX(blob->filled, blob->have + count); /* Some may come even if it fails. */
-    io->copy(io->context, blob->copy, member, &(struct blob_span){blob->ref, blob->have, count},
-             urgent);
-}
-
-static void on_copied(struct quorum *quorum, uint64_t id, const struct blob_reading *reading,
-                      enum err err)
-{
-    struct blob *blob = blob_find(quorum, &reading->ref);
-
-    ASSERT(blob != NULL); /* It stays meanwhile. */
-    ASSERT(blob->copy == id);
-    blob->copy = 0;
-    for (uint32_t i = 0; err == OK && i < reading->copies; i++) {
-        note_put(quorum, blob, reading->index + i);
-    }
-    blob_copied(quorum, blob, err == OK ? reading->copies : 0);
-}
-
 void blob_on_durable(struct quorum *quorum, uint64_t id)
 {
     struct blob *blob = map_get(&quorum->blobs.all, id);
@@ -345,11 +314,6 @@ void blob_on_read(struct quorum *quorum, uint64_t id, enum err err, struct bytes
     if (reading == NULL) {
         return;
     }
-    if (reading->copies > 0) {
-        on_copied(quorum, id, reading, err);
-        mem_free(reading);
-        return;
-    }
     if (reading->index == KEEPING) { /* Whatever it says. */
         on_kept(quorum, id, reading);
         mem_free(reading);
@@ -414,7 +378,6 @@ void blobs_on_timer(struct quorum *quorum)
 {
     struct blobs *blobs = &quorum->blobs;
 
-    blob_pace_beat(quorum);
     if (blobs->at_ns > quorum->now.ns) {
         return;
     }
@@ -422,8 +385,7 @@ void blobs_on_timer(struct quorum *quorum)
     LIST_FOR_SAFE (link, after, &blobs->busy) {
         struct blob *blob = CONTAINER_OF(link, struct blob, busy_link);
         uint64_t at_ns = blob_step(quorum, blob);
-        bool needed = blob->stored || blob->users > 0 || blob->spread_token != 0 || blob->wanted ||
-                      blob->copy != 0;
+        bool needed = blob->stored || blob->users > 0 || blob->spread_token != 0 || blob->wanted;
         if (!needed && blob->noted > quorum->durable) {
             /* A power failure may take this and leave what is deleted now (storage/storage.h). */
             at_ns = MIN(at_ns, MAX(blob->keep_until_ns, quorum->now.ns + SECOND));
@@ -465,7 +427,6 @@ bool quorum_blob_new(struct quorum *quorum, struct now now, uint64_t size, uint3
         return false;
     }
     blob->users++;
-    quorum->blobs.used++;
     return true;
 }
 
@@ -484,7 +445,7 @@ uint64_t quorum_blob_put(struct quorum *quorum, struct now now, const struct blo
     be64_set(checksum, hash_xxh3_2(key, piece));
     io->put_piece(io->context, key, (struct bytes){checksum, sizeof(checksum)}, piece);
     note_put(quorum, blob, blob->have);
-    return blob_pace(quorum, piece.size, BLOB_HERE);
+    return blob_pace(quorum, piece.size);
 }
 
 void quorum_blob_use(struct quorum *quorum, struct now now, const struct blob_ref *ref)
@@ -494,7 +455,6 @@ void quorum_blob_use(struct quorum *quorum, struct now now, const struct blob_re
     quorum->now = now;
     if (blob != NULL) {
         blob->users++;
-        quorum->blobs.used++;
     }
 }
 
@@ -505,7 +465,6 @@ void quorum_blob_leave(struct quorum *quorum, struct now now, const struct blob_
     quorum->now = now;
     if (blob != NULL && blob->users > 0) {
         blob->users--;
-        quorum->blobs.used--;
         blob->keep_until_ns = MAX(blob->keep_until_ns, done ? now.ns + BLOB_KEEP_S * SECOND : 0);
         blob_wake(quorum, blob, now.ns);
     }
@@ -528,5 +487,5 @@ uint64_t quorum_blob_read(struct quorum *quorum, struct now now, const struct bl
                   blob != NULL && blob->wanted ? ERR_WOULD_BLOCK : ERR_NOT_FOUND,
                   (struct bytes){NULL, 0});
     }
-    return blob_pace(quorum, size, BLOB_HERE);
+    return blob_pace(quorum, size);
 }

@@ -60,8 +60,6 @@ struct blob {
     uint32_t asked_end;  /* Pieces before this one have been asked for. */
     uint64_t ahead;      /* Bit i: piece have + i is here already. */
     uint64_t heard_ns, ask_at_ns;
-    uint64_t copy; /* Pieces that are being copied past the loop, instead of asked for; 0: none. */
-    bool asks;     /* That has failed. */
     uint16_t askers[QUORUM_OWNERS_MAX]; /* Whom to tell once it is whole. */
     unsigned askers_count;
 
@@ -90,9 +88,6 @@ void blob_put(struct quorum *quorum, struct blob *blob, uint32_t index, struct b
 /* Put piece `index` once more. */
 void blob_put_at(struct quorum *quorum, const struct blob *blob, uint32_t index,
                  struct bytes stored);
-/* Have the next pieces copied from this member; then blob_copied is called. */
-void blob_copy(struct quorum *quorum, struct blob *blob, uint16_t member, uint32_t count,
-               bool urgent);
 /* Look at it on the next timer. */
 void blob_wake(struct quorum *quorum, struct blob *blob, uint64_t at_ns);
 /* How large piece `index` is. */
@@ -110,19 +105,12 @@ void blob_read(struct quorum *quorum, const struct blob *blob, uint32_t index,
                const struct blob_reader *reader);
 
 /* -- blob_pace.c */
-/* Whose loops handle a piece. */
-enum blob_loops { BLOB_HERE = 1, BLOB_FETCHED = 2 };
-/* So many bytes have been handled: return when the next may be, so that others are served. */
-uint64_t blob_pace(struct quorum *quorum, size_t size, enum blob_loops loops);
-/* The same for what is copied past the loops. `urgent`: small requests need not come before it. */
-uint64_t blob_pace_copy(struct quorum *quorum, size_t size, bool *urgent);
-/* Time has passed. */
-void blob_pace_beat(struct quorum *quorum);
+/* Charge `size` bytes to the rate limit for large values. Return the earliest time, in ns, at which
+ * the next piece may be handled. */
+uint64_t blob_pace(struct quorum *quorum, size_t size);
 
 /* -- blob_fetch.c */
 void blob_fetch(struct quorum *quorum, struct blob *blob, uint16_t sender);
-/* So many pieces have been copied; 0: that has failed. */
-void blob_copied(struct quorum *quorum, struct blob *blob, uint32_t count);
 /* All pieces are durable, or nobody has them: whoever waits goes on. */
 void blob_settled(struct quorum *quorum, struct blob *blob, bool whole);
 /* Go on with fetching and offering. Return when to look again. */

@@ -1,11 +1,9 @@
 /* quorum/blob_fetch.c - pieces of large values from member to member, and messages that wait for
  * them.
  *
- * Whoever lacks values has the shell copy their pieces past the loops of both members
- * (node/lane.h). Where that cannot be it asks, each member for a few pieces at a time: so it is
- * never sent more than it can take in, a connection carries other messages between them, and a cut
- * one costs a few pieces. Where a queue was too short for them all the same, only half as many are
- * asked for. */
+ * A node that lacks a value requests a few pieces at a time from one member. The window bounds what
+ * the node must buffer, lets other messages pass between pieces on the connection, and limits what
+ * a broken connection loses. The window is halved when the sender's queue drops a piece. */
 #include "quorum/blob.h"
 
 enum {
@@ -14,7 +12,6 @@ enum {
     OPEN_MAX = 32,  /* of all that one member was asked for. */
     HALVED_MAX = 5, /* Down to one. */
     MORE = 1024,    /* So many have to come until twice as many are tried again. */
-    COPIED = 16,    /* Pieces that are copied at once, past the loops. */
 };
 
 static const uint64_t SECOND = 1000000000, ANSWER_NS = 2000000000;
@@ -81,14 +78,6 @@ static void unask(struct quorum *quorum, struct blob *blob)
     blob->asked = 0;
 }
 
-static void set_wanted(struct quorum *quorum, struct blob *blob, bool wanted)
-{
-    if (blob->wanted != wanted) {
-        blob->wanted = wanted;
-        quorum->blobs.used += wanted ? 1 : -1U;
-    }
-}
-
 /* Nobody can be asked now. */
 static void give_up(struct quorum *quorum, struct blob *blob)
 {
@@ -96,32 +85,10 @@ static void give_up(struct quorum *quorum, struct blob *blob)
     unask(quorum, blob);
     blob->ask_at_ns = quorum->now.ns + SECOND;
     if (blob->whole) {
-        set_wanted(quorum, blob, false); /* Perhaps it can be read the next time. */
+        blob->wanted = false; /* Perhaps it can be read the next time. */
     } else if (!blob->stored) {
         blob_settled(quorum, blob, false);
     }
-}
-
-/* Have the next pieces copied past the loops of both members. The other one is told, so that it
- * knows that somebody still wants them. */
-static void copy(struct quorum *quorum, struct blob *blob, uint16_t member)
-{
-    uint64_t in_a_second = quorum->options.blob_bytes_per_second / blob->ref.piece_size;
-    uint32_t most = (uint32_t)MIN(MAX(in_a_second, (uint64_t)1), (uint64_t)COPIED);
-    uint32_t count = MIN(blob->pieces - blob->have, most);
-    uint8_t ref[BLOB_REF_SIZE];
-    bool urgent;
-
-    unask(quorum, blob); /* What is answered later was copied already, or is being copied. */
-    blob_ref_encode(&blob->ref, ref);
-    struct message message = {.type = MESSAGE_BLOB_ASK,
-                              .partition = blob->partition,
-                              .position = blob->have,
-                              .count_max = count,
-                              .blob = {ref, sizeof(ref)}};
-    send_message(quorum, member, &message);
-    blob->ask_at_ns = blob_pace_copy(quorum, (size_t)count * blob->ref.piece_size, &urgent);
-    blob_copy(quorum, blob, member, count, urgent);
 }
 
 /* Ask for the pieces that come next, as many as may be under way. */
@@ -129,9 +96,6 @@ static void ask(struct quorum *quorum, struct blob *blob)
 {
     uint16_t member = source_of(quorum, blob, blob->tries);
 
-    if (blob->copy != 0) {
-        return;
-    }
     /* The last space is the store's; and what is only offered is refused sooner. */
     if (!blob->whole && !room_here(quorum, blob->askers_count == 0)) {
         give_up(quorum, blob);
@@ -144,12 +108,6 @@ static void ask(struct quorum *quorum, struct blob *blob)
         give_up(quorum, blob);
         return;
     }
-    if (quorum->options.io.copy != NULL && !blob->whole && !blob->asks && blob->ahead == 0) {
-        if (blob->ask_at_ns <= quorum->now.ns) {
-            copy(quorum, blob, member);
-        }
-        return;
-    }
     if (blob->asked == 0 || blob->source != member) {
         unask(quorum, blob);
         blob->asked = ++quorum->blobs.ask_next;
@@ -159,15 +117,11 @@ static void ask(struct quorum *quorum, struct blob *blob)
     uint32_t end = blob->whole ? blob->mend_index + 1
                                : (uint32_t)MIN((uint64_t)blob->have + WINDOW, blob->pieces);
     while (blob->asked_end < end && blob->ask_at_ns <= quorum->now.ns && has_room(quorum, member)) {
-        blob->ask_at_ns = quorum_blob_turn(quorum, quorum->now);
-        if (blob->ask_at_ns > quorum->now.ns) {
-            return;
-        }
         uint32_t index = blob->asked_end++;
         if (blob->whole || (blob->ahead >> (index - blob->have) & 1) == 0) {
             send_about(quorum, member, MESSAGE_BLOB_ASK, blob, index,
                        blob->whole ? REFUSE_UNREADABLE : 0);
-            blob->ask_at_ns = blob_pace(quorum, blob->ref.piece_size, BLOB_FETCHED);
+            blob->ask_at_ns = blob_pace(quorum, blob->ref.piece_size);
             if (blob->open++ == 0) {
                 blob->asked_ns = blob->heard_ns = quorum->now.ns;
             }
@@ -179,11 +133,10 @@ static void ask(struct quorum *quorum, struct blob *blob)
 void blob_fetch(struct quorum *quorum, struct blob *blob, uint16_t sender)
 {
     if (!blob->wanted) {
-        set_wanted(quorum, blob, true);
+        blob->wanted = true;
         blob->sender = sender;
         blob->tries = 0;
         blob->ask_at_ns = 0;
-        blob->asks = false;
         blob_wake(quorum, blob, quorum->now.ns);
     }
 }
@@ -196,7 +149,7 @@ static bool is_complete(const struct blob *blob)
 /* When to look at it again, while it is being fetched. */
 static uint64_t fetch_next_ns(const struct quorum *quorum, const struct blob *blob)
 {
-    if (!blob->wanted || is_complete(blob) || blob->copy != 0) {
+    if (!blob->wanted || is_complete(blob)) {
         return UINT64_MAX;
     }
     if (blob->asked == 0) {
@@ -266,18 +219,6 @@ static void go_on(struct quorum *quorum, struct blob *blob)
     blob_wake(quorum, blob, MIN(fetch_next_ns(quorum, blob), blob->keep_until_ns));
 }
 
-void blob_copied(struct quorum *quorum, struct blob *blob, uint32_t count)
-{
-    quorum->stats.blob_pieces_fetched += count;
-    if (count > 0) {
-        go_on(quorum, blob);
-    } else {
-        blob->asks = true;
-        blob->ask_at_ns = 0;
-        blob_wake(quorum, blob, quorum->now.ns);
-    }
-}
-
 static void on_piece(struct quorum *quorum, struct blob *blob, const struct message *message)
 {
     struct bytes piece;
@@ -299,7 +240,7 @@ static void on_piece(struct quorum *quorum, struct blob *blob, const struct mess
     note_piece(quorum, blob);
     if (blob->whole) {
         blob_put_at(quorum, blob, blob->mend_index, message->piece);
-        set_wanted(quorum, blob, false);
+        blob->wanted = false;
         unask(quorum, blob);
         return;
     }
@@ -425,9 +366,6 @@ static void on_ask(struct quorum *quorum, uint16_t from, const struct message *m
         blob->spread_until_ns = quorum->now.ns + SILENCE_NS;
         /* It may have been replaced since its record was read. */
         blob->keep_until_ns = MAX(blob->keep_until_ns, quorum->now.ns + BLOB_GRACE_S * SECOND);
-    }
-    if (message->count_max > 0) {
-        return; /* It copies them by itself. */
     }
     if (blob != NULL && blob->whole && message->position < blob->pieces &&
         quorum->blobs.reads.count < READS_MAX) {
@@ -591,7 +529,7 @@ void blob_settled(struct quorum *quorum, struct blob *blob, bool whole)
 {
     struct list ready;
 
-    set_wanted(quorum, blob, false);
+    blob->wanted = false;
     unask(quorum, blob);
     for (unsigned i = 0; i < blob->askers_count; i++) {
         send_about(quorum, blob->askers[i], MESSAGE_BLOB_HAVE, blob, 0, whole ? 0 : REFUSE_BUSY);

@@ -23,25 +23,6 @@ bool blob_ref_decode(struct bytes payload, struct blob_ref *out)
            (out->size - 1) / out->piece_size < UINT32_MAX;
 }
 
-void blob_span_encode(const struct blob_span *span, uint8_t out[BLOB_SPAN_SIZE])
-{
-    blob_ref_encode(&span->ref, out);
-    be32_set(out + BLOB_REF_SIZE, span->first);
-    be32_set(out + BLOB_REF_SIZE + 4, span->count);
-}
-
-bool blob_span_decode(struct bytes in, struct blob_span *out)
-{
-    if (in.size != BLOB_SPAN_SIZE ||
-        !blob_ref_decode((struct bytes){in.data, BLOB_REF_SIZE}, &out->ref)) {
-        return false;
-    }
-    out->first = be32_at(in.data + BLOB_REF_SIZE);
-    out->count = be32_at(in.data + BLOB_REF_SIZE + 4);
-    uint64_t pieces = (out->ref.size - 1) / out->ref.piece_size + 1;
-    return out->count > 0 && (uint64_t)out->first + out->count <= pieces;
-}
-
 bool blob_ref_fits(bool large, struct bytes payload)
 {
     struct blob_ref ref;

@@ -15,28 +15,18 @@ enum {
     BLOB_GRACE_S = 5, /* and what was replaced for those who have begun to read it. */
     BLOB_TICK_NS = 1000000,
     BLOB_OWED_MAX = 8 * 1024 * 1024, /* Written, and not durable: then pieces come slowly. */
-    BLOB_SMALL_MIN = 4,              /* So many small requests in a second make pieces rare. */
     BLOB_CREDIT_NS = 5000000, /* What a late timer has missed may be made up for, as far as this. */
 };
 
 /* Large values: see quorum/blob.h. */
 struct blobs {
-    struct map all;                    /* By the beginning of the id. */
-    struct map reads;                  /* Id of a read -> who wants the piece. */
-    struct list busy;                  /* Something is still to be done for them. */
-    uint64_t at_ns;                    /* When to look at those. */
-    uint64_t paced_ns;                 /* When the next piece may be handled. */
-    struct yield yield;                /* Beats while pieces are. */
-    unsigned used;                     /* Values that are being written, read or fetched. */
-    uint64_t small_ns[BLOB_SMALL_MIN]; /* The last small requests that were served meanwhile. */
-    unsigned small_next;
-    uint64_t waits_ns;  /* Since when a piece that is due waits for small requests; 0: none does. */
-    uint64_t began_ns;  /* When pieces came after a second without any. */
-    uint64_t copied_ns; /* When the next ones may be copied past the loop; */
-    size_t copied_free; /* so many bytes before others who wait for the processor. */
-    size_t free;        /* So many bytes are handled before the first rest. */
-    size_t unkept;      /* Bytes of pieces that no sync has been asked for, */
-    size_t owed;        /* and those which none has made durable yet. */
+    struct map all;    /* By the beginning of the id. */
+    struct map reads;  /* Id of a read -> who wants the piece. */
+    struct list busy;  /* Something is still to be done for them. */
+    uint64_t at_ns;    /* When to look at those. */
+    uint64_t paced_ns; /* When the next piece may be handled. */
+    size_t unkept;     /* Bytes of pieces that no sync has been asked for, */
+    size_t owed;       /* and those which none has made durable yet. */
     uint64_t read_next, ask_next;
     struct parking parked; /* Messages that name values which are being fetched. */
     uint64_t held_ns;      /* When those who wait for these were last given more time. */
@@ -59,8 +49,6 @@ void blob_on_all_found(struct quorum *quorum);
 void blob_on_named(struct quorum *quorum, struct bytes key, const struct object *object);
 void blob_on_durable(struct quorum *quorum, uint64_t id);
 void blob_on_read(struct quorum *quorum, uint64_t id, enum err err, struct bytes stored);
-/* A request was served here; `large`: for a large value, which waits for no other. */
-void blobs_on_request(struct quorum *quorum, bool large);
 void blob_on_message(struct quorum *quorum, uint16_t from, const struct message *message);
 /* A member can be reached again: what it was offered may have been lost on its way; `fresh`: what
  * it was asked for as well. */
@@ -69,8 +57,6 @@ void blobs_on_member(struct quorum *quorum, uint16_t member, bool fresh);
 uint32_t blob_holders(const struct quorum *quorum, uint16_t partition, const struct op *op);
 /* All large values that the message names are here. Else it is handled later, or dropped. */
 bool blob_passes(struct quorum *quorum, uint16_t from, const struct message *message);
-/* Bytes of pieces that may be handled in a second, as things are. */
-uint64_t blobs_speed(const struct quorum *quorum);
 uint64_t blobs_deadline_ns(const struct quorum *quorum);
 void blobs_on_timer(struct quorum *quorum);
 /* This process stood still for so long. */

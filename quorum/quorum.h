@@ -74,7 +74,6 @@ enum touch {
 enum {
     BLOB_ID_SIZE = 16,
     BLOB_REF_SIZE = 29,
-    BLOB_SPAN_SIZE = BLOB_REF_SIZE + 8,
     BLOB_PIECE_MAX = 64 * 1024,
 };
 
@@ -85,19 +84,9 @@ struct blob_ref {
     uint32_t piece_size; /* All have it but the last. */
 };
 
-/* Pieces of one in a row. */
-struct blob_span {
-    struct blob_ref ref;
-    uint32_t first, count;
-};
-
 void blob_ref_encode(const struct blob_ref *ref, uint8_t out[BLOB_REF_SIZE]);
 /* Return false for anything that it would not have written. */
 MUST_CHECK bool blob_ref_decode(struct bytes payload, struct blob_ref *out);
-/* Reference, first u32, count u32. */
-void blob_span_encode(const struct blob_span *span, uint8_t out[BLOB_SPAN_SIZE]);
-/* Return false where the value has no such pieces. */
-MUST_CHECK bool blob_span_decode(struct bytes in, struct blob_span *out);
 /* What is said to be one is one. */
 bool blob_ref_fits(bool large, struct bytes payload);
 /* The reference that a version holds; false: its payload is the value, or is not here. */
@@ -254,11 +243,6 @@ struct quorum_io {
      * id alone, without the number of a piece, is answered ERR_NOT_FOUND once all that was put of
      * it is durable, which a commit does not say. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
-    /* Have a member's pieces copied into our blob family, past the loops of both: answered as a
-     * read, OK once all are there as if they had been put, or an error. NULL: that cannot be.
-     * `urgent`: who waits for the processor need not come before it. */
-    void (*copy)(void *context, uint64_t id, uint16_t member, const struct blob_span *span,
-                 bool urgent);
     /* Answers quorum_blob_read: a piece; ERR_WOULD_BLOCK: it is being fetched, ask again;
      * ERR_CORRUPT or ERR_NOT_FOUND: the value is not here any more. And quorum_blob_spread: OK. */
     void (*piece)(void *context, uint64_t token, enum err err, struct bytes piece);
@@ -355,7 +339,7 @@ struct quorum_stats {
     uint64_t sloppy_writes;  /* Done with the help of fallbacks. */
     uint64_t stamps_read;    /* Keys that were read for the timestamp of an MSET. */
     uint64_t stamps_refused; /* Writes that an owner refused because theirs was too old. */
-    uint64_t blobs, blob_messages_waiting, blob_pieces_fetched, blob_speed; /* Large values. */
+    uint64_t blobs, blob_messages_waiting, blob_pieces_fetched; /* Large values. */
 };
 
 /* In the meta family while an owner may lack a fold of this node's counters (fold.c): the next
@@ -575,12 +559,6 @@ bool quorum_idle(const struct quorum *quorum);
  * no room for it. `out` names it. */
 MUST_CHECK bool quorum_blob_new(struct quorum *quorum, struct now now, uint64_t size,
                                 uint32_t piece_size, struct bytes key, struct blob_ref *out);
-/* When a piece that is due may be handled: now, or a moment later, since a small request is under
- * way here. What is due begins when something wakes the loop: so pieces would begin together with
- * small requests, and hold up their answers. */
-uint64_t quorum_blob_turn(struct quorum *quorum, struct now now);
-/* Small requests need not come before its pieces: there have been next to none meanwhile. */
-bool quorum_blob_is_urgent(const struct quorum *quorum);
 /* Whether the disk still has room for its next piece. */
 bool quorum_blob_has_room(const struct quorum *quorum);
 /* Write its next piece. Return when the one after it may come, in ns: others are served meanwhile.

@@ -252,23 +252,6 @@ static void on_repair(struct quorum *quorum, uint16_t from, const struct message
     replica_ack(quorum, from, repair, sequence);
 }
 
-/* Tell a read by what there is, and a write by what it brings. */
-static void note_request(struct quorum *quorum, const struct message *message,
-                         const struct object *object)
-{
-    bool asks = message->type == MESSAGE_ASK;
-    const struct version *versions = asks ? object->versions : message->versions;
-    uint32_t count = asks ? object->versions_count : message->versions_count;
-    bool large = false;
-
-    for (uint32_t i = 0; i < count; i++) {
-        large = large || (versions[i].flags & VERSION_LARGE) != 0;
-    }
-    if (!asks || message->payloads) {
-        blobs_on_request(quorum, large);
-    }
-}
-
 void replica_on_message(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     struct object object;
@@ -303,7 +286,6 @@ void replica_on_message(struct quorum *quorum, uint16_t from, const struct messa
     if (result == LOAD_WAITING) {
         return;
     }
-    note_request(quorum, message, &object);
     if (message->type == MESSAGE_ASK) {
         on_ask(quorum, from, message, &object, sequence);
     } else if (message->type == MESSAGE_DELTA) {

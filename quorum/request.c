@@ -164,7 +164,6 @@ void request_finish(struct quorum *quorum, struct request *request, enum outcome
     quorum->stats.no_quorum += outcome == OUTCOME_NO_QUORUM;
     quorum->stats.uncertain += outcome == OUTCOME_UNCERTAIN;
     quorum->stats.busy += outcome == OUTCOME_BUSY;
-    blobs_on_request(quorum, request->op.large || result->large);
     if (request->from != QUORUM_MEMBER_NONE) {
         struct message message = {
             .type = MESSAGE_RESULT,

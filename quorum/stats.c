@@ -39,7 +39,6 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     out->waiting_durable = quorum->durable_waiting;
     out->blobs = quorum->blobs.all.count;
     out->blob_messages_waiting = quorum->blobs.parked.count;
-    out->blob_speed = blobs_speed(quorum);
     out->log_segments = quorum->segments.count;
     hints_stats(quorum, out);
     average_ttl(quorum, out->ttl_ms);

@@ -10,7 +10,7 @@ if(TARGET ringfort)
   set_tests_properties(bench_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
   busy(20 bench_smoke bench_large_smoke)
 
-  add_executable(paced paced.c ${CMAKE_SOURCE_DIR}/node/timeslice.c)
+  add_executable(paced paced.c)
   target_link_libraries(paced rf_base)
   # Preloaded into a node, beside any sanitizer, so without one of its own.
   add_library(stall MODULE stall.c)

@@ -8,7 +8,6 @@
  * paced SECONDS RATE CONNECTIONS KEYS READ_PERCENT VALUE_SIZE PORT...
  * CONNECTIONS are those to each port. Standard output: one struct sample per request, in the order
  * in which they ended. The clock is CLOCK_MONOTONIC. Numbers are this machine's. */
-#include "node/timeslice.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -260,7 +259,6 @@ int main(int argc, char **argv)
 {
     struct load load = {.epoll = epoll_create1(EPOLL_CLOEXEC)};
 
-    timeslice_shorten(); /* What it waits for the processor itself is no latency of the nodes. */
     if (argc < 8 || argc > 7 + PORTS_MAX) {
         (void)fprintf(
             stderr, "usage: paced SECONDS RATE CONNECTIONS KEYS READ_PERCENT VALUE_SIZE PORT...\n");

@@ -117,8 +117,6 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
     case EFFECT_PAGE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_DIAL:
-    case EFFECT_PEER_LANE:
-    case EFFECT_DISK_COPY:
         return; /* Nobody is there, and silence is an answer. */
     }
 }

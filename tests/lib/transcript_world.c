@@ -105,8 +105,6 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
     case EFFECT_PAGE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_UDP: /* Switched off: the stories are of connections. */
-    case EFFECT_PEER_LANE:
-    case EFFECT_DISK_COPY: /* And pieces go by them, too. */
         return true;
     case EFFECT_PEER_DIAL:
         world_net_dial(world, index, effect->member);

@@ -22,8 +22,6 @@ struct sim_request {
     enum storage_family family;
     struct bytes key;
     struct storage_range range;
-    unsigned from; /* Of a copy: whose pieces; `key` is the span. */
-    bool is_copy;
     struct arena arena;
     enum err err;
     struct buf value;
@@ -68,41 +66,6 @@ static void request_free(struct sim *sim, struct sim_request *request)
     mem_free(request);
 }
 
-/* Pieces of a large value, from the other node's disk to this one's. */
-static enum err copy_pieces(struct sim *sim, const struct sim_request *request)
-{
-    const struct sim_node *from = &sim->nodes[request->from], *to = &sim->nodes[request->index];
-    uint8_t key[BLOB_PIECE_KEY_SIZE];
-    enum err err = from->core != NULL && !sim->net.blocked[request->from][request->index] &&
-                           !sim->net.blocked[request->index][request->from]
-                       ? OK
-                       : ERR_IO;
-    struct blob_span span;
-    struct bytes piece;
-    struct buf stored;
-
-    bool is_span = blob_span_decode(request->key, &span);
-    ASSERT(is_span);
-    buf_init(&stored, DISK_VALUE_MAX);
-    memcpy(key, span.ref.id, BLOB_ID_SIZE);
-    for (uint32_t i = 0; err == OK && i < span.count; i++) {
-        be32_set(key + BLOB_ID_SIZE, span.first + i);
-        buf_clear(&stored);
-        err = storage_get(from->storage, STORAGE_BLOB, (struct bytes){key, sizeof(key)},
-                          STORAGE_TIER_ALL, &stored);
-        if (err == OK && !blob_piece_check(&span.ref, span.first + i, buf_bytes(&stored), &piece)) {
-            err = ERR_CORRUPT;
-        }
-        if (err == OK) {
-            storage_put(to->storage, STORAGE_BLOB, (struct bytes){key, sizeof(key)},
-                        buf_bytes(&stored));
-        }
-    }
-    buf_release(&stored);
-    sim_mark(sim, err == OK ? MARK_COPIED : MARK_COPY_FAILED);
-    return err;
-}
-
 /* Do what was asked for. */
 static void request_do(struct sim *sim, struct sim_request *request)
 {
@@ -110,8 +73,6 @@ static void request_do(struct sim *sim, struct sim_request *request)
     if (sim->now_ns < node->read_error_until_ns) {
         sim_mark(sim, MARK_READ_ERROR);
         request->err = ERR_IO;
-    } else if (request->is_copy) {
-        request->err = copy_pieces(sim, request);
     } else if (request->is_scan) {
         request->err = storage_scan(node->storage, &request->range, &request->arena,
                                     &request->entries, &request->entries_count, &request->more);
@@ -196,19 +157,6 @@ void disk_scan(struct sim *sim, unsigned index, const struct effect *effect)
     request->range.from = arena_copy_bytes(&request->arena, effect->range.from);
     request->range.to = arena_copy_bytes(&request->arena, effect->range.to);
     request_begin(sim, request, true);
-}
-
-void disk_fetch(struct sim *sim, unsigned index, const struct effect *effect)
-{
-    struct sim_request *request = request_new(sim, index, effect);
-    request->is_copy = true;
-    request->key = arena_copy_bytes(&request->arena, effect->bytes);
-    while (strcmp(sim->nodes[request->from].address, effect->text) != 0) {
-        request->from++;
-        ASSERT(request->from < SIM_NODES_MAX);
-    }
-    sim_after(sim, &request->event,
-              slowed(sim, &sim->nodes[index], delay_draw(&sim->swarm.disk_read, &sim->prng)));
 }
 
 static void sync_begin(struct sim *sim, struct sim_node *node)

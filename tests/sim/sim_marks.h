@@ -49,8 +49,6 @@
     X(DISK_MISS, "read from beyond memory")                                                        \
     X(READ_ERROR, "disk read failed")                                                              \
     X(READ_CORRUPT, "disk read returned damaged bytes")                                            \
-    X(COPIED, "pieces of a large value were copied past the loops")                                \
-    X(COPY_FAILED, "they could not be copied, and were asked for")                                 \
     X(ROT, "a bit of a stored record flipped")                                                     \
     X(VANISH, "a stored record vanished")                                                          \
     X(ROT_HEALED, "a damaged partition was healed")                                                \

@@ -147,9 +147,6 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
     case EFFECT_DISK_READ:
         disk_read(sim, node->index, effect);
         break;
-    case EFFECT_DISK_COPY:
-        disk_fetch(sim, node->index, effect);
-        break;
     case EFFECT_DISK_SCAN:
         disk_scan(sim, node->index, effect);
         break;
@@ -172,7 +169,6 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
     case EFFECT_PAGE:
     case EFFECT_CLIENT_HEIR:
     case EFFECT_PEER_LISTEN: /* Every node here has its port. */
-    case EFFECT_PEER_LANE:   /* Nobody dials any: disk_fetch needs none. */
         break;
     case EFFECT_STOPPED:
         return STOPPED;
@@ -437,7 +433,6 @@ void node_start(struct sim *sim, unsigned index)
     }
     sim_after(sim, &node->events->stats, 1000000000);
     struct event start = {.type = EVENT_START,
-                          .on = sim->swarm.copies,
                           .seed = (const uint8_t *)seed,
                           .anchor = disk_anchor(sim, index),
                           .witness = disk_witness(sim, index),

@@ -96,7 +96,6 @@ void disk_init(struct sim *sim, unsigned index);
 void disk_release(struct sim *sim, unsigned index);
 void disk_read(struct sim *sim, unsigned index, const struct effect *effect);
 void disk_scan(struct sim *sim, unsigned index, const struct effect *effect);
-void disk_fetch(struct sim *sim, unsigned index, const struct effect *effect);
 /* Returns false when the commit failed: the process must end without carrying out anything more. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect *effect);
 /* The node is down: lose something. Return what came of it: FORGET_ANCHOR instead of FORGET_COPY

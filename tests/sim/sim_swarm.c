@@ -231,7 +231,6 @@ static void draw_larges(struct swarm *swarm, enum aim aim)
     swarm->large_value_bytes = PICK(&prng, 8, 20, 1 << 20, 1 << 20, 1 << 20, 1 << 20);
     if (aim == AIM_LARGE) {
         swarm->large_value_bytes = PICK(&prng, 8, 20);
-        swarm->copies = prng_chance(&prng, 2);
     } else if (swarm->keys[KEY_COUNTER] > 0) {
         swarm->large_value_bytes = 1 << 20; /* What is large is no number. */
     }

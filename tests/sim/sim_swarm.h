@@ -114,7 +114,6 @@ struct swarm {
     uint64_t large_value_bytes; /* From this size on a value is kept in pieces. */
     bool secret;
     uint64_t moves_gap_ns; /* Owners change, and nodes learn of it, after this; 0: never. */
-    bool copies;           /* Large values go from node to node past the loops. */
     bool log_small;        /* The log is cut early: a full sync repairs what it no longer names. */
     uint32_t transfer_chunk_keys;
     uint32_t retire_actors; /* So many that are no more may stay in clocks; 0: all. */

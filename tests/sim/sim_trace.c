@@ -31,17 +31,26 @@ static const char *const EVENT_NAMES[] = {
 };
 
 static const char *const EFFECT_NAMES[] = {
-    [EFFECT_CLIENT_SEND] = "client send",   [EFFECT_CLIENT_CLOSE] = "client close",
-    [EFFECT_CLIENT_PAUSE] = "client pause", [EFFECT_CLIENT_HEIR] = "client heir",
-    [EFFECT_PEER_DIAL] = "peer dial",       [EFFECT_PEER_SEND] = "peer send",
-    [EFFECT_PEER_CLOSE] = "peer close",     [EFFECT_DISK_READ] = "disk read",
-    [EFFECT_DISK_SCAN] = "disk scan",       [EFFECT_DISK_COPY] = "disk copy",
-    [EFFECT_DISK_PUT] = "disk put",         [EFFECT_DISK_DELETE] = "disk delete",
-    [EFFECT_DISK_COMMIT] = "disk commit",   [EFFECT_LOG] = "log",
-    [EFFECT_STOPPED] = "stopped",           [EFFECT_FATAL] = "fatal",
-    [EFFECT_DISK_DAMAGED] = "disk damaged", [EFFECT_PAGE] = "page",
-    [EFFECT_PEER_LISTEN] = "peer listen",   [EFFECT_PEER_UDP] = "peer datagram",
-    [EFFECT_PEER_LANE] = "peer lane",       [EFFECT_JOIN] = "join",
+    [EFFECT_CLIENT_SEND] = "client send",
+    [EFFECT_CLIENT_CLOSE] = "client close",
+    [EFFECT_CLIENT_PAUSE] = "client pause",
+    [EFFECT_CLIENT_HEIR] = "client heir",
+    [EFFECT_PEER_DIAL] = "peer dial",
+    [EFFECT_PEER_SEND] = "peer send",
+    [EFFECT_PEER_CLOSE] = "peer close",
+    [EFFECT_DISK_READ] = "disk read",
+    [EFFECT_DISK_SCAN] = "disk scan",
+    [EFFECT_DISK_PUT] = "disk put",
+    [EFFECT_DISK_DELETE] = "disk delete",
+    [EFFECT_DISK_COMMIT] = "disk commit",
+    [EFFECT_LOG] = "log",
+    [EFFECT_STOPPED] = "stopped",
+    [EFFECT_FATAL] = "fatal",
+    [EFFECT_DISK_DAMAGED] = "disk damaged",
+    [EFFECT_PAGE] = "page",
+    [EFFECT_PEER_LISTEN] = "peer listen",
+    [EFFECT_PEER_UDP] = "peer datagram",
+    [EFFECT_JOIN] = "join",
 };
 
 /* What goes into the hash beside the bytes; no padding, so every byte is set. */

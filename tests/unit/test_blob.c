@@ -11,148 +11,38 @@ enum { PIECE = 64 * 1024, MB = 1024 * 1024 };
 
 static const uint64_t MS = 1000000, SECOND = 1000000000;
 static struct quorum quorum;
-static enum blob_loops loops;
 
 static void begin(void)
 {
-    loops = BLOB_HERE;
     quorum = (struct quorum){.now.ns = SECOND, .options.blob_bytes_per_second = (uint64_t)64 * MB};
     blobs_init(&quorum);
-    quorum.blobs.used = 1;
 }
 
-/* Time passes, and timers come so late. */
-static void pass(uint64_t until_ns, uint64_t late_ns)
+/* Handle pieces for a second, each as early as it is allowed. Return the megabytes. */
+static uint64_t handled_mb(void)
 {
-    while (blobs_deadline_ns(&quorum) <= until_ns) {
-        quorum.now.ns = blobs_deadline_ns(&quorum) + late_ns;
-        blobs_on_timer(&quorum);
-    }
-    quorum.now.ns = MAX(quorum.now.ns, until_ns);
-}
-
-enum requests { SMALL, LARGE, NONE };
-
-/* Handle pieces for a second, each when it may be, while requests are served every 10 ms. Return
- * the megabytes. */
-static uint64_t handled_mb(enum requests requests, uint64_t late_ns)
-{
-    uint64_t end_ns = quorum.now.ns + SECOND, request_ns = quorum.now.ns, size = 0;
+    uint64_t end_ns = quorum.now.ns + SECOND, size = 0;
 
     while (quorum.now.ns < end_ns) {
-        uint64_t next_ns = blob_pace(&quorum, PIECE, loops);
-        for (; requests != NONE && request_ns <= next_ns; request_ns += 10 * MS) {
-            pass(request_ns, late_ns);
-            blobs_on_request(&quorum, requests == LARGE);
-        }
-        pass(next_ns, late_ns);
+        quorum.now.ns = blob_pace(&quorum, PIECE);
         size += PIECE;
     }
     return size / MB;
 }
 
-TEST(a_single_megabyte_goes_at_once)
+TEST(pieces_are_handled_at_the_configured_rate)
 {
     begin();
-    for (unsigned i = 0; i < MB / PIECE; i++) {
-        ck_assert_uint_eq(blob_pace(&quorum, PIECE, BLOB_HERE), SECOND);
-    }
-    ck_assert_uint_gt(blob_pace(&quorum, PIECE, BLOB_HERE), SECOND);
+    ck_assert_uint_eq(handled_mb(), 64);
+    quorum.now.ns += 60 * SECOND; /* Idle time earns no more than a short burst. */
+    ck_assert_uint_eq(handled_mb(), 64);
 }
 
-TEST(alone_they_are_as_fast_as_they_may)
+TEST(a_disk_that_is_behind_slows_pieces_down)
 {
     begin();
-    (void)handled_mb(NONE, 0);
-    ck_assert_uint_le(handled_mb(NONE, (YIELD_LATE_MS + 1) * MS), 64);
-    ck_assert_uint_ge(handled_mb(LARGE, (YIELD_LATE_MS + 1) * MS), 60);
-}
-
-TEST(beside_small_requests_they_are_rare)
-{
-    begin();
-    for (unsigned i = 0; i < 3; i++) {
-        (void)handled_mb(SMALL, 0);
-    }
-    ck_assert_uint_eq(handled_mb(SMALL, 0), 16);
-    (void)handled_mb(NONE, 0);
-    ck_assert_uint_ge(handled_mb(NONE, 0), 63);
-}
-
-TEST(what_is_fetched_counts_twice_beside_small_requests)
-{
-    begin();
-    loops = BLOB_FETCHED;
-    for (unsigned i = 0; i < 3; i++) {
-        (void)handled_mb(SMALL, 0);
-    }
-    ck_assert_uint_eq(handled_mb(SMALL, 0), 8);
-    (void)handled_mb(NONE, 0);
-    ck_assert_uint_ge(handled_mb(NONE, 0), 63);
-}
-
-TEST(copies_beside_small_requests_are_slower_and_none_is_urgent)
-{
-    bool urgent;
-
-    begin();
-    quorum.options.blob_bytes_per_second = (uint64_t)512 * MB;
-    ck_assert_uint_le(blob_pace_copy(&quorum, MB, &urgent), SECOND + 2 * MS);
-    ck_assert(urgent);
-    (void)handled_mb(SMALL, 0);
-    (void)handled_mb(SMALL, 0);
-    (void)blob_pace_copy(&quorum, MB, &urgent); /* The first one after a second without any. */
-    ck_assert(urgent);
-    ck_assert_uint_ge(blob_pace_copy(&quorum, (size_t)31 * MB, &urgent),
-                      quorum.now.ns + SECOND - MS);
-    ck_assert(!urgent);
-}
-
-TEST(pieces_are_urgent_until_small_requests_meet_them)
-{
-    begin();
-    (void)handled_mb(NONE, 0);
-    ck_assert(quorum_blob_is_urgent(&quorum));
-    (void)handled_mb(SMALL, 0);
-    ck_assert(!quorum_blob_is_urgent(&quorum));
-    (void)handled_mb(NONE, 0);
-    ck_assert(quorum_blob_is_urgent(&quorum));
-}
-
-TEST(small_requests_that_meet_none_slow_none_down)
-{
-    begin();
-    quorum.blobs.used = 0;
-    ck_assert_uint_ge(handled_mb(SMALL, 0), 60);
-}
-
-TEST(a_late_loop_makes_them_rarer_and_never_stops_them)
-{
-    begin();
-    (void)handled_mb(SMALL, (YIELD_LATE_MS + 1) * MS);
-    uint64_t mb = handled_mb(SMALL, (YIELD_LATE_MS + 1) * MS);
-    ck_assert_uint_ge(mb, 2);
-    ck_assert_uint_le(mb, 4);
-    ck_assert_uint_eq(blobs_speed(&quorum) / 100000, 32);
-}
-
-/* Until it has had its answer, or 3 ms have passed; then the next one. */
-TEST(a_piece_waits_for_a_small_request_that_is_under_way)
-{
-    begin();
-    (void)handled_mb(SMALL, 0);
-    ck_assert_uint_eq(quorum_blob_turn(&quorum, quorum.now), quorum.now.ns);
-    quorum.requests.count = 1;
-    for (unsigned i = 0; i < 2; i++) {
-        uint64_t begin_ns = quorum.now.ns;
-        while (quorum_blob_turn(&quorum, quorum.now) > quorum.now.ns) {
-            quorum.now.ns = quorum_blob_turn(&quorum, quorum.now);
-        }
-        ck_assert_uint_eq(quorum.now.ns - begin_ns, 3 * MS);
-    }
-    ck_assert_uint_gt(quorum_blob_turn(&quorum, quorum.now), quorum.now.ns);
-    quorum.requests.count = 0;
-    ck_assert_uint_eq(quorum_blob_turn(&quorum, quorum.now), quorum.now.ns);
+    quorum.blobs.owed = BLOB_OWED_MAX + 1;
+    ck_assert_uint_le(handled_mb(), 3);
 }
 
 /* -- Asking a member for the pieces of many values. */
@@ -200,21 +90,6 @@ static void on_put_piece(void *context, struct bytes key, struct bytes checksum,
     ck_assert_uint_eq(checksum.size + piece.size, 9); /* Of one byte. */
 }
 
-/* The last pieces that were to be copied past the loops. */
-static bool can_copy;
-static uint64_t copying;
-static struct blob_span copied;
-
-static void on_copy(void *context, uint64_t id, uint16_t member, const struct blob_span *span,
-                    bool urgent)
-{
-    (void)context;
-    ck_assert_uint_eq(member, SOURCE);
-    ck_assert(urgent); /* Nobody else is there. */
-    copying = id;
-    copied = *span;
-}
-
 /* Whoever asks whether a value is durable. */
 static uint64_t keeping;
 
@@ -239,11 +114,8 @@ static void begin_fetching(void)
     quorum.members = members;
     quorum.holders = &holders;
     quorum.options.blob_bytes_per_second = (uint64_t)1024 * MB;
-    quorum.options.io = (struct quorum_io){.send = on_send,
-                                           .put = on_put,
-                                           .put_piece = on_put_piece,
-                                           .read = on_read,
-                                           .copy = can_copy ? on_copy : NULL};
+    quorum.options.io = (struct quorum_io){
+        .send = on_send, .put = on_put, .put_piece = on_put_piece, .read = on_read};
     for (unsigned i = 0; i < VALUES; i++) {
         refs[i] = (struct blob_ref){.size = PIECES, .piece_size = 1, .id = {(uint8_t)i}};
         blob_fetch(&quorum, blob_take(&quorum, &refs[i], 0), SOURCE);
@@ -299,72 +171,6 @@ TEST(a_member_is_asked_for_a_few_pieces_of_all_values_at_once)
     answer(0);
     blobs_on_timer(&quorum);
     ck_assert_uint_eq(asked.open, 32 + PIECES - 1);
-}
-
-TEST(what_cannot_be_copied_past_the_loops_is_asked_for)
-{
-    can_copy = true;
-    begin_fetching();
-    ck_assert_uint_eq(copied.first, 0);
-    ck_assert_uint_eq(copied.count, PIECES);
-    asked.open = 0;
-    blob_on_read(&quorum, copying, ERR_IO, (struct bytes){NULL, 0});
-    blobs_on_timer(&quorum);
-    ck_assert_uint_eq(asked.open, PIECES);
-}
-
-TEST(what_was_copied_is_here)
-{
-    can_copy = true;
-    begin_fetching();
-    quorum.sequence = 1;
-    asked.open = 0;
-    blob_on_read(&quorum, copying, OK, (struct bytes){NULL, 0});
-    blobs_on_timer(&quorum);
-    ck_assert_uint_eq(asked.open, 0);
-    ck_assert_uint_eq(blob_find(&quorum, &copied.ref)->have, PIECES);
-}
-
-/* Its source goes away, and names it once more when it is back. */
-TEST(what_is_copied_is_not_asked_for_as_well)
-{
-    const uint8_t last = VALUES - 1;
-
-    can_copy = true;
-    begin_fetching();
-    blob_on_read(&quorum, copying, ERR_IO, (struct bytes){NULL, 0});
-    blobs_on_timer(&quorum);
-    ck_assert_uint_eq(copied.ref.id[0], last);
-    answer_from(last, 1, 2);
-    quorum.members[SOURCE].live = false;
-    blobs_on_timer(&quorum);
-    quorum.members[SOURCE].live = true;
-    blob_fetch(&quorum, blob_find(&quorum, &refs[last]), SOURCE);
-    blobs_on_timer(&quorum);
-    answer_from(last, 0, 1);
-    ck_assert_uint_eq(copied.first, 2);
-    answer_from(last, 2, 4); /* Too late. */
-    quorum.sequence = 1;
-    blob_on_read(&quorum, copying, OK, (struct bytes){NULL, 0});
-    ck_assert_uint_eq(blob_find(&quorum, &refs[last])->have, PIECES);
-}
-
-/* Some of the pieces may have come, and nobody else deletes them. */
-TEST(what_a_failed_copy_has_left_is_deleted)
-{
-    can_copy = true;
-    begin_fetching();
-    quorum.members[SOURCE].live = false;
-    blob_on_read(&quorum, copying, ERR_IO, (struct bytes){NULL, 0});
-    deleted = 0;
-    for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
-        quorum.now.ns += SECOND;
-        quorum.durable = quorum.sequence;
-        blobs_on_timer(&quorum);
-    }
-    quorum.members[SOURCE].live = true;
-    ck_assert_ptr_null(blob_find(&quorum, &refs[VALUES - 1]));
-    ck_assert_uint_eq(deleted, PIECES);
 }
 
 TEST(half_as_many_once_some_were_lost)
@@ -507,16 +313,8 @@ TEST(what_a_batch_says_of_a_value_needs_none_that_is_not_durable)
     ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
 }
 
-UNIT_MAIN(a_single_megabyte_goes_at_once, alone_they_are_as_fast_as_they_may,
-          beside_small_requests_they_are_rare, what_is_fetched_counts_twice_beside_small_requests,
-          copies_beside_small_requests_are_slower_and_none_is_urgent,
-          pieces_are_urgent_until_small_requests_meet_them,
-          small_requests_that_meet_none_slow_none_down,
-          a_late_loop_makes_them_rarer_and_never_stops_them,
-          a_piece_waits_for_a_small_request_that_is_under_way,
+UNIT_MAIN(pieces_are_handled_at_the_configured_rate, a_disk_that_is_behind_slows_pieces_down,
           a_member_is_asked_for_a_few_pieces_of_all_values_at_once,
-          what_cannot_be_copied_past_the_loops_is_asked_for, what_was_copied_is_here,
-          what_is_copied_is_not_asked_for_as_well, what_a_failed_copy_has_left_is_deleted,
           half_as_many_once_some_were_lost, a_disk_that_gets_full_meanwhile_takes_no_more_pieces,
           a_value_that_a_record_names_is_whole_once_it_was_fetched,
           what_nothing_names_any_more_stays_while_it_is_fetched,

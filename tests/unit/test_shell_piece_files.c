@@ -53,18 +53,6 @@ int close(int fd)
     return (int)syscall(SYS_close, fd);
 }
 
-/* What leaves the system's memory: up to here, of any file. */
-static atomic_ullong forgotten_end;
-
-int posix_fadvise(int fd, off_t from, off_t size, int advice)
-{
-    (void)fd;
-    if (advice == POSIX_FADV_DONTNEED) {
-        forgotten_end = MAX(forgotten_end, (unsigned long long)(from + size));
-    }
-    return 0;
-}
-
 static void on_wake(void *context)
 {
     if (piece_files_kept(&files, &told)) {
@@ -185,26 +173,6 @@ TEST(pieces_are_read_as_they_were_written_in_any_order)
     keep(1); /* Of a value that is gone. */
     expect_piece(1, 0, ERR_NOT_FOUND);
     ck_assert_uint_eq(atomic_load(&files.bytes), 0);
-    teardown();
-}
-
-TEST(what_is_durable_leaves_the_memory_that_small_requests_need)
-{
-    setup();
-    atomic_store(&files.is_urgent, true); /* Nobody asks for small values. */
-    write_piece(1, 0);
-    keep(1);
-    ck_assert_uint_eq(forgotten_end, 0);
-    atomic_store(&files.is_urgent, false);
-    write_piece(1, 40);
-    ck_assert_uint_eq(forgotten_end, 0);
-    keep(1);
-    ck_assert_uint_ge(forgotten_end, 40 * PIECE_FILE_STRIDE + PIECE);
-    forgotten_end = 0;
-    keep(1); /* Nothing was written since. */
-    ck_assert_uint_eq(forgotten_end, 0);
-    remove_value(1);
-    keep(1);
     teardown();
 }
 
@@ -403,7 +371,6 @@ int main(void)
 {
     const TTest *const tests[] = {
         pieces_are_read_as_they_were_written_in_any_order,
-        what_is_durable_leaves_the_memory_that_small_requests_need,
         a_start_deletes_values_that_the_store_does_not_know,
         a_start_forgets_values_whose_files_are_gone_or_short,
         a_process_that_a_full_disk_lets_begin_anew_keeps_its_priority_and_has_more_room,
