@@ -9,8 +9,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-enum { HEIR_PART = 4 }; /* Of maxmemory-clients: for what the heir is to know. */
-
 static struct client *client_of(struct stream *stream)
 {
     return CONTAINER_OF(stream, struct client, stream);
@@ -38,12 +36,6 @@ static void acknowledge_piece(const struct stream *stream, struct bytes bytes)
     }
 }
 
-static void leave_heir(struct client *client)
-{
-    heir_leave(&client->set->heir, client->heir);
-    client->heir = 0;
-}
-
 static void on_broken(struct stream *stream, const char *reason)
 {
     struct client *client = client_of(stream);
@@ -52,7 +44,6 @@ static void on_broken(struct stream *stream, const char *reason)
     late_leave(client);
     struct event event = {.type = EVENT_CLIENT_CLOSED, .id = client->id};
     loop_event(stream->loop, &event);
-    leave_heir(client);
     stream_close(stream);
 }
 
@@ -73,7 +64,6 @@ static void on_bytes(struct stream *stream, struct bytes bytes)
         return;
     }
     acknowledge_piece(stream, bytes);
-    heir_on_read(&client->set->heir, client->heir, bytes, stream_pending(stream));
     if (late_keeps(client, bytes)) {
         return;
     }
@@ -154,9 +144,6 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
     set->options = options;
     set->open_max = open_max;
     set->id_next = 1;
-    heir_init(&set->heir, log,
-              options->clients_max_bytes == 0 ? UINT64_MAX
-                                              : options->clients_max_bytes / HEIR_PART);
     map_init(&set->clients);
     late_set_init(set);
 }
@@ -205,15 +192,10 @@ void client_cut(struct client *client, const char *why)
 {
     struct client_set *set = client->set;
     uint64_t id = client->id;
-    uv_os_fd_t fd;
 
     log_line(set->log, LOG_WARNING, "client %s closed: %s", client->address, why);
-    if (client->heir != 0 && uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) == 0) {
-        (void)shutdown(fd, SHUT_RDWR); /* The heir may hold it for longer. */
-    }
     (void)map_remove(&set->clients, id);
     late_leave(client);
-    leave_heir(client);
     stream_close(&client->stream);
     loop_event_later(set->loop, EVENT_CLIENT_CLOSED, 1)->event.id = id;
 }
@@ -230,8 +212,6 @@ static void client_send(struct client *client, const struct effect *effect)
                            "pubsub-output-soft-bytes)");
         return;
     }
-    heir_on_send(&set->heir, client->heir, effect->bytes.size, pending,
-                 effect->on ? 0 : effect->sequence);
     client->message_bytes = pending == 0 ? 0 : client->message_bytes;
     if (effect->on) { /* Within bounds of its own; client-output-max-bytes is for replies. */
         client->message_bytes = MAX(client->message_bytes, pending + message_bytes);
@@ -253,21 +233,6 @@ static void client_send(struct client *client, const struct effect *effect)
     }
 }
 
-static void client_set_heir(struct client *client, const char *address, uint64_t answered)
-{
-    struct heir *heir = &client->set->heir;
-    uv_os_fd_t fd;
-
-    if (address[0] == '\0') {
-        leave_heir(client);
-    } else if (answered == 0) {
-        heir_set_address(heir, client->heir, address);
-    } else if (client->late_at == client->late.size && /* Else more has come than is answered. */
-               uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) == 0) {
-        client->heir = heir_take(heir, fd, answered, stream_pending(&client->stream), address);
-    }
-}
-
 void client_set_carry_out(struct client_set *set, const struct effect *effect)
 {
     struct client *client = map_get(&set->clients, effect->id);
@@ -280,13 +245,10 @@ void client_set_carry_out(struct client_set *set, const struct effect *effect)
     } else if (effect->type == EFFECT_CLIENT_PAUSE) {
         client->is_paused = effect->on;
         client_read(client);
-    } else if (effect->type == EFFECT_CLIENT_HEIR) {
-        client_set_heir(client, effect->text, effect->sequence);
     } else {
         ASSERT(effect->type == EFFECT_CLIENT_CLOSE);
         (void)map_remove(&set->clients, effect->id);
         late_leave(client);
-        leave_heir(client);
         stream_end(&client->stream);
     }
 }
@@ -304,7 +266,6 @@ void client_set_unlisten(struct client_set *set)
 void client_set_close(struct client_set *set)
 {
     client_set_unlisten(set);
-    heir_close(&set->heir);
     uv_close((uv_handle_t *)&set->late_timer, NULL);
     MAP_FOR (i, &set->clients) {
         struct client *client = set->clients.slots[i].value;

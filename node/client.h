@@ -7,7 +7,6 @@
 #pragma once
 
 #include "base/map.h"
-#include "node/heir.h"
 #include "node/log.h"
 #include "node/loop.h"
 
@@ -16,7 +15,6 @@ struct client_set {
     struct log *log;
     const struct options *options;
     struct map clients; /* By id. */
-    struct heir heir;
     uint64_t id_next;
     struct list late; /* Clients that read no replies, or did not lately. */
     uv_timer_t late_timer;
@@ -36,7 +34,6 @@ struct client {
     bool is_overflowing;    /* Too many unread replies: paused here. */
     uint64_t above_soft_ns; /* Since when it leaves more than pubsub-output-soft-bytes unread. */
     uint64_t message_bytes; /* Unread behind its last message, at most, since it had read all. */
-    unsigned heir;          /* Its number with the heir; 0: it has none. */
     struct list late_link;  /* In set->late. */
     struct buf late;        /* Requests that came while it read no replies, */
     size_t late_at;         /* and how much of them the core has had. */

@@ -34,9 +34,6 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     list_init(&clients->ready);
     list_init(&clients->burst);
     list_init(&clients->publishers);
-    list_init(&clients->heirless);
-    clients->heir = MEMBER_NONE;
-    clients->heirs_left = HEIRS_AT_ONCE;
     turns_init(clients);
     list_init(&clients->dead);
     list_init(&clients->calls_free);
@@ -182,7 +179,6 @@ static void leave(struct clients *clients)
         }
         sessions_evict(clients);
         clients_flush(clients);
-        heirs_begin(clients);
         free_dead(clients);
         clients->out_session = NULL;
         arena_reset(&clients->arena);
@@ -208,7 +204,7 @@ void clients_on_open(struct clients *clients, struct now now, uint64_t client, e
     if (clients->sessions_count >= most) {
         clients->stats.connections_rejected++;
         clients->io.send(clients->io.context, client,
-                         BYTES_LITERAL("-ERR max number of clients reached\r\n"), 0);
+                         BYTES_LITERAL("-ERR max number of clients reached\r\n"));
         clients->io.close(clients->io.context, client);
     } else {
         struct session *session = session_new(clients, client, face, address);

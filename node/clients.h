@@ -126,11 +126,8 @@ struct listeners_query {
 
 struct clients_io {
     void *context;
-    /* Append to the client's stream; copied before the call returns. `answered`:
-     * EFFECT_CLIENT_SEND. */
-    void (*send)(void *context, uint64_t client, struct bytes bytes, uint64_t answered);
-    /* EFFECT_CLIENT_HEIR. */
-    void (*heir)(void *context, uint64_t client, const char *address, uint64_t answered);
+    /* Append to the client's stream; copied before the call returns. */
+    void (*send)(void *context, uint64_t client, struct bytes bytes);
     /* For messages with many receivers: a copy that lasts until this step's effects are done. */
     struct bytes (*keep)(void *context, struct bytes bytes);
     /* Append what `keep` returned, with which a message of so many bytes more begins. A client that

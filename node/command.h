@@ -206,8 +206,6 @@ void session_reset(struct session *session);
 /* A cluster client's keys are not this node's any more, which stops or has left: MOVED is answered,
  * to the one who serves them now. False: nothing is, it may go on. */
 bool command_is_sent_on(struct invocation *in);
-/* Another node that can serve this one's cluster clients now. */
-bool member_takes_over(const struct view_member *member);
 /* True, answered: no slot has a quorum here, and where clients reach the others this node has not
  * heard since its start. Upon CLUSTERDOWN they ask others for the map, and not upon TRYAGAIN. */
 bool command_knows_nobody(struct invocation *in, const struct view *view);

@@ -74,7 +74,6 @@ static void look_at_library(struct session *session)
 
     if (strncmp(session->lib_name, REDIS_PY, sizeof(REDIS_PY) - 1) == 0) {
         session->maint = false;
-        session_wants_heir(session, false);
     }
 }
 

@@ -90,10 +90,8 @@ enum run run_client_reply(struct invocation *in)
         reply_ok(&in->reply);
     } else if (bytes_word_is(in->argv[2], "OFF")) {
         session->reply_off = true;
-        session_wants_heir(session, false); /* Who could not tell what it has missed. */
     } else if (bytes_word_is(in->argv[2], "SKIP")) {
         session->reply_skip = !session->reply_off;
-        session_wants_heir(session, false);
     } else {
         return command_syntax_error(in);
     }

@@ -101,7 +101,7 @@ enum run run_cluster_myshardid(struct invocation *in)
     return run_cluster_myid(in);
 }
 
-bool member_takes_over(const struct view_member *member)
+static bool member_takes_over(const struct view_member *member)
 {
     return !member->self && member->live && !member->stops && !member->amnesiac &&
            member->cluster_port != 0 && member->standing != STANDING_GONE;

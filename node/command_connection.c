@@ -50,7 +50,6 @@ void session_reset(struct session *session)
     mem_free(session->seen);
     session->seen = NULL;
     session->maint = false;
-    session_wants_heir(session, false);
 }
 
 enum run run_reset(struct invocation *in)

@@ -273,11 +273,9 @@ void migrations_on_timer(struct clients *clients)
         return;
     }
     seen->look_ns = clients->now.ns + (uint64_t)LOOK_MS * 1000000;
-    heirs_on_timer(clients);
     if (view->place == NULL) {
         return;
     }
-    heirs_look(clients);
     if (seen->partitions_count != view->place->partitions_count) {
         remember(seen, view, clients->now.ns);
         return;
@@ -318,7 +316,6 @@ enum run run_client_maint_notifications(struct invocation *in)
         return RUN_REPLIED;
     }
     session->maint = on;
-    session_wants_heir(session, on);
     reply_ok(&in->reply);
     return RUN_REPLIED;
 }

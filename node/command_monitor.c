@@ -87,7 +87,6 @@ enum run run_monitor(struct invocation *in)
 {
     if (!in->session->monitor) {
         session_monitor(in->session, true);
-        session_wants_heir(in->session, false);
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;

@@ -90,7 +90,6 @@ enum run run_subscribe(struct invocation *in)
         pubsub_join(in->session, kind, in->argv[i]);
         reply_change(&in->reply, in->command->name, &in->argv[i], count_of(in->session, kind));
     }
-    session_wants_heir(in->session, false);
     return RUN_REPLIED;
 }
 

@@ -219,7 +219,7 @@ struct quorum_io io_of_quorum(struct node *node)
 
 /* -- What the clients ask of us. */
 
-static void client_send(void *context, uint64_t client, struct bytes bytes, uint64_t answered)
+static void client_send(void *context, uint64_t client, struct bytes bytes)
 {
     struct node *node = node_of(context);
     struct bytes copy = arena_copy_bytes(&node->step, bytes);
@@ -227,17 +227,6 @@ static void client_send(void *context, uint64_t client, struct bytes bytes, uint
 
     effect->id = client;
     effect->bytes = copy;
-    effect->sequence = answered;
-}
-
-static void client_heir(void *context, uint64_t client, const char *address, uint64_t answered)
-{
-    struct node *node = node_of(context);
-    struct effect *effect = effect_add(node, EFFECT_CLIENT_HEIR);
-
-    effect->id = client;
-    effect->text = arena_printf(&node->step, "%s", address);
-    effect->sequence = answered;
 }
 
 static struct bytes client_keep(void *context, struct bytes bytes)
@@ -418,7 +407,6 @@ struct clients_io io_of_clients(struct node *node)
     return (struct clients_io){
         .context = node,
         .send = client_send,
-        .heir = client_heir,
         .keep = client_keep,
         .push = client_push,
         .pass = client_pass,

@@ -1,6 +1,5 @@
 /* node/main.c - the verbs of the one program, ringfort. */
 #include "node/demo.h"
-#include "node/heir.h"
 #include "node/join.h"
 #include "node/members.h"
 #include "node/options.h"
@@ -217,9 +216,6 @@ int main(int count, char **arguments)
     }
     if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0 || strcmp(name, "help") == 0) {
         return run_help(count - 2, arguments + 2);
-    }
-    if (strcmp(name, "heir") == 0) { /* No verb for people: node/heir.h. */
-        return heir_main(count - 2, arguments + 2);
     }
     const struct verb *verb = verb_find(name);
     if (verb == NULL) {

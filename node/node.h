@@ -123,15 +123,10 @@ struct event {
 
 enum effect_type {
     /* id, bytes: append to the client's stream. On: a message of what it subscribed to begins, and
-     * sequence bytes of it come with the next effects. Else sequence, of a client with an heir: so
-     * many bytes of what it has sent are answered then. */
+     * sequence bytes of it come with the next effects. */
     EFFECT_CLIENT_SEND,
     EFFECT_CLIENT_CLOSE, /* id: close once everything sent before has left. */
     EFFECT_CLIENT_PAUSE, /* id, on: stop (or go on) reading from this client. */
-    /* id, text: if this process dies, the client is to be sent on to that address (node/heir.h); an
-     * empty one: not any more. Sequence: it has sent so many bytes, and all of them are answered;
-     * 0: only the address has changed. */
-    EFFECT_CLIENT_HEIR,
     EFFECT_PEER_LISTEN,  /* Open the peer port, which was not needed so far: EVENT_PEER_PORT. On: if
                             it is free. */
     EFFECT_PEER_DIAL,    /* member, address: answered by EVENT_PEER_OPEN or EVENT_PEER_FAILED. */

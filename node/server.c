@@ -114,7 +114,6 @@ static void carry_out(struct server *server, const struct effect *effect)
     case EFFECT_CLIENT_SEND:
     case EFFECT_CLIENT_CLOSE:
     case EFFECT_CLIENT_PAUSE:
-    case EFFECT_CLIENT_HEIR:
         client_set_carry_out(&server->clients, effect);
         break;
     case EFFECT_PEER_LISTEN:

@@ -38,7 +38,6 @@ struct session *session_new(struct clients *clients, uint64_t id, enum face face
     list_init(&session->ready_link);
     list_init(&session->queued_link);
     list_init(&session->flooded_link);
-    list_init(&session->heirless_link);
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
         list_init(&session->subscriptions[i]);
     }
@@ -85,8 +84,7 @@ void clients_flush(struct clients *clients)
         session->burst_call = clients->calls_begun;
         clients->stats.out_bytes += clients->out.size;
         clients->stats.writes++;
-        clients->io.send(clients->io.context, session->id, buf_bytes(&clients->out),
-                         session_answered(session));
+        clients->io.send(clients->io.context, session->id, buf_bytes(&clients->out));
     }
     buf_clear_shrink(&clients->out, SESSION_OUT_KEEP_SIZE);
 }
@@ -148,7 +146,6 @@ void session_detach(struct session *session)
         clients->out_session = NULL;
     }
     list_remove(&session->flooded_link);
-    list_remove(&session->heirless_link);
     session_leave_queue(session);
     intake_end(session, false);
     pubsub_leave_all(session);
@@ -193,8 +190,7 @@ void session_push(struct session *session, struct bytes bytes)
 {
     if (!session->dead) {
         make_way(session, bytes.size);
-        session->clients->io.send(session->clients->io.context, session->id, bytes,
-                                  session_answered(session));
+        session->clients->io.send(session->clients->io.context, session->id, bytes);
     }
 }
 
@@ -209,7 +205,7 @@ void session_publish(struct session *session, struct bytes kept, const struct le
     io->push(io->context, session->id, kept, more);
     if (letter->share != NULL) {
         io->pass(io->context, session->id, letter->share, letter->message);
-        io->send(io->context, session->id, END, 0);
+        io->send(io->context, session->id, END);
     }
 }
 

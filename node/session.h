@@ -33,7 +33,6 @@
 enum {
     SESSION_KEYS_SIZE = 64, /* Buckets of the keys in flight. */
     SESSION_NAME_MAX = 128,
-    HEIRS_AT_ONCE = 128, /* The kernel keeps some 300 messages for the process that takes them. */
     SESSION_IN_PAUSE_SIZE =
         64 * 1024, /* Unparsed bytes behind a blocked command that pause reading. */
     SESSION_OUT_KEEP_SIZE = 256 * 1024, /* Memory kept by the shared out-buffer. */
@@ -112,8 +111,6 @@ struct session {
     bool watch_refused;         /* A WATCH was: its transaction must not be done. */
     bool monitor;               /* MONITOR: is told what others ask for. */
     bool maint;                 /* CLIENT MAINT_NOTIFICATIONS ON. */
-    bool has_heir;              /* If this process dies, it is sent on to clients->heir. */
-    struct list heirless_link;  /* In clients->heirless. */
     bool reply_off, reply_skip; /* CLIENT REPLY: until ON; the next command only. */
     struct list subscriptions[CHANNEL_KINDS_COUNT]; /* Oldest first. */
     uint32_t subscriptions_count[CHANNEL_KINDS_COUNT];
@@ -267,7 +264,6 @@ struct clients {
     struct list all, ready, dead; /* Sessions: in order of opening; able to go on; to be freed. */
     struct list burst;            /* Those that go on once what they were sent has left. */
     struct list publishers;       /* Those that go on once other nodes have room for messages. */
-    struct list heirless;         /* Those that shall have an heir as soon as they are idle. */
     struct list queued[TURN_QUEUES]; /* Sessions that wait for their turn. */
     enum turn_queue queue_next;      /* Which of them was served last. */
     uint32_t queued_count;
@@ -276,9 +272,6 @@ struct clients {
     bool many_wait;              /* A command of many keys would begin more. */
     uint32_t sessions_count, paused_count;
     uint32_t monitors_count, cluster_count; /* Of the cluster face. */
-    uint16_t heir;                          /* Another member that is there; or MEMBER_NONE. */
-    uint16_t heirs_left;                    /* So many may begin until the next timer. */
-    bool heirs_due;                         /* It has just come. */
     struct list sleeping;                   /* Calls by the time when they wake. */
     uint64_t pause_until_ns;                /* CLIENT PAUSE; 0: none. */
     uint64_t held_at_ns;   /* When to look whether the node serves; 0: no command waits for it. */
@@ -484,19 +477,6 @@ void intake_end(struct session *session, bool done);
 bool intake_waits(const struct session *session);
 uint64_t intakes_deadline_ns(const struct clients *clients);
 void intakes_on_timer(struct clients *clients);
-
-/* ---- Who is sent on when this process dies (session_heir.c) ---- */
-
-/* The session has asked for pushes: it gets an heir if it can have one, or has none any more. */
-void session_wants_heir(struct session *session, bool on);
-/* So many bytes of its stream have been answered with all that is sent until now; 0: no heir asks.
- */
-uint64_t session_answered(const struct session *session);
-void heirs_begin(struct clients *clients);
-/* Ten times a second, while anybody uses the cluster face. */
-void heirs_on_timer(struct clients *clients);
-/* Other members may be there now. */
-void heirs_look(struct clients *clients);
 
 /* ---- MULTI (command_transaction.c) ---- */
 

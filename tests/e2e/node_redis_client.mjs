@@ -138,7 +138,7 @@ async function cost_of_a_kill() {
   return worst;
 }
 
-async function a_killed_node_costs_no_error_and_no_second() {
+async function a_killed_node_costs_at_most_one_error_and_no_second() {
   let worst = await cost_of_a_kill();
   for (let again = 0; again < 3 && worst >= 1000; again++) { // A busy machine can stand still for as long.
     worst = await cost_of_a_kill();
@@ -175,7 +175,7 @@ await run([
   scans_see_every_key,
   the_cluster_client_finds_every_key,
   the_cluster_client_subscribes,
-  a_killed_node_costs_no_error_and_no_second,
+  a_killed_node_costs_at_most_one_error_and_no_second,
   the_cluster_client_goes_on_without_a_node,
   the_cluster_client_finds_every_key_after_a_restart,
 ]);

@@ -112,7 +112,7 @@ async function a_node_is_killed_under_each_version() {
   const busy = Math.max(...results.filter(({ words }) => /another/.test(words)).map(({ worst }) => worst));
   for (const { words, count, errors, worst } of results) {
     console.log(`killed under ${words}: ${errors.length} errors in ${count} SETs, the longest took ${worst} ms`);
-    const lost = /node-redis [45] in cluster/.test(words) ? 1 : 0;
+    const lost = /node-redis \d in cluster/.test(words) ? 1 : 0; // The request in flight to the killed node.
     const kept = /node-redis [45] in cluster/.test(words) ? /^Disconnects client|[Ss]ocket|ECONN/ : /^$/;
     check(errors.filter((problem) => !kept.test(problem)).length <= lost, `${words}: ${errors}`);
     check(worst < (kept.test("socket") ? 2000 : 1000) + busy, `${words}: ${worst} ms`);

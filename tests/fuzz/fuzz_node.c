@@ -113,7 +113,6 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
         node->fatal = true;
         return;
     case EFFECT_PEER_UDP:
-    case EFFECT_CLIENT_HEIR:
     case EFFECT_PAGE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_DIAL:

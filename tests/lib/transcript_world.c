@@ -101,7 +101,6 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
         world_client_closed(world, index, effect->id);
         return true;
     case EFFECT_CLIENT_PAUSE:
-    case EFFECT_CLIENT_HEIR:
     case EFFECT_PAGE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_UDP: /* Switched off: the stories are of connections. */

@@ -167,7 +167,6 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
         return FATAL; /* This disk has no damage that opens and cannot be read. */
     case EFFECT_LOG:
     case EFFECT_PAGE:
-    case EFFECT_CLIENT_HEIR:
     case EFFECT_PEER_LISTEN: /* Every node here has its port. */
         break;
     case EFFECT_STOPPED:

@@ -34,7 +34,7 @@ static const char *const EFFECT_NAMES[] = {
     [EFFECT_CLIENT_SEND] = "client send",
     [EFFECT_CLIENT_CLOSE] = "client close",
     [EFFECT_CLIENT_PAUSE] = "client pause",
-    [EFFECT_CLIENT_HEIR] = "client heir",
+
     [EFFECT_PEER_DIAL] = "peer dial",
     [EFFECT_PEER_SEND] = "peer send",
     [EFFECT_PEER_CLOSE] = "peer close",

@@ -30,8 +30,6 @@ struct fake_client {
     struct buf out;
     bool closed, paused;
     unsigned sends, pauses;
-    char heir[64];     /* Where it is sent on to if the node dies, */
-    uint64_t answered; /* and how much of its stream is answered by then. */
 };
 
 struct fake_value {
@@ -101,23 +99,13 @@ static inline struct bytes fake_copy(struct bytes bytes)
     return (struct bytes){copy, bytes.size};
 }
 
-static inline void fake_io_send(void *context, uint64_t client, struct bytes bytes,
-                                uint64_t answered)
+static inline void fake_io_send(void *context, uint64_t client, struct bytes bytes)
 {
     struct fake *fake = context;
     ck_assert(client < FAKE_CLIENTS_MAX);
     ck_assert(!fake->of[client].closed);
     fake->of[client].sends++;
-    fake->of[client].answered = answered;
     buf_put_bytes(&fake->of[client].out, bytes);
-}
-
-static inline void fake_io_heir(void *context, uint64_t client, const char *address,
-                                uint64_t answered)
-{
-    struct fake *fake = context;
-    snprintf(fake->of[client].heir, sizeof(fake->of[client].heir), "%s", address);
-    fake->of[client].answered = MAX(fake->of[client].answered, answered);
 }
 
 static inline struct bytes fake_io_keep(void *context, struct bytes bytes)
@@ -131,14 +119,14 @@ static inline void fake_io_push(void *context, uint64_t client, struct bytes kep
     struct fake *fake = context;
     fake->pushed++;
     fake->pushed_more = more;
-    fake_io_send(context, client, kept, 0);
+    fake_io_send(context, client, kept);
 }
 
 static inline void fake_io_pass(void *context, uint64_t client, struct share *share,
                                 struct bytes bytes)
 {
     ck_assert(share_holds(share, bytes));
-    fake_io_send(context, client, bytes, 0);
+    fake_io_send(context, client, bytes);
 }
 
 static inline uint64_t fake_io_publish(void *context, const struct letter *letter)
@@ -590,7 +578,6 @@ static inline void fake_start(struct fake *fake)
     struct clients_io io = {
         .context = fake,
         .send = fake_io_send,
-        .heir = fake_io_heir,
         .keep = fake_io_keep,
         .push = fake_io_push,
         .pass = fake_io_pass,

@@ -377,56 +377,6 @@ TEST(a_slot_without_a_live_owner_is_shown_at_a_live_node)
 }
 END_TEST
 
-/* Which bytes of its stream are answered is told with every reply: node/heir.h. */
-TEST(who_asks_for_pushes_has_an_heir)
-{
-    static const char MAINT[] = "CLIENT MAINT_NOTIFICATIONS ON\r\n";
-    static const char GET[] = "GET a\r\n";
-    struct fake *fake = fake_pair(FACE_CLUSTER);
-    const struct fake_client *client = &fake->of[1];
-    fake_send(fake, 1, "PING\r\n");
-    ck_assert_uint_eq(client->answered, 0);
-    ck_assert_str_eq(client->heir, "");
-    fake_send(fake, 1, MAINT);
-    uint64_t answered = strlen("PING\r\n") + strlen(MAINT);
-    ck_assert_str_eq(client->heir, "127.0.0.1:7102");
-    ck_assert_uint_eq(client->answered, answered);
-    fake->later = true;
-    fake_send(fake, 1, "PING\r\nGET a\r\nGET b\r\nGE"); /* The PING is answered, */
-    answered += strlen("PING\r\n");
-    ck_assert_uint_eq(client->answered, answered);
-    fake->members[1].live = false;
-    pass_ms(fake, 100); /* and a push answers nothing. */
-    ck_assert_uint_eq(client->answered, answered);
-    ck_assert_str_eq(client->heir, "127.0.0.1:7103");
-    fake_answer_all(fake);
-    ck_assert_uint_eq(client->answered, answered + 2 * strlen(GET));
-    fake->later = false;
-    fake_send(fake, 1, "T a\r\n");
-    ck_assert_uint_eq(client->answered, answered + 3 * strlen(GET));
-    fake_free(fake);
-}
-END_TEST
-
-TEST(many_who_ask_at_once_have_an_heir_soon)
-{
-    struct fake *fake = fake_pair(FACE_CLUSTER);
-    fake->later = true;
-    for (uint64_t i = 1; i < FAKE_CLIENTS_MAX; i++) {
-        if (i > 2) {
-            clients_on_open(fake->clients, fake->now, i, FACE_CLUSTER, "127.0.0.1:50000");
-        }
-        fake_send(fake, i, "CLIENT MAINT_NOTIFICATIONS ON\r\nGET a\r\n");
-    }
-    fake_answer_all(fake);
-    pass_ms(fake, 100);
-    for (uint64_t i = 1; i < FAKE_CLIENTS_MAX; i++) {
-        ck_assert_str_eq(fake->of[i].heir, "127.0.0.1:7102");
-    }
-    fake_free(fake);
-}
-END_TEST
-
 /* It would wait for itself: command_client.c. */
 TEST(redis_py_is_pushed_nothing)
 {
@@ -435,33 +385,10 @@ TEST(redis_py_is_pushed_nothing)
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none", "+OK\r\n");
     pass_ms(fake, 100);
     expect_of(fake, 1, "CLIENT SETINFO LIB-NAME redis-py", "+OK\r\n");
-    ck_assert_str_eq(fake->of[1].heir, "");
     fake->members[1].live = false;
     pass_ms(fake, 100);
     ck_assert_str_eq(fake_read(fake, 1), "");
     fake_free(fake);
-}
-END_TEST
-
-/* Some could not tell what they have missed; others are to find out at once that they miss it. */
-TEST(who_listens_or_wants_no_replies_has_no_heir)
-{
-    static const char MAINT[] = "CLIENT MAINT_NOTIFICATIONS ON\r\n";
-    static const char *const ASKED[] = {"CLIENT REPLY SKIP\r\n", "CLIENT REPLY OFF\r\n",
-                                        "SUBSCRIBE a\r\n",       "PSUBSCRIBE a\r\n",
-                                        "SSUBSCRIBE a\r\n",      "MONITOR\r\n"};
-    for (size_t i = 0; i < ARRAY_COUNT(ASKED); i++) {
-        struct fake *fake = fake_pair(FACE_CLUSTER);
-        fake_send(fake, 1, MAINT);
-        ck_assert_str_eq(fake->of[1].heir, "127.0.0.1:7102");
-        fake_send(fake, 1, ASKED[i]);
-        ck_assert_str_eq(fake->of[1].heir, "");
-        fake_send(fake, 2, "HELLO 3\r\n");
-        fake_send(fake, 2, ASKED[i]);
-        fake_send(fake, 2, MAINT);
-        ck_assert_str_eq(fake->of[2].heir, i == 0 ? "127.0.0.1:7102" : ""); /* One was skipped. */
-        fake_free(fake);
-    }
 }
 END_TEST
 
@@ -796,9 +723,7 @@ UNIT_MAIN(a_user_may_no_more_with_our_own_commands, what_waits_is_done_for_who_m
           slow_and_only_slow_commands_are_kept, the_latency_monitor_keeps_the_worst_of_each_second,
           percentiles_are_true_to_a_sixteenth, moved_slots_are_pushed_to_who_asked,
           no_slot_is_pushed_from_one_dead_node_to_another, nobody_is_sent_to_a_node_that_has_ended,
-          a_slot_without_a_live_owner_is_shown_at_a_live_node, who_asks_for_pushes_has_an_heir,
-          many_who_ask_at_once_have_an_heir_soon, redis_py_is_pushed_nothing,
-          who_listens_or_wants_no_replies_has_no_heir,
+          a_slot_without_a_live_owner_is_shown_at_a_live_node, redis_py_is_pushed_nothing,
           who_is_not_told_of_moved_slots_is_sent_to_another_node_once,
           nobody_is_sent_to_another_node_within_a_transaction,
           a_pipeline_is_sent_to_another_node_though_slots_go_on_moving,
