@@ -321,13 +321,6 @@ void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes use
 /* May the connection's user run this? False: answered (command_acl.c). */
 bool acl_admits(struct invocation *in);
 
-/* What COMMAND DOCS says of a command's past (command_past.c); NULL: nothing. */
-struct command_past {
-    const char *name, *flags, *deprecated_since, *replaced_by;
-    const char *history; /* Lines, each a version, a space and words. */
-};
-const struct command_past *command_past(const char *name);
-
 /* ---- Handlers ---- */
 
 enum help_text {
@@ -391,7 +384,6 @@ enum run run_cluster_ok(struct invocation *in);
 enum run run_cluster_refused(struct invocation *in);
 enum run run_cluster_replicas(struct invocation *in);
 enum run run_cluster_shards(struct invocation *in);
-enum run run_cluster_slot_stats(struct invocation *in);
 enum run run_cluster_slots(struct invocation *in);
 enum run run_command_all(struct invocation *in);
 enum run run_command_count(struct invocation *in);

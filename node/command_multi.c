@@ -30,7 +30,6 @@ void multi_free(struct clients *clients, struct multi *multi)
     ASSERT(clients->multi_bytes >= multi->value_bytes);
     clients->multi_bytes -= multi->value_bytes;
     arena_release(&multi->arena);
-    mem_free(multi->walk.slot_keys);
     buf_release(&multi->walk.found);
     mem_free((void *)(uintptr_t)multi->walk.pattern.data);
     mem_free(multi);

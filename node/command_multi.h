@@ -34,7 +34,6 @@ struct walk {
         WALK_KEYS,
         WALK_COUNT,
         WALK_SLOT,
-        WALK_SLOTS,
         WALK_DIGEST
     } kind;
     bool all_keys; /* No pattern. */
@@ -47,11 +46,7 @@ struct walk {
     uint64_t begin;         /* WALK_RANDOM: where it began, until it has passed the end. */
     uint32_t wanted, pages; /* SCAN: keys to look at, pages read. */
     uint64_t seen, matched;
-    struct buf found;    /* Matching keys, as bulk strings. */
-    uint32_t *slot_keys; /* WALK_SLOTS: keys of each slot. Owned. */
-    uint16_t slot_first, slot_last;
-    uint32_t slots_limit; /* 0: all, by slot. */
-    bool slots_up;
+    struct buf found;     /* Matching keys, as bulk strings. */
     uint8_t digest[20];   /* WALK_DIGEST: of all databases so far; */
     bool digest_begun;    /* of `database` there was a key. */
     struct op_result bad; /* Why it ended early, when its outcome is not OUTCOME_DONE. */
@@ -85,8 +80,6 @@ void walk_fail(struct walk *walk, const struct op_result *result);
 /* DEBUG DIGEST (command_debug_digest.c): read the values of a page of keys, then go on. */
 void digest_page(struct call *call, const struct list_result *page);
 void digest_reply(struct reply *reply, const uint8_t digest[20]);
-/* The reply of a WALK_SLOTS that has read everything (command_slot_stats.c). */
-void slot_stats_reply(struct call *call, struct reply *reply);
 
 /* A call's multi with room for `parts_count` parts, all fields zero. */
 struct multi *multi_new(struct call *call, uint32_t parts_count);

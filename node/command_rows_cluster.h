@@ -96,13 +96,6 @@
     {"cluster|slaves", 3, 0, "admin stale", "admin slow dangerous", 0, 0, 0, NULL, NULL,
      "nondeterministic_output", "3.0.0", "cluster", "O(1)",
      "List replica nodes of the specified master node", "node-id:string", run_cluster_replicas, 0},
-    {"cluster|slot-stats", -4, READ | ALONE, "stale", "slow", 0, 0, 0, NULL, NULL,
-     "nondeterministic_output request_policy:all_shards", "8.2.0", "cluster",
-     "O(N) where N is the number of keys in the slots",
-     "Return how many keys the slots of this node hold",
-     "filter<SLOTSRANGE=slotsrange(start-slot:integer end-slot:integer)|"
-     "ORDERBY=orderby(metric:string [LIMIT=limit:integer] [order<=asc:ASC|=desc:DESC>])>",
-     run_cluster_slot_stats, 0},
     {"cluster|slots", 2, 0, "stale", "slow", 0, 0, 0, NULL, NULL, "nondeterministic_output",
      "3.0.0", "cluster", "O(N) where N is the total number of Cluster nodes",
      "Get array of Cluster slot to node mappings", "", run_cluster_slots, 0},

@@ -90,12 +90,6 @@ static void take_keys(struct call *call, const struct list_result *result)
         digest_page(call, result);
         return;
     }
-    if (walk->kind == WALK_SLOTS) {
-        for (uint32_t i = 0; i < result->keys_count; i++) {
-            walk->slot_keys[slot_of(result->keys[i])]++;
-        }
-        return;
-    }
     if (walk->kind == WALK_COUNT || walk->no_type || result->keys_count == 0) {
         return;
     }
@@ -234,8 +228,6 @@ static void walk_reply(struct call *call)
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
     } else if (walk->kind == WALK_DIGEST) {
         digest_reply(&reply, walk->digest);
-    } else if (walk->kind == WALK_SLOTS) {
-        slot_stats_reply(call, &reply);
     } else if (walk->kind == WALK_SCAN) {
         reply_scan(&reply, walk);
     } else if (walk->kind == WALK_RANDOM && walk->seen == 0) {

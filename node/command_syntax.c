@@ -186,48 +186,6 @@ static void reply_arguments(struct reply *reply, struct bytes syntax, char betwe
     }
 }
 
-static unsigned count_past(const struct command_past *past)
-{
-    return past == NULL ? 0
-                        : (unsigned)(past->flags[0] != '\0') + (past->deprecated_since != NULL) +
-                              (past->replaced_by != NULL) + (past->history[0] != '\0');
-}
-
-static void reply_past(struct reply *reply, const struct command_past *past)
-{
-    size_t lines = past->history[0] != '\0';
-
-    if (past->flags[0] != '\0') {
-        reply_bulk_text(reply, "doc_flags");
-        reply_set(reply, 1);
-        reply_simple(reply, past->flags);
-    }
-    if (past->deprecated_since != NULL) {
-        reply_bulk_text(reply, "deprecated_since");
-        reply_bulk_text(reply, past->deprecated_since);
-    }
-    if (past->replaced_by != NULL) {
-        reply_bulk_text(reply, "replaced_by");
-        reply_bulk_text(reply, past->replaced_by);
-    }
-    if (lines == 0) {
-        return;
-    }
-    for (const char *at = past->history; *at != '\0'; at++) {
-        lines += *at == '\n';
-    }
-    reply_bulk_text(reply, "history");
-    reply_set(reply, lines);
-    for (const char *at = past->history; *at != '\0'; at += *at == '\n') {
-        size_t version = strcspn(at, " ");
-        size_t size = strcspn(at, "\n");
-        reply_array(reply, 2);
-        reply_bulk(reply, (struct bytes){(const uint8_t *)at, version});
-        reply_bulk(reply, (struct bytes){(const uint8_t *)at + version + 1, size - version - 1});
-        at += size;
-    }
-}
-
 static void reply_docs(struct reply *reply, const struct command *command)
 {
     size_t subs = 0;
@@ -237,9 +195,8 @@ static void reply_docs(struct reply *reply, const struct command *command)
         subs += command_is_sub_of(COMMANDS + i, command);
     }
     reply_bulk_text(reply, command->name);
-    const struct command_past *past = command_past(command->name);
     bool complexity = command->complexity[0] != '\0';
-    reply_map(reply, 3U + complexity + count_past(past) + arguments + (subs > 0));
+    reply_map(reply, 3U + complexity + arguments + (subs > 0));
     reply_bulk_text(reply, "summary");
     reply_bulk_text(reply, command->summary);
     reply_bulk_text(reply, "since");
@@ -249,9 +206,6 @@ static void reply_docs(struct reply *reply, const struct command *command)
     if (complexity) {
         reply_bulk_text(reply, "complexity");
         reply_bulk_text(reply, command->complexity);
-    }
-    if (past != NULL) {
-        reply_past(reply, past);
     }
     if (arguments) {
         reply_bulk_text(reply, "arguments");

@@ -622,7 +622,6 @@ TEST(slots_tell_what_they_hold)
     struct fake *fake = fake_pair(FACE_CLUSTER);
     unsigned slot = slot_of(bytes_of("{a}"));
     char line[96];
-    char reply[96];
     for (unsigned member = 1; member < FAKE_MEMBERS; member++) {
         fake->members[member].live = false; /* All slots are this node's to show. */
     }
@@ -633,18 +632,6 @@ TEST(slots_tell_what_they_hold)
     ck_assert(starts_with(fake_ask(fake, 1, line), "*1\r\n$4\r\n{a}"));
     expect_of(fake, 1, "CLUSTER GETKEYSINSLOT 16384 x",
               "-ERR value is not an integer or out of range\r\n");
-    snprintf(line, sizeof(line), "CLUSTER SLOT-STATS SLOTSRANGE %u %u", slot, slot);
-    snprintf(reply, sizeof(reply), "*1\r\n*2\r\n:%u\r\n*2\r\n$9\r\nkey-count\r\n:2\r\n", slot);
-    expect_of(fake, 1, line, reply);
-    expect_of(fake, 1, "CLUSTER SLOT-STATS ORDERBY key-count LIMIT 1 DESC", reply);
-    ck_assert(
-        starts_with(fake_ask(fake, 1, "CLUSTER SLOT-STATS SLOTSRANGE 0 16383"), "*16384\r\n"));
-    expect_of(fake, 1, "CLUSTER SLOT-STATS SLOTSRANGE 5 16384",
-              "-ERR Invalid or out of range slot\r\n");
-    expect_of(fake, 1, "CLUSTER SLOT-STATS ORDERBY cpu-usec",
-              "-ERR Unrecognized sort metric for ORDERBY.\r\n");
-    fake->outcome = OUTCOME_NO_QUORUM;
-    ck_assert(starts_with(fake_ask(fake, 1, "CLUSTER SLOT-STATS SLOTSRANGE 0 9"), "-TRYAGAIN"));
     fake_free(fake);
 }
 END_TEST
