@@ -276,34 +276,10 @@ void migrations_free(struct clients *clients);
 void hints_begin(struct clients *clients, bool from_dead);
 bool hint_is_due(const struct invocation *in);
 
-/* A key of Redis that has one answer here (command_config_fixed.c). */
-struct config_fixed {
-    const char *name, *value;
-    enum {
-        CONFIG_PLAIN,
-        CONFIG_IMMUTABLE, /* Redis cannot change it while it runs either. */
-        CONFIG_HIDDEN,    /* Shown to who asks for it by its whole name. */
-    } kind;
-};
-/* The index-th; NULL past the last. */
-const struct config_fixed *config_fixed(unsigned index);
-
-/* Bytes, with a unit or none: 1k is 1000 and 1kb is 1024, as in Redis. */
-bool config_memory(struct bytes text, int64_t *out);
 /* Redis's client-output-buffer-limit: of our limits of unread replies (command_config_output.c). */
 const char *output_limits_text(const struct options *options, struct arena *arena);
 /* Return words when they cannot be so. */
 const char *output_limits_set(struct options *options, struct bytes text, struct arena *arena);
-
-/* CONFIG's keys that can be set and change nothing (command_config_kept.c). `kept` are KEPT_COUNT
- * of them. */
-void kept_init(struct kept *kept);
-/* Their names, old ones too: of the index-th; NULL past 2 * KEPT_COUNT, and for gaps. */
-const char *kept_name(unsigned index);
-/* The one of that name, or NULL. */
-struct kept *kept_find(struct kept *kept, const char *name);
-/* Set one that was found. Return words when it cannot be, perhaps from `arena`. */
-const char *kept_set(struct kept *kept, struct kept *one, struct bytes text, struct arena *arena);
 
 /* DEBUG's words from the third on are keys, and may be read now. False: answered. */
 bool debug_may_read(struct invocation *in);

@@ -129,12 +129,17 @@ static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
     memcpy(out, computed, sizeof(computed));
 }
 
-static void show_kept(struct shown *shown)
+static void show_redis_settings(struct shown *shown)
 {
-    for (unsigned i = 0; i < 2 * KEPT_COUNT; i++) {
-        const char *name = kept_name(i);
-        if (name != NULL && is_wanted(shown, name)) {
-            show(shown, name, kept_find(shown->in->clients->kept, name)->text);
+    for (unsigned i = 0; redis_setting_at(i) != NULL; i++) {
+        const struct redis_setting *setting = redis_setting_at(i);
+        const char *value = redis_settings_get(&shown->in->clients->redis_settings, setting);
+        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name);
+        if (visible && is_wanted(shown, setting->name)) {
+            show(shown, setting->name, value);
+        }
+        if (setting->alias != NULL && is_wanted(shown, setting->alias)) {
+            show(shown, setting->alias, value);
         }
     }
 }
@@ -154,13 +159,6 @@ static void show_all(struct shown *shown)
     const struct options *options = in->clients->options;
     struct arena *arena = &in->clients->arena;
 
-    for (unsigned i = 0; config_fixed(i) != NULL; i++) {
-        const struct config_fixed *fixed = config_fixed(i);
-        bool wanted = is_wanted(shown, fixed->name);
-        if (wanted && (fixed->kind != CONFIG_HIDDEN || is_named(in, fixed->name))) {
-            show(shown, fixed->name, fixed->value);
-        }
-    }
     for (size_t i = 0; i < ARRAY_COUNT(ALIASES); i++) {
         if (is_wanted(shown, ALIASES[i].name)) {
             show(shown, ALIASES[i].name, options_get(options, ALIASES[i].key, arena));
@@ -173,7 +171,7 @@ static void show_all(struct shown *shown)
             show(shown, computed[i].name, computed[i].value);
         }
     }
-    show_kept(shown);
+    show_redis_settings(shown);
     for (unsigned i = 0; options_key(i) != NULL; i++) {
         if (is_wanted(shown, options_key(i))) {
             show(shown, options_key(i), option_shown(options, options_key(i), arena));
@@ -223,18 +221,11 @@ static bool is_changeable(const char *key)
     return false;
 }
 
-/* The answer that Redis's key has here, NULL when it is none of those. */
-static const char *fixed_value(struct invocation *in, const char *name, bool *immutable)
+/* Return the value of a Redis setting that is derived from the node's options, or NULL. */
+static const char *computed_value(struct invocation *in, const char *name)
 {
     struct pair computed[COMPUTED_COUNT];
 
-    *immutable = false;
-    for (unsigned i = 0; config_fixed(i) != NULL; i++) {
-        if (strcmp(config_fixed(i)->name, name) == 0) {
-            *immutable = config_fixed(i)->kind == CONFIG_IMMUTABLE;
-            return config_fixed(i)->value;
-        }
-    }
     compute(in, computed);
     for (size_t i = 0; i < COMPUTED_COUNT; i++) {
         if (strcmp(computed[i].name, name) == 0) {
@@ -283,7 +274,7 @@ static bool is_above_start(struct invocation *in, const struct options *changed,
 /* What CONFIG SET makes, before all of it is known to be good. */
 struct changed {
     struct options options;
-    struct kept kept[KEPT_COUNT];
+    struct redis_settings redis_settings;
 };
 
 /* A key that cannot be changed takes the value that it has. False: answered. */
@@ -337,9 +328,8 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
     const char *value = arena_printf(arena, "%.*s", (int)value_bytes.size,
                                      value_bytes.size == 0 ? "" : (const char *)value_bytes.data);
     const char *key = key_of_name(name);
-    bool immutable;
-    const char *fixed = fixed_value(in, name, &immutable);
-    struct kept *kept = kept_find(changed->kept, name);
+    const char *computed = computed_value(in, name);
+    const struct redis_setting *setting = redis_setting_find(name);
 
     if (value_bytes.size > 0 && memchr(value_bytes.data, '\0', value_bytes.size) != NULL) {
         refuse_set(in, name, "a value cannot hold a zero byte"); /* It would be cut there. */
@@ -352,11 +342,12 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         }
         return problem == NULL;
     }
-    if (fixed != NULL) {
-        return keep_value(in, name, value, fixed, immutable);
+    if (computed != NULL) {
+        return keep_value(in, name, value, computed, false);
     }
-    if (kept != NULL) {
-        const char *problem = kept_set(changed->kept, kept, value_bytes, arena);
+    if (setting != NULL) {
+        const char *problem =
+            redis_settings_set(&changed->redis_settings, setting, value_bytes, arena);
         if (problem != NULL) {
             refuse_set(in, name, problem);
         }
@@ -382,13 +373,11 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
 
 static bool is_known(struct invocation *in, struct bytes word, const char *name)
 {
-    bool immutable;
 
     if (strlen(name) != word.size) { /* A zero byte. */
         return false;
     }
-    return fixed_value(in, name, &immutable) != NULL ||
-           kept_find(in->clients->kept, name) != NULL ||
+    return computed_value(in, name) != NULL || redis_setting_find(name) != NULL ||
            options_get(in->clients->options, key_of_name(name), &in->clients->arena) != NULL;
 }
 
@@ -428,7 +417,7 @@ enum run run_config_set(struct invocation *in)
     }
     struct changed *changed = mem_alloc(sizeof(*changed));
     changed->options = *in->clients->options;
-    memcpy(changed->kept, in->clients->kept, sizeof(changed->kept));
+    changed->redis_settings = in->clients->redis_settings;
     bool good = names_are_good(in);
     for (uint32_t i = 2; good && i < in->argc; i += 2) {
         good = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
@@ -450,7 +439,7 @@ enum run run_config_set(struct invocation *in)
         }
         *in->clients->options = changed->options;
         in->clients->idle_at_ns = 0; /* `timeout` may be shorter now. */
-        memcpy(in->clients->kept, changed->kept, sizeof(changed->kept));
+        in->clients->redis_settings = changed->redis_settings;
         reply_ok(&in->reply);
     }
     buf_release(&words);

@@ -27,6 +27,7 @@
 #include "base/map.h"
 #include "node/clients.h"
 #include "node/pubsub.h"
+#include "node/redis_settings.h"
 #include "node/resp.h"
 #include "node/resp_reply.h"
 
@@ -39,7 +40,6 @@ enum {
     SESSION_CALLS_KEEP = 4096,          /* Unused calls kept for reuse. */
     COMMAND_INDEX_SIZE = 1024,
     USES_COUNT = 32768, /* Keys of which a node notes when it was last asked for them. */
-    KEPT_COUNT = 48,    /* CONFIG's keys in command_config_kept.c. */
 };
 
 struct call;
@@ -229,11 +229,6 @@ struct clients_stats {
     uint64_t reads, writes; /* Pieces of streams taken in, and given out. */
 };
 
-/* A key of CONFIG that changes nothing. */
-struct kept {
-    char text[64];
-};
-
 /* When a key was last read, for OBJECT IDLETIME. */
 struct use {
     uint32_t tag, at_s;
@@ -318,7 +313,7 @@ struct clients {
     struct latency_events *latency_events; /* Of LATENCY's monitor; NULL before the first. */
     struct clients_stats stats;
     struct reply_errors errors;
-    struct kept kept[KEPT_COUNT];
+    struct redis_settings redis_settings;
     struct use *uses; /* USES_COUNT of them, by the keys' hashes; the later of two stays. */
 };
 
