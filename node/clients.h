@@ -5,6 +5,7 @@
  * siblings may be called by node.c during clients_io.start (an operation that ends at once). */
 #pragma once
 
+#include "base/eta.h"
 #include "gossip/gossip.h"
 #include "node/node.h"
 #include "quorum/quorum.h"
@@ -60,14 +61,15 @@ struct view {
     unsigned present_count;    /* Of them, who has not left. */
     unsigned stuck;            /* Partitions that cannot move: too few of their owners are alive. */
     bool can_agree;            /* On changes of members: enough of those that choose them can. */
-    unsigned copies_eta_s;     /* Until agreed->copies are made; 0: not known. */
+    uint32_t copies_eta_s;     /* Until agreed->copies are made, or ETA_UNKNOWN. */
     unsigned moving;           /* Partitions that are on their way to other owners. */
     const struct place *place; /* NULL until the cluster has formed. */
     const struct configuration *agreed; /* The newest that this node knows. */
     uint64_t configuration; /* Its number; the epoch of every partition while it never moved. */
     uint64_t newest_epoch;  /* Of any partition. */
     bool serving, amnesiac;
-    bool twin; /* Another process has our identity. */
+    bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
+    bool twin;           /* Another process has our identity. */
     uint32_t store_epoch;
     /* Serving, and since the start a quorum of the owners of some partition has been live at once.
      * Commands are tried before that: some need no quorum. */
@@ -81,6 +83,7 @@ struct view {
     enum room room;                                  /* On our own disk. */
     unsigned n, r, w;                                /* Effective. */
     unsigned partitions_count, partitions_reachable; /* Own partitions with a live quorum. */
+    unsigned partitions_behind; /* Own partitions that have not caught up with their replicas. */
     /* Of each partition of the cluster, as far as this node sees: VIEW_QUORUM, VIEW_MOVES or
      * VIEW_LOST. NUL-terminated. */
     const char *map;
@@ -111,6 +114,7 @@ enum { LETTER_LARGE = 256 * 1024 }; /* Above so many bytes of channel and messag
 struct change_result {
     const char *problem;        /* It cannot be; NULL: it can. */
     const char *waits;          /* For what it has to wait before it is agreed; NULL: nothing. */
+    bool proposed;              /* This call has started the vote on it. */
     bool agreed;                /* The configuration in force says so; else ask again. */
     bool done;                  /* Nothing is left to do for it. */
     bool paused;                /* What is left waits for RESUME. */

@@ -161,6 +161,10 @@ void command_on_removed(struct call *call, uint32_t part, const struct op_result
 bool command_timeout(struct invocation *in, struct bytes text, int64_t *ms);
 /* The n-th word, or an empty one past the last. */
 struct bytes command_word(const struct invocation *in, uint32_t index);
+/* Log an administrative command with its user and client address (command_audit.c). Passwords and
+ * their hashes are replaced by "(redacted)". Call it only after the arguments have been accepted: a
+ * rejected argument may be a misplaced password. */
+void command_audit(const struct invocation *in);
 const struct view *clients_view(struct clients *clients);
 
 /* r, w, rounds and time of an operation (command_terms.c). Return false, words in `reply`, for what

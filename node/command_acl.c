@@ -181,6 +181,7 @@ enum run run_acl_setuser(struct invocation *in)
         return RUN_REPLIED;
     }
     buf_release(&words);
+    command_audit(in);
     const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
     reply_ok(&in->reply);
     LIST_FOR_SAFE (item, after, &clients->all) {
@@ -204,6 +205,7 @@ enum run run_acl_deluser(struct invocation *in)
             return RUN_REPLIED;
         }
     }
+    command_audit(in);
     for (uint32_t i = 2; i < in->argc; i++) {
         struct acl_user *user = acl_find(clients->acl, in->argv[i]);
         if (user == NULL) {

@@ -434,6 +434,7 @@ enum run run_config_set(struct invocation *in)
         good = false;
     }
     if (good) {
+        command_audit(in);
         if (has_changed) {
             acl_set_password(in->clients->acl, password); /* Else as ACL SETUSER has left it. */
         }

@@ -49,8 +49,12 @@ static bool change(struct invocation *in, struct change_wish *wish, unsigned wor
     }
     if (!plans) {
         io->change(io->context, wish, result);
+        if (result->proposed) {
+            command_audit(in);
+        }
         return !refused(in, wish, result->problem);
     }
+    wish->force = true; /* The plan itself reports missing copies. */
     buf_init(&text, SIZE_MAX);
     if (!refused(in, wish, io->plan(io->context, wish, &text))) {
         reply_verbatim(&in->reply, buf_bytes(&text));
@@ -134,7 +138,8 @@ static enum run leave(struct invocation *in, enum change_kind kind)
                    "the name")) {
         return RUN_REPLIED;
     }
-    return change_and_tell(in, &wish, 2);
+    wish.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
+    return change_and_tell(in, &wish, wish.force ? 3 : 2);
 }
 
 enum run run_rf_leave(struct invocation *in)
@@ -258,6 +263,9 @@ enum run run_rf_recover(struct invocation *in)
         reply_error_printf(&in->reply, "ERR %s", problem);
     } else {
         reply_verbatim(&in->reply, buf_bytes(&text));
+    }
+    if (problem == NULL && accept) {
+        command_audit(in);
     }
     buf_release(&text);
     return RUN_REPLIED;

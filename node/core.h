@@ -177,11 +177,10 @@ struct topology {
     struct {
         uint64_t since_ns, until_ns; /* Until when it is remembered. */
     } questions[CHANGE_SHAPE + 1];   /* Of each kind: when it was first asked for. */
-    uint64_t pace_began_ns;          /* When the present change was first seen, 0: none is on; */
-    uint32_t pace_copies;            /* and the copies that were to be made then. */
-    uint32_t moves;                  /* Partitions that may be on their way, */
-    uint64_t moves_at_ns;            /* as was found then. */
-    struct change_wish wish;         /* Of a client of ours. */
+    struct eta copies_eta;
+    uint32_t moves;          /* Partitions that may be on their way, */
+    uint64_t moves_at_ns;    /* as was found then. */
+    struct change_wish wish; /* Of a client of ours. */
     uint64_t wish_until_ns;
     uint32_t wish_grants; /* known.grants when it came. */
 

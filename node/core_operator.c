@@ -11,25 +11,29 @@ enum { WISH_MS = 5000 }; /* Who asked for a change asks again, or is forgotten. 
 
 static bool same_wish(const struct change_wish *a, const struct change_wish *b)
 {
-    return a->kind == b->kind && strcmp(a->member.ring.name, b->member.ring.name) == 0 &&
+    return a->kind == b->kind && a->force == b->force &&
+           strcmp(a->member.ring.name, b->member.ring.name) == 0 &&
            memcmp(a->weights, b->weights, sizeof(a->weights)) == 0 &&
            memcmp(&a->shape, &b->shape, sizeof(a->shape)) == 0;
 }
 
-/* One at a time. Who asks for something else meanwhile asks again, and has its turn. */
-static void vote_wish(struct node *node, const struct change_wish *wish)
+/* One at a time. Who asks for something else meanwhile asks again, and has its turn. Return
+ * true if this call has started the vote. */
+static bool vote_wish(struct node *node, const struct change_wish *wish)
 {
     struct topology *topology = &node->topology;
 
     if (node->state != NODE_SERVING ||
         (topology->wish.kind != CHANGE_NONE && !same_wish(&topology->wish, wish))) {
-        return;
+        return false;
     }
-    if (topology->wish.kind == CHANGE_NONE) {
+    bool is_new = topology->wish.kind == CHANGE_NONE;
+    if (is_new) {
         topology->wish = *wish;
         topology->wish_grants = topology->known.grants;
     }
     topology->wish_until_ns = node->now.ns + (uint64_t)WISH_MS * 1000000;
+    return is_new;
 }
 
 /* Who is alive elsewhere must not be taken for dead, or for the node that asks. */
@@ -177,7 +181,7 @@ static void ask_for(struct node *node, const struct change_wish *wish, struct ch
         node_random(node, wanted.member.id, sizeof(wanted.member.id));
     }
     if (out->problem == NULL && out->waits == NULL) {
-        vote_wish(node, &wanted);
+        out->proposed = vote_wish(node, &wanted);
     }
 }
 

@@ -110,12 +110,7 @@ void topology_note_pace(struct node *node)
     struct topology *topology = &node->topology;
     const struct configuration *known = &topology->known;
 
-    if (known->copies == 0 || known->paused) {
-        topology->pace_began_ns = 0;
-    } else if (topology->pace_began_ns == 0 || known->copies > topology->pace_copies) {
-        topology->pace_began_ns = node->now.ns;
-        topology->pace_copies = known->copies;
-    }
+    eta_update(&topology->copies_eta, node->now.ns, known->paused ? 0 : known->copies);
 }
 
 /* As many as there are members, so that each has part in some four of them. Twice as many after
@@ -143,12 +138,13 @@ uint32_t progress_moves(struct node *node)
 uint32_t topology_eta_s(const struct node *node)
 {
     const struct topology *topology = &node->topology;
-    uint64_t left = topology->known.copies, done = topology->pace_copies - left;
 
-    if (topology->pace_began_ns == 0 || done == 0) {
+    if (topology->known.copies == 0 && change_moving(&topology->known) == 0) {
         return 0;
     }
-    return (uint32_t)((node->now.ns - topology->pace_began_ns) / 1000000 * left / done / 1000 + 1);
+    /* A paused handoff, and the cleanup after the last copy, have no rate. */
+    return topology->copies_eta.left == 0 ? ETA_UNKNOWN
+                                          : eta_seconds(&topology->copies_eta, node->now.ns);
 }
 
 unsigned topology_put_ping(struct node *node, struct buf *body)

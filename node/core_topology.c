@@ -316,6 +316,45 @@ static void learn_members(struct node *node)
     }
 }
 
+static void log_member_change(struct node *node, const struct configuration *next, unsigned index)
+{
+    static const char *const STANDINGS[] = {
+        [STANDING_JOINING] = "is joining", [STANDING_ACTIVE] = "is a member",
+        [STANDING_LEAVING] = "is leaving", [STANDING_REMOVED] = "is removed",
+        [STANDING_GONE] = "has left",
+    };
+    const struct configuration *known = &node->topology.known;
+    const struct configured_member *now = &next->members[index];
+    const struct configured_member *was =
+        index < known->members_count ? &known->members[index] : NULL;
+
+    if (was == NULL || was->standing != now->standing || was->ring.weight != now->ring.weight ||
+        strcmp(was->address, now->address) != 0) {
+        node_log_change(node, LOG_INFO, "configuration %llu: %s %s (address %s, weight %u)",
+                        (unsigned long long)next->number, now->ring.name, STANDINGS[now->standing],
+                        now->address, now->ring.weight);
+    }
+}
+
+/* Log how `next` differs from the known configuration, apart from the progress of handoff. */
+static void log_changes(struct node *node, const struct configuration *next)
+{
+    const struct configuration *known = &node->topology.known;
+    unsigned long long number = next->number;
+
+    for (unsigned i = 0; i < next->members_count; i++) {
+        log_member_change(node, next, i);
+    }
+    if (next->n != known->n || next->r != known->r || next->w != known->w) {
+        node_log_change(node, LOG_INFO, "configuration %llu: n %u, r %u, w %u (was %u, %u, %u)",
+                        number, next->n, next->r, next->w, known->n, known->r, known->w);
+    }
+    if (next->paused != known->paused) {
+        node_log_change(node, LOG_INFO, "configuration %llu: handoff is %s", number,
+                        next->paused ? "paused" : "resumed");
+    }
+}
+
 /* Take a configuration for the known one. Return false when it cannot be ours. */
 static bool take(struct node *node, struct bytes bytes)
 {
@@ -340,6 +379,7 @@ static bool take(struct node *node, struct bytes bytes)
             topology->reports[p] = (struct change_report){0};
         }
     }
+    log_changes(node, &told);
     configuration_release(&topology->known);
     topology->known = told;
     buf_clear(&topology->encoded);

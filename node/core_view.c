@@ -177,7 +177,7 @@ static void count_reachable(struct node *node)
 {
     struct view *view = &node->view;
 
-    view->partitions_count = view->partitions_reachable = view->lost = 0;
+    view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     node->view_map = mem_resize(node->view_map, node->options.partitions + 1);
     for (uint32_t p = 0; p < node->options.partitions; p++) {
         const struct owners *owners = quorum_owners(node->quorum, (uint16_t)p);
@@ -187,6 +187,7 @@ static void count_reachable(struct node *node)
             view->partitions_count++;
             view->partitions_reachable += reachable;
         }
+        view->partitions_behind += quorum_partition_behind(node->quorum, (uint16_t)p);
         view->lost += !reachable;
         node->view_map[p] = (char)(!reachable ? VIEW_LOST : moves ? VIEW_MOVES : VIEW_QUORUM);
     }
@@ -222,7 +223,7 @@ static void refresh(struct node *node)
     view->copies_left = node->topology.known.copies;
     view->stuck = view->moving > 0 ? plan_stuck(node) : 0;
     view->can_agree = recover_can_agree(node);
-    view->copies_eta_s = view->stuck > 0 ? 0 : topology_eta_s(node);
+    view->copies_eta_s = topology_eta_s(node);
     view->members = node->view_members;
     view->members_count = node->members_count;
     view->self = node->self;
@@ -252,6 +253,7 @@ const struct view *view_of(struct node *node)
     view->twin = node->now.ns < node->memory.twin_until_ns;
     view->serving = node->state == NODE_SERVING && !node->memory.amnesiac && !view->twin;
     view->amnesiac = node->memory.amnesiac;
+    view->needs_recovery = node->memory.amnesiac && (node->memory.lost || node->memory.stuck);
     view->store_epoch = node->memory.anchor.epoch;
     view->ready = view->serving && node->was_reachable;
     view->waiting = view->ready ? NULL : waiting_words(node);

@@ -1,5 +1,6 @@
 #include "node/info.h"
 
+#include "node/info_alerts.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -279,6 +280,9 @@ static void put_ringfort(struct clients *clients, enum face face, struct buf *ou
                (ull)view->actor, (ull)view->configuration);
     buf_printf(out, "serving:%d\r\nn:%u\r\nr:%u\r\nw:%u\r\n", view->ready, view->n, view->r,
                view->w);
+    buf_printf(out, "ready:%d\r\npartitions_behind:%u\r\nalerts:%u\r\n",
+               alerts_why_not_ready(clients) == NULL, view->partitions_behind,
+               alerts_count(alerts_list(clients), ALERT_KINDS_COUNT));
     buf_printf(out, "waiting:%s\r\n", view->waiting == NULL ? "" : view->waiting);
     buf_printf(out, "amnesiac:%d\r\nstore_epoch:%u\r\n", view->amnesiac, view->store_epoch);
     buf_printf(out, "members:%u\r\nmembers_live:%u\r\npartitions:%u\r\npartitions_reachable:%u\r\n",

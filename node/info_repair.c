@@ -51,7 +51,6 @@ void info_put_repair(struct clients *clients, enum face face, struct buf *out)
         {"sync_chunks_sent", s.sync_chunks_sent},
         {"sync_bytes_sent", s.sync_bytes_sent},
         {"sync_refusals", s.sync_refusals},
-        {"sync_eta_s", s.sync_eta_s},
         {"stale_epoch_messages", s.stale_epoch_messages},
         {"owners_epoch_refusals", s.epochs_refused},
         {"owners_epoch_behind", s.epochs_behind},
@@ -68,5 +67,12 @@ void info_put_repair(struct clients *clients, enum face face, struct buf *out)
 
     for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
         buf_printf(out, "%s:%llu\r\n", FIELDS[i].name, (ull)FIELDS[i].value);
+    }
+    /* Anti-entropy and handoff have no estimate here, but their remaining time is not 0. */
+    bool other_work = clients_view(clients)->partitions_behind + s.syncing[SYNC_JOINING] > 0;
+    if (s.sync_eta_s == ETA_UNKNOWN || (s.sync_eta_s == 0 && other_work)) {
+        buf_printf(out, "sync_eta_s:unknown\r\n");
+    } else {
+        buf_printf(out, "sync_eta_s:%u\r\n", s.sync_eta_s);
     }
 }

@@ -1,5 +1,7 @@
 #include "node/info.h"
 
+#include "node/info_alerts.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -124,98 +126,21 @@ static void member_loads(struct clients *clients, const struct view *view, uint3
     }
 }
 
-/* Partitions that are on their way go no further without it. */
-static bool holds_up(const struct view *view, uint16_t member)
+/* A blocked handoff has no estimate. */
+static uint32_t copies_eta_s(const struct view *view, const struct alert *alerts)
 {
-    const struct view_member *it = &view->members[member];
+    unsigned blocked =
+        alerts_count(alerts, ALERT_HANDOFF_BLOCKED) + alerts_count(alerts, ALERT_HANDOFF_STUCK);
 
-    return !(it->live && it->room == ROOM_ENOUGH) && change_awaits(view->agreed, member);
+    return blocked > 0 ? ETA_UNKNOWN : view->copies_eta_s;
 }
 
-/* It is to get partitions, and none of them finds room on its disk. */
-static bool is_full_up(const struct view_member *member)
+static void put_eta(uint32_t eta_s, struct buf *out)
 {
-    return member->live && member->takes_none && member->missing > 0;
-}
-
-static bool is_held_up(const struct view *view)
-{
-    bool held = view->stuck > 0;
-
-    for (uint16_t i = 0; i < view->agreed->members_count; i++) {
-        held = held || holds_up(view, i) || is_full_up(&view->members[i]);
-    }
-    return held;
-}
-
-/* A line only while there are fewer members than copies are wanted of every key. */
-static void put_wanted(const struct view *view, struct buf *out)
-{
-    const struct configuration *agreed = view->agreed;
-
-    if (agreed->n > view->n) {
-        buf_printf(out,
-                   "wanted:n %u, r %u, w %u: more members have to join, until then every key has "
-                   "%u copies; `ringfort set-n` changes it\n",
-                   agreed->n, agreed->r, agreed->w, view->n);
-    }
-}
-
-/* What finds no room on disks; the sizes are as this node's own partitions let expect. */
-static void put_full(const struct view *view, uint16_t index, struct buf *out)
-{
-    const struct view_member *member = &view->members[index];
-    ull missing = (ull)(member->missing >> 20) + 1;
-
-    if (is_full_up(member)) {
-        buf_printf(out,
-                   "waits:for %s, whose disk has no room for the %u partitions that it is still to "
-                   "get: make room for about %llu MB on it, or `ringfort cancel`\n",
-                   member->name, member->incoming, missing);
-    } else if (member->live && member->missing > 0) {
-        buf_printf(
-            out,
-            "lacks:%s has no room for all of the %u partitions that it is still to get: about "
-            "%llu MB are missing\n",
-            member->name, member->incoming, missing);
-    } else if (member->live && holds_up(view, index)) {
-        buf_printf(out, "waits:for %s, whose disk is nearly full: %s\n", member->name,
-                   member->standing == STANDING_ACTIVE
-                       ? "make room on it, or have it leave the cluster"
-                       : "it hands over what it has");
-    }
-}
-
-/* Lines only while owners change. */
-static void put_moving(const struct view *view, struct buf *out)
-{
-    if (view->agreed->paused) {
-        buf_printf(out, "paused:%u copies wait for `ringfort resume`\n", view->copies_left);
-    }
-    if (view->moving + view->copies_left > 0) {
-        buf_printf(out, "moving:%u partitions are on their way to other owners; %u copies left",
-                   view->moving, view->copies_left);
-        if (view->copies_eta_s > 0 && !is_held_up(view)) {
-            buf_printf(out, ", about %u s", view->copies_eta_s);
-        }
-        buf_printf(out, "\n");
-    }
-    for (uint16_t i = 0; i < view->agreed->members_count; i++) {
-        const struct view_member *member = &view->members[i];
-        put_full(view, i, out);
-        if (!member->live && holds_up(view, i)) {
-            buf_printf(out,
-                       "waits:for %s, which is down: start it, or `ringfort remove %s` if it is "
-                       "dead for good\n",
-                       member->name, member->name);
-        }
-    }
-    if (view->stuck > 0) {
-        buf_printf(
-            out,
-            "stuck:%u partitions have too few owners left to be copied from: start those that "
-            "are down, or see `ringfort help recover`\n",
-            view->stuck);
+    if (eta_s == ETA_UNKNOWN) {
+        buf_printf(out, ", time left unknown\n");
+    } else {
+        buf_printf(out, ", about %u s\n", eta_s);
     }
 }
 
@@ -230,59 +155,33 @@ static void put_syncing(struct clients *clients, struct buf *out)
     if (syncing > 0) {
         buf_printf(out,
                    "syncing:%llu partitions here (%llu amnesiac) count in no quorum; %llu keys "
-                   "joined, about %llu s left\n",
-                   (ull)syncing, (ull)s.syncing[SYNC_AMNESIAC], (ull)s.sync_keys,
-                   (ull)s.sync_eta_s);
+                   "joined",
+                   (ull)syncing, (ull)s.syncing[SYNC_AMNESIAC], (ull)s.sync_keys);
+        put_eta(s.sync_eta_s, out);
     }
 }
 
-/* A line only while this node's disk is nearly full. */
-static void put_room(struct clients *clients, const struct view *view, struct buf *out)
+/* Readiness, work in progress, and one line per alert. */
+static void put_health(struct clients *clients, const struct view *view, struct buf *out)
 {
-    const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
+    const struct alert *alerts = alerts_list(clients);
+    const char *not_ready = alerts_why_not_ready(clients);
 
-    if (view->room != ROOM_ENOUGH && shell != NULL) {
-        buf_printf(out, "disk:%llu MB free, disk-reserve is %llu MB: %s written here\n",
-                   (ull)shell->disk_free_bytes >> 20,
-                   (ull)clients->options->disk_reserve_bytes >> 20,
-                   view->room == ROOM_SHORT ? "no values are" : "nothing is");
-    }
-}
-
-/* Of the whole cluster, as far as this node sees. */
-static void put_lost(const struct view *view, struct buf *out)
-{
-    enum { NAMED_MAX = 8 };
-    unsigned named = 0, all = (unsigned)strlen(view->map);
-
+    buf_printf(out, "ready:%s%s\n", not_ready == NULL ? "yes" : "no, ",
+               not_ready == NULL ? "" : not_ready);
     if (view->lost == 0) {
-        buf_printf(out, "quorum:every one of the cluster's %u partitions has it\n", all);
-        return;
+        buf_printf(out, "quorum:every one of the cluster's %zu partitions has it\n",
+                   strlen(view->map));
     }
-    buf_printf(out, "quorum:missing for %u of the cluster's %u partitions:", view->lost, all);
-    for (unsigned p = 0; p < all && named < NAMED_MAX; p++) {
-        if (view->map[p] == VIEW_LOST) {
-            buf_printf(out, " %u", p);
-            named++;
-        }
+    for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
+        buf_printf(out, "%s:%s\n", alert_label(alert->kind), alert->text);
     }
-    buf_printf(out, view->lost > named ? " ...\n" : "\n");
-}
-
-/* A line for each member whose wall clock must be set. */
-static void put_clocks(const struct view *view, struct buf *out)
-{
-    char age[24];
-
-    for (unsigned i = 0; i < view->members_count; i++) {
-        const struct view_member *member = &view->members[i];
-        if (member->wall_far && member->standing != STANDING_GONE) {
-            bool ahead = member->wall_ahead_ms > 0;
-            info_age_text((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);
-            buf_printf(out, "clock:that of %s is %s %s most others; set that clock\n", member->name,
-                       age, ahead ? "ahead of" : "behind");
-        }
+    if (view->moving + view->copies_left > 0) {
+        buf_printf(out, "moving:%u partitions are on their way to other owners; %u copies left",
+                   view->moving, view->copies_left);
+        put_eta(copies_eta_s(view, alerts), out);
     }
+    put_syncing(clients, out);
 }
 
 void info_put_status(struct clients *clients, struct buf *out)
@@ -303,21 +202,10 @@ void info_put_status(struct clients *clients, struct buf *out)
     buf_printf(out, "configuration:%llu\nn:%u\nr:%u\nw:%u\nconsistency:%s\nsync:%s\n",
                (ull)view->configuration, view->n, view->r, view->w, mode_of(options),
                sync_of(options));
-    put_wanted(view, out);
     buf_printf(out, "members:%u, %u live\n", view->present_count, info_count_live(view));
     buf_printf(out, "partitions:%u here, %u with a quorum\n", view->partitions_count,
                view->partitions_reachable);
-    put_lost(view, out);
-    put_moving(view, out);
-    put_syncing(clients, out);
-    put_room(clients, view, out);
-    if (view->ready && !view->can_agree) {
-        buf_printf(
-            out,
-            "changes:wait, since too few members can agree on them: start those that are down, or "
-            "see `ringfort help recover`\n");
-    }
-    put_clocks(view, out);
+    put_health(clients, view, out);
     member_loads(clients, view, &owned, &first);
     buf_printf(out, "\n%-16s %-8s %-5s %-21s %-21s %-21s %-10s %6s %9s %8s  %s\n", "member",
                "state", "since", "clients", "cluster clients", "peers", "rack", "weight",
@@ -386,6 +274,25 @@ static void put_json_member(struct clients *clients, struct buf *out,
                (ull)member->missing);
 }
 
+static void put_json_health(struct clients *clients, const struct view *view, struct buf *out)
+{
+    const struct alert *alerts = alerts_list(clients);
+    const char *not_ready = alerts_why_not_ready(clients);
+    uint32_t eta_s = copies_eta_s(view, alerts);
+
+    buf_printf(out, ",\"copies_eta_s\":%s,\"partitions_behind\":%u,\"ready\":%s,",
+               eta_s == ETA_UNKNOWN ? "null" : arena_printf(&clients->arena, "%u", eta_s),
+               view->partitions_behind, json_bool(not_ready == NULL));
+    info_put_json_text(out, "not_ready", not_ready == NULL ? "" : not_ready);
+    buf_printf(out, ",\"needs_operator\":%s,\"alerts\":[", json_bool(alerts != NULL));
+    for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
+        buf_printf(out, "{\"kind\":\"%s\",", alert_name(alert->kind));
+        info_put_json_text(out, "text", alert->text);
+        buf_printf(out, alert->next != NULL ? "}," : "}");
+    }
+    buf_printf(out, "]");
+}
+
 void info_put_status_json(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);
@@ -414,10 +321,11 @@ void info_put_status_json(struct clients *clients, struct buf *out)
                view->partitions_reachable);
     buf_printf(
         out,
-        ",\"paused\":%s,\"copies_left\":%u,\"copies_eta_s\":%u,\"partitions_moving\":%u,"
+        ",\"paused\":%s,\"copies_left\":%u,\"partitions_moving\":%u,"
         "\"partitions_syncing\":%llu",
-        json_bool(view->agreed->paused), view->copies_left, view->copies_eta_s, view->moving,
+        json_bool(view->agreed->paused), view->copies_left, view->moving,
         (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED]));
+    put_json_health(clients, view, out);
     buf_printf(out, ",\"partitions_lost\":%u,\"map\":\"%s\",\"members\":[", view->lost, view->map);
     member_loads(clients, view, &owned, &first);
     const char *comma = "";

@@ -5,8 +5,8 @@
  *
  * Shell; one thread. A line that repeats within a second is counted instead, and the count follows
  * with log_tick. Where nobody reads (a full pipe, a terminal that was stopped) lines are lost, and
- * their number is told once somebody does: no node waits for its log. Nothing that a client or the
- * secret file gave may be logged. */
+ * their number is told once somebody does: no node waits for its log. Keys, values, passwords and
+ * the secret must never be logged. */
 #pragma once
 
 #include "node/node.h"

@@ -30,10 +30,16 @@ static const struct verb VERBS[] = {
      "clients on +100, peers on +1000, a web page on +2000. Data and logs stay in DIR\n"
      "(./ringfort-demo) for the next start. Other options go to every node; see `ringfort help\n"
      "server`. Ctrl-C ends all nodes."},
-    {"status", status_main, "status [-h HOST] [-p PORT] [--json]",
+    {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",
      "print the cluster as one node sees it",
      "Asks the node at HOST (127.0.0.1) and PORT (6379). A node with requirepass is given the\n"
-     "password in the environment variable REDISCLI_AUTH, as the user that RINGFORT_USER names."},
+     "password in the environment variable REDISCLI_AUTH, as the user that RINGFORT_USER names.\n"
+     "Exit status 0: the node is ready and every partition has a quorum; 3: either is not the "
+     "case;\n"
+     "1: the node gave no status. A ready node has caught up with its peers and counts in the\n"
+     "quorums of all its partitions. --wait retries until the exit status is 0, also while the "
+     "node\n"
+     "is down, for at most SECONDS if they are given."},
     {"ring", ring_main, "ring [-h HOST] [-p PORT] [--json | --svg]",
      "draw the ring, and what each node has of it",
      "Asks as status does. Each letter is a node; a partition's owners stand one behind the "
@@ -64,12 +70,13 @@ static const struct verb VERBS[] = {
      "As `ringfort join HOST:PORT --node-name NEW --replace OLD`: the new node gets what OLD has, "
      "and\n"
      "OLD leaves, or is given up with `ringfort remove` when it is dead."},
-    {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] NODE",
+    {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] [--force] NODE",
      "have a node hand over its partitions and leave the cluster",
      "Asks the member at HOST (127.0.0.1) and PORT (6379), any of them, and waits until NODE has\n"
      "left; the change goes on without this command. The node then stops by itself, and its data\n"
-     "directory can be deleted. Its name is not given again."},
-    {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] NODE",
+     "directory can be deleted. Its name is not given again.\n"
+     "Without --force the command is refused if fewer than n members would remain."},
+    {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] [--force] NODE",
      "have the others take over from a node that is dead for good",
      "As leave, for a node that does not run and never will again: what only it held is lost."},
     {"rebalance", rebalance_main, "rebalance [-h HOST] [-p PORT] [--plan] [NODE=WEIGHT ...]",

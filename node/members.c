@@ -10,6 +10,7 @@
 
 enum { WORDS_MAX = 2 * 256 + 2, AGAIN_MS = 100, STILL_S = 10 };
 
+static const char PARTITIONS[] = "partitions left to hand over";
 static const char COPIES[] = "copies of partitions left to make";
 
 struct verb {
@@ -24,7 +25,7 @@ struct request {
     const struct verb *verb;
     const char *host;
     int port;
-    bool plans, follows;
+    bool plans, follows, forces;
     const char *words[WORDS_MAX]; /* The command and what follows it. */
     int count;
 };
@@ -75,6 +76,8 @@ static bool parse(struct request *request, int count, char **arguments)
             }
         } else if (strcmp(arguments[i], "--plan") == 0) {
             request->plans = true;
+        } else if (strcmp(arguments[i], "--force") == 0 && verb->left == PARTITIONS) {
+            request->forces = true;
         } else if (arguments[i][0] == '-' || request->count > verb->words_max ||
                    !add_word(request, arguments[i])) {
             fprintf(stderr, "ringfort %s: '%s' is not understood; see ringfort help %s\n",
@@ -85,6 +88,9 @@ static bool parse(struct request *request, int count, char **arguments)
     if (request->count <= verb->words_min) {
         fprintf(stderr, "ringfort %s: %s\n", verb->name, verb->missing);
         return false;
+    }
+    if (request->forces) {
+        request->words[request->count++] = "FORCE";
     }
     if (request->plans) {
         request->words[request->count++] = "PLAN";
@@ -210,7 +216,7 @@ static int take_reply(const struct request *request, const redisReply *reply, st
     if (reply->type == REDIS_REPLY_STATUS) {
         const char *about = request->verb->words_max == 1 ? request->words[1] : "";
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->verb->done);
-        if (request->verb->left == COPIES) {
+        if (request->verb->left == COPIES || request->forces) {
             (void)tell_status(pace->redis, "wanted:", "wanted:");
         }
         return 0;
@@ -257,7 +263,6 @@ static int run(const struct verb *verb, int count, char **arguments)
 /* -- The verbs. */
 
 static const char WHICH[] = "which node? ringfort status lists them";
-static const char PARTITIONS[] = "partitions left to hand over";
 
 int leave_main(int count, char **arguments)
 {

@@ -2,6 +2,7 @@
  * dashboard shows. Pure: all that a page says comes from the same places as INFO and RF.STATUS. */
 #include "node/command.h"
 #include "node/info.h"
+#include "node/info_alerts.h"
 #include "node/info_ring.h"
 
 #include <string.h>
@@ -103,28 +104,30 @@ static void put_members(const struct view *view, struct buf *out)
     }
 }
 
-/* Whether every partition of this node has a quorum just now. */
-static unsigned put_ready(const struct view *view, struct buf *out)
+/* Every kind has a sample at all times, so that a rule can be tested before it fires. */
+static void put_alerts(const struct alert *alerts, struct buf *out)
 {
-    if (!view->ready) {
-        buf_printf(out, "%s\n", view->waiting != NULL ? view->waiting : "starting");
-        return 503;
+    buf_printf(out, "# HELP ringfort_alert Current states of this kind that need an operator.\n"
+                    "# TYPE ringfort_alert gauge\n");
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
+        buf_printf(out, "ringfort_alert{kind=\"%s\"} %u\n", alert_name(kind),
+                   alerts_count(alerts, kind));
     }
-    bool all = view->partitions_reachable == view->partitions_count;
-    buf_printf(out, "%u of %u partitions have a quorum\n", view->partitions_reachable,
-               view->partitions_count);
-    return all ? 200 : 503;
 }
 
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
 {
+    ASSERT(clients->depth == 0);
+    arena_reset(&clients->arena); /* It holds the alerts of the previous page. */
     clients->now = now;
     if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
         buf_printf(out, "ok\n"); /* This process answers; whether it should get work says readyz. */
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/readyz"))) {
-        return put_ready(clients_view(clients), out);
+        const char *not_ready = alerts_why_not_ready(clients);
+        buf_printf(out, "%s\n", not_ready == NULL ? "ready" : not_ready);
+        return not_ready == NULL ? 200 : 503;
     }
     if (bytes_equal(path, BYTES_LITERAL("/status.json"))) {
         info_put_status_json(clients, out);
@@ -136,6 +139,7 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
     }
     if (bytes_equal(path, BYTES_LITERAL("/metrics"))) {
         put_numbers(clients, out);
+        put_alerts(alerts_list(clients), out);
         put_commands(clients, out);
         put_members(clients_view(clients), out);
         return 200;

@@ -11,21 +11,24 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
-enum { CONNECT_TIMEOUT_S = 3 };
+enum { CONNECT_TIMEOUT_S = 3, POLL_MS = 100, EXIT_NOT_READY = 3 };
 
 struct status {
     const char *verb, *command;
     const char *host;
     int port;
     bool has_svg;
-    const char *form; /* Of the answer: "JSON", "SVG" or NULL: text. */
+    bool checks_health; /* The exit status tells whether the node is ready. */
+    uint64_t wait_s;    /* 0: ask once. */
+    const char *form;   /* Of the answer: "JSON", "SVG" or NULL: text. */
 };
 
 static const char *flag_name(unsigned index)
 {
-    static const char *const FLAGS[] = {"-h", "-p", "--json", "--svg", "--help"};
+    static const char *const FLAGS[] = {"-h", "-p", "--json", "--svg", "--wait", "--help"};
     return index < ARRAY_COUNT(FLAGS) ? FLAGS[index] : NULL;
 }
 
@@ -41,6 +44,12 @@ static bool status_parse(struct status *status, int count, char **arguments)
         }
         if (status->has_svg && strcmp(flag, "--svg") == 0) {
             status->form = "SVG";
+            continue;
+        }
+        if (status->checks_health && strcmp(flag, "--wait") == 0) {
+            status->wait_s = UINT64_MAX;
+            i += i + 1 < count &&
+                 options_digits(arguments[i + 1], strlen(arguments[i + 1]), &status->wait_s);
             continue;
         }
         if (!is_host && strcmp(flag, "-p") != 0) {
@@ -155,7 +164,8 @@ static redisContext *connect_as_own(const char *host, int port, const struct tim
     return redisConnectFd(socket_fd);
 }
 
-redisContext *status_connect(const char *verb, const char *host, int port)
+/* Return NULL, or a context whose `err` tells whether it is connected. */
+static redisContext *open_connection(const char *host, int port)
 {
     const struct timeval timeout = {.tv_sec = CONNECT_TIMEOUT_S};
     redisContext *redis = connect_as_own(host, port, &timeout);
@@ -163,6 +173,16 @@ redisContext *status_connect(const char *verb, const char *host, int port)
     if (redis == NULL) {
         redis = redisConnectWithTimeout(host, port, timeout);
     }
+    if (redis != NULL && redis->err == 0) {
+        redisSetTimeout(redis, timeout);
+    }
+    return redis;
+}
+
+redisContext *status_connect(const char *verb, const char *host, int port)
+{
+    redisContext *redis = open_connection(host, port);
+
     if (redis == NULL || redis->err != 0) {
         fprintf(stderr, "ringfort %s: no node answers at %s:%d: %s%s\n", verb, host, port,
                 redis == NULL ? "out of memory" : redis->errstr,
@@ -170,7 +190,6 @@ redisContext *status_connect(const char *verb, const char *host, int port)
         redisFree(redis);
         return NULL;
     }
-    redisSetTimeout(redis, timeout);
     if (!authenticate(verb, redis)) {
         redisFree(redis);
         return NULL;
@@ -178,10 +197,33 @@ redisContext *status_connect(const char *verb, const char *host, int port)
     return redis;
 }
 
-static int ask(struct status *status, int count, char **arguments)
+/* Whether a reply to RF.STATUS says that the node is ready and every partition has a quorum. */
+static bool is_healthy(const struct status *status, const char *text)
 {
-    if (!status_parse(status, count, arguments)) {
-        return 2;
+    return status->form == NULL
+               ? strstr(text, "\nready:yes\n") != NULL && strstr(text, "\nquorum:every") != NULL
+               : strstr(text, "\"ready\":true") != NULL &&
+                     strstr(text, "\"partitions_lost\":0,") != NULL;
+}
+
+/* Whether a node accepts a connection and answers. An error reply is an answer. */
+static bool is_answering(const struct status *status)
+{
+    redisContext *redis = open_connection(status->host, status->port);
+    redisReply *reply = redis != NULL && redis->err == 0 ? redisCommand(redis, "PING") : NULL;
+    bool answers = reply != NULL;
+
+    freeReplyObject(reply);
+    redisFree(redis);
+    return answers;
+}
+
+/* Ask once and return the exit status. With `may_retry`, print nothing and return -1 if the node is
+ * down or not ready. */
+static int ask_once(const struct status *status, bool may_retry)
+{
+    if (may_retry && !is_answering(status)) {
+        return -1;
     }
     redisContext *redis = status_connect(status->verb, status->host, status->port);
     if (redis == NULL) {
@@ -189,16 +231,47 @@ static int ask(struct status *status, int count, char **arguments)
     }
     const char *words[] = {status->command, status->form};
     redisReply *reply = redisCommandArgv(redis, status->form == NULL ? 1 : 2, words, NULL);
-    bool is_ok = print_reply(status, redis, reply);
+    bool not_ready = status->checks_health && reply != NULL && reply->type == REDIS_REPLY_STRING &&
+                     !is_healthy(status, reply->str);
+    int exit_status = -1;
+    if (!may_retry || (reply != NULL && !not_ready)) {
+        exit_status = !print_reply(status, redis, reply) ? 1 : not_ready ? EXIT_NOT_READY : 0;
+    }
     freeReplyObject(reply);
     redisFree(redis);
-    return is_ok ? 0 : 1;
+    return exit_status;
+}
+
+static uint64_t monotonic_ms(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static int ask(struct status *status, int count, char **arguments)
+{
+    uint64_t began_ms = monotonic_ms();
+    int exit_status;
+
+    if (!status_parse(status, count, arguments)) {
+        return 2;
+    }
+    while ((exit_status = ask_once(status, (monotonic_ms() - began_ms) / 1000 < status->wait_s)) <
+           0) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+    }
+    return exit_status;
 }
 
 int status_main(int count, char **arguments)
 {
-    struct status status = {
-        .verb = "status", .command = "RF.STATUS", .host = "127.0.0.1", .port = STATUS_PORT};
+    struct status status = {.verb = "status",
+                            .command = "RF.STATUS",
+                            .host = "127.0.0.1",
+                            .port = STATUS_PORT,
+                            .checks_health = true};
     return ask(&status, count, arguments);
 }
 

@@ -471,7 +471,7 @@ static void owners_change(struct quorum *quorum, uint16_t index, const struct ow
         partition->seen_missing_since_ns[i] = 0;
     }
     partition->others_syncing = partition->others_forgot = 0;
-    partition->truncated_by = partition->reports_changed = 0;
+    partition->truncated_by = partition->reports_changed = partition->readiness.covered = 0;
     partition->tombstones_due = true;
     dotlog_look_again(&partition->log);
     move->drained_count = 0;

@@ -7,6 +7,7 @@
 #include "quorum/clock.h"
 #include "quorum/dotlog.h"
 #include "quorum/object.h"
+#include "quorum/readiness.h"
 
 enum { PARTITION_OWNERS_MAX = 14 }; /* While they change: the old ones and the new. */
 
@@ -49,6 +50,7 @@ struct partition {
     uint32_t clears_count;
     uint64_t clears_sequence; /* They are durable with it. */
     uint64_t floor;           /* No rank above it has gone from here: quorum/stamp_write.c. */
+    struct readiness readiness;
 };
 
 void partition_init(struct partition *partition);

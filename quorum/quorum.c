@@ -236,6 +236,7 @@ void quorum_serve(struct quorum *quorum, struct now now)
         stamp_forget(quorum, (uint16_t)p);
         moving_next(quorum, (uint16_t)p);
         absence_on_start(quorum, (uint16_t)p);
+        readiness_reset(quorum, (uint16_t)p, false /* wait */);
     }
     quorum->exchange_at_ns = now.ns;
     quorum->depth--;
@@ -324,6 +325,7 @@ void quorum_on_sleep(struct quorum *quorum, struct now now, uint64_t slept_ns)
     count_on_sleep(quorum, slept_ns);
     stamps_on_sleep(quorum, slept_ns);
     blobs_on_sleep(quorum, slept_ns);
+    readiness_on_sleep(quorum, slept_ns);
     quorum->depth--;
 }
 
@@ -338,6 +340,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         epochs_tell(quorum, member); /* Before any answer or ack. */
         blobs_on_member(quorum, member, fresh);
         scrub_on_return(quorum, member, fresh);
+        readiness_on_live(quorum, member);
     }
     repair_on_member(quorum, member, live);
     request_on_member(quorum, member, live, fresh);

@@ -320,7 +320,9 @@ struct quorum_stats {
     uint64_t missed_bytes, read_repair_bytes, sync_bytes_of[SYNC_REASONS];
     uint64_t sync_keys, sync_bytes, sync_chunks, sync_chunks_sent, sync_bytes_sent,
         sync_chunks_again;
-    uint64_t sync_eta_s; /* As far as can be told; 0: nothing is SYNCING, or nothing has ended. */
+    uint32_t sync_eta_s;          /* Until no vnode is SYNCING, as eta_seconds returns it. */
+    uint64_t records_quarantined; /* Records that cannot be read now. */
+    uint64_t scrub_undecided;     /* Partitions whose only two replicas differ. */
     uint64_t digests_sent, digests_differing, state_bytes;
     uint64_t scrub_compared, scrub_differing, scrub_damaged, scrub_waiting, scrub_healed;
     uint64_t doubts;           /* Starts that found that something had vanished from the store. */
@@ -544,6 +546,8 @@ bool quorum_member_live(const struct quorum *quorum, uint16_t member);
 void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8_t *w);
 /* True when enough owners of the partition are live for default reads and writes. */
 bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition);
+/* True if this node is a replica of the partition and has not caught up: see quorum/readiness.h. */
+bool quorum_partition_behind(struct quorum *quorum, uint16_t partition);
 void quorum_stats(const struct quorum *quorum, struct quorum_stats *out);
 /* Requests that wait for members that have fallen silent; see quorum/patience.c. */
 uint32_t quorum_hoping(const struct quorum *quorum);

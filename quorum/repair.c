@@ -164,6 +164,7 @@ void repair_on_clocks(struct quorum *quorum, uint16_t from, const struct message
         if (message->epoch > epoch) {
             fence_behind(quorum, from, told->partition, message->epoch);
         } else if (message->epoch == epoch && owner >= 0) { /* It counts for one set of owners. */
+            readiness_update(quorum, told->partition); /* Under load the new report is ahead. */
             partition_seen(&quorum->partitions[told->partition], (unsigned)owner, &told->clock);
             syncing_note(quorum, told->partition, from, false);
         }
@@ -199,6 +200,7 @@ static void exchange_partition(struct quorum *quorum, uint16_t index)
         exchange->tombstones_left -= collect_tombstones(quorum, index, exchange->tombstones_left);
     }
     missing_note(quorum, index);
+    readiness_update(quorum, index);
     if (partition->checkpoint_due && !MUTANT(checkpoint_missing)) {
         store_checkpoint(quorum, index);
     }

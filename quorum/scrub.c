@@ -226,7 +226,7 @@ void scrub_on_owners(struct quorum *quorum, uint16_t partition)
     struct suspect *suspect = &scrub->suspects[partition];
 
     suspect->since_ns = suspect->compared_ns = 0;
-    suspect->alike = suspect->lasting_alike = suspect->torn = false;
+    suspect->alike = suspect->lasting_alike = suspect->torn = suspect->undecided = false;
     if (scrub->partition == partition) {
         scrub->request = 0; /* Its answers are of other owners. */
     }
@@ -472,6 +472,7 @@ static void compare_end(struct quorum *quorum, unsigned count, unsigned self)
     }
     uint64_t waited_ns = quorum->now.ns - suspect->since_ns;
     suspect->torn = damage_is_torn(&damage);
+    suspect->undecided = differs && count == 2;
     if (suspect->alike) {
         doubt_end(quorum, scrub->partition);
     }

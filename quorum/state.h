@@ -28,6 +28,7 @@
  * peer waits until the record's sequence is durable. */
 #pragma once
 
+#include "base/eta.h"
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/map.h"
@@ -118,6 +119,7 @@ struct suspect {
     bool alike;             /* So all slots were then: no hurry to look again; */
     bool lasting_alike;     /* or what will not expire in them. */
     bool torn;              /* They differed, and no half agreed: see quorum/damage.h. */
+    bool undecided;         /* The only two replicas differ. */
     uint8_t tries;
     bool damaged;     /* To be healed when all owners are there and say yes. */
     bool doubted;     /* What it lacks may have vanished: see quorum/doubt.c. */
@@ -262,7 +264,7 @@ struct quorum {
     uint32_t syncing_count;          /* Vnodes that count in no quorum. */
     uint32_t moving_count;           /* Those that join, drain or drop. */
     uint64_t sync_began_ns, sync_told_ns, sync_bytes_before, sync_keys_before;
-    uint32_t syncing_before; /* Most vnodes that were SYNCING since it began. */
+    struct eta sync_eta; /* In vnodes that are SYNCING. */
 
     /* Background. */
     bool serving, paused; /* Paused: nothing is copied because owners change. */

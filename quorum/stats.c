@@ -29,11 +29,11 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     out->cache_bytes = quorum->cache.bytes;
     out->cache_entries = quorum->cache.count;
     out->requests = quorum->requests.count;
-    uint32_t done = quorum->syncing_before - MIN(quorum->syncing_count, quorum->syncing_before);
-    if (quorum->sync_began_ns != 0 && done > 0) {
-        uint64_t seconds = (quorum->now.ns - quorum->sync_began_ns) / 1000000000;
-        out->sync_eta_s = seconds * quorum->syncing_count / done;
-    }
+    out->sync_eta_s = quorum->sync_eta.left == quorum->syncing_count
+                          ? eta_seconds(&quorum->sync_eta, quorum->now.ns)
+                      : quorum->syncing_count > 0 ? ETA_UNKNOWN
+                                                  : 0;
+    out->records_quarantined = quorum->unreadable.count;
     out->loads = quorum->loads_count;
     out->scrub_waiting = quorum->scrub->damaged_count;
     out->waiting_durable = quorum->durable_waiting;
@@ -52,6 +52,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
         if (owner_index(quorum, (uint16_t)i, quorum->options.self) >= 0) {
             out->patrol_unread_ms =
                 MAX(out->patrol_unread_ms, patrol_unread_ms(quorum, (uint16_t)i));
+            out->scrub_undecided += quorum->scrub->suspects[i].undecided;
             out->patrol_due += patrol_is_due(quorum, (uint16_t)i);
         }
         if (owner_index(quorum, (uint16_t)i, quorum->options.self) >= 0 ||

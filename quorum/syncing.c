@@ -257,6 +257,9 @@ void syncing_end(struct quorum *quorum, uint16_t partition)
     transfer_free(quorum, p->transfer);
     p->clock_version++;
     p->truncated_by = 0;
+    if (sync_is_silent(reason)) { /* The other replicas have yet to learn that it counts again. */
+        readiness_reset(quorum, partition, true /* wait */);
+    }
     quorum->stats.syncs_ended += reason < SYNC_DAMAGED;
     quorum_put_meta(quorum, record_name(&quorum->step, partition), NULL);
     settle_again(quorum);

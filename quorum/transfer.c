@@ -166,9 +166,9 @@ static void tell_progress(struct quorum *quorum)
     uint64_t now_ns = quorum->now.ns;
     uint32_t left = quorum->syncing_count;
 
+    eta_update(&quorum->sync_eta, now_ns, left);
     if (left > 0 && quorum->sync_began_ns == 0) {
         quorum->sync_began_ns = quorum->sync_told_ns = now_ns;
-        quorum->syncing_before = left;
         quorum->sync_bytes_before = quorum->stats.sync_bytes;
         quorum->sync_keys_before = quorum->stats.sync_keys;
         quorum_log(quorum, 1, "full sync begins: %u partitions, which count in no quorum meanwhile",
@@ -178,7 +178,6 @@ static void tell_progress(struct quorum *quorum)
     if (quorum->sync_began_ns == 0) {
         return;
     }
-    quorum->syncing_before = MAX(quorum->syncing_before, left);
     uint64_t seconds = (now_ns - quorum->sync_began_ns) / 1000000000;
     uint64_t keys = quorum->stats.sync_keys - quorum->sync_keys_before;
     uint64_t bytes = quorum->stats.sync_bytes - quorum->sync_bytes_before;
@@ -188,12 +187,11 @@ static void tell_progress(struct quorum *quorum)
                    (unsigned long long)keys, (unsigned long long)bytes,
                    (unsigned long long)seconds);
     } else if (now_ns - quorum->sync_told_ns > (uint64_t)TOLD_MS * 1000000) {
-        uint32_t done = quorum->syncing_before - left;
+        uint32_t eta_s = eta_seconds(&quorum->sync_eta, now_ns);
         quorum->sync_told_ns = now_ns;
-        quorum_log(quorum, 1, "full sync: %u of %u partitions, %llu keys, %llu bytes; about %llu s",
-                   done, quorum->syncing_before, (unsigned long long)keys,
-                   (unsigned long long)bytes,
-                   (unsigned long long)(done > 0 ? seconds * left / done : 0));
+        quorum_log(quorum, 1, "full sync: %u partitions left, %llu keys, %llu bytes; time left: %s",
+                   left, (unsigned long long)keys, (unsigned long long)bytes,
+                   eta_s == ETA_UNKNOWN ? "unknown" : arena_printf(&quorum->step, "%u s", eta_s));
     }
 }
 

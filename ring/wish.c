@@ -7,7 +7,11 @@
 static const char *join_problem(const struct configuration *now, const struct change_wish *wish,
                                 int index)
 {
-    if (index >= 0 && now->members[index].standing >= STANDING_LEAVING) {
+    if (index >= 0 && now->members[index].standing == STANDING_LEAVING) {
+        return "the member of this name is leaving and can return only with its data directory; if "
+               "that is lost, run `ringfort remove` for it, and join under another node-name";
+    }
+    if (index >= 0 && now->members[index].standing > STANDING_LEAVING) {
         return "a node of this name has left the cluster: its name is not given again, choose "
                "another node-name";
     }
@@ -49,23 +53,36 @@ static const char *cancel_problem(const struct configuration *now)
     return "too much of it is done: of the members that there were before, none is left";
 }
 
+/* Every proposal checks this against the configuration that it extends, so two concurrent requests
+ * cannot both take the last spare member. */
+static const char *leave_problem(const struct configuration *now, const struct change_wish *wish)
+{
+    int index = configuration_find(now, wish->member.ring.name);
+    unsigned remaining = 0;
+
+    if (index < 0) {
+        return "no member has this name";
+    }
+    for (unsigned i = 0; i < now->members_count; i++) {
+        remaining += now->members[i].standing == STANDING_ACTIVE && (int)i != index;
+    }
+    if (remaining == 0) {
+        return "it is the last member: there is nobody to take over its data";
+    }
+    return remaining < now->n && now->members[index].standing == STANDING_ACTIVE && !wish->force
+               ? "fewer than n members would remain, so every key would have fewer than n copies: "
+                 "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE)"
+               : NULL;
+}
+
 const char *wish_problem(const struct configuration *now, const struct change_wish *wish)
 {
-    unsigned active = 0;
-    int index;
-
     switch (wish->kind) {
     case CHANGE_JOIN:
         return join_problem(now, wish, configuration_find(now, wish->member.ring.name));
     case CHANGE_LEAVE:
     case CHANGE_REMOVE:
-        index = configuration_find(now, wish->member.ring.name);
-        for (unsigned i = 0; i < now->members_count; i++) {
-            active += now->members[i].standing == STANDING_ACTIVE && (int)i != index;
-        }
-        return index < 0     ? "no member has this name"
-               : active == 0 ? "it is the last member: there is nobody to take over its data"
-                             : NULL;
+        return leave_problem(now, wish);
     case CHANGE_WEIGHTS:
         return weights_problem(now, wish->weights);
     case CHANGE_CANCEL:

@@ -23,6 +23,7 @@ enum change_kind {
 struct change_wish {
     enum change_kind kind;
     bool follows;      /* It has been agreed: only tell how far it is. */
+    bool force;        /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
     uint64_t room;     /* JOIN, to be planned: what its disk has for partitions; 0: not known. */
     char replaces[64]; /* JOIN: the member that leaves for it; empty: nobody. */
     struct configured_member

@@ -206,7 +206,7 @@ class Chaos:
         self.say(f"{self.name(index)} shall leave, {by.name} is told")
 
     def _farewell(self, index, by):
-        return subprocess.Popen([self.cluster.binary, "leave", "-h", by.host, "-p", str(by.port), self.name(index)],
+        return subprocess.Popen([self.cluster.binary, "leave", "--force", "-h", by.host, "-p", str(by.port), self.name(index)],
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                 env={**os.environ, "REDISCLI_AUTH": self.cluster.password})
 

@@ -42,7 +42,7 @@ def repair(node):
     """The section # Repair, as numbers; None while the node cannot be asked."""
     try:
         with node.connect(5) as connection:
-            return {name: int(text) for name, text in connection.info("repair").items()}
+            return {name: int(text) for name, text in connection.info("repair").items() if text != "unknown"}
     except (OSError, AttributeError):
         return None
 

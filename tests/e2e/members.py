@@ -207,7 +207,7 @@ def who_was_removed_while_it_was_down_learns_it_and_ends(left, _):
         left.nodes.remove(gone)
         port = left[0].port
         wait_until(lambda: left[0].live_count() == len(left.nodes), f"the end of {gone.name} is noticed")
-        run([left.binary, "remove", "-p", str(port), gone.name])
+        run([left.binary, "remove", "--force", "-p", str(port), gone.name])
         ended, words = exit_of(gone.start_command() or gone.command)
         check_equal(ended, 1, f"exit status of {gone.name}; it said:\n{words}")
         for part in (f"node '{gone.name}' has left this cluster", "an empty data-dir", "ringfort join 127.0.0.1:"):

@@ -364,11 +364,12 @@ def copies_made_meanwhile_are_a_backup(cluster):
         wait_until(lambda node=node: has_keys(node), f"all keys of the backup through {node.name}", REFUSES_S)
     cluster.wait_all_live()
     member = ["-p", str(cluster[0].port)]
-    check("\nchanges:" in run([cluster.binary, "status", *member]), "a restored cluster says that it cannot agree")
+    check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]), "a restored cluster says that it cannot agree")
+    check('"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]), "so does its JSON")
     check("give up nobody" in run([cluster.binary, "recover", *member]), "recover says that none is lost")
     run([cluster.binary, "recover", *member, "--i-accept-data-loss"])
     run([cluster.binary, "rebalance", *member, "n1=2"])
-    check("\nchanges:" not in run([cluster.binary, "status", *member]), "it can again")
+    check("\nchanges:" not in run([cluster.binary, "status", "--wait", *member]), "it can again")
     check(has_keys(cluster[0]), "all keys are there after it")
 
 

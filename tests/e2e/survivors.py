@@ -45,7 +45,8 @@ def two_of_five_go_on_when_an_operator_says_so(cluster):
     for node in cluster.nodes[2:]:
         node.kill()
     wait_until(lambda: cluster[0].live_count() == 2, "three are lost")
-    check("\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)]), "that they can agree on nothing")
+    check("\nchanges:" in run([cluster.binary, "status", "-p", str(cluster[0].port)], check_status=False),
+          "that they can agree on nothing")
     status, words = recover(cluster, "--plan", "--i-accept-data-loss")
     check(status == 0 and "lost: n3 n4 n5\nleft: n1 n2" in words and "Nothing was changed" in words,
           f"recover that is only planned: {words}")
@@ -88,7 +89,7 @@ def who_comes_back_is_turned_away(cluster):
 
 def the_last_one_knows_that_nobody_can_fill_it(cluster):
     last = cluster[0]
-    run([cluster.binary, "leave", "-p", str(last.port), "n2"])
+    run([cluster.binary, "leave", "--force", "-p", str(last.port), "n2"])
     with last.connect() as connection:
         shape = connection.info()
         check_equal([shape[key] for key in "nrw"], ["1", "1", "1"], "n, r, w of a member that is alone")

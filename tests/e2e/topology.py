@@ -307,7 +307,7 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
                        "all that can move without it has moved")
             said = connection.call("RF.STATUS").decode()
             check("copies left, about" not in said, f"nobody knows how long it waits for {dead.name}: {said}")
-        run([cluster.binary, "remove", "-p", str(cluster[0].port), dead.name], CHANGE_S)
+        run([cluster.binary, "remove", "--force", "-p", str(cluster[0].port), dead.name], CHANGE_S)
         wait_settled(cluster, names_of(cluster))
 
 

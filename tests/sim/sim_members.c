@@ -212,7 +212,7 @@ static void join_step(struct sim *sim, unsigned index)
 /* Not while a disk is lost that the others do not know of: of two that stay one could not vote. */
 static void leave_step(struct sim *sim)
 {
-    struct change_wish wish = {.kind = CHANGE_LEAVE};
+    struct change_wish wish = {.kind = CHANGE_LEAVE, .force = true};
     struct change_result result;
     unsigned leaver = sim->members.leaver;
 

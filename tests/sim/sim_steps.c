@@ -58,7 +58,7 @@ static void begin(struct steps *steps)
 
 static struct change_wish draw_wish(struct steps *steps)
 {
-    struct change_wish wish = {.kind = CHANGE_NONE};
+    struct change_wish wish = {.kind = CHANGE_NONE, .force = true};
     unsigned count = steps->now.members_count;
 
     if (prng_chance(&steps->prng, 3)) {

@@ -46,7 +46,7 @@ struct members {
 /* About member n`number`. */
 static inline struct change_wish wish_of(enum change_kind kind, unsigned number)
 {
-    struct change_wish wish = {.kind = kind, .member = {.ring = {.weight = 1}}};
+    struct change_wish wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
 
     snprintf(wish.member.ring.name, sizeof(wish.member.ring.name), "n%u", number);
     return wish;

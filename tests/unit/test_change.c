@@ -155,6 +155,28 @@ TEST(a_fourth_member_takes_its_share_and_nothing_else_is_copied)
     configuration_release(&now);
 }
 
+TEST(of_two_concurrent_leaves_only_one_takes_the_spare_member)
+{
+    struct change_wish one = wish_of(CHANGE_LEAVE, 1), other = wish_of(CHANGE_LEAVE, 2);
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    first(&now, 4, 3);
+    one.force = other.force = false;
+    ck_assert_ptr_null(wish_problem(&now, &one));
+    ck_assert_ptr_null(wish_problem(&now, &other));
+    (void)go_on(&now, one, &prng, 1);
+    (void)go_on(&now, other, &prng, 1);
+    ck_assert(wish_is_granted(&now, &one));
+    ck_assert(!wish_is_granted(&now, &other));
+    other.kind = CHANGE_REMOVE;
+    ck_assert_ptr_nonnull(strstr(wish_problem(&now, &other), "--force"));
+    other.force = true;
+    ck_assert_ptr_null(wish_problem(&now, &other));
+    configuration_release(&now);
+}
+
 TEST(who_replaces_another_gets_what_that_one_had)
 {
     struct change_wish wish = wish_of(CHANGE_JOIN, 6);
@@ -640,6 +662,7 @@ TEST(only_what_contradicts_a_change_under_way_waits_for_it)
 }
 
 UNIT_MAIN(
+    of_two_concurrent_leaves_only_one_takes_the_spare_member,
     few_partitions_move_at_a_time_where_that_is_wanted,
     a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others,
     who_joined_and_leaves_again_is_sent_nothing_more,
