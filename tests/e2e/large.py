@@ -93,8 +93,10 @@ def a_part_of_a_value_is_read_alone(binary):
 
 def one_value_is_read_again_and_again(binary):
     """By commands that are sent at once: never do more hold it as a whole than there is room for."""
+    # The node pauses well below the limit, so the test does not depend on how fast this client reads.
+    options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4}
     value = value_of(LARGE)
-    with Cluster(binary, 1, {"client-output-max-bytes": 4 * LARGE}) as cluster, cluster[0].connect(60) as client:
+    with Cluster(binary, 1, options) as cluster, cluster[0].connect(60) as client:
         check_equal(client.call("SET", "k", value), "OK", "SET")
         replies = client.pipeline([("SET", "other", "small")] + [("GET", "k")] * 7)
         check(replies == ["OK"] + [value] * 7, f"the last reply: {replies[-1][:99]}")
