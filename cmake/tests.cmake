@@ -106,7 +106,7 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DI
 # Production code with the known bugs of base/mutant.h in it, for programs that switch them on one by one.
 # Files that have none are not compiled again. The others are objects, no library: so all of them are there
 # before the linker looks for anything in the libraries, which have the same functions without bugs.
-files_with("MUTANT[(]" MUTANT_FILES ${STORAGE_FILES} ${NODE_PURE_FILES} ${QUORUM_FILES} ${GOSSIP_FILES}
+files_with("MUTANT[(]|COVERAGE_MARK[(]" MUTANT_FILES ${STORAGE_FILES} ${NODE_PURE_FILES} ${QUORUM_FILES} ${GOSSIP_FILES}
            ${RING_FILES} ${BASE_FILES})
 add_library(rf_mutant_files OBJECT ${MUTANT_FILES})
 target_compile_definitions(rf_mutant_files PRIVATE RINGFORT_MUTANTS)

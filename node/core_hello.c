@@ -5,6 +5,7 @@
  * hundred bytes and changes nothing. */
 #include "node/core.h"
 
+#include "base/coverage.h"
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/pack.h"
@@ -380,6 +381,9 @@ static bool has_forgotten(const struct node *node, uint16_t index, const struct 
 {
     const struct recall *recall = &node->members[index].recall;
 
+    COVERAGE_MARK(hello_with_stale_store_epoch,
+                  !recall_forgot(recall, said) && recall->known && said->life != 0 &&
+                      said->epoch < quorum_epoch_of(node->quorum, index));
     return recall_forgot(recall, said) ||
            (recall->known && said->life != 0 && !MUTANT(peers_forget_commit) &&
             said->epoch < quorum_epoch_of(node->quorum, index));

@@ -10,6 +10,7 @@
  * all members that it is connected with, and each that connects later and knows an older one. */
 #include "node/core.h"
 
+#include "base/coverage.h"
 #include "base/mutant.h"
 
 #include <string.h>
@@ -49,6 +50,7 @@ static void expect(struct node *node, uint16_t index)
 {
     struct node_member *member = &node->members[index];
 
+    COVERAGE_MARK(new_member_not_connected, true);
     member->expected_until_ns = node->now.ns + (uint64_t)PEER_EXPECTED_MS * 1000000;
     member->dial_at_ns = node->now.ns;
     member->backoff_ms = PEER_BACKOFF_MIN_MS;

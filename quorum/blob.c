@@ -1,6 +1,7 @@
 /* quorum/blob.c - the pieces of large values that are here: written, read, and deleted. */
 #include "quorum/blob.h"
 
+#include "base/coverage.h"
 #include "base/hash.h"
 
 #include <string.h>
@@ -332,6 +333,7 @@ void blob_on_read(struct quorum *quorum, uint64_t id, enum err err, struct bytes
     if (!good && blob != NULL && blob->whole &&
         (!reading->reader.mends || MUTANT(piece_asked_back))) {
         note_unreadable(quorum, blob, reading->index);
+        COVERAGE_MARK(second_piece_unreadable, blob->wanted && blob->mend_index != reading->index);
         if (!blob->wanted) { /* One after the other: the next one when it is read again. */
             blob->mend_index = reading->index;
             blob_fetch(quorum, blob, QUORUM_MEMBER_NONE);

@@ -11,6 +11,8 @@
 #include "quorum/hint.h"
 #include "quorum/stamp.h"
 
+#include "base/coverage.h"
+
 #include <string.h>
 
 /* -- What is known of the owners. */
@@ -70,6 +72,7 @@ void quorum_begin_owners(struct quorum *quorum, uint16_t partition, const struct
     ASSERT(!quorum->serving);
     ASSERT(owners->epoch == quorum->owners[partition].epoch);
     ASSERT(owners_are_sound(owners, quorum->options.members_count));
+    COVERAGE_MARK(start_during_set_n, owners->new.count != quorum->owners[partition].new.count);
     quorum->owners[partition] = *owners;
     holders_fill(quorum, partition);
 }

@@ -4,6 +4,7 @@
  * when something in it falls due: the earliest expiry found there, plus the drift of clocks. */
 #include "quorum/clear.h"
 
+#include "base/coverage.h"
 #include "base/hash.h"
 #include "quorum/counter.h"
 #include "quorum/damage.h"
@@ -402,10 +403,7 @@ static void sweep_damaged(struct quorum *quorum, struct bytes key)
     uint64_t sequence;
 
     quorum->stats.corrupt_records++;
-    if (!key_is_placed(key)) {
-        return;
-    }
-    if (clear_mend(quorum, key)) {
+    if (!key_is_placed(key) || clear_mend(quorum, key)) {
         return;
     }
     uint64_t cleared_at;
@@ -454,6 +452,7 @@ static void sweep_entry(struct quorum *quorum, const struct quorum_scanned *entr
     }
     bool over = due <= quorum_wall_ms(quorum);
     if (!over) { /* Also where something else of it may go now. */
+        COVERAGE_MARK(residual_ttl, sweep->counting && due < INT64_MAX && object.residual_count);
         slot_due(sweep, key_slot(entry->key), due);
     }
     if (stale || over || has_tombstone(&object) || object.residual_count > 0 ||

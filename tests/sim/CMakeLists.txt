@@ -2,45 +2,39 @@
 if(TARGET ringfort-sim)
   add_test(NAME sim_smoke COMMAND ringfort-sim --seed 1 --runs 60)
   add_test(NAME sim_deterministic COMMAND ringfort-sim --seed 5000 --runs 10 --verify)
-  # Seeds that once failed, as they were drawn then.
-  foreach(seed 101 7000354 7001991 7002536 8000104 8003474 3178661 4247630412308 4163878042289)
-    add_test(NAME sim_seed_${seed} COMMAND ringfort-sim --seed ${seed})
-  endforeach()
-  add_test(NAME sim_seed_1176 COMMAND ringfort-sim --seed 1176 --nodes 3 --shape 3,1,3 --aim members)
-  # Who is left alone has lost a record, and nobody can tell which.
-  add_test(NAME sim_seed_20 COMMAND ringfort-sim --seed 363481378020 --aim vanish --with power,partition)
-  # Two owners need full states, and the third has lost something.
-  add_test(NAME sim_seed_3032 COMMAND ringfort-sim --seed 180683173032 --aim restart --with vanish)
-  # Who has lost something tells of a delete, and not of what it has replaced.
-  add_test(NAME sim_seed_8037 COMMAND ringfort-sim --seed 1255543688037 --aim large --with vanish)
-  # Of a large value two pieces cannot be read.
-  add_test(NAME sim_seed_9005 COMMAND ringfort-sim --seed 1894602649005 --aim unreadable)
-  add_test(NAME sim_seed_200 COMMAND ringfort-sim --seed 200 --aim clone)
-  # Members change while others start, and not all partitions have moved yet.
-  add_test(NAME sim_seed_9142 COMMAND ringfort-sim --seed 9142 --aim members)
-  # A record rots on the one owner that is left, while who leaves still has it; and beside an owner that is lost for good.
-  add_test(NAME sim_seed_2013 COMMAND ringfort-sim --seed 310881412013 --aim members --with rot)
-  add_test(NAME sim_seed_2005 COMMAND ringfort-sim --seed 310881412005 --aim members --with rot)
-  # A member that has lost its store is told who it is by one member while another one knocks.
-  add_test(NAME sim_seed_5003 COMMAND ringfort-sim --seed 95000003 --with vanish)
-  # Of two processes with one identity the one that knew what a sibling had replaced gave up its clock.
-  add_test(NAME sim_seed_1906 COMMAND ringfort-sim --seed 4247630411906)
-  # Of two processes with one identity one alone has what its coordinator has lost, and the key is deleted.
-  add_test(NAME sim_seed_9971 COMMAND ringfort-sim --seed 1247202189971)
-  # A power failure takes the batch that stores a large value, and leaves a later one that names it, too.
-  add_test(NAME sim_seed_420 COMMAND ringfort-sim --seed 5650420 --aim crash)
-  # The record of a FLUSHALL rots, and is given up when its copy heals.
-  add_test(NAME sim_seed_1054 COMMAND ringfort-sim --seed 9111054 --aim heal)
-  # A node whose stop ends after all faults have ended is gone without a word.
-  add_test(NAME sim_seed_1010 COMMAND ringfort-sim --seed 9721010 --aim ties)
-  # A request asks twice, and the copy is about to be healed when it has answered the first question.
-  add_test(NAME sim_seed_7357 COMMAND ringfort-sim --seed 145457247357)
-  # What was missed is told twice, and one answer waits for pieces of a large value until all has come.
-  add_test(NAME sim_seed_9519 COMMAND ringfort-sim --seed 807135149519 --ops 284)
-  # The old value that a SET with GET asks for comes so slowly that the new one's pieces went.
-  add_test(NAME sim_seed_8066 COMMAND ringfort-sim --seed 3984170178066 --ops 88 --load-ms 562500)
-  # Pieces come when their large value has been given up, and nothing large follows.
-  add_test(NAME sim_seed_3064 COMMAND ringfort-sim --seed 3251235153064 --aim large)
+
+  # Regressions that need the simulator; prefer a transcript or a unit test. A seed alone pins nothing,
+  # because any change of event order gives it another run. Each test therefore runs seeds of a fault
+  # profile until one reaches the coverage mark of the guarded branch (base/coverage.h). The test fails if
+  # a run fails a check, or if none of 600 runs reaches the mark. Choose a profile that reaches the mark in
+  # at least one run of 40: the search is then short, and fails by chance less than once in a million.
+  function(sim_regression mark)
+    add_test(NAME sim_regression_${mark}
+             COMMAND ringfort-sim-mutants --require ${mark} --seed 1 --runs 600 ${ARGN})
+    set_tests_properties(sim_regression_${mark} PROPERTIES TIMEOUT 600)
+  endfunction()
+  # A key with a TTL must still expire if its record has residual dots when the node starts.
+  sim_regression(residual_ttl --aim expiry --with kill,link)
+  # With W = N, writes must wait for a new member to which the coordinator has no connection yet.
+  sim_regression(new_member_not_connected --aim members --nodes 4 --shape 3,1,3)
+  # A node that starts during set-n must use the same replicas as the other nodes.
+  sim_regression(start_during_set_n --aim members --with kill --nodes 5 --shape 3,2,2 --ops 10)
+  # A second unreadable chunk of a large value must not cancel the repair of the first.
+  sim_regression(second_piece_unreadable --aim unreadable)
+  # A node whose clone has advanced their store epoch must be told to rebuild.
+  sim_regression(hello_with_stale_store_epoch --aim clone)
+  # The checkers must accept three correct outcomes: a write that only one of two clones holds, a
+  # graceful stop that ends after the faults, and a context too small to name every sibling.
+  sim_regression(write_held_by_one_clone --aim clone)
+  sim_regression(silent_stop_after_faults --aim restart --with stop,disk-slow --ops 40)
+  sim_regression(CONTEXT_FULL --aim siblings)
+  # Negative test: without the clone fault the mark is unreachable, and the exit status must say so.
+  add_test(NAME sim_regression_unreached_mark_fails COMMAND sh -c
+    "\"$0\" --require write_held_by_one_clone --runs 2 --without clone --ops 5; echo status $?"
+    $<TARGET_FILE:ringfort-sim-mutants>)
+  set_tests_properties(sim_regression_unreached_mark_fails PROPERTIES
+    PASS_REGULAR_EXPRESSION "none of 2 runs reached the coverage mark.*2 runs, 0 failed.*status 1")
+
   # Of the known bugs those that a few seeds find, one of each checker; `./dev sim --mutants` hunts all.
   add_test(NAME sim_mutants COMMAND ringfort-sim-mutants --runs 150 --minutes 8 --jobs 1
     --mutants=notfound_wins,forget_early,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint)

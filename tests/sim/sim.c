@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/coverage.h"
 #include "node/core.h"
 #include "tests/sim/sim_audit.h"
 #include "tests/sim/sim_check.h"
@@ -315,6 +316,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
     end(sim);
     for (unsigned i = 0; i < MARKS_COUNT; i++) {
         marks->counts[i] += sim->marks.counts[i];
+        coverage_count(mark_name(i), sim->marks.counts[i] > 0);
     }
     mem_free(sim);
     result->cpu_s = totals_cpu_seconds() - cpu_before;

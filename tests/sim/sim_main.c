@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdio.h>
 
+#include "tests/lib/coverage.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_campaign.h"
 #include "tests/sim/sim_mutants.h"
@@ -94,18 +95,32 @@ static void run_seed(const struct sim_run_options *options, bool twice, struct s
                   replay_lines);
 }
 
+/* Print whether the required mark was reached by the last seed that ran, and return that. */
+static bool report_mark(const char *name, uint64_t last_seed, uint64_t runs)
+{
+    if (coverage_hits() == 0) {
+        (void)printf("FAILED: none of %" PRIu64 " runs reached the coverage mark %s\n", runs, name);
+        return false;
+    }
+    (void)printf("seed %" PRIu64 " reached the coverage mark %s\n", last_seed, name);
+    return true;
+}
+
 static int run_seeds(const char *program, const struct sim_arguments *arguments)
 {
     struct sim_totals totals = {0};
     struct sim_run_options run = arguments->run;
     uint64_t runs = arguments->seed_given && !arguments->runs_given ? 1 : arguments->runs;
-    for (uint64_t i = 0; i < runs && totals.failed < FAILED_MAX; i++) {
+    coverage_watch(arguments->required_mark);
+    for (uint64_t i = 0; i < runs && totals.failed < FAILED_MAX && coverage_hits() == 0; i++) {
         run.swarm.seed = arguments->run.swarm.seed + i;
         say_seed(program, &run);
         run_seed(&run, arguments->verify, &totals);
     }
     totals.cpu_s = totals_cpu_seconds();
-    return totals_print(&totals, arguments->marks) ? 0 : 1;
+    bool reached = arguments->required_mark == NULL ||
+                   report_mark(arguments->required_mark, run.swarm.seed, totals.runs);
+    return totals_print(&totals, arguments->marks) && reached ? 0 : 1;
 }
 
 int main(int argc, char **argv)

@@ -1,6 +1,8 @@
 /* tests/sim/sim_net_fault.c - connections that are cut, blocked or stalled, and what heals them. */
 #include "tests/sim/sim_conn.h"
 
+#include "base/coverage.h"
+
 enum { NOTICE_MAX_NS = 1000 * 1000 * 1000 /* Once all faults have ended. */ };
 
 void net_node_gone(struct sim *sim, unsigned node, bool silent)
@@ -20,6 +22,7 @@ void net_node_gone(struct sim *sim, unsigned node, bool silent)
                 stream_cut(sim, &conn->streams[i]);
             }
             conn->silent = silent;
+            coverage_count("silent_stop_after_faults", silent && sim->healed);
             if (silent) { /* Nothing says so: a time-out of its own will. */
                 end_notice(sim, conn, 1 - i,
                            sim->healed ? prng_below(&sim->prng, NOTICE_MAX_NS)

@@ -37,6 +37,8 @@ static const char USAGE[] =
     "  --trace, --trace-all   print the last events of a run that failed, or every event\n"
     "  --verify           run each seed twice and compare the events\n"
     "  --marks            print what was reached and fail when something was not\n"
+    "  --require MARK     run seeds until one reaches this coverage mark; fail if none of --runs\n"
+    "                     does. Marks in production code need ringfort-sim-mutants\n"
     "  --mutants[=A,B]    switch on known bugs one by one: each must be noticed within --runs\n"
     "                     seeds, all within --minutes (5) of processor time\n";
 
@@ -134,25 +136,16 @@ static bool parse_minutes(const char *text, double *out)
 }
 
 static const struct option OPTIONS[] = {
-    {"seed", required_argument, NULL, 's'},
-    {"runs", required_argument, NULL, 'r'},
-    {"minutes", required_argument, NULL, 'm'},
-    {"jobs", required_argument, NULL, 'j'},
-    {"failures", required_argument, NULL, 'f'},
-    {"nodes", required_argument, NULL, 'n'},
-    {"shape", required_argument, NULL, 'h'},
-    {"aim", required_argument, NULL, 'i'},
-    {"with", required_argument, NULL, 'W'},
-    {"without", required_argument, NULL, 'w'},
-    {"clients", required_argument, NULL, 'c'},
-    {"ops", required_argument, NULL, 'o'},
-    {"load-ms", required_argument, NULL, 'l'},
-    {"trace", no_argument, NULL, 't'},
-    {"trace-all", no_argument, NULL, 'a'},
-    {"verify", no_argument, NULL, 'v'},
-    {"marks", no_argument, NULL, 'k'},
-    {"mutants", optional_argument, NULL, 'u'},
-    {NULL, 0, NULL, 0},
+    {"seed", required_argument, NULL, 's'},     {"runs", required_argument, NULL, 'r'},
+    {"minutes", required_argument, NULL, 'm'},  {"jobs", required_argument, NULL, 'j'},
+    {"failures", required_argument, NULL, 'f'}, {"nodes", required_argument, NULL, 'n'},
+    {"shape", required_argument, NULL, 'h'},    {"aim", required_argument, NULL, 'i'},
+    {"with", required_argument, NULL, 'W'},     {"without", required_argument, NULL, 'w'},
+    {"clients", required_argument, NULL, 'c'},  {"ops", required_argument, NULL, 'o'},
+    {"load-ms", required_argument, NULL, 'l'},  {"trace", no_argument, NULL, 't'},
+    {"trace-all", no_argument, NULL, 'a'},      {"verify", no_argument, NULL, 'v'},
+    {"marks", no_argument, NULL, 'k'},          {"require", required_argument, NULL, 'q'},
+    {"mutants", optional_argument, NULL, 'u'},  {NULL, 0, NULL, 0},
 };
 
 static bool parse_one(int c, struct sim_arguments *out)
@@ -200,6 +193,9 @@ static bool parse_one(int c, struct sim_arguments *out)
     case 'k':
         out->marks = true;
         return true;
+    case 'q':
+        out->required_mark = optarg;
+        return true;
     case 'u':
         out->mutants = true;
         out->mutant_names = optarg;
@@ -236,6 +232,10 @@ bool sim_arguments_parse(int argc, char **argv, struct sim_arguments *out)
         out->run.swarm.seed = fresh_seed();
     }
     good = good && optind == argc && shape_fits(&out->run.swarm.shape);
+    if (out->required_mark != NULL && (out->minutes > 0 || out->mutants)) {
+        (void)fprintf(stderr, "--require cannot be combined with --minutes or --mutants\n");
+        good = false;
+    }
     if (!good) {
         (void)fprintf(stderr, USAGE, argv[0]);
     }

@@ -16,8 +16,9 @@ struct sim_arguments {
     double minutes; /* 0: not given. */
     unsigned jobs;
     bool runs_given, seed_given, verify, marks, mutants;
-    const char *mutant_names; /* Separated by commas; NULL: all. */
-    const char *failures;     /* Path of the file that failing seeds are appended to. */
+    const char *mutant_names;  /* Separated by commas; NULL: all. */
+    const char *required_mark; /* The coverage mark of --require, or NULL. */
+    const char *failures;      /* Path of the file that failing seeds are appended to. */
 };
 
 /* Return false, after saying on stderr what is wrong and what is allowed. */

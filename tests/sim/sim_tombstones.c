@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/coverage.h"
 #include "base/hash.h"
 #include "quorum/object.h"
 #include "quorum/quorum.h"
@@ -76,6 +77,8 @@ static bool is_of_one(const struct sim *sim, unsigned partition, const struct si
             return false;
         }
     }
+    coverage_count("write_held_by_one_clone",
+                   dot->of_two && !clone_wrote(sim, dot->node, dot->boots, dot->committed));
     return true;
 }
 
