@@ -9,8 +9,8 @@ enum {
     KEYS_MAX = 1000,
     KEYS_DUE = 128,       /* Of what has expired, at a time: each may be written; */
     KEYS_DUE_BESIDE = 32, /* the same while clients ask, */
-    DOUBLE_S = 8,         /* twice as many after so long without rest, */
-    DOUBLE_MAX = 3,       /* and so on, so often. */
+    DOUBLE_MS = 300,      /* twice as many after so long without rest, */
+    DOUBLE_MAX = 4,       /* and so on, so often. */
     KEYS_BESIDE = 100, /* After a clear, while clients ask: they wait for all that a scan finds. */
     BESIDE_MS = 200,   /* They did so long ago, at most. */
 };
@@ -18,7 +18,7 @@ enum {
 /* What expires together is gone soon; where more and more does, it has to be kept up with. */
 static uint32_t keys_due_beside(const struct quorum *quorum)
 {
-    uint64_t times = (quorum->now.ns - quorum->rested_ns) / (DOUBLE_S * 1000000000ULL);
+    uint64_t times = (quorum->now.ns - quorum->rested_ns) / (DOUBLE_MS * 1000000ULL);
 
     return (uint32_t)KEYS_DUE_BESIDE << MIN(times, (uint64_t)DOUBLE_MAX);
 }
@@ -28,7 +28,8 @@ uint32_t tidy_keys_max(const struct quorum *quorum, bool counting)
     bool beside = quorum->now.ns - quorum->asked_ns < (uint64_t)BESIDE_MS * 1000000;
 
     if (quorum->clears_count == 0) {
-        return counting ? KEYS_MAX : beside ? keys_due_beside(quorum) : KEYS_DUE;
+        uint32_t due = keys_due_beside(quorum);
+        return counting ? KEYS_MAX : beside ? due : MAX(due, (uint32_t)KEYS_DUE);
     }
     return beside && room_here(quorum, false) ? KEYS_BESIDE : KEYS_MAX; /* A full disk is urgent. */
 }

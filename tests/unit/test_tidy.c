@@ -115,7 +115,7 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
     quorum_on_scan(quorum, *now, scan.id, OK, keys, KEYS, false);
     now->ns += 1000000000;
     ck_assert_uint_eq(next_scan(quorum, *now, keys[0].key), 0);
-    now->ns += 1000000000;
+    now->ns += 250000000;
     now->wall_ms += 1000 + DRIFT_MS;
     return quorum;
 }
@@ -130,7 +130,7 @@ static void stop(struct quorum *quorum, struct place *place, struct arena *arena
 /* What a scan has not reached is due still. */
 TEST(who_does_not_keep_up_takes_more_at_a_time)
 {
-    static const uint32_t expected[KEYS] = {32, 64, 128, 256, 256};
+    static const uint32_t expected[KEYS] = {32, 64, 128, 256, 512};
     struct quorum_scanned keys[KEYS], others[KEYS];
     struct place place;
     struct arena arena;
@@ -142,7 +142,7 @@ TEST(who_does_not_keep_up_takes_more_at_a_time)
         ck_assert_uint_eq(next_scan(quorum, now, keys[0].key), expected[i]);
         quorum_on_scan(quorum, now, scan.id, OK, &others[i], 1, true);
         quorum_on_scan(quorum, now, scan.id, OK, NULL, 0, false); /* The rest of that slot. */
-        now.ns += 8000000000;
+        now.ns += 300000000;
     }
     ck_assert_uint_eq(next_scan(quorum, now, keys[0].key), 0);
     stop(quorum, &place, &arena);
