@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "node/acl_selector.h"
+#include "node/glob.h"
 
 #include <ctype.h>
 #include <string.h>
@@ -348,6 +349,18 @@ static void put_text(struct buf *words, struct bytes text)
     buf_printf(words, "%.*s", (int)MIN(text.size, (size_t)1024), (const char *)text.data);
 }
 
+static size_t count_words(const struct bytes *rules, uint32_t count)
+{
+    size_t words = count;
+
+    for (uint32_t i = 0; i < count && words <= ACL_WORDS_MAX; i++) {
+        for (size_t at = 0; at < rules[i].size; at++) {
+            words += isspace(rules[i].data[at]) != 0;
+        }
+    }
+    return words;
+}
+
 bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules, uint32_t count,
                   struct buf *words)
 {
@@ -365,6 +378,10 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
     }
     if (user == NULL && acl->count == ACL_USERS_MAX) {
         buf_printf(words, "there are %d users, and may be no more", ACL_USERS_MAX);
+        return false;
+    }
+    if (count_words(rules, count) > ACL_WORDS_MAX) {
+        buf_printf(words, "at most %d rules can be applied at a time", ACL_WORDS_MAX);
         return false;
     }
     buf_init(&joined, SIZE_MAX);
@@ -475,6 +492,7 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
                           const struct bytes *argv, uint32_t argc, uint32_t *at)
 {
     enum acl_denial denial = ACL_DENIED_COMMAND;
+    uint64_t budget = GLOB_STEPS;
 
     *at = 0;
     if (user->free) {
@@ -483,9 +501,12 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     LIST_FOR (item, &user->selectors) {
         uint32_t here = 0;
         enum acl_denial one = acl_selector_check(CONTAINER_OF(item, struct acl_selector, link),
-                                                 command, argv, argc, &here);
+                                                 command, argv, argc, &here, &budget);
         if (one == ACL_ALLOWED) {
             return ACL_ALLOWED;
+        }
+        if (budget == 0) {
+            return ACL_OVER_BUDGET;
         }
         if (one > denial || (one == denial && here > *at)) {
             denial = one;
@@ -495,11 +516,12 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     return denial;
 }
 
-bool acl_may_listen(const struct acl_user *user, struct bytes channel, bool is_pattern)
+bool acl_may_listen(const struct acl_user *user, struct bytes channel, bool is_pattern,
+                    uint64_t *budget)
 {
     LIST_FOR (item, &user->selectors) {
-        if (acl_selector_listens(CONTAINER_OF(item, struct acl_selector, link), channel,
-                                 is_pattern)) {
+        if (acl_selector_listens(CONTAINER_OF(item, struct acl_selector, link), channel, is_pattern,
+                                 budget)) {
             return true;
         }
     }

@@ -19,6 +19,8 @@ enum {
     ACL_NAME_MAX = 1024,
     ACL_RULES_MAX = 64 * 1024, /* Bytes of a user's passwords, keys, or channels. */
     ACL_SELECTORS_MAX = 32,    /* Of a user. */
+    ACL_WORDS_MAX = 1024,      /* Rules of one change, including those inside selectors. */
+    ACL_FIRSTS_MAX = 1024,     /* Bytes of a selector's first-argument rules, such as +select|0. */
 };
 
 struct acl_user {
@@ -34,7 +36,13 @@ struct acl_user {
 };
 
 /* What is denied; the later ones tell more. */
-enum acl_denial { ACL_ALLOWED, ACL_DENIED_COMMAND, ACL_DENIED_KEY, ACL_DENIED_CHANNEL };
+enum acl_denial {
+    ACL_ALLOWED,
+    ACL_DENIED_COMMAND,
+    ACL_DENIED_KEY,
+    ACL_DENIED_CHANNEL,
+    ACL_OVER_BUDGET, /* Matching the arguments against the user's patterns takes too long. */
+};
 
 /* There is one user, "default", with this password; "": none is needed. */
 struct acl *acl_new(const char *password);
@@ -63,8 +71,10 @@ bool acl_read(struct acl *acl, struct bytes text, struct buf *words);
 /* Whether a request is allowed; `*at` is the argument that is not. */
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at);
-/* Whether a user may listen to a channel, or to exactly this pattern. */
-bool acl_may_listen(const struct acl_user *user, struct bytes channel, bool is_pattern);
+/* Whether a user may listen to a channel, or to exactly this pattern. The steps are taken from
+ * `*budget` (node/glob.h); the result is false if they do not suffice. */
+bool acl_may_listen(const struct acl_user *user, struct bytes channel, bool is_pattern,
+                    uint64_t *budget);
 
 /* Write user->text anew (acl_describe.c). */
 void acl_describe(struct acl_user *user);

@@ -225,8 +225,9 @@ const char *const ACL_FAULTS[] = {
     [ACL_NO_HASH] = "The password hash must be exactly 64 characters and contain only lowercase "
                     "hexadecimal characters",
     [ACL_FIRST_OF_SUB] = "Allowing first-arg of a subcommand is not supported",
-    [ACL_FULL] = "a user's passwords, keys and channels take 64 KB each at most, and it has 32 "
-                 "selectors",
+    [ACL_FULL] =
+        "a user's passwords, keys and channels take 64 KB each at most, its first-argument "
+        "rules 1 KB, and it has 32 selectors",
 };
 
 bool acl_has_spaces(struct bytes text)
@@ -314,7 +315,8 @@ static enum acl_fault add_first(struct acl_selector *selector, unsigned number, 
             return ACL_GOOD;
         }
     }
-    return add_entry(&selector->firsts, number, first) ? ACL_GOOD : ACL_FULL;
+    bool fits = selector->firsts.size + first.size <= ACL_FIRSTS_MAX;
+    return fits && add_entry(&selector->firsts, number, first) ? ACL_GOOD : ACL_FULL;
 }
 
 /* +command, +command|sub, -command, -command|sub */
@@ -397,9 +399,10 @@ static bool allows_first(const struct acl_selector *selector, unsigned number,
 {
     struct acl_entry entry = {0};
     uint32_t at = strchr(command->name, '|') == NULL ? 1 : 2;
+    struct bytes given = at < argc ? argv[at] : (struct bytes){NULL, 0};
 
+    given = acl_word((struct bytes){given.data, MIN(given.size, (size_t)ACL_FIRSTS_MAX + 1)});
     while (acl_next(&selector->firsts, &entry)) {
-        struct bytes given = at < argc ? acl_word(argv[at]) : (struct bytes){NULL, 0};
         if (entry.tag == number && at < argc && given.size == entry.text.size &&
             strncasecmp((const char *)given.data, (const char *)entry.text.data, given.size) == 0) {
             return true;
@@ -408,12 +411,22 @@ static bool allows_first(const struct acl_selector *selector, unsigned number,
     return false;
 }
 
-static bool allows_key(const struct acl_selector *selector, struct bytes key, uint32_t access)
+/* Charge the visit of one pattern to a glob budget. Return false once the budget is used up. */
+static bool spend_on_entry(uint64_t *budget)
+{
+    enum { ENTRY_STEPS = 4 };
+
+    *budget -= MIN(*budget, (uint64_t)ENTRY_STEPS);
+    return *budget > 0;
+}
+
+static bool allows_key(const struct acl_selector *selector, struct bytes key, uint32_t access,
+                       uint64_t *budget)
 {
     struct acl_entry entry = {0};
 
-    while (acl_next(&selector->keys, &entry)) {
-        if ((entry.tag & access) == access && glob_match(entry.text, key)) {
+    while (spend_on_entry(budget) && acl_next(&selector->keys, &entry)) {
+        if ((entry.tag & access) == access && glob_match(entry.text, key, budget) == GLOB_MATCH) {
             return true;
         }
     }
@@ -430,12 +443,14 @@ static uint32_t access_of(const char *flags)
 }
 
 bool acl_selector_listens(const struct acl_selector *selector, struct bytes channel,
-                          bool is_pattern)
+                          bool is_pattern, uint64_t *budget)
 {
     struct acl_entry entry = {0};
 
-    while (!selector->any_channel && acl_next(&selector->channels, &entry)) {
-        if (is_pattern ? bytes_equal(entry.text, channel) : glob_match(entry.text, channel)) {
+    while (!selector->any_channel && spend_on_entry(budget) &&
+           acl_next(&selector->channels, &entry)) {
+        if (is_pattern ? bytes_equal(entry.text, channel)
+                       : glob_match(entry.text, channel, budget) == GLOB_MATCH) {
             return true;
         }
     }
@@ -459,7 +474,7 @@ static uint32_t channels_of(const struct command *command, uint32_t argc, uint32
 
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
-                                   uint32_t argc, uint32_t *at)
+                                   uint32_t argc, uint32_t *at, uint64_t *budget)
 {
     bool always = (command->traits & COMMAND_NO_AUTH) != 0;
     uint32_t first = 0;
@@ -476,14 +491,15 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
     const char *flags = count == 0 ? "not_key" : command_key_flags(command, argv, argc);
     for (uint32_t i = 0; i < count && strcmp(flags, "not_key") != 0; i++) {
         *at = first + i * step;
-        if (!allows_key(selector, argv[*at], access_of(flags))) {
+        if (!allows_key(selector, argv[*at], access_of(flags), budget)) {
             return ACL_DENIED_KEY;
         }
     }
     uint32_t channel = selector->any_channel ? 0 : channels_of(command, argc, &last);
     for (uint32_t i = channel; channel > 0 && i <= last; i++) {
         *at = i;
-        if (!acl_selector_listens(selector, argv[i], strcmp(command->name, "psubscribe") == 0)) {
+        if (!acl_selector_listens(selector, argv[i], strcmp(command->name, "psubscribe") == 0,
+                                  budget)) {
             return ACL_DENIED_CHANNEL;
         }
     }

@@ -45,9 +45,9 @@ enum acl_fault acl_selector_set(struct acl_selector *selector, struct bytes rule
 /* See acl_check. */
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
-                                   uint32_t argc, uint32_t *at);
+                                   uint32_t argc, uint32_t *at, uint64_t *budget);
 bool acl_selector_listens(const struct acl_selector *selector, struct bytes channel,
-                          bool is_pattern);
+                          bool is_pattern, uint64_t *budget);
 
 /* ---- Numbers of commands ---- */
 

@@ -143,6 +143,12 @@ static void sample(struct clients *clients)
     stats->memory_peak = MAX(stats->memory_peak, mem_used());
 }
 
+uint64_t clients_read_clock(struct clients *clients)
+{
+    clients->clock_ns = clients->io.clock_ns != NULL ? clients->io.clock_ns() : clients->now.ns;
+    return clients->clock_ns;
+}
+
 static void enter(struct clients *clients, struct now now)
 {
     clients->calls_begun += clients->depth == 0;

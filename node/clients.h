@@ -179,6 +179,7 @@ struct clients_io {
     void (*random)(void *context, uint8_t *out, size_t size); /* Nobody can guess it. */
     void (*log)(void *context, enum log_level level, const char *text);
     void (*stop)(void *context); /* SHUTDOWN */
+    uint64_t (*clock_ns)(void);  /* See node_set_clock. May be NULL. */
 };
 
 struct clients;

@@ -129,6 +129,27 @@ static bool arity_fits(const struct command *command, uint32_t argc)
                                : argc >= (uint32_t)-command->arity;
 }
 
+/* Check the size of a command that does much work for each argument. False: answered. */
+static bool arguments_fit(struct invocation *in)
+{
+    size_t size = 0;
+
+    if (in->argc > COMMAND_TELLS_MAX) {
+        reply_error_printf(&in->reply, "ERR '%s' takes at most %d arguments at a time",
+                           in->command->name, COMMAND_TELLS_MAX);
+        return false;
+    }
+    for (uint32_t i = 0; i < in->argc; i++) {
+        size += in->argv[i].size;
+    }
+    if (size > COMMAND_TELLS_BYTES_MAX) {
+        reply_error_printf(&in->reply, "ERR '%s' takes at most %d bytes of arguments",
+                           in->command->name, COMMAND_TELLS_BYTES_MAX);
+        return false;
+    }
+    return true;
+}
+
 /* Find the command of in->argv and check its arity. False: answered. */
 static bool resolve(struct invocation *in)
 {
@@ -156,12 +177,7 @@ static bool resolve(struct invocation *in)
                            command->name);
         return false;
     }
-    if ((command->traits & COMMAND_TELLS) != 0 && in->argc > COMMAND_TELLS_MAX) {
-        reply_error_printf(&in->reply, "ERR '%s' takes at most %d arguments at a time",
-                           command->name, COMMAND_TELLS_MAX);
-        return false;
-    }
-    return true;
+    return (command->traits & COMMAND_TELLS) == 0 || arguments_fit(in);
 }
 
 /* Another member can coordinate what this disk has no room for. Whether enough owners have room is
@@ -459,6 +475,7 @@ static struct invocation invocation_of(struct session *session, const struct byt
 
     ASSERT(argc > 0);
     buf_clear(&clients->scratch);
+    clients_read_clock(clients);
     return (struct invocation){
         .clients = clients,
         .session = session,
@@ -514,6 +531,7 @@ void command_resume(struct call *call)
     }
     call->starved = false;
     call->started_ns = clients->now.ns;
+    call->clock_ns = clients->clock_ns;
     if (command_prepare(&in,
                         &alone)) { /* It may be refused by now: the node stops, its disk is full. */
         carry_out(&in);

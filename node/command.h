@@ -29,7 +29,10 @@ enum command_trait {
 };
 
 /* COMMAND DOCS of a million words would be gigabytes, and hold the node up for a minute. */
-enum { COMMAND_TELLS_MAX = 4096 };
+enum { COMMAND_TELLS_MAX = 1024, COMMAND_TELLS_BYTES_MAX = 64 * 1024 };
+
+/* The error for GLOB_OVER_BUDGET, and for a pattern beyond GLOB_NAME_PATTERN_MAX. */
+#define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
 
 /* The Redis that clients shall take us for: they gate features on it. */
 #define REDIS_VERSION "7.0.15"

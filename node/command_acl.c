@@ -1,5 +1,6 @@
 #include "node/acl_selector.h"
 #include "node/command.h"
+#include "node/glob.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -8,6 +9,9 @@
  * users-file from the start on. */
 
 enum { NAME_SHOWN_MAX = 128 };
+
+static const char OVER_BUDGET[] = "ERR checking these arguments against the user's ACL patterns "
+                                  "would block the node; send fewer or shorter ones";
 
 bool acl_admits(struct invocation *in)
 {
@@ -31,6 +35,9 @@ bool acl_admits(struct invocation *in)
                            "NOPERM this user has no permissions to access one of the %s used as "
                            "arguments",
                            denial == ACL_DENIED_KEY ? "keys" : "channels");
+        return false;
+    case ACL_OVER_BUDGET:
+        reply_error(&in->reply, OVER_BUDGET);
         return false;
     }
     ASSERT(false);
@@ -145,13 +152,13 @@ enum run run_acl_getuser(struct invocation *in)
 }
 
 /* Who listens to what its user may not hear any more. */
-static bool listens_in_vain(const struct session *session)
+static bool listens_in_vain(const struct session *session, uint64_t *budget)
 {
     for (unsigned kind = 0; kind < CHANNEL_KINDS_COUNT; kind++) {
         LIST_FOR (item, &session->subscriptions[kind]) {
             const struct topic *topic = CONTAINER_OF(item, struct subscription, of_session)->topic;
             struct bytes name = {topic->name, topic->size};
-            if (!acl_may_listen(session->user, name, kind == CHANNEL_PATTERN)) {
+            if (!acl_may_listen(session->user, name, kind == CHANNEL_PATTERN, budget)) {
                 return true;
             }
         }
@@ -183,10 +190,11 @@ enum run run_acl_setuser(struct invocation *in)
     buf_release(&words);
     command_audit(in);
     const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
+    uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
     reply_ok(&in->reply);
     LIST_FOR_SAFE (item, after, &clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        if (session->user == user && listens_in_vain(session)) {
+        if (session->user == user && listens_in_vain(session, &budget)) {
             cut_off(in, session);
         }
     }
@@ -337,6 +345,9 @@ static bool would_run(struct invocation *in, const struct acl_user *user, const 
         return false;
     case ACL_DENIED_CHANNEL:
         reply_denied(in, "access the '", argv[at], "' channel");
+        return false;
+    case ACL_OVER_BUDGET:
+        reply_error(&in->reply, OVER_BUDGET);
         return false;
     }
     ASSERT(false);

@@ -60,7 +60,7 @@ static struct bytes name_wanted(const struct invocation *in, const char *name)
 {
     for (uint32_t i = 2; i < in->argc; i++) {
         if (is_pattern(in->argv[i])) {
-            if (glob_match_nocase(in->argv[i], bytes_of(name))) {
+            if (glob_match_name(in->argv[i], name)) {
                 return bytes_of(name);
             }
         } else if (bytes_equal_nocase(in->argv[i], name)) {
@@ -183,7 +183,15 @@ enum run run_config_get(struct invocation *in)
 {
     struct shown counted = {.in = in, .counts = true};
     struct shown shown = {.in = in};
+    size_t patterns_size = 0;
 
+    for (uint32_t i = 2; i < in->argc; i++) {
+        patterns_size += is_pattern(in->argv[i]) ? in->argv[i].size : 0;
+    }
+    if (patterns_size > GLOB_NAME_PATTERN_MAX) {
+        reply_error(&in->reply, ERROR_PATTERN_COST);
+        return RUN_REPLIED;
+    }
     show_all(&counted);
     reply_map(&in->reply, counted.count);
     show_all(&shown);

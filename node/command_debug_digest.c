@@ -164,6 +164,11 @@ enum run debug_digest(struct invocation *in)
         walk_pump(call);
         return RUN_STARTED;
     }
+    if (in->argc > COMMAND_TELLS_MAX) { /* Each key costs a SHA-1 of its value. */
+        reply_error_printf(&in->reply, "ERR 'debug' takes at most %d arguments at a time",
+                           COMMAND_TELLS_MAX);
+        return RUN_REPLIED;
+    }
     struct multi *multi = multi_new(call, in->argc - 2);
     call->on_op = on_value;
     for (uint32_t i = 0; i < multi->parts_count; i++) {

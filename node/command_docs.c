@@ -216,7 +216,7 @@ static bool is_filtered_in(const struct command *command, enum list_filter filte
     case FILTER_PATTERN:
         break;
     }
-    return glob_match_nocase(value, bytes_of(command->name));
+    return glob_match_name(value, command->name);
 }
 
 enum run run_command_list(struct invocation *in)
@@ -234,6 +234,10 @@ enum run run_command_list(struct invocation *in)
     }
     if (in->argc != 2 && filter == FILTER_NONE) {
         return command_syntax_error(in);
+    }
+    if (filter == FILTER_PATTERN && value.size > GLOB_NAME_PATTERN_MAX) {
+        reply_error(&in->reply, ERROR_PATTERN_COST);
+        return RUN_REPLIED;
     }
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
         count += is_filtered_in(COMMANDS + i, filter, value);

@@ -5,7 +5,8 @@
 /* MONITOR: every command that is carried out, as a line, to the clients that want to see it. As in
  * Redis, administration is not shown, and passwords never are. */
 
-enum { LINE_SIZE_MAX = 1 << 30 };
+/* Quoting is slow, so a line shows at most SHOWN_SIZE_MAX bytes of a command. */
+enum { SHOWN_SIZE_MAX = 1024 * 1024, LINE_SIZE_MAX = 8 * SHOWN_SIZE_MAX };
 
 void put_quoted(struct buf *out, struct bytes text)
 {
@@ -61,9 +62,16 @@ void monitors_feed(struct invocation *in)
     buf_init(&line, LINE_SIZE_MAX);
     buf_printf(&line, "+%lld.%06lld [%u %s]", (long long)(wall_ms / 1000),
                (long long)(wall_ms % 1000 * 1000), from->database, from->address);
+    size_t left = SHOWN_SIZE_MAX;
     for (uint32_t i = 0; i < in->argc; i++) {
+        struct bytes word = argument_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];
         buf_put_u8(&line, ' ');
-        put_quoted(&line, argument_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+        put_quoted(&line, (struct bytes){word.data, MIN(word.size, left)});
+        if (word.size >= left) {
+            buf_printf(&line, " \"(truncated)\"");
+            break;
+        }
+        left -= word.size + 1;
     }
     buf_put(&line, "\r\n", 2);
     LIST_FOR (item, &clients->all) {

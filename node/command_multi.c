@@ -18,6 +18,7 @@ struct multi *multi_new(struct call *call, uint32_t parts_count)
     ASSERT(call->multi == NULL);
     arena_init(&multi->arena, MULTI_BLOCK_SIZE);
     buf_init(&multi->walk.found, (size_t)1 << 46);
+    buf_init(&multi->walk.after, (size_t)2 * KEY_USER_MAX);
     multi->parts = arena_alloc_zero(&multi->arena, sizeof(*multi->parts) * parts_count);
     multi->parts_count = parts_count;
     call->multi = multi;
@@ -31,6 +32,7 @@ void multi_free(struct clients *clients, struct multi *multi)
     clients->multi_bytes -= multi->value_bytes;
     arena_release(&multi->arena);
     buf_release(&multi->walk.found);
+    buf_release(&multi->walk.after);
     mem_free((void *)(uintptr_t)multi->walk.pattern.data);
     mem_free(multi);
 }
@@ -118,7 +120,15 @@ void multi_pump(struct call *call)
         return; /* A part ended while it was being started: the loop below goes on. */
     }
     multi->pumping = true;
+    uint32_t yield_at = multi->next + MULTI_SLICE;
     while (multi->next < multi->parts_count && may_start(call) && !is_over(call)) {
+        if (multi->next == yield_at) {
+            multi->pumping = false;
+            if (multi->in_flight == 0) { /* Otherwise the next part that ends continues. */
+                call_sleep(call, call->clients->now.ns + 1);
+            }
+            return;
+        }
         uint32_t index = multi->next++;
         if (multi->parts[index].outcome == OUTCOME_DONE) { /* Else it was refused before. */
             start_part(call, index);

@@ -13,6 +13,7 @@ enum {
     MULTI_CONCURRENCY = 64,
     MULTI_CONCURRENCY_MAX = 256,
     MULTI_HOPING_MAX = 4096, /* More that wait for silent members only (quorum/patience.c). */
+    MULTI_SLICE = 1024,      /* Parts that complete at once before the call yields to the loop. */
     MULTI_STAMPS_MAX = 4,
     MULTI_TIMEOUTS_MAX = 5 * MULTI_CONCURRENCY /* Then the keys not yet begun are not written. */
 };
@@ -39,7 +40,11 @@ struct walk {
     bool all_keys; /* No pattern. */
     bool no_type;  /* SCAN TYPE of what no key is. */
     bool pumping, listing, over;
-    struct bytes pattern; /* Owned. */
+    bool over_budget; /* The pattern is too expensive for some page. */
+    bool redrawn;     /* WALK_RANDOM has drawn a position inside the slot that it found. */
+    struct buf after; /* See list_query. */
+    uint32_t bucket, bucket_end; /* WALK_SCAN: the buckets of `position` that this call returns. */
+    struct bytes pattern;        /* Owned. */
     uint8_t database;
     uint64_t position, end; /* Of the range being read; */
     uint64_t limit;         /* where the whole walk ends. */

@@ -54,6 +54,12 @@ static bool may_join(struct invocation *in)
             return false;
         }
     }
+    if (in->command->variant == CHANNEL_PATTERN &&
+        clients->pubsub.counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
+        reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns",
+                           PUBSUB_PATTERNS_MAX);
+        return false;
+    }
     if (clients->pubsub.bytes + cost > clients->options->pubsub_max_bytes) {
         reply_error(&in->reply, "ERR the subscriptions of this node would need more than "
                                 "pubsub-max-bytes of memory");
@@ -151,27 +157,30 @@ enum run run_publish(struct invocation *in)
 enum run run_pubsub_channels(struct invocation *in)
 {
     const struct list *topics = &in->clients->pubsub.kinds[in->command->variant];
+    uint64_t budget = GLOB_STEPS;
     size_t count = 0;
 
     if (in->argc > 3) {
         return command_subcommand_error(in);
     }
-    for (int counting = 1; counting >= 0; counting--) {
-        if (!counting) {
-            reply_array(&in->reply, count);
+    struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes,
+                                      in->clients->pubsub.counts[in->command->variant]);
+    LIST_FOR (item, topics) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        struct bytes name = {topic->name, topic->size};
+        enum glob_result result =
+            in->argc == 3 ? glob_match(in->argv[2], name, &budget) : GLOB_MATCH;
+        if (result == GLOB_OVER_BUDGET) {
+            reply_error(&in->reply, ERROR_PATTERN_COST);
+            return RUN_REPLIED;
         }
-        for (const struct list *item = topics->next; item != topics; item = item->next) {
-            const struct topic *topic = CONTAINER_OF(item, struct topic, link);
-            struct bytes name = {topic->name, topic->size};
-            if (in->argc == 3 && !glob_match(in->argv[2], name)) {
-                continue;
-            }
-            if (counting) {
-                count++;
-            } else {
-                reply_bulk(&in->reply, name);
-            }
+        if (result == GLOB_MATCH) {
+            names[count++] = name;
         }
+    }
+    reply_array(&in->reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_bulk(&in->reply, names[i]);
     }
     return RUN_REPLIED;
 }

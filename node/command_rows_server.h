@@ -8,7 +8,7 @@
      "O(1) since the categories and commands are a fixed set.",
      "List the ACL categories or the commands inside a category", "[categoryname:string]",
      run_acl_cat, 0},
-    {"acl|deluser", -3, ALONE, "admin noscript loading stale", "admin slow dangerous", 0, 0, 0,
+    {"acl|deluser", -3, ALONE | TELLS, "admin noscript loading stale", "admin slow dangerous", 0, 0, 0,
      NULL, NULL, "", "6.0.0", "server", "O(1) amortized time considering the typical user.",
      "Remove the specified ACL users and the associated rules", "username:string...",
      run_acl_deluser, 0},

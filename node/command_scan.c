@@ -1,6 +1,7 @@
 #include "node/command_multi.h"
 #include "node/glob.h"
 
+#include "base/hash.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -12,14 +13,21 @@
  * The plain face walks over the whole cluster. The cluster face walks over the slots whose
  * advertised primary this node is, so that a client that asks every node sees every key once. A
  * SCAN cursor is the position where the next page begins, slot << 32 | hash: nothing is kept
- * between calls, and any node of the plain face can go on. */
+ * between calls, and any node of the plain face can go on.
+ *
+ * Clients can make any number of keys collide on one position. SCAN splits a position that is too
+ * large for one reply into buckets by a keyed hash, and the cursor's upper bits name the next
+ * bucket. */
 
 enum {
     PAGE_KEYS = 1000,
     SCAN_PAGES_MAX = 64,           /* Ranges that one SCAN may look into for its COUNT. */
     SCAN_REPLY_SIZE = 1024 * 1024, /* Enough for one reply. */
     SCAN_MS = 100,                 /* Or it took so long: others wait behind many deleted keys. */
-    RANDOM_KEYS = 16               /* RANDOMKEY: one of so many neighbours. */
+    RANDOM_KEYS = 16,              /* RANDOMKEY: one of so many neighbours. */
+    POSITION_BITS = 46,
+    BUCKETS_COUNT = 1 << (64 - POSITION_BITS),
+    CROWDED_REPLY_PART = 8, /* Of client-output-max-bytes: the reply size for colliding keys. */
 };
 
 static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
@@ -80,6 +88,58 @@ static uint64_t random_below(struct clients *clients, uint64_t end)
     return number % end;
 }
 
+/* One hash tag can hold most keys, and a random position rarely falls into its slot. If the page
+ * ends inside the slot of the chosen key, draw again within that slot. The first choice stays if
+ * no key follows the new position. */
+static void take_random_key(struct call *call, const struct list_result *result)
+{
+    struct walk *walk = &call->multi->walk;
+    struct reply found = {.buf = &walk->found, .resp = call->resp};
+    struct bytes key = result->keys[random_below(call->clients, result->keys_count)];
+    uint64_t slot = slot_of(key);
+
+    buf_clear(&walk->found);
+    reply_bulk(&found, key);
+    if (!walk->redrawn && result->position_next >> 32 == slot) {
+        walk->redrawn = true;
+        walk->position = slot << 32 | random_below(call->clients, 1ULL << 32);
+        walk->limit = (slot + 1) << 32;
+        walk->begin = walk->seen = walk->pages = 0;
+        buf_clear(&walk->after);
+    }
+}
+
+static bool is_in_buckets(const struct call *call, struct bytes key)
+{
+    const struct walk *walk = &call->multi->walk;
+    uint8_t secret[16], hash[16];
+
+    if (walk->bucket == 0 && walk->bucket_end == BUCKETS_COUNT) {
+        return true;
+    }
+    hash_siphash128(BYTES_LITERAL("scan"), clients_view(call->clients)->context_key, secret);
+    hash_siphash128(key, secret, hash);
+    uint32_t bucket = be32_at(hash) % BUCKETS_COUNT;
+    return bucket >= walk->bucket && bucket < walk->bucket_end;
+}
+
+/* A SCAN call reads a crowded position alone and to its end. If the reply grows too large, the call
+ * starts again with half as many buckets. */
+static void scan_crowded_position(struct call *call)
+{
+    struct walk *walk = &call->multi->walk;
+    uint32_t buckets = walk->bucket_end - walk->bucket;
+
+    walk->limit = walk->position + 1;
+    if (buckets > 1 &&
+        walk->found.size > call->clients->options->client_output_max_bytes / CROWDED_REPLY_PART) {
+        walk->bucket_end = walk->bucket + buckets / 2;
+        walk->matched = walk->seen = walk->pages = 0;
+        buf_clear(&walk->found);
+        buf_clear(&walk->after);
+    }
+}
+
 static void take_keys(struct call *call, const struct list_result *result)
 {
     struct walk *walk = &call->multi->walk;
@@ -94,13 +154,18 @@ static void take_keys(struct call *call, const struct list_result *result)
         return;
     }
     if (walk->kind == WALK_RANDOM) {
-        reply_bulk(&found, result->keys[random_below(call->clients, result->keys_count)]);
+        take_random_key(call, result);
         return;
     }
-    for (uint32_t i = 0; i < result->keys_count; i++) {
-        if (walk->all_keys || glob_match(walk->pattern, result->keys[i])) {
+    uint64_t budget = GLOB_STEPS;
+    for (uint32_t i = 0; i < result->keys_count && !walk->over_budget; i++) {
+        struct bytes key = result->keys[i];
+        enum glob_result match =
+            walk->all_keys ? GLOB_MATCH : glob_match(walk->pattern, key, &budget);
+        walk->over_budget = match == GLOB_OVER_BUDGET;
+        if (match == GLOB_MATCH && is_in_buckets(call, key)) {
             walk->matched++;
-            reply_bulk(&found, result->keys[i]);
+            reply_bulk(&found, key);
         }
     }
 }
@@ -130,10 +195,22 @@ static void on_listed(struct call *call, const struct list_result *result)
             .got = result->got,
             .waited_ms = result->waited_ms,
         };
-    } else {
-        ASSERT(result->position_next > walk->position);
-        walk->position = result->position_next;
-        take_keys(call, result);
+        walk_pump(call);
+        return;
+    }
+    bool crowded = walk->kind == WALK_SCAN && result->after.size > 0;
+    if (crowded && walk->after.size == 0 && walk->seen > 0) {
+        walk->limit = walk->position; /* The next SCAN call begins with this position. */
+        walk_pump(call);
+        return;
+    }
+    ASSERT(result->position_next > walk->position || result->after.size > 0);
+    walk->position = result->position_next;
+    buf_clear(&walk->after);
+    buf_put_bytes(&walk->after, result->after);
+    take_keys(call, result);
+    if (crowded) {
+        scan_crowded_position(call);
     }
     walk_pump(call);
 }
@@ -152,12 +229,15 @@ static bool is_enough(struct call *call)
 {
     struct walk *walk = &call->multi->walk;
 
-    if (call->session == NULL || walk->bad.outcome != OUTCOME_DONE ||
+    if (call->session == NULL || walk->bad.outcome != OUTCOME_DONE || walk->over_budget ||
         walk->found.size > call->clients->options->client_output_max_bytes) {
         return true;
     }
     if (walk->kind == WALK_RANDOM) {
         return walk->seen > 0;
+    }
+    if (walk->kind == WALK_SCAN && walk->after.size > 0) {
+        return false; /* A cursor cannot point between two pages of one position. */
     }
     if (walk->kind == WALK_SCAN && walk->pages > 0 && scan_left_ms(call) == 0) {
         return true;
@@ -188,13 +268,15 @@ static bool next_page(struct call *call)
         return false;
     }
     /* RANDOMKEY goes on until it has met a key, which may stand behind many that were deleted. */
-    bool all = walk->wanted == 0 || (walk->kind == WALK_RANDOM && walk->pages > 0);
+    bool all = walk->wanted == 0 || (walk->kind == WALK_SCAN && walk->after.size > 0) ||
+               (walk->kind == WALK_RANDOM && walk->pages > 0);
     uint64_t wanted = all ? PAGE_KEYS : walk->wanted - walk->seen;
     struct list_query query = {
         .database = walk->database,
         .r = call->terms.r,
         .position = walk->position,
         .position_end = walk->end,
+        .after = buf_bytes(&walk->after),
         .count_max = (uint32_t)MIN(wanted, (uint64_t)PAGE_KEYS),
         .timeout_ms = call->terms.timeout_ms,
         .enough_ms = walk->kind == WALK_SCAN ? scan_left_ms(call) : 0,
@@ -208,9 +290,12 @@ static bool next_page(struct call *call)
 static void reply_scan(struct reply *reply, const struct walk *walk)
 {
     char cursor[24];
-    bool end = walk->position >= POSITION_END;
+    uint64_t next = walk->position % POSITION_END;
 
-    snprintf(cursor, sizeof(cursor), "%llu", end ? 0ULL : (unsigned long long)walk->position);
+    if (walk->bucket_end < BUCKETS_COUNT) {
+        next = (uint64_t)walk->bucket_end << POSITION_BITS | (walk->limit - 1);
+    }
+    snprintf(cursor, sizeof(cursor), "%llu", (unsigned long long)next);
     reply_array(reply, 2);
     reply_bulk_text(reply, cursor);
     reply_array(reply, walk->matched);
@@ -224,13 +309,15 @@ static void walk_reply(struct call *call)
 
     if (walk->bad.outcome != OUTCOME_DONE) {
         command_outcome(&reply, &walk->bad, false);
+    } else if (walk->over_budget) {
+        reply_error(&reply, ERROR_PATTERN_COST);
     } else if (walk->found.size > call->clients->options->client_output_max_bytes) {
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
     } else if (walk->kind == WALK_DIGEST) {
         digest_reply(&reply, walk->digest);
     } else if (walk->kind == WALK_SCAN) {
         reply_scan(&reply, walk);
-    } else if (walk->kind == WALK_RANDOM && walk->seen == 0) {
+    } else if (walk->kind == WALK_RANDOM && walk->found.size == 0) {
         reply_null(&reply);
     } else if (walk->kind == WALK_RANDOM) {
         buf_put_bytes(reply.buf, buf_bytes(&walk->found));
@@ -274,6 +361,7 @@ struct walk *walk_new(struct invocation *in, enum walk_kind kind)
     walk->all_keys = true;
     walk->database = call->database;
     walk->limit = POSITION_END;
+    walk->bucket_end = BUCKETS_COUNT;
     call->on_listed = on_listed;
     return walk;
 }
@@ -357,7 +445,9 @@ enum run run_scan(struct invocation *in)
     }
     struct walk *walk = walk_new(in, WALK_SCAN);
     walk->wanted = 10;
-    walk->position = MIN(cursor, POSITION_END);
+    walk->position = cursor % POSITION_END;
+    walk->bucket = (uint32_t)(cursor >> POSITION_BITS);
+    walk->limit = walk->bucket > 0 ? walk->position + 1 : POSITION_END;
     if (!scan_options(in, walk)) {
         return RUN_REPLIED;
     }

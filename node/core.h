@@ -322,10 +322,11 @@ struct node {
     bool knocked;          /* While we waited for those who may know us. */
 
     struct shell_stats shell;
-    enum room room;     /* On our own disk. */
-    uint64_t room_ns;   /* When it last became less. */
-    enum share_fit fit; /* What the log says of it. */
-    enum strain strain; /* Of our own store. */
+    uint64_t (*clock_ns)(void); /* See node_set_clock. */
+    enum room room;             /* On our own disk. */
+    uint64_t room_ns;           /* When it last became less. */
+    enum share_fit fit;         /* What the log says of it. */
+    enum strain strain;         /* Of our own store. */
     struct view view;
     bool view_dirty;
     bool was_reachable; /* Some partition of ours, since the start. */

@@ -432,5 +432,6 @@ struct clients_io io_of_clients(struct node *node)
         .random = client_random,
         .log = client_log,
         .stop = client_stop,
+        .clock_ns = node->clock_ns,
     };
 }

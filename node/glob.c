@@ -5,7 +5,7 @@ static uint8_t fold(uint8_t byte, bool nocase)
     return nocase && byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
 }
 
-/* Redis compares plain chars, which are signed here. */
+/* Ranges order bytes as signed values, as the replies of Redis on x86-64 show. */
 static bool in_range(uint8_t byte, uint8_t first, uint8_t last, bool nocase)
 {
     int8_t c = (int8_t)fold(byte, nocase);
@@ -65,41 +65,55 @@ static bool match_one(struct bytes pattern, size_t *at, uint8_t byte, bool nocas
 /* Every element takes exactly one byte, so when what follows a '*' cannot be matched from
  * anywhere, a longer stretch for an earlier '*' cannot help: going back to the latest one is
  * enough. */
-static bool match(struct bytes pattern, struct bytes string, bool nocase)
+static enum glob_result match(struct bytes pattern, struct bytes string, bool nocase,
+                              uint64_t *budget)
 {
     size_t at = 0;
-    size_t star = SIZE_MAX; /* What follows the latest '*', */
-    size_t star_byte = 0;   /* and the byte from which that is tried. */
+    size_t star = SIZE_MAX; /* The pattern offset after the latest '*'. */
+    size_t star_byte = 0;   /* The string offset at which that part is being tried. */
     size_t byte = 0;
+    uint64_t steps = 1;
+    bool matches = false;
 
-    while (byte < string.size) {
-        if (at < pattern.size && pattern.data[at] == '*') {
+    while (steps <= *budget) {
+        size_t before = at;
+        if (string.size > 0 && at < pattern.size && pattern.data[at] == '*') {
             star = ++at;
             star_byte = byte;
+            steps++;
             continue;
         }
-        if (at < pattern.size && match_one(pattern, &at, string.data[byte], nocase)) {
+        if (byte == string.size || star == pattern.size) {
+            matches = at == pattern.size;
+            break;
+        }
+        bool same = at < pattern.size && match_one(pattern, &at, string.data[byte], nocase);
+        steps += MAX(at - before, (size_t)1);
+        if (same) {
             byte++;
-            continue;
+        } else if (star != SIZE_MAX) {
+            at = star;
+            byte = ++star_byte;
+        } else {
+            break;
         }
-        if (star == SIZE_MAX) {
-            return false;
-        }
-        at = star;
-        byte = ++star_byte;
     }
-    while (string.size > 0 && at < pattern.size && pattern.data[at] == '*') {
-        at++;
+    if (steps > *budget) {
+        *budget = 0;
+        return GLOB_OVER_BUDGET;
     }
-    return at == pattern.size;
+    *budget -= steps;
+    return matches ? GLOB_MATCH : GLOB_MISMATCH;
 }
 
-bool glob_match(struct bytes pattern, struct bytes string)
+enum glob_result glob_match(struct bytes pattern, struct bytes string, uint64_t *budget)
 {
-    return match(pattern, string, false);
+    return match(pattern, string, false /* nocase */, budget);
 }
 
-bool glob_match_nocase(struct bytes pattern, struct bytes string)
+bool glob_match_name(struct bytes pattern, const char *name)
 {
-    return match(pattern, string, true);
+    uint64_t budget = UINT64_MAX;
+
+    return match(pattern, bytes_of(name), true /* nocase */, &budget) == GLOB_MATCH;
 }

@@ -123,6 +123,12 @@ struct node *node_new(const struct options *options)
     return node;
 }
 
+void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
+{
+    ASSERT(node->clients == NULL);
+    node->clock_ns = clock_ns;
+}
+
 void node_free(struct node *node)
 {
     if (node->clients != NULL) {

@@ -176,6 +176,9 @@ struct effects {
 
 /* Make a node that has not started. `options` is copied. Nothing happens before EVENT_START. */
 struct node *node_new(const struct options *options);
+/* Give the node a monotonic clock in ns, before its first event. The clock times commands and makes
+ * long pipelines yield; the protocol never reads it. Without one, the time of events is used. */
+void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
 void node_free(struct node *node);
 void node_step(struct node *node, const struct event *event, struct effects *effects);
 

@@ -8,6 +8,14 @@
 
 enum { MESSAGE_SLACK = 256 }; /* Of a message, around channel, pattern and content. */
 
+/* Budgets for patterns, in steps of glob_match. */
+enum {
+    MESSAGE_STEPS = GLOB_STEPS / 2,
+    EVENT_STEPS = 4 * GLOB_STEPS, /* For all messages of one event, such as a read from a peer. */
+    RESERVE_STEPS_MIN = 256 * 1024,
+    COPY_BYTES_PER_STEP = 8,
+};
+
 void pubsub_init(struct pubsub *pubsub, uint64_t seed)
 {
     *pubsub = (struct pubsub){.seed = seed};
@@ -250,6 +258,43 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     return topic->count;
 }
 
+/* Each pattern may use what is left of the message's budget, and at least an equal part of a
+ * reserve, so that an expensive pattern does not starve the cheap ones after it. */
+static uint32_t deliver_to_patterns(struct clients *clients, const struct letter *letter)
+{
+    struct pubsub *pubsub = &clients->pubsub;
+    uint32_t receivers = 0;
+
+    if (pubsub->spent_at_ns != clients->now.ns) {
+        pubsub->spent_at_ns = clients->now.ns;
+        pubsub->spent_steps = 0;
+    }
+    uint64_t steps = pubsub->spent_steps < EVENT_STEPS ? MESSAGE_STEPS : 0;
+    uint64_t end = pubsub->spent_steps + steps;
+    uint64_t reserve =
+        MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) / pubsub->counts[CHANNEL_PATTERN];
+    size_t size = letter->channel.size + (letter->share == NULL ? letter->message.size : 0);
+    LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
+        uint64_t budget = granted;
+        uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
+        enum glob_result result =
+            glob_match((struct bytes){topic->name, topic->size}, letter->channel, &budget);
+        if (result == GLOB_MATCH && copy_steps <= budget) {
+            budget -= copy_steps;
+            receivers += deliver_to(clients, topic, letter);
+        } else if (result != GLOB_MISMATCH) {
+            LIST_FOR (link, &topic->subscriptions) {
+                session_evict_subscriber(
+                    CONTAINER_OF(link, struct subscription, of_topic)->session);
+            }
+        }
+        pubsub->spent_steps += granted - budget;
+    }
+    return receivers;
+}
+
 uint32_t pubsub_deliver(struct clients *clients, const struct letter *letter)
 {
     struct pubsub *pubsub = &clients->pubsub;
@@ -260,14 +305,8 @@ uint32_t pubsub_deliver(struct clients *clients, const struct letter *letter)
     if (topic != NULL) {
         receivers += deliver_to(clients, topic, letter);
     }
-    if (letter->kind == CHANNEL_SHARD) {
-        return receivers;
-    }
-    LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
-        const struct topic *pattern = CONTAINER_OF(item, struct topic, link);
-        if (glob_match((struct bytes){pattern->name, pattern->size}, letter->channel)) {
-            receivers += deliver_to(clients, pattern, letter);
-        }
+    if (letter->kind == CHANNEL_NAME && pubsub->counts[CHANNEL_PATTERN] > 0) {
+        receivers += deliver_to_patterns(clients, letter);
     }
     return receivers;
 }

@@ -17,6 +17,8 @@
 struct clients;
 struct session;
 
+enum { PUBSUB_PATTERNS_MAX = 100000 }; /* Per node: every message is matched against each. */
+
 struct topic {
     struct topic *next; /* With the same hash. */
     struct list link;   /* Of its kind. */
@@ -43,6 +45,7 @@ struct pubsub {
     uint32_t counts[CHANNEL_KINDS_COUNT];   /* Of them. */
     uint64_t bytes;                         /* Of all topics and subscriptions. */
     uint64_t published, delivered;          /* Messages since the start. */
+    uint64_t spent_steps, spent_at_ns;      /* Work for patterns in the event of that time. */
 };
 
 void pubsub_init(struct pubsub *pubsub, uint64_t seed);
@@ -63,7 +66,8 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
 
 /* Give a message to everybody here who listens: to the channel in the order in which they came,
  * then to patterns. Not while a reply is being written. Return to how many it went; who listens
- * twice counts twice. */
+ * twice counts twice. The work for patterns is bounded: the subscribers of a pattern that exceeds
+ * the bound are disconnected, like subscribers that exceed their output limit. */
 uint32_t pubsub_deliver(struct clients *clients, const struct letter *letter);
 /* The same, and to the other nodes: PUBLISH. `session`: whose message it is, or NULL. */
 uint32_t pubsub_publish(struct clients *clients, struct session *session,

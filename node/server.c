@@ -255,6 +255,7 @@ static void join_first(struct server *server)
 static void node_make(struct server *server)
 {
     server->node = node_new(server->options);
+    node_set_clock(server->node, uv_hrtime);
     server->clients.options = node_options(server->node);
 }
 

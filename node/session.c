@@ -15,6 +15,7 @@ enum {
     ARENA_RESET_SIZE = 64 * 1024,
     IN_SLACK_SIZE = 64 * 1024 * 1024, /* Chunks that may arrive on top of a whole request. */
     FIRST_CALLS = 32,
+    PIPELINE_SLICE_NS = 10 * 1000 * 1000, /* A pipeline yields to the loop after this long. */
 };
 
 struct session *session_new(struct clients *clients, uint64_t id, enum face face,
@@ -242,10 +243,15 @@ bool session_takes(struct session *session, size_t size)
     if (first || session->flood_bytes <= clients->options->pubsub_output_max_bytes) {
         return true;
     }
-    if (list_empty(&session->flooded_link)) {
-        list_push_back(&clients->flooded, &session->flooded_link);
-    }
+    session_evict_subscriber(session);
     return false;
+}
+
+void session_evict_subscriber(struct session *session)
+{
+    if (list_empty(&session->flooded_link)) {
+        list_push_back(&session->clients->flooded, &session->flooded_link);
+    }
 }
 
 bool session_listens(const struct session *session)
@@ -342,6 +348,7 @@ static void note_arrival(struct session *session, size_t size)
 static size_t session_parse(struct session *session, struct bytes input)
 {
     struct clients *clients = session->clients;
+    uint64_t yield_ns = clients_read_clock(clients) + PIPELINE_SLICE_NS;
     size_t at = 0;
 
     session->block = BLOCK_NONE;
@@ -355,7 +362,7 @@ static size_t session_parse(struct session *session, struct bytes input)
             .request_max = clients->options->max_request_bytes,
         };
         size_t used = 0;
-        if (session->parser.at == 0 && session_full(session)) {
+        if (session->parser.at == 0 && (session_full(session) || clients->clock_ns > yield_ns)) {
             session->block = BLOCK_FULL;
             return at;
         }

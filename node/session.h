@@ -190,6 +190,7 @@ struct call {
     uint64_t position;               /* Of its key, when `keyed`. */
     struct call *key_next, **key_at; /* In session->keys. */
     uint64_t started_ns;
+    uint64_t clock_ns;       /* clients_read_clock when the command began. */
     uint64_t begun, came_ns; /* As its session's. */
     struct terms terms;
     uint8_t *reply_key; /* RF.GET: the stored key, freed with the call. */
@@ -249,6 +250,7 @@ struct clients {
     struct options *options;
     struct clients_io io;
     struct now now;
+    uint64_t clock_ns; /* The latest result of clients_read_clock. */
     uint64_t seed, started_ns;
     int64_t started_wall_ms;
     unsigned depth; /* Of nested clients_* calls. */
@@ -369,6 +371,8 @@ struct share *session_share(struct session *session, struct bytes *argument);
 /* Whether so many bytes more may be pushed during this call. If not, the session will be closed:
  * the shell, which bounds what is unread, sees messages only when the call has ended. */
 bool session_takes(struct session *session, size_t size);
+/* Close a subscriber when the outermost clients_* call ends. */
+void session_evict_subscriber(struct session *session);
 /* It has subscribed to something. */
 bool session_listens(const struct session *session);
 /* What this clients_* call has for a client, and nobody has had the time to read. */
@@ -379,6 +383,8 @@ void session_ready(struct session *session);
 void sessions_go_on(struct clients *clients);
 /* The shared out-buffer, holding nobody else's replies. */
 struct buf *session_out(struct session *session);
+/* Return the monotonic time in ns. Unlike `now`, it advances while a command runs. */
+uint64_t clients_read_clock(struct clients *clients);
 /* Send what is in it. */
 void clients_flush(struct clients *clients);
 
@@ -409,7 +415,7 @@ void call_count(struct call *call, uint32_t timeout_ms);
 void call_stamp(struct call *call, const struct stamp_query *query);
 /* `on_listeners` gets NULL where too much is in flight. */
 void call_ask_listeners(struct call *call, const struct listeners_query *query);
-/* Answer +OK when `wake_ns` has come. */
+/* When `wake_ns` has come, continue a multi-key call, or answer +OK to any other call. */
 void call_sleep(struct call *call, uint64_t wake_ns);
 /* Wake calls whose time has come; all of them when `all`. */
 void calls_wake(struct clients *clients, bool all);

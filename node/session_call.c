@@ -42,6 +42,7 @@ struct call *call_new(struct session *session, const struct command *command)
         .resp = session->resp,
         .database = session->database,
         .started_ns = clients->now.ns,
+        .clock_ns = clients->clock_ns,
         .begun = session->begun,
         .came_ns = session->came_ns,
         .silent = session->reply_off || session->reply_skip,
@@ -163,7 +164,7 @@ static void count_command(struct call *call)
 {
     struct clients *clients = call->clients;
     struct command_stats *stats = clients->command_stats + command_number(call->command);
-    uint64_t us = (clients->now.ns - call->started_ns) / 1000;
+    uint64_t us = (clients_read_clock(clients) - call->clock_ns) / 1000;
 
     stats->calls++;
     stats->failed += call->failed;
@@ -255,6 +256,10 @@ void calls_wake(struct clients *clients, bool all)
             break;
         }
         list_remove(&call->sleep_link);
+        if (call->multi != NULL) {
+            multi_pump(call);
+            continue;
+        }
         struct reply reply = call_reply(call);
         reply_ok(&reply);
         call_finish(call);

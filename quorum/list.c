@@ -21,7 +21,8 @@
 
 enum {
     LIST_VERIFY_MAX = 32,
-    LIST_AGAIN_MS = 10, /* Until those who refused are asked again. */
+    LIST_RESULT_BYTES = 4 * 1024 * 1024, /* No page is added to a result of this size. */
+    LIST_AGAIN_MS = 10,                  /* Until those who refused are asked again. */
 };
 
 struct listed_page {
@@ -29,6 +30,7 @@ struct listed_page {
     uint64_t position_end; /* Everything before it is listed. */
     const struct message_listed *listed;
     uint32_t count;
+    struct bytes last; /* If not empty, the page ends with this key, inside its first position. */
 };
 
 struct list_candidate {
@@ -48,6 +50,8 @@ struct listing {
     uint64_t position;  /* Everything before it is in `keys`. */
     struct bytes *keys;
     uint32_t keys_count, keys_capacity;
+    size_t keys_bytes;
+    struct bytes last; /* The lowest `last` of the replicas' pages. */
     /* The page that is being put together. */
     uint64_t page; /* Rises, so that late answers are known. */
     uint64_t position_end;
@@ -116,6 +120,7 @@ static void list_done(struct quorum *quorum, struct listing *list, enum outcome 
         .keys = list->keys,
         .keys_count = list->keys_count,
         .position_next = list->position,
+        .after = list->last,
     };
 
     quorum->options.io.listed(quorum->options.io.context, list->token, &result);
@@ -219,6 +224,7 @@ static void ask_targets(struct quorum *quorum, struct listing *list)
         .database = list->query.database,
         .position = list->position,
         .position_end = list->position_end,
+        .key = list->position == list->query.position ? list->query.after : (struct bytes){0},
         .count_max = list->query.count_max - MIN(list->keys_count, list->query.count_max - 1),
     };
 
@@ -252,7 +258,7 @@ static void list_step(struct quorum *quorum, struct listing *list)
     bool late = list->position > list->query.position && quorum->now.ns > list->enough_ns;
 
     if (late || list->position >= list->query.position_end ||
-        list->keys_count >= list->query.count_max) {
+        list->keys_count >= list->query.count_max || list->keys_bytes >= LIST_RESULT_BYTES) {
         list_done(quorum, list, OUTCOME_DONE, 0, 0);
         return;
     }
@@ -293,6 +299,7 @@ void quorum_list(struct quorum *quorum, struct now now, const struct list_query 
     }
     struct listing *list = list_new(quorum, query->timeout_ms, token);
     list->query = *query;
+    list->query.after = arena_copy_bytes(&list->arena, query->after);
     list->query.count_max = MAX(query->count_max, 1U);
     list->position = query->position;
     list->enough_ns = now.ns + (query->enough_ms != 0 ? query->enough_ms * 1000000ULL
@@ -308,6 +315,7 @@ static void keys_add(struct listing *list, struct bytes user)
         list->keys = mem_resize(list->keys, list->keys_capacity * sizeof(list->keys[0]));
     }
     list->keys[list->keys_count++] = arena_copy_bytes(&list->arena, user);
+    list->keys_bytes += user.size;
 }
 
 static void page_end(struct quorum *quorum, struct listing *list)
@@ -316,6 +324,10 @@ static void page_end(struct quorum *quorum, struct listing *list)
         if (list->candidates[i].accepted) {
             keys_add(list, list->candidates[i].user);
         }
+    }
+    if (list->last.size > 0) {
+        list_done(quorum, list, OUTCOME_DONE, 0, 0);
+        return;
     }
     list->position = list->position_end;
     list_step(quorum, list);
@@ -404,6 +416,17 @@ static int candidate_compare(const void *a, const void *b)
     return bytes_compare(x->user, y->user);
 }
 
+/* Whether every replica's page reaches this key. */
+static bool page_covers(struct listing *list, const struct message_listed *item)
+{
+    if (list->last.size == 0) {
+        return item->position < list->position_end && item->position >= list->position;
+    }
+    return item->position == list->position &&
+           bytes_compare(key_encode(&list->page_arena, list->query.database, item->user),
+                         list->last) <= 0;
+}
+
 /* All owners have listed: merge up to where the shortest answer reaches. */
 static void page_merge(struct quorum *quorum, struct listing *list)
 {
@@ -412,13 +435,22 @@ static void page_merge(struct quorum *quorum, struct listing *list)
     for (unsigned i = 0; i < list->targets_count; i++) {
         total += list->pages[i].count;
         list->position_end = MIN(list->position_end, list->pages[i].position_end);
+        struct bytes last = list->pages[i].last;
+        if (last.size > 0 && (list->last.size == 0 || bytes_compare(last, list->last) < 0)) {
+            list->last = last;
+        }
+    }
+    if (list->last.size > 0 && list->position > list->query.position) {
+        list->last = (struct bytes){0}; /* The next query begins with the crowded position. */
+        list_done(quorum, list, OUTCOME_DONE, 0, 0);
+        return;
     }
     list->candidates = ARENA_ARRAY(&list->page_arena, struct list_candidate, total);
     total = 0;
     for (unsigned i = 0; i < list->targets_count; i++) {
         for (uint32_t j = 0; j < list->pages[i].count; j++) {
             const struct message_listed *item = &list->pages[i].listed[j];
-            if (item->position < list->position_end && item->position >= list->position) {
+            if (page_covers(list, item)) {
                 list->candidates[total++] = (struct list_candidate){
                     .user = item->user,
                     .position = item->position,
@@ -490,8 +522,8 @@ void list_on_page(struct quorum *quorum, uint16_t from, const struct message *li
         struct listed_page *page = &list->pages[i];
         if (list->targets[i] == from && !page->answered) {
             struct message *copy = message_copy(listed, &list->page_arena);
-            *page =
-                (struct listed_page){true, listed->position_end, copy->listed, copy->listed_count};
+            *page = (struct listed_page){true, listed->position_end, copy->listed,
+                                         copy->listed_count, copy->key};
         }
         answered += page->answered;
     }

@@ -8,9 +8,12 @@
 
 #include "ring/slot.h"
 
+#include <string.h>
+
 enum {
     LIST_SCAN_MIN = 64,
     LIST_BYTES_MAX = 4 * 1024 * 1024,
+    LIST_BYTES_MIN = 896 * 1024, /* With two more keys, this fits the smallest frame limit. */
     GAP_SLOTS = 256, /* So many without a key in a row are worth another scan behind them. */
 };
 
@@ -23,12 +26,19 @@ struct list_scan {
     uint64_t position, position_end;
     uint32_t count_max;
     uint64_t sequence; /* The open batch when the scan began. */
+    size_t first_size; /* Not 0: the scan begins inside `position`, at the key `first`. */
+    uint8_t first[];
 };
 
 static struct list_scan *scan_new(struct quorum *quorum, uint16_t from, const struct message *ask)
 {
-    struct list_scan *scan = mem_alloc_zero(1, sizeof(*scan));
+    struct list_scan *scan = mem_alloc_zero(1, sizeof(*scan) + ask->key.size + 1);
 
+    if (ask->key.size > 0 && key_position(ask->key) == ask->position) {
+        /* With a zero byte appended, it is the next possible key. */
+        memcpy(scan->first, ask->key.data, ask->key.size);
+        scan->first_size = ask->key.size + 1;
+    }
     /* Bit 40 and above tell a scan from a list in one table. */
     scan->id = (++quorum->request_next & 0xffffffffffU) | 1ULL << 41;
     scan->from = from;
@@ -79,6 +89,12 @@ static uint64_t scan_to(const struct quorum *quorum, struct list_scan *scan, uin
     return to;
 }
 
+static uint32_t page_bytes(const struct quorum *quorum)
+{
+    return quorum->options.value_max_bytes > 2ULL * LIST_BYTES_MAX ? LIST_BYTES_MAX
+                                                                   : LIST_BYTES_MIN;
+}
+
 static void scan_start(struct quorum *quorum, struct list_scan *scan, uint64_t position,
                        uint32_t bytes_max)
 {
@@ -97,7 +113,11 @@ static void scan_start(struct quorum *quorum, struct list_scan *scan, uint64_t p
         to = key_at_slot(&quorum->step, slot_end);
     }
     bool nothing = from >= scan->position_end && to.size > 0; /* Asked all the same: it waits. */
-    io->scan(io->context, scan->id, nothing ? to : (struct bytes){first, KEY_PREFIX_SIZE}, to,
+    struct bytes begin = {first, KEY_PREFIX_SIZE};
+    if (from == position && scan->first_size > 0) {
+        begin = (struct bytes){scan->first, scan->first_size};
+    }
+    io->scan(io->context, scan->id, nothing ? to : begin, to,
              MAX(scan->count_max, (uint32_t)LIST_SCAN_MIN), bytes_max);
 }
 
@@ -147,15 +167,17 @@ bool list_on_scan(struct quorum *quorum, uint64_t id, enum err err,
     if (scan == NULL) {
         return false;
     }
-    if (err == OK && more && count > 0 &&
-        scan_reach(scan, entries[count - 1].key, more) <= scan->position) {
-        /* One record fills the whole scan: with room for it and what follows it goes on. */
+    struct key_parts parts;
+    bool crowded = err == OK && more && count > 0 &&
+                   scan_reach(scan, entries[count - 1].key, more) <= scan->position;
+    if (crowded && key_decode(entries[count - 1].key, &parts) != OK) {
+        /* A corrupt key cannot mark the end of a page: read past it. */
         scan->count_max = MAX(scan->count_max, (uint32_t)LIST_SCAN_MIN) + (uint32_t)count;
         scan_start(quorum, scan, scan->position, UINT32_MAX);
         return true;
     }
     if (err == OK && is_outdated(quorum, scan, entries, count)) {
-        scan_start(quorum, scan, scan->position, LIST_BYTES_MAX);
+        scan_start(quorum, scan, scan->position, page_bytes(quorum));
         return true;
     }
     (void)map_remove(&quorum->lists, id);
@@ -164,12 +186,12 @@ bool list_on_scan(struct quorum *quorum, uint64_t id, enum err err,
     if (err == OK) {
         listed.position_end =
             count == 0 ? scan->position_end : scan_reach(scan, entries[count - 1].key, more);
+        listed.key = crowded ? entries[count - 1].key : listed.key;
         for (size_t i = 0; i < count; i++) {
-            struct key_parts parts;
             struct object object;
             if (key_decode(entries[i].key, &parts) != OK || parts.database != scan->database ||
                 parts.tag != KEY_TAG_STRING ||
-                key_position(entries[i].key) >= listed.position_end) {
+                key_position(entries[i].key) >= listed.position_end + crowded) {
                 continue;
             }
             /* A damaged record may hold the key: it is listed, and a quorum read decides. */
@@ -245,7 +267,7 @@ static enum refuse_reason range_refuses(struct quorum *quorum, uint16_t from,
 
 void list_scan(struct quorum *quorum, uint16_t from, const struct message *ask)
 {
-    scan_start(quorum, scan_new(quorum, from, ask), ask->position, LIST_BYTES_MAX);
+    scan_start(quorum, scan_new(quorum, from, ask), ask->position, page_bytes(quorum));
 }
 
 void list_on_ask(struct quorum *quorum, uint16_t from, const struct message *ask)

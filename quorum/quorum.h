@@ -183,7 +183,8 @@ struct list_query {
     uint8_t database, r;
     uint64_t position;     /* Where to begin: slot << 32 | hash. */
     uint64_t position_end; /* Exclusive; 16384 << 32 for all. */
-    uint32_t count_max;    /* Keys wanted; a few more may come (all keys of one position). */
+    struct bytes after;    /* If not empty, skip the keys of `position` up to this stored key. */
+    uint32_t count_max;    /* Keys wanted; a few more may come. */
     uint32_t timeout_ms;
     uint32_t enough_ms; /* Then it ends with what there is, if it has come anywhere; 0: when half of
                            its time is over. */
@@ -197,6 +198,9 @@ struct list_result {
     const struct bytes *keys; /* Names as the client calls them. */
     uint32_t keys_count;
     uint64_t position_next; /* position_end: the range is done. */
+    /* Not empty if the first position has more keys than fit in a page (their hashes collide). The
+     * result then has keys of that position only, and the next query passes this as `after`. */
+    struct bytes after;
 };
 
 struct count_result {

@@ -88,6 +88,7 @@ struct fake {
     struct change_wish wished;   /* and the last one asked for. */
     unsigned accepted;           /* How often members were given up. */
     struct verify_result verified;
+    uint64_t (*clock_ns)(void);
 };
 
 static inline struct bytes fake_copy(struct bytes bytes)
@@ -602,6 +603,7 @@ static inline void fake_start(struct fake *fake)
         .random = fake_io_random,
         .log = fake_io_log,
         .stop = fake_io_stop,
+        .clock_ns = fake->clock_ns,
     };
     fake->clients = clients_new(&fake->options, &io, fake->now, 42);
 }

@@ -427,7 +427,7 @@ TEST(what_tells_much_for_each_word_takes_few)
         }
         line[size] = 0;
         ck_assert_ptr_nonnull(
-            strstr(fake_ask(fake, 1, line), "takes at most 4096 arguments at a time\r\n"));
+            strstr(fake_ask(fake, 1, line), "takes at most 1024 arguments at a time\r\n"));
     }
     fake_free(fake);
 }

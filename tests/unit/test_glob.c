@@ -1,192 +1,122 @@
-/* The pattern language of KEYS and SCAN MATCH, against a literal transcription of Redis's own. */
+/* tests/unit/test_glob.c - glob syntax against recorded replies of Redis, and the step budget. */
 #include "node/glob.h"
 
-#include "base/prng.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
 
-/* stringmatchlen of Redis 7.0 (util.c), recursion and all; the pattern ends with a NUL as an sds
- * does. */
-static int reference(const char *pattern, int pattern_size, const char *string, int size)
-{
-    while (pattern_size && size) {
-        switch (pattern[0]) {
-        case '*':
-            while (pattern_size && pattern[1] == '*') {
-                pattern++;
-                pattern_size--;
-            }
-            if (pattern_size == 1) {
-                return 1;
-            }
-            while (size) {
-                if (reference(pattern + 1, pattern_size - 1, string, size)) {
-                    return 1;
-                }
-                string++;
-                size--;
-            }
-            return 0;
-        case '?':
-            string++;
-            size--;
-            break;
-        case '[': {
-            int match = 0;
-            pattern++;
-            pattern_size--;
-            int not = pattern[0] == '^';
-            if (not ) {
-                pattern++;
-                pattern_size--;
-            }
-            while (1) {
-                if (pattern_size >= 2 && pattern[0] == '\\') {
-                    pattern++;
-                    pattern_size--;
-                    match |= pattern[0] == string[0];
-                } else if (pattern[0] == ']') {
-                    break;
-                } else if (pattern_size == 0) {
-                    pattern--;
-                    pattern_size++;
-                    break;
-                } else if (pattern_size >= 3 && pattern[1] == '-') {
-                    int low = pattern[0], high = pattern[2], c = string[0];
-                    if (low > high) {
-                        int t = low;
-                        low = high;
-                        high = t;
-                    }
-                    pattern += 2;
-                    pattern_size -= 2;
-                    match |= c >= low && c <= high;
-                } else {
-                    match |= pattern[0] == string[0];
-                }
-                pattern++;
-                pattern_size--;
-            }
-            if (match == not ) {
-                return 0;
-            }
-            string++;
-            size--;
-            break;
-        }
-        case '\\':
-            if (pattern_size >= 2) {
-                pattern++;
-                pattern_size--;
-            }
-            if (pattern[0] != string[0]) {
-                return 0;
-            }
-            string++;
-            size--;
-            break;
-        default:
-            if (pattern[0] != string[0]) {
-                return 0;
-            }
-            string++;
-            size--;
-        }
-        pattern++;
-        pattern_size--;
-        if (size == 0) {
-            while (*pattern == '*') {
-                pattern++;
-                pattern_size--;
-            }
-            break;
-        }
-    }
-    return pattern_size == 0 && size == 0;
-}
+static const char *const KEYS[] = {"",   "a",   "b",    "c",    "]",    "-",      "\\",     "^",
+                                   "*",  "[",   "\200", "\377", "aa",   "ab",     "ba",     "a]",
+                                   "a-", "a\\", "abc",  "aab",  "abab", "abcabc", "cab\377"};
 
-static void compare(const char *pattern, const char *string)
-{
-    int expected = reference(pattern, (int)strlen(pattern), string, (int)strlen(string));
-    ck_assert_msg(glob_match(bytes_of(pattern), bytes_of(string)) == (expected == 1),
-                  "'%s' on '%s'", pattern, string);
-}
+/* Replies of redis-server 7.0.15 on x86-64 to KEYS. Bit i is set if it listed KEYS[i]. */
+static const struct {
+    const char *pattern;
+    uint32_t listed;
+} RECORDED[] = {
+    {"", 0x000001},         {"a", 0x000002},        {"?", 0x000ffe},
+    {"[", 0x000000},        {"]", 0x000010},        {"^", 0x000080},
+    {"-", 0x000020},        {"\\", 0x000040},       {"aa", 0x001000},
+    {"a*", 0x3fb002},       {"a?", 0x03b000},       {"a[", 0x000000},
+    {"a]", 0x008000},       {"a^", 0x000000},       {"a-", 0x010000},
+    {"a\\", 0x020000},      {"*a", 0x005002},       {"**", 0x7ffffe},
+    {"*?", 0x7ffffe},       {"*[", 0x000000},       {"*]", 0x008010},
+    {"*^", 0x000080},       {"*-", 0x010020},       {"*\\", 0x020040},
+    {"?a", 0x005000},       {"?*", 0x7ffffe},       {"\?\?", 0x03f000},
+    {"?[", 0x000000},       {"?]", 0x008000},       {"?^", 0x000000},
+    {"?-", 0x010000},       {"?\\", 0x020000},      {"[a", 0x000002},
+    {"[*", 0x000100},       {"[?", 0x000000},       {"[[", 0x000200},
+    {"[]", 0x000000},       {"[^", 0x000ffe},       {"[-", 0x000020},
+    {"[\\", 0x000040},      {"]a", 0x000000},       {"]*", 0x000010},
+    {"]?", 0x000000},       {"][", 0x000000},       {"]]", 0x000000},
+    {"]^", 0x000000},       {"]-", 0x000000},       {"]\\", 0x000000},
+    {"^a", 0x000000},       {"^*", 0x000080},       {"^?", 0x000000},
+    {"^[", 0x000000},       {"^]", 0x000000},       {"^^", 0x000000},
+    {"^-", 0x000000},       {"^\\", 0x000000},      {"-a", 0x000000},
+    {"-*", 0x000020},       {"-?", 0x000000},       {"-[", 0x000000},
+    {"-]", 0x000000},       {"-^", 0x000000},       {"--", 0x000000},
+    {"-\\", 0x000000},      {"\\a", 0x000002},      {"\\*", 0x000100},
+    {"\\?", 0x000000},      {"\\[", 0x000200},      {"\\]", 0x000010},
+    {"\\^", 0x000080},      {"\\-", 0x000020},      {"\\\\", 0x000040},
+    {"a*b", 0x182000},      {"a*c", 0x240000},      {"*ab", 0x182000},
+    {"*ab*", 0x7c2000},     {"a**b", 0x182000},     {"*a*b*", 0x7c2000},
+    {"*a*b*c", 0x240000},   {"a?c", 0x040000},      {"\?\?\?", 0x0c0000},
+    {"*\?\?", 0x7ff000},    {"*b?b", 0x100000},     {"ab*ab", 0x100000},
+    {"abc*", 0x240000},     {"abc**", 0x240000},    {"abc*?", 0x200000},
+    {"[ab]", 0x000006},     {"[^a]", 0x000ffc},     {"[^ab]", 0x000ff8},
+    {"[a-c]", 0x00000e},    {"[c-a]", 0x00000e},    {"[^a-b]", 0x000ff8},
+    {"[a-]", 0x000092},     {"[-a]", 0x000022},     {"[a-]]", 0x000092},
+    {"[]a]", 0x000000},     {"[^]", 0x000ffe},      {"[^]]", 0x008000},
+    {"[\\]]", 0x000010},    {"[\\\\]", 0x000040},   {"[a\\-c]", 0x00002a},
+    {"[\\a-c]", 0x00002a},  {"[ab", 0x000006},      {"[^a", 0x000ffc},
+    {"[a-", 0x000022},      {"[a-c", 0x00000e},     {"[a\\", 0x000042},
+    {"[*]", 0x000100},      {"[[]", 0x000200},      {"[ab][ab]", 0x007000},
+    {"*[bc]", 0x3c200c},    {"*[^a]*", 0x7feffc},   {"[a]*", 0x3fb002},
+    {"a[b-c]c", 0x040000},  {"[]-a]", 0x000000},    {"[^-a]", 0x000fdc},
+    {"[a^]", 0x000082},     {"\\a\\b", 0x002000},   {"a\\*", 0x000000},
+    {"a\\\\", 0x020000},    {"*\\\\", 0x020040},    {"[\200-\377]", 0x000c00},
+    {"[a-\377]", 0x000bf2}, {"[\200-a]", 0x000ff2}, {"[^\377]", 0x0007fe},
+    {"*\377", 0x400800},
+};
 
-/* Every pattern of up to four of these characters on every string of up to three of three. */
-TEST(small_patterns_match_what_redis_matches)
+TEST(patterns_match_what_redis_matches)
 {
-    static const char PATTERN[] = "ab*?[]^-\\";
-    static const char STRING[] = "ab]";
-    for (unsigned p_size = 0; p_size <= 4; p_size++) {
-        unsigned p_count = 1;
-        for (unsigned i = 0; i < p_size; i++) {
-            p_count *= 9;
-        }
-        for (unsigned p = 0; p < p_count; p++) {
-            char pattern[8] = "";
-            for (unsigned i = 0, left = p; i < p_size; i++, left /= 9) {
-                pattern[i] = PATTERN[left % 9];
-            }
-            for (unsigned s = 0; s < 40; s++) { /* 1 + 3 + 9 + 27 strings. */
-                unsigned s_size = s < 1 ? 0 : s < 4 ? 1 : s < 13 ? 2 : 3;
-                unsigned left = s - (s_size == 0 ? 0 : s_size == 1 ? 1 : s_size == 2 ? 4 : 13);
-                char string[8] = "";
-                for (unsigned i = 0; i < s_size; i++, left /= 3) {
-                    string[i] = STRING[left % 3];
-                }
-                compare(pattern, string);
-            }
+    for (size_t i = 0; i < ARRAY_COUNT(RECORDED); i++) {
+        for (size_t k = 0; k < ARRAY_COUNT(KEYS); k++) {
+            uint64_t budget = GLOB_STEPS;
+            enum glob_result result =
+                glob_match(bytes_of(RECORDED[i].pattern), bytes_of(KEYS[k]), &budget);
+            ck_assert_msg(result == (RECORDED[i].listed >> k & 1 ? GLOB_MATCH : GLOB_MISMATCH),
+                          "'%s' on '%s'", RECORDED[i].pattern, KEYS[k]);
         }
     }
 }
 END_TEST
 
-TEST(random_patterns_match_what_redis_matches)
+/* Match against 64 KB of the letter a, and return the steps taken. */
+static uint64_t steps_of(const char *pattern, enum glob_result expected)
 {
-    static const char PATTERN[] = "abc**?[]^-\\\x80\xff";
-    static const char STRING[] = "abc]-\\\x80\xff";
-    struct prng prng;
-    prng_init(&prng, 1);
-    for (unsigned i = 0; i < 300000; i++) {
-        char pattern[16] = "";
-        char string[16] = "";
-        uint64_t pattern_size = prng_below(&prng, 12);
-        uint64_t string_size = prng_below(&prng, 12);
-        for (uint64_t j = 0; j < pattern_size; j++) {
-            pattern[j] = PATTERN[prng_below(&prng, sizeof(PATTERN) - 1)];
-        }
-        for (uint64_t j = 0; j < string_size; j++) {
-            string[j] = STRING[prng_below(&prng, sizeof(STRING) - 1)];
-        }
-        compare(pattern, string);
-    }
-}
-END_TEST
-
-TEST(many_stars_take_no_exponential_time)
-{
-    /* 64 KB against 1,000 stars: a backtracking matcher would not end within the universe. */
-    static uint8_t pattern[2001];
     static uint8_t string[65536];
-    for (unsigned i = 0; i < 1000; i++) {
-        pattern[2 * i] = '*';
-        pattern[2 * i + 1] = 'a';
-    }
-    pattern[2000] = 'b';
+    uint64_t budget = GLOB_STEPS;
+
     memset(string, 'a', sizeof(string));
-    ck_assert(!glob_match((struct bytes){pattern, sizeof(pattern)},
-                          (struct bytes){string, sizeof(string)}));
+    ck_assert_int_eq(glob_match(bytes_of(pattern), (struct bytes){string, sizeof(string)}, &budget),
+                     expected);
+    return GLOB_STEPS - budget;
 }
-END_TEST
 
-TEST(case_is_ignored_when_asked_to)
+TEST(common_patterns_take_linear_work)
 {
-    ck_assert(glob_match_nocase(BYTES_LITERAL("MaxMem*"), BYTES_LITERAL("maxmemory")));
-    ck_assert(glob_match_nocase(BYTES_LITERAL("[A-C]x"), BYTES_LITERAL("bX")));
-    ck_assert(!glob_match(BYTES_LITERAL("MaxMem*"), BYTES_LITERAL("maxmemory")));
+    ck_assert_uint_le(steps_of("aaa*", GLOB_MATCH), 5);
+    ck_assert_uint_le(steps_of("b*", GLOB_MISMATCH), 2);
+    ck_assert_uint_le(steps_of("*:b:*", GLOB_MISMATCH), 65536 + 2);
+    ck_assert_uint_le(steps_of("*a*a*a*a*a*a*a*a*a*a*a*a*b", GLOB_MISMATCH), 2 * 65536);
 }
 END_TEST
 
-UNIT_MAIN(small_patterns_match_what_redis_matches, random_patterns_match_what_redis_matches,
-          many_stars_take_no_exponential_time, case_is_ignored_when_asked_to)
+TEST(quadratic_patterns_stop_at_the_budget)
+{
+    char pattern[4096] = "*";
+
+    memset(pattern + 1, 'a', 4000);
+    pattern[4001] = 'b';
+    ck_assert_uint_eq(steps_of(pattern, GLOB_OVER_BUDGET), GLOB_STEPS);
+    memset(pattern + 1, 'b', 4000);
+    pattern[1] = '[';
+    ck_assert_uint_eq(steps_of(pattern, GLOB_OVER_BUDGET), GLOB_STEPS);
+}
+END_TEST
+
+TEST(names_match_in_any_case)
+{
+    uint64_t budget = GLOB_STEPS;
+
+    ck_assert(glob_match_name(BYTES_LITERAL("MaxMem*"), "maxmemory"));
+    ck_assert(glob_match_name(BYTES_LITERAL("[A-C]x"), "bX"));
+    ck_assert_int_eq(glob_match(BYTES_LITERAL("Max*"), BYTES_LITERAL("max"), &budget),
+                     GLOB_MISMATCH);
+}
+END_TEST
+
+UNIT_MAIN(patterns_match_what_redis_matches, common_patterns_take_linear_work,
+          quadratic_patterns_stop_at_the_budget, names_match_in_any_case)
