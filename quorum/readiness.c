@@ -72,7 +72,10 @@ void readiness_on_sleep(struct quorum *quorum, uint64_t slept_ns)
 
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition)
 {
+    /* Cleanup after a handoff is not catching up, even if the partition is already coming back. */
+    bool cleans_up = quorum_sync_reason(quorum, partition) == SYNC_DROPPING;
+
     readiness_update(quorum, partition);
-    return quorum->holders[partition].self >= 0 &&
+    return quorum->holders[partition].self >= 0 && !cleans_up &&
            (syncing(quorum, partition) || quorum->partitions[partition].readiness.behind);
 }

@@ -257,7 +257,8 @@ void syncing_end(struct quorum *quorum, uint16_t partition)
     transfer_free(quorum, p->transfer);
     p->clock_version++;
     p->truncated_by = 0;
-    if (sync_is_silent(reason)) { /* The other replicas have yet to learn that it counts again. */
+    if (sync_is_silent(reason) && reason != SYNC_DROPPING) {
+        /* The other replicas have yet to learn that this vnode counts again. */
         readiness_reset(quorum, partition, true /* wait */);
     }
     quorum->stats.syncs_ended += reason < SYNC_DAMAGED;

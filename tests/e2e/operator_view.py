@@ -53,6 +53,18 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
     run(verb(cluster[1], "status", "--wait", "60"), 90)
 
 
+def a_paused_node_is_not_ready_before_it_has_compared_itself(cluster):
+    os.kill(cluster[2].pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3", 60)
+        write_keys(cluster[0])
+    finally:
+        os.kill(cluster[2].pid, signal.SIGCONT)
+    run(verb(cluster[2], "status", "--wait", "60"), 90)
+    with cluster[2].connect() as connection:
+        check_equal(connection.info("repair")["syncs_ended"], "2", "finished transfers")
+
+
 def a_lost_quorum_shows_everywhere(cluster):
     check_equal(alerts(cluster[0]), {}, "alerts of a healthy cluster")
     for node in cluster.nodes[1:]:
@@ -114,7 +126,8 @@ def a_wiped_node_that_was_leaving_gets_one_advice(cluster):
 def run_all():
     with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-partition-max-bytes": 4096}) as cluster:
         cluster.wait_all_live()
-        return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready, a_lost_quorum_shows_everywhere,
+        return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
+                           a_paused_node_is_not_ready_before_it_has_compared_itself, a_lost_quorum_shows_everywhere,
                            changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
                            a_wiped_node_that_was_leaving_gets_one_advice], cluster)
 

@@ -324,9 +324,9 @@ def a_join_a_leave_and_another_n_go_together(cluster):
     """Each verb ends when its own change is done."""
     leaver = cluster.nodes.pop(1)
     with Load(cluster, "join, leave and set-n"):
-        asked = [subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), what], stdout=subprocess.PIPE,
+        asked = [subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *what], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, text=True)
-                 for verb, index, what in (("leave", 0, leaver.name), ("set-n", 1, "2"))]
+                 for verb, index, what in (("leave", 0, ["--force", leaver.name]), ("set-n", 1, ["2"]))]
         cluster.nodes.append(join(cluster, 8))
         for process in asked:
             said, _ = process.communicate(timeout=CHANGE_S)
