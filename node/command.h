@@ -2,7 +2,7 @@
  * reply.
  *
  * The table says of every command what COMMAND and COMMAND DOCS tell clients (names, arity, keys
- * and texts of Redis 7.0.15 where it has the command) and what execution needs: must the store
+ * and a summary) and what execution needs: must the store
  * serve, must the connection be idle. Handlers live in command_*.c by family.
  *
  * Only for session.c and the command files. */
@@ -49,12 +49,12 @@ struct command {
     const char *name; /* Lower case. */
     int arity;        /* As Redis: the command's name counts; negative: at least. */
     unsigned traits;
-    const char *flags;                 /* As COMMAND lists them, with spaces between. */
-    const char *acl;                   /* Categories, without '@'. */
-    int first, last, step;             /* Where keys stand among the arguments; 0: none. */
-    const char *key_flags, *key_notes; /* Of COMMAND's key specification; NULL: none. */
+    const char *flags;     /* As COMMAND lists them, with spaces between. */
+    const char *acl;       /* Categories, without '@'. */
+    int first, last, step; /* Where keys stand among the arguments; 0: none. */
+    const char *key_flags; /* Of COMMAND's key specification; NULL: none. */
     const char *tips;
-    const char *since, *group, *complexity, *summary;
+    const char *since, *group, *summary;
     const char *syntax; /* Arguments for hints; see command_docs.c. */
     enum run (*run)(struct invocation *);
     uint8_t variant; /* For a handler that serves several commands. */
@@ -95,6 +95,13 @@ enum { COUNT_INCR, COUNT_DECR, COUNT_INCRBY, COUNT_DECRBY, COUNT_INCRBYFLOAT };
 
 extern const struct command COMMANDS[];
 extern const unsigned COMMANDS_COUNT;
+/* DEBUG's subcommands, with name, summary and syntax only. They are not in COMMANDS because Redis
+ * does not expose them to COMMAND or to ACL rules. */
+extern const struct command DEBUG_SUBCOMMANDS[];
+extern const unsigned DEBUG_SUBCOMMANDS_COUNT;
+/* Append a command's arguments as a usage line shows them, each after a space, for example
+ * " key [SAMPLES count]" (command_syntax.c). */
+void command_put_arguments(struct buf *out, const struct command *command);
 /* Names of all commands and subcommands of Redis 7.0.15, sorted, in lower case. */
 extern const char *const REDIS_COMMANDS[];
 extern const unsigned REDIS_COMMANDS_COUNT;
@@ -283,6 +290,8 @@ void migrations_free(struct clients *clients);
 void hints_begin(struct clients *clients, bool from_dead);
 bool hint_is_due(const struct invocation *in);
 
+/* Return true if CONFIG SET can change the option with this name. */
+bool config_is_changeable(const char *key);
 /* Redis's client-output-buffer-limit: of our limits of unread replies (command_config_output.c). */
 const char *output_limits_text(const struct options *options, struct arena *arena);
 /* Return words when they cannot be so. */
@@ -305,24 +314,6 @@ void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes use
 bool acl_admits(struct invocation *in);
 
 /* ---- Handlers ---- */
-
-enum help_text {
-    HELP_ACL,
-    HELP_CLIENT,
-    HELP_CLUSTER,
-    HELP_COMMAND,
-    HELP_CONFIG,
-    HELP_CONSISTENCY,
-    HELP_DEBUG,
-    HELP_FUNCTION,
-    HELP_LATENCY,
-    HELP_MEMORY,
-    HELP_MODULE,
-    HELP_OBJECT,
-    HELP_PUBSUB,
-    HELP_SCRIPT,
-    HELP_SLOWLOG,
-};
 
 enum run run_acl_cat(struct invocation *in);
 enum run run_acl_deluser(struct invocation *in);

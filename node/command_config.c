@@ -219,7 +219,7 @@ static void refuse_set(struct invocation *in, const char *name, const char *word
                        name, words);
 }
 
-static bool is_changeable(const char *key)
+bool config_is_changeable(const char *key)
 {
     for (size_t i = 0; i < ARRAY_COUNT(CHANGEABLE); i++) {
         if (strcmp(CHANGEABLE[i], key) == 0) {
@@ -362,7 +362,7 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         return problem == NULL;
     }
     const char *has = options_get(&changed->options, key, arena);
-    if (!is_changeable(key)) {
+    if (!config_is_changeable(key)) {
         return keep_value(in, name, value, has, true);
     }
     struct buf words;

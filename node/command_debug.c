@@ -7,6 +7,37 @@
 /* DEBUG, for tests of clients, and only where enable-debug-command allows it. What would break a
  * node or show its inside is left out. */
 
+const struct command DEBUG_SUBCOMMANDS[] = {
+    {.name = "debug|digest",
+     .syntax = "",
+     .summary = "Returns a checksum of all data. Redis computes the same one for the same data."},
+    {.name = "debug|digest-value",
+     .syntax = "key:key...",
+     .summary = "Returns a checksum of each value."},
+    {.name = "debug|error",
+     .syntax = "message:string",
+     .summary = "Replies with the message as an error."},
+    {.name = "debug|help", .syntax = "", .summary = "Lists the subcommands."},
+    {.name = "debug|loadaof", .syntax = "", .summary = "Has no effect."},
+    {.name = "debug|log",
+     .syntax = "message:string",
+     .summary = "Writes the message to this node's log."},
+    {.name = "debug|object",
+     .syntax = "key:key",
+     .summary = "Returns a value's encoding, serialized size and idle time."},
+    {.name = "debug|protocol",
+     .syntax = "type:string",
+     .summary = "Replies with a sample of a RESP type, such as map, double or push."},
+    {.name = "debug|reload",
+     .syntax = "[=merge:MERGE] [=noflush:NOFLUSH] [=nosave:NOSAVE]",
+     .summary = "Has no effect."},
+    {.name = "debug|set-active-expire", .syntax = "enabled:integer", .summary = "Has no effect."},
+    {.name = "debug|sleep",
+     .syntax = "seconds:double",
+     .summary = "Delays this connection. Other connections are still served."},
+};
+const unsigned DEBUG_SUBCOMMANDS_COUNT = ARRAY_COUNT(DEBUG_SUBCOMMANDS);
+
 static bool is_allowed(const struct invocation *in)
 {
     char host[128];

@@ -5,12 +5,20 @@
 #include <stdio.h>
 #include <string.h>
 
-/* DEBUG DIGEST and DIGEST-VALUE: the signatures that Redis 7.0 makes of the same strings, so that
- * data that was moved here can be compared with where it came from. */
+/* DEBUG DIGEST and DIGEST-VALUE. The checksums must equal those of Redis 7.0, so that migrated data
+ * can be compared with its source. The format uses two operations on a 20-byte state that starts
+ * as zeros:
+ *
+ *     add(s, x)   = s XOR SHA1(x)         independent of order
+ *     chain(s, x) = SHA1(add(s, x))       dependent on order
+ *
+ *     value     chain the type (u32 0), chain the bytes, and add "!!expire!!" if there is a TTL
+ *     key       chain the name, then the value
+ *     data set  for each non-empty database: chain its number (big-endian u32), add each key */
 
 enum { DIGEST_SIZE = 20, READS_MAX = 16 };
 
-static void xor_digest(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
+static void state_add(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
 {
     uint8_t hash[DIGEST_SIZE];
 
@@ -20,28 +28,26 @@ static void xor_digest(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
     }
 }
 
-static void mix_digest(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
+static void state_chain(uint8_t digest[DIGEST_SIZE], struct bytes bytes)
 {
     uint8_t both[DIGEST_SIZE];
 
     memcpy(both, digest, DIGEST_SIZE);
-    xor_digest(both, bytes);
+    state_add(both, bytes);
     hash_sha1((struct bytes){both, DIGEST_SIZE}, digest);
 }
 
-/* What Redis mixes of a value: its type (0: a string), itself, and whether it expires. */
-static void mix_value(uint8_t digest[DIGEST_SIZE], const struct op_result *result)
+static void chain_value(uint8_t digest[DIGEST_SIZE], const struct op_result *result)
 {
     static const uint8_t STRING[4];
 
-    mix_digest(digest, (struct bytes){STRING, sizeof(STRING)});
-    mix_digest(digest, result->value);
+    state_chain(digest, (struct bytes){STRING, sizeof(STRING)});
+    state_chain(digest, result->value);
     if (result->expiry_ms != 0) {
-        xor_digest(digest, BYTES_LITERAL("!!expire!!"));
+        state_add(digest, BYTES_LITERAL("!!expire!!"));
     }
 }
 
-/* A key of the data set: in any order the same. */
 static void add_key(struct walk *walk, struct bytes user, const struct op_result *result)
 {
     const uint8_t database[4] = {0, 0, 0, walk->database};
@@ -49,11 +55,11 @@ static void add_key(struct walk *walk, struct bytes user, const struct op_result
 
     if (!walk->digest_begun) {
         walk->digest_begun = true;
-        mix_digest(walk->digest, (struct bytes){database, sizeof(database)});
+        state_chain(walk->digest, (struct bytes){database, sizeof(database)});
     }
-    mix_digest(digest, user);
-    mix_value(digest, result);
-    xor_digest(walk->digest, (struct bytes){digest, DIGEST_SIZE});
+    state_chain(digest, user);
+    chain_value(digest, result);
+    state_add(walk->digest, (struct bytes){digest, DIGEST_SIZE});
 }
 
 void digest_reply(struct reply *reply, const uint8_t digest[20])
@@ -121,7 +127,7 @@ static void on_value(struct call *call, uint32_t index, const struct op_result *
     } else if (multi->walk.kind != WALK_DIGEST) {
         uint8_t digest[DIGEST_SIZE] = {0};
         if (result->found) {
-            mix_value(digest, result);
+            chain_value(digest, result);
         }
         part->value = arena_copy_bytes(&multi->arena, (struct bytes){digest, DIGEST_SIZE});
     } else if (result->found) {

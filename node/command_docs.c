@@ -88,11 +88,7 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
         return;
     }
     reply_set(reply, 1);
-    reply_map(reply, command->key_notes != NULL ? 4 : 3);
-    if (command->key_notes != NULL) {
-        reply_bulk_text(reply, "notes");
-        reply_bulk_text(reply, command->key_notes);
-    }
+    reply_map(reply, 3);
     reply_bulk_text(reply, "flags");
     reply_set(reply, count_words(command->key_flags));
     reply_words(reply, command->key_flags, "", false);

@@ -1,374 +1,176 @@
+#include "node/command_help.h"
+
 #include "node/command.h"
 
-/* CLIENT HELP and its like: Redis's words where a family is whole here, else those of what there
- * is. */
-/* clang-format off */
-static const char *const ACL_HELP[] = {
-    "ACL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "CAT [<category>]",
-    "    List all commands that belong to <category>, or all command categories",
-    "    when no category is specified.",
-    "DELUSER <username> [<username> ...]",
-    "    Delete a list of users.",
-    "DRYRUN <username> <command> [<arg> ...]",
-    "    Returns whether the user can execute the given command without executing the command.",
-    "GETUSER <username>",
-    "    Get the user's details.",
-    "GENPASS [<bits>]",
-    "    Generate a secure 256-bit user password. The optional `bits` argument can",
-    "    be used to specify a different size.",
-    "LIST",
-    "    Show users details in config file format.",
-    "LOAD",
-    "    Reload users from the ACL file.",
-    "LOG [<count> | RESET]",
-    "    Show the ACL log entries.",
-    "SAVE",
-    "    Save the current config to the ACL file.",
-    "SETUSER <username> <attribute> [<attribute> ...]",
-    "    Create or modify a user with the specified attributes.",
-    "USERS",
-    "    List all the registered usernames.",
-    "WHOAMI",
-    "    Return the current connection username.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
+#include <string.h>
 
-static const char *const CLIENT_HELP[] = {
-    "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "CACHING (YES|NO)",
-    "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
-    "GETREDIR",
-    "    Return the client ID we are redirecting to when tracking is enabled.",
-    "GETNAME",
-    "    Return the name of the current connection.",
-    "ID",
-    "    Return the ID of the current connection.",
-    "INFO",
-    "    Return information about the current client connection.",
-    "KILL <ip:port>",
-    "    Kill connection made from <ip:port>.",
-    "KILL <option> <value> [<option> <value> [...]]",
-    "    Kill connections. Options are:",
-    "    * ADDR (<ip:port>|<unixsocket>:0)",
-    "      Kill connections made from the specified address",
-    "    * LADDR (<ip:port>|<unixsocket>:0)",
-    "      Kill connections made to specified local address",
-    "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
-    "      Kill connections by type.",
-    "    * USER <username>",
-    "      Kill connections authenticated by <username>.",
-    "    * SKIPME (YES|NO)",
-    "      Skip killing current connection (default: yes).",
-    "LIST [options ...]",
-    "    Return information about client connections. Options:",
-    "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
-    "      Return clients of specified type.",
-    "UNPAUSE",
-    "    Stop the current client pause, resuming traffic.",
-    "PAUSE <timeout> [WRITE|ALL]",
-    "    Suspend all, or just write, clients for <timeout> milliseconds.",
-    "REPLY (ON|OFF|SKIP)",
-    "    Control the replies sent to the current connection.",
-    "SETNAME <name>",
-    "    Assign the name <name> to the current connection.",
-    "UNBLOCK <clientid> [TIMEOUT|ERROR]",
-    "    Unblock the specified blocked client.",
-    "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
-    "         [OPTIN] [OPTOUT] [NOLOOP]",
-    "    Control server assisted client side caching.",
-    "TRACKINGINFO",
-    "    Report tracking status for the current connection.",
-    "NO-EVICT (ON|OFF)",
-    "    Protect current client connection from eviction.",
-    "SETINFO (LIB-NAME|LIB-VER) <value>",
-    "    Tell which library this connection is.",
-    "NO-TOUCH (ON|OFF)",
-    "    Accepted; there is no LRU to touch.",
-    "MAINT_NOTIFICATIONS (ON|OFF) [moving-endpoint-type <type>]",
-    "    Push SMIGRATED to this connection when slots move to another node.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
+enum { LINE_SIZE_MAX = 4096 };
 
-static const char *const CLUSTER_HELP[] = {
-    "CLUSTER <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "COUNTKEYSINSLOT <slot>",
-    "    Return the number of keys in <slot>.",
-    "COUNT-FAILURE-REPORTS <node-id>",
-    "    Return 0: members are judged by each node alone.",
-    "GETKEYSINSLOT <slot> <count>",
-    "    Return key names stored in a slot.",
-    "INFO",
-    "    Return information about the cluster.",
-    "KEYSLOT <key>",
-    "    Return the hash slot for <key>.",
-    "LINKS",
-    "    Return information about all network links between this node and its peers.",
-    "MYID",
-    "    Return the node id.",
-    "MYSHARDID",
-    "    Return the shard id, which is the node id: every node is a shard.",
-    "NODES",
-    "    Return cluster configuration seen by node. Output format:",
-    "    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...",
-    "REPLICAS <node-id>",
-    "    Return no replicas: every node is a master.",
-    "SLOTS",
-    "    Return information about slots range mappings. Each range is made of:",
-    "    start, end, master IP address, port and id",
-    "SHARDS",
-    "    Return information about slot range mappings and the nodes associated with them.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
+/* Append a name from the table in upper case: "client|id" becomes "CLIENT ID". */
+static void put_name(struct buf *out, const char *name, size_t size)
+{
+    for (size_t i = 0; i < size; i++) {
+        char c = name[i];
+        buf_put_u8(out, (uint8_t)(c == '|' ? ' ' : c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c));
+    }
+}
 
-static const char *const COMMAND_HELP[] = {
-    "COMMAND <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "(no subcommand)",
-    "    Return details about all Redis commands.",
-    "COUNT",
-    "    Return the total number of commands in this Redis server.",
-    "LIST",
-    "    Return a list of all commands in this Redis server.",
-    "INFO [<command-name> ...]",
-    "    Return details about multiple Redis commands.",
-    "    If no command names are given, documentation details for all",
-    "    commands are returned.",
-    "DOCS [<command-name> ...]",
-    "    Return documentation details about multiple Redis commands.",
-    "    If no command names are given, documentation details for all",
-    "    commands are returned.",
-    "GETKEYS <full-command>",
-    "    Return the keys from a full Redis command.",
-    "GETKEYSANDFLAGS <full-command>",
-    "    Return the keys and the access flags from a full Redis command.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
+/* Return the subcommands of the command whose name is the first `size` bytes of `name`. They are
+ * adjacent in their table, because it is sorted. */
+static const struct command *subcommands_of(const char *name, size_t size, unsigned *count)
+{
+    bool is_debug = size == strlen("debug") && memcmp(name, "debug", size) == 0;
+    const struct command *table = is_debug ? DEBUG_SUBCOMMANDS : COMMANDS;
+    const struct command *first = NULL;
 
-static const char *const CONFIG_HELP[] = {
-    "CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "GET <pattern>",
-    "    Return parameters matching the glob-like <pattern> and their values.",
-    "SET <directive> <value>",
-    "    Set the configuration <directive> to <value>.",
-    "RESETSTAT",
-    "    Reset statistics reported by the INFO command.",
-    "REWRITE",
-    "    Rewrite the configuration file.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
+    *count = 0;
+    for (unsigned i = 0; i < (is_debug ? DEBUG_SUBCOMMANDS_COUNT : COMMANDS_COUNT); i++) {
+        if (strncmp(table[i].name, name, size) == 0 && table[i].name[size] == '|') {
+            first = first != NULL ? first : &table[i];
+            ASSERT(&table[i] == first + *count);
+            (*count)++;
+        }
+    }
+    return first;
+}
 
-static const char *const CONSISTENCY_HELP[] = {
-    "RF.CONSISTENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "GET",
-    "    Return N, R, W, the consistency and sloppy of this connection's commands.",
-    "SET [R <n>] [W <n>] [LINEARIZABLE|QUORUM|SLOPPY|DEFAULT] [SLOPPY yes|no]",
-    "    Set them for this connection. An R or W below the database's means QUORUM;",
-    "    SLOPPY is QUORUM with fallbacks counted for owners that are down;",
-    "    DEFAULT gives back what the database has.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
+static void reply_line(struct reply *reply, struct buf *line)
+{
+    buf_put_u8(line, '\0');
+    reply_simple(reply, (const char *)line->data);
+    buf_clear(line);
+}
 
-static const char *const DEBUG_HELP[] = {
-    "DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "DIGEST",
-    "    Output a hex signature representing the current dataset, as Redis does.",
-    "DIGEST-VALUE <key> [<key> ...]",
-    "    Output a hex signature of the values of all the specified keys.",
-    "ERROR <string>",
-    "    Return a Redis protocol error with <string> as message.",
-    "LOADAOF",
-    "    Accepted; what is acknowledged is on disk, and nothing else is shown.",
-    "LOG <message>",
-    "    Write <message> to the server log.",
-    "OBJECT <key>",
-    "    Show low level info about `key` and associated value.",
-    "PROTOCOL <type>",
-    "    Reply with a test value of the specified type. <type> can be: string,",
-    "    integer, double, bignum, null, array, set, map, push, verbatim,",
-    "    true, false.",
-    "RELOAD [option ...]",
-    "    The same.",
-    "SET-ACTIVE-EXPIRE <0|1>",
-    "    Accepted; what has expired is never shown, and is removed all the same.",
-    "SLEEP <seconds>",
-    "    Stop this connection for <seconds>. Decimals allowed. Others go on.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const FUNCTION_HELP[] = {
-    "FUNCTION <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
-    "    Return the libraries: there are none.",
-    "STATS",
-    "    Return information about the current function running: there is none.",
-    "FLUSH [ASYNC|SYNC]",
-    "    Delete all the libraries.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const LATENCY_HELP[] = {
-    "LATENCY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "DOCTOR",
-    "    Return a human readable latency analysis report.",
-    "GRAPH <event>",
-    "    Return an ASCII latency graph for the <event> class.",
-    "HISTORY <event>",
-    "    Return time-latency samples for the <event> class.",
-    "LATEST",
-    "    Return the latest latency samples for all events.",
-    "RESET [<event> ...]",
-    "    Reset latency data of one or more <event> classes.",
-    "    (default: reset all data for all event classes)",
-    "HISTOGRAM [COMMAND ...]",
-    "    Return a cumulative distribution of latencies in the format of a histogram for the "
-    "specified command names.",
-    "    If no commands are specified then all histograms are replied.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const MEMORY_HELP[] = {
-    "MEMORY <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "DOCTOR",
-    "    Return memory problems reports.",
-    "MALLOC-STATS",
-    "    Return internal statistics report from the memory allocator.",
-    "PURGE",
-    "    Attempt to purge dirty pages for reclamation by the allocator.",
-    "STATS",
-    "    Return information about the memory usage of the server.",
-    "USAGE <key> [SAMPLES <count>]",
-    "    Return memory in bytes used by <key> and its value. Nested values are",
-    "    sampled up to <count> times (default: 5, 0 means sample all).",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const MODULE_HELP[] = {
-    "MODULE <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "LIST",
-    "    Return a list of loaded modules: there are none.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const OBJECT_HELP[] = {
-    "OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "ENCODING <key>",
-    "    Return the kind of internal representation used in order to store the value",
-    "    associated with a <key>.",
-    "FREQ <key>",
-    "    Return the access frequency index of the <key>. The returned integer is",
-    "    proportional to the logarithm of the recent access frequency of the key.",
-    "IDLETIME <key>",
-    "    Return the idle time of the <key>, that is the approximated number of",
-    "    seconds elapsed since the last access to the key.",
-    "REFCOUNT <key>",
-    "    Return the number of references of the value associated with the specified",
-    "    <key>.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const PUBSUB_HELP[] = {
-    "PUBSUB <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "CHANNELS [<pattern>]",
-    "    Return the currently active channels matching a <pattern> (default: '*').",
-    "NUMPAT",
-    "    Return number of subscriptions to patterns.",
-    "NUMSUB [<channel> ...]",
-    "    Return the number of subscribers for the specified channels, excluding",
-    "    pattern subscriptions(default: no channels).",
-    "SHARDCHANNELS [<pattern>]",
-    "    Return the currently active shard level channels matching a <pattern> (default: '*').",
-    "SHARDNUMSUB [<shardchannel> ...]",
-    "    Return the number of subscribers for the specified shard level channel(s)",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const SCRIPT_HELP[] = {
-    "SCRIPT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "EXISTS <sha1> [<sha1> ...]",
-    "    Return information about the existence of the scripts in the script cache.",
-    "FLUSH [ASYNC|SYNC]",
-    "    Flush the Lua scripts cache, which is always empty.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const SLOWLOG_HELP[] = {
-    "SLOWLOG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "GET [<count>]",
-    "    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
-    "    Entries are made of:",
-    "    id, timestamp, time in microseconds, arguments array, client IP and port,",
-    "    client name",
-    "LEN",
-    "    Return the length of the slowlog.",
-    "RESET",
-    "    Reset the slowlog.",
-    "HELP",
-    "    Prints this help.",
-    NULL,
-};
-
-static const char *const *const HELPS[] = {
-    [HELP_ACL] = ACL_HELP,
-    [HELP_CLIENT] = CLIENT_HELP,
-    [HELP_CLUSTER] = CLUSTER_HELP,
-    [HELP_COMMAND] = COMMAND_HELP,
-    [HELP_CONFIG] = CONFIG_HELP,
-    [HELP_CONSISTENCY] = CONSISTENCY_HELP,
-    [HELP_DEBUG] = DEBUG_HELP,
-    [HELP_FUNCTION] = FUNCTION_HELP,
-    [HELP_LATENCY] = LATENCY_HELP,
-    [HELP_MEMORY] = MEMORY_HELP,
-    [HELP_MODULE] = MODULE_HELP,
-    [HELP_OBJECT] = OBJECT_HELP,
-    [HELP_PUBSUB] = PUBSUB_HELP,
-    [HELP_SCRIPT] = SCRIPT_HELP,
-    [HELP_SLOWLOG] = SLOWLOG_HELP,
-};
-/* clang-format on */
-
+/* CLIENT HELP, ACL HELP and so on: a heading, then usage and summary of each subcommand. */
 enum run run_help(struct invocation *in)
 {
-    size_t count = 0;
+    const char *name = in->command->name;
+    size_t size = strcspn(name, "|");
+    unsigned count;
+    const struct command *subcommands = subcommands_of(name, size, &count);
+    struct buf line;
 
-    ASSERT(in->command->variant < ARRAY_COUNT(HELPS));
-    if (in->command->variant == HELP_CLUSTER && in->session->face == FACE_PLAIN) {
+    if (strcmp(name, "cluster|help") == 0 && in->session->face == FACE_PLAIN) {
         return run_cluster_refused(in);
     }
-    const char *const *lines = HELPS[in->command->variant];
-    while (lines[count] != NULL) {
-        count++;
+    ASSERT(count > 0);
+    reply_array(&in->reply, 1 + 2 * (size_t)count);
+    buf_init(&line, LINE_SIZE_MAX);
+    put_name(&line, name, size);
+    buf_printf(&line, " <subcommand> [argument ...]");
+    reply_line(&in->reply, &line);
+    for (unsigned i = 0; i < count; i++) {
+        const char *subcommand = subcommands[i].name + size + 1;
+        put_name(&line, subcommand, strlen(subcommand));
+        command_put_arguments(&line, &subcommands[i]);
+        reply_line(&in->reply, &line);
+        buf_printf(&line, "    %s", subcommands[i].summary);
+        reply_line(&in->reply, &line);
     }
-    reply_array(&in->reply, count);
-    for (size_t i = 0; i < count; i++) {
-        reply_simple(&in->reply, lines[i]);
-    }
+    buf_release(&line);
     return RUN_REPLIED;
+}
+
+static const char *group_title(const char *group)
+{
+    static const struct {
+        const char *group, *title;
+    } TITLES[] = {{"bitmap", "Bitmaps"},
+                  {"cluster", "Cluster"},
+                  {"connection", "Connections"},
+                  {"generic", "Keys"},
+                  {"module", "Ringfort commands"},
+                  {"pubsub", "Publish and subscribe"},
+                  {"scripting", "Scripting"},
+                  {"server", "Server"},
+                  {"string", "Strings"}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(TITLES); i++) {
+        if (strcmp(TITLES[i].group, group) == 0) {
+            return TITLES[i].title;
+        }
+    }
+    return group;
+}
+
+static void put_entry(struct buf *out, const struct command *command, bool markdown)
+{
+    buf_printf(out, "%s", markdown ? "* `" : "  ");
+    put_name(out, command->name, strlen(command->name));
+    command_put_arguments(out, command);
+    buf_printf(out, "%s%s\n", markdown ? "`: " : "\n      ", command->summary);
+}
+
+void command_reference(struct buf *out, bool markdown)
+{
+    if (markdown) {
+        buf_printf(out, "# Command reference\n\nGenerated by `ringfort help commands --markdown`. "
+                        "Do not edit.\n\n");
+    }
+    buf_printf(out, "Upper-case words are literal. Square brackets mark optional arguments.\n");
+    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        const struct command *command = &COMMANDS[i];
+        if (i == 0 || strcmp(command->group, COMMANDS[i - 1].group) != 0) {
+            buf_printf(out, "\n%s%s\n\n", markdown ? "## " : "", group_title(command->group));
+        }
+        put_entry(out, command, markdown);
+        for (unsigned j = 0; command->run == run_debug && j < DEBUG_SUBCOMMANDS_COUNT; j++) {
+            put_entry(out, &DEBUG_SUBCOMMANDS[j], markdown);
+        }
+    }
+}
+
+/* Append a Markdown table cell with literal text. */
+static void put_code_cell(struct buf *out, const char *text)
+{
+    buf_printf(out, text[0] != '\0' ? " `%s` |" : "%s |", text);
+}
+
+static void put_redis_settings(struct buf *out, bool ignored)
+{
+    buf_printf(out, "| Setting | Value |\n| --- | --- |\n");
+    for (unsigned i = 0; redis_setting_at(i) != NULL; i++) {
+        const struct redis_setting *setting = redis_setting_at(i);
+        if (redis_setting_is_ignored(setting) != ignored) {
+            continue;
+        }
+        buf_printf(out, "| `%s`", setting->name);
+        if (setting->alias != NULL) {
+            buf_printf(out, ", `%s`", setting->alias);
+        }
+        buf_printf(out, " |");
+        put_code_cell(out, setting->value);
+        buf_printf(out, "\n");
+    }
+}
+
+void config_reference(struct buf *out)
+{
+    buf_printf(out, "# Configuration reference\n\n"
+                    "Generated by `ringfort help config --markdown`. Do not edit.\n\n"
+                    "## Options\n\n"
+                    "Set an option as `name = value` in the configuration file, or as `--name "
+                    "value` on the command line.\n"
+                    "Sizes take the units kb, mb and gb, which are powers of 1024.\n"
+                    "The `db.0.*` options exist for each database from 0 to 15.\n\n"
+                    "| Option | Default | Values | `CONFIG SET` | Description |\n"
+                    "| --- | --- | --- | --- | --- |\n");
+    for (unsigned i = 0; options_key(i) != NULL; i++) {
+        const char *key = options_key(i);
+        if (strncmp(key, "db.", 3) == 0 && strncmp(key, "db.0.", 5) != 0) {
+            continue;
+        }
+        buf_printf(out, "| `%s` |", key);
+        put_code_cell(out, options_default(i));
+        buf_printf(out, " ");
+        options_put_allowed(i, out);
+        buf_printf(out, " | %s | %s |\n", config_is_changeable(key) ? "yes" : "no",
+                   options_help(i));
+    }
+    buf_printf(out, "\n## Ignored Redis settings\n\n`CONFIG SET` accepts these settings and "
+                    "`CONFIG GET` reports them, but they have no effect.\n\n");
+    put_redis_settings(out, true /* ignored */);
+    buf_printf(out,
+               "\n## Read-only Redis settings\n\n`CONFIG SET` accepts only the value shown.\n\n");
+    put_redis_settings(out, false /* ignored */);
 }

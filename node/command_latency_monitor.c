@@ -216,23 +216,15 @@ enum run run_latency_graph(struct invocation *in)
 static void put_finding(struct buf *out, const char *name, const struct spikes *event)
 {
     uint64_t sum_ms = 0;
-    uint64_t away_ms = 0;
 
     for (uint32_t i = 0; i < event->count; i++) {
         sum_ms += event->samples[i].ms;
     }
     uint64_t mean_ms = sum_ms / event->count;
-    for (uint32_t i = 0; i < event->count; i++) {
-        uint64_t ms = event->samples[i].ms;
-        away_ms += ms > mean_ms ? ms - mean_ms : mean_ms - ms;
-    }
-    int64_t span_s = event->samples[event->count - 1].unix_s - event->samples[0].unix_s;
     buf_printf(out,
-               "%s: %u latency spikes (average %llums, mean deviation %llums, period %.2f sec). "
-               "Worst all time event %ums.\n",
-               name, event->count, (unsigned long long)mean_ms,
-               (unsigned long long)(away_ms / event->count),
-               event->count < 2 ? 0 : (double)span_s / (event->count - 1), event->worst_ms);
+               "%s: %u spikes recorded, %llu ms on average. The longest since the last reset took "
+               "%u ms.\n",
+               name, event->count, (unsigned long long)mean_ms, event->worst_ms);
 }
 
 enum run run_latency_doctor(struct invocation *in)
@@ -249,14 +241,11 @@ enum run run_latency_doctor(struct invocation *in)
         }
     }
     if (any) {
-        buf_printf(&out, "\nSLOWLOG GET names the slow commands. A time counts until the reply: "
-                         "`ringfort status` tells whether other nodes or a disk are slow.\n");
+        buf_printf(&out, "\nSLOWLOG GET lists the slow commands. Their times include waiting for "
+                         "replicas and disks; `ringfort status` shows which are slow.\n");
     } else if (in->clients->options->latency_threshold_ms == 0) {
-        buf_printf(&out, "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this "
-                         "Redis instance. You may use \"CONFIG SET latency-monitor-threshold "
-                         "<milliseconds>.\" in order to enable it. If we weren't in a deep space "
-                         "mission I'd suggest to take a look at "
-                         "https://redis.io/topics/latency-monitor.\n");
+        buf_printf(&out, "The latency monitor is off. To record slow commands, set "
+                         "latency-monitor-threshold to a number of milliseconds.\n");
     } else {
         buf_printf(&out, "No command has taken %u ms or more.\n",
                    in->clients->options->latency_threshold_ms);

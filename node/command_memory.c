@@ -47,21 +47,24 @@ enum run run_memory_usage(struct invocation *in)
 
 enum run run_memory_doctor(struct invocation *in)
 {
-    enum { LITTLE = 5 * 1024 * 1024 };
+    enum { MB = 1024 * 1024 };
+    struct clients *clients = in->clients;
+    struct quorum_stats quorum;
+    uint64_t connections_bytes = 0;
 
-    if (mem_used() < LITTLE) {
-        reply_verbatim(
-            &in->reply,
-            BYTES_LITERAL(
-                "Hi Sam, this instance is empty or is using very little memory, my issues "
-                "detector can't be used in these conditions. Please, leave for your "
-                "mission on Earth and fill it with some data. The new Sam and I will be "
-                "back to our programming as soon as I finished rebooting.\n"));
-    } else {
-        reply_verbatim(&in->reply,
-                       BYTES_LITERAL("Hi Sam, I can't find any memory issue in your instance. I "
-                                     "can only account for what occurs on this base.\n"));
+    clients->io.quorum_stats(clients->io.context, &quorum);
+    LIST_FOR (item, &clients->all) {
+        connections_bytes += session_memory(CONTAINER_OF(item, struct session, link));
     }
+    const char *report = arena_printf(
+        &clients->arena,
+        "This node has allocated %.1f MB, not counting RocksDB. The record cache holds %.1f MB "
+        "(limited by cache-bytes) and client connections hold %.1f MB (limited by "
+        "maxmemory-clients).\n"
+        "Values are stored on disk, so the data set can be larger than memory. See INFO memory and "
+        "MEMORY STATS for details.\n",
+        (double)mem_used() / MB, (double)quorum.cache_bytes / MB, (double)connections_bytes / MB);
+    reply_verbatim(&in->reply, bytes_of(report));
     return RUN_REPLIED;
 }
 
@@ -73,7 +76,8 @@ enum run run_memory_purge(struct invocation *in)
 
 enum run run_memory_malloc_stats(struct invocation *in)
 {
-    reply_bulk_text(&in->reply, "Stats not supported for the current allocator");
+    reply_bulk_text(&in->reply,
+                    "Ringfort does not collect allocator statistics. See MEMORY STATS.");
     return RUN_REPLIED;
 }
 

@@ -1,17 +1,18 @@
 /* node/command_rows_bitmap.h - rows of the table of commands: strings as rows of bits.
  *
- * A piece of an initialiser: only command_table.c includes it, and explains it. */
+ * Part of the initializer in command_table.c, which describes the columns. */
 /* clang-format off */
-    {"bitcount", -2, USE, "readonly", "read bitmap slow", 1, 1, 1, "RO access", NULL, "", "2.6.0",
-     "bitmap", "O(N)", "Count set bits in a string",
+    {"bitcount", -2, USE, "readonly", "read bitmap slow", 1, 1, 1, "RO access", "", "2.6.0",
+     "bitmap",
+     "Counts the 1 bits in a value, or in a range of it.",
      "key:key [index(start:integer end:integer [index_unit<=byte:BYTE|=bit:BIT>@7.0.0])]",
      run_bitcount, 0},
-    {"bitpos", -3, USE, "readonly", "read bitmap slow", 1, 1, 1, "RO access", NULL, "", "2.8.7",
-     "bitmap", "O(N)", "Find first bit set or clear in a string",
-     "key:key bit:integer [index(start:integer [end_index(end:integer "
-     "[index_unit<=byte:BYTE|=bit:BIT>@7.0.0])])]", run_bitpos, 0},
-    {"getbit", 3, USE, "readonly fast", "read bitmap fast", 1, 1, 1, "RO access", NULL, "",
-     "2.2.0", "bitmap", "O(1)",
-     "Returns the bit value at offset in the string value stored at key",
+    {"bitpos", -3, USE, "readonly", "read bitmap slow", 1, 1, 1, "RO access", "", "2.8.7", "bitmap",
+     "Returns the offset of the first 0 or 1 bit in a value, or in a range of it.",
+     "key:key bit:integer [index(start:integer [end_index(end:integer [index_unit<=byte:BYTE|"
+     "=bit:BIT>@7.0.0])])]", run_bitpos, 0},
+    {"getbit", 3, USE, "readonly fast", "read bitmap fast", 1, 1, 1, "RO access", "", "2.2.0",
+     "bitmap",
+     "Reads one bit of a value.",
      "key:key offset:integer", run_getbit, 0},
     /* clang-format on */

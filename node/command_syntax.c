@@ -186,6 +186,60 @@ static void reply_arguments(struct reply *reply, struct bytes syntax, char betwe
     }
 }
 
+/* Append the items of `syntax`, which `between` separates there and in the output. */
+static void put_items(struct buf *out, struct bytes syntax, char between);
+
+static void put_item(struct buf *out, const struct argument *argument, bool with_token)
+{
+    bool has_value = !bytes_equal(argument->type, BYTES_LITERAL("pure-token"));
+
+    if (with_token && argument->token.size > 0) {
+        buf_put_bytes(out, argument->token);
+        buf_printf(out, "%s", has_value ? " " : "");
+    }
+    if (argument->children.size > 0) {
+        /* Square brackets around the whole item already group the alternatives. */
+        bool grouped = argument->optional && argument->token.size == 0 && !argument->multiple;
+        bool parentheses = argument->between == '|' && !grouped;
+        buf_printf(out, "%s", parentheses ? "(" : "");
+        put_items(out, argument->children, argument->between);
+        buf_printf(out, "%s", parentheses ? ")" : "");
+    } else if (has_value) {
+        buf_put_bytes(out, argument->name);
+    }
+}
+
+static void put_items(struct buf *out, struct bytes syntax, char between)
+{
+    for (size_t at = 0; at < syntax.size;) {
+        struct bytes rest = cut(syntax, at, syntax.size);
+        size_t size = item_size(rest, between);
+        struct argument argument = argument_of(cut(rest, 0, size));
+        if (at > 0) {
+            buf_put_u8(out, (uint8_t)between);
+        }
+        buf_printf(out, "%s", argument.optional ? "[" : "");
+        put_item(out, &argument, true /* with_token */);
+        if (argument.multiple && argument.between == '|') {
+            buf_printf(out, " ...");
+        } else if (argument.multiple) {
+            buf_printf(out, " [");
+            put_item(out, &argument, argument.multiple_token);
+            buf_printf(out, " ...]");
+        }
+        buf_printf(out, "%s", argument.optional ? "]" : "");
+        at += size + 1;
+    }
+}
+
+void command_put_arguments(struct buf *out, const struct command *command)
+{
+    if (command->syntax[0] != '\0') {
+        buf_put_u8(out, ' ');
+        put_items(out, bytes_of(command->syntax), ' ');
+    }
+}
+
 static void reply_docs(struct reply *reply, const struct command *command)
 {
     size_t subs = 0;
@@ -195,18 +249,13 @@ static void reply_docs(struct reply *reply, const struct command *command)
         subs += command_is_sub_of(COMMANDS + i, command);
     }
     reply_bulk_text(reply, command->name);
-    bool complexity = command->complexity[0] != '\0';
-    reply_map(reply, 3U + complexity + arguments + (subs > 0));
+    reply_map(reply, 3U + arguments + (subs > 0));
     reply_bulk_text(reply, "summary");
     reply_bulk_text(reply, command->summary);
     reply_bulk_text(reply, "since");
     reply_bulk_text(reply, command->since);
     reply_bulk_text(reply, "group");
     reply_bulk_text(reply, command->group);
-    if (complexity) {
-        reply_bulk_text(reply, "complexity");
-        reply_bulk_text(reply, command->complexity);
-    }
     if (arguments) {
         reply_bulk_text(reply, "arguments");
         reply_arguments(reply, bytes_of(command->syntax), ' ');

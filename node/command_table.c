@@ -1,9 +1,15 @@
 #include "node/command.h"
 
-/* One row per command: name, arity, traits, flags, ACL categories, first key, last key, step, flags
- * and notes of the key specification, tips, since, group, complexity, summary, syntax, handler,
- * variant. What Redis 7.0.15 has is told as it tells it. The grammar of syntax stands in
- * command_docs.c. The rows lie in one file per group, there sorted by name. */
+/* The command table. Dispatch, COMMAND INFO, COMMAND DOCS, the HELP subcommands and the command
+ * reference are all generated from it. Each group has one file, sorted by name. A row has:
+ *
+ *     name, arity, traits, flags, ACL categories, first key, last key, key step, key flags, tips,
+ *     since, group,
+ *     summary,
+ *     syntax (its grammar is in command_docs.c), handler, variant
+ *
+ * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
+ * what the command does in Ringfort. */
 
 enum {
     READ = COMMAND_READ | COMMAND_PASSABLE,

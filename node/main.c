@@ -1,4 +1,5 @@
 /* node/main.c - the verbs of the one program, ringfort. */
+#include "node/command_help.h"
 #include "node/demo.h"
 #include "node/join.h"
 #include "node/members.h"
@@ -151,7 +152,10 @@ static void print_help(void)
     for (size_t i = 0; i < ARRAY_COUNT(VERBS); i++) {
         printf("  ringfort %s\n      %s\n", VERBS[i].usage, VERBS[i].summary);
     }
-    printf("  ringfort help VERB\n      more about one of them\n  ringfort --version\n\n"
+    printf("  ringfort help VERB\n      more about one of them\n"
+           "  ringfort help commands|config [--markdown]\n      list the Redis commands, or the "
+           "options\n"
+           "  ringfort --version\n\n"
            "Exit status: 0 done, 1 failed, 2 bad usage.\n");
 }
 
@@ -185,11 +189,41 @@ static int print_verb(const struct verb *verb)
     return 0;
 }
 
+/* ringfort help commands|config [--markdown] */
+static int print_reference(int count, char **arguments)
+{
+    bool markdown = count == 2 && strcmp(arguments[1], "--markdown") == 0;
+    struct buf text;
+
+    if (count > 1 && !markdown) {
+        fprintf(stderr, "ringfort: usage: ringfort help %s [--markdown]\n", arguments[0]);
+        return 2;
+    }
+    buf_init(&text, SIZE_MAX);
+    if (strcmp(arguments[0], "commands") == 0) {
+        command_reference(&text, markdown);
+    } else if (markdown) {
+        config_reference(&text);
+    } else {
+        print_keys();
+    }
+    bool written = text.size == 0 || fwrite(text.data, text.size, 1, stdout) == 1;
+    buf_release(&text);
+    if (!written || fflush(stdout) != 0) {
+        perror("ringfort: cannot write the reference");
+        return 1;
+    }
+    return 0;
+}
+
 static int run_help(int count, char **arguments)
 {
     if (count == 0) {
         print_help();
         return 0;
+    }
+    if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0) {
+        return print_reference(count, arguments);
     }
     const struct verb *verb = verb_find(arguments[0]);
     return verb == NULL ? 2 : print_verb(verb);

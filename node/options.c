@@ -390,3 +390,46 @@ const char *options_help(unsigned index)
 {
     return index < ARRAY_COUNT(OPTIONS) ? OPTIONS[index].help : NULL;
 }
+
+const char *options_default(unsigned index)
+{
+    ASSERT(index < ARRAY_COUNT(OPTIONS));
+    return OPTIONS[index].initial;
+}
+
+void options_put_allowed(unsigned index, struct buf *out)
+{
+    static const char *const FORMS[] = {
+        [KIND_POWER] = ", a power of two",
+        [KIND_OR_NEVER] = ", or -1",
+        [KIND_OR_DEFAULT] = ", or default",
+        [KIND_SWITCH] = "yes or no",
+        [KIND_TEXT] = "text",
+        [KIND_SECRET] = "text",
+        [KIND_NAME] = "name",
+        [KIND_RACK] = "name",
+        [KIND_LISTEN] = "host:port, or off",
+        [KIND_ADDRESS] = "host:port",
+        [KIND_ADDRESSES] = "list of host:port",
+        [KIND_MEMBERS] = "list of name@host:port",
+        [KIND_EVENTS] = "event class letters",
+        [KIND_PERCENTILES] = "list of percentiles",
+    };
+    char min[32], max[32];
+
+    ASSERT(index < ARRAY_COUNT(OPTIONS));
+    const struct option *option = &OPTIONS[index];
+    enum kind kind = option->kind;
+    if (option->choices != NULL) {
+        put_choices(out, option->choices);
+    } else if (kind == KIND_SIZE) {
+        buf_printf(out, "%s to %s", size_text(option->min, min), size_text(option->max, max));
+    } else if (kind == KIND_NUMBER || kind == KIND_POWER || kind == KIND_OR_NEVER ||
+               kind == KIND_OR_DEFAULT) {
+        buf_printf(out, "%llu to %llu", (unsigned long long)option->min,
+                   (unsigned long long)option->max);
+    }
+    if ((size_t)kind < ARRAY_COUNT(FORMS) && FORMS[kind] != NULL) {
+        buf_printf(out, "%s", FORMS[kind]);
+    }
+}

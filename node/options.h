@@ -166,6 +166,10 @@ bool options_database_sloppy(const struct options *options, unsigned index);
 const char *options_key(unsigned index);
 /* One line for people: what the index-th key is for and takes; NULL past the last. */
 const char *options_help(unsigned index);
+/* Return the default of the index-th key, which must exist, as the table spells it. */
+const char *options_default(unsigned index);
+/* Append the values that the index-th key accepts, such as "1 to 7". The key must exist. */
+void options_put_allowed(unsigned index, struct buf *out);
 
 /* The name of names(0), names(1), ... (which ends with NULL) that is most like `word`; NULL when
  * none is near enough to be meant. */

@@ -9,6 +9,7 @@ A line is `COMMAND, COMMAND [... WORD] | HOW | REASON`. HOW is one of
     alone         sent on connections of their own only: see alone.py
     says TEXT     where Redis does something else, we answer TEXT (`*`: anything)
     any order     the same elements
+    other prose   the same elements, apart from fields for people, such as "summary"
     within N      numbers that are at most N apart
     same type     both replies are errors, or both are of one type
 """
@@ -23,6 +24,7 @@ from resp import parse, split
 HERE = os.path.dirname(os.path.abspath(__file__))
 PATH = os.path.join(HERE, "accepted.txt")
 PAGE = os.path.join(HERE, "..", "..", "PROTOCOL.md")
+PROSE = (b"summary", b"complexity", b"history", b"doc_flags", b"deprecated_since", b"replaced_by", b"notes")
 HEAD = "| command | what may differ | why |\n| --- | --- | --- |\n"
 
 
@@ -31,6 +33,15 @@ def in_order(value):
     if isinstance(value, tuple):
         return (value[0], in_order(value[1]))
     return sorted(map(in_order, value), key=repr) if isinstance(value, list) else value
+
+
+def without_prose(value):
+    """A parsed reply without the fields in PROSE, at any depth."""
+    kind, items = value
+    if not isinstance(items, list):
+        return value
+    names = [i for i in range(0, len(items), 2) if items[i][0] == b"$" and items[i][1] in PROSE]
+    return kind, [without_prose(item) for i, item in enumerate(items) if i - i % 2 not in names]
 
 
 def all_in_order(data):
@@ -49,7 +60,7 @@ class Line:
         self.says = re.compile(fnmatch.translate(self.how[5:]).encode(), re.DOTALL) \
             if self.how.startswith("says ") else None
         self.within = int(self.how[7:]) if self.how.startswith("within ") else None
-        if not (self.says or self.within or self.how in ("not sent", "alone", "any order", "same type")):
+        if not (self.says or self.within or self.how in ("not sent", "alone", "any order", "other prose", "same type")):
             raise ValueError(f"accepted.txt: what is '{self.how}'?")
         self.used = 0
 
@@ -72,6 +83,8 @@ class Line:
         if self.within:
             return their_type == b":" and abs(int(their) - int(our)) <= self.within \
                 and (int(their) < 0) == (int(our) < 0)
+        if self.how == "other prose":
+            return in_order(without_prose((our_type, our))) == in_order(without_prose((their_type, their)))
         return self.how == "any order" and all_in_order(ours) == all_in_order(theirs)
 
 

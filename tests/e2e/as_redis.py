@@ -224,6 +224,16 @@ def a_random_key_is_any_key(cluster, _):
         wait_until(lambda: {one.call("RANDOMKEY") for _ in range(10)} == keys, "each key comes up")
 
 
+PROSE = ("summary", "complexity", "history", "doc_flags", "deprecated_since", "replaced_by", "notes")
+
+
+def without_prose(value):
+    """A reply of COMMAND INFO or COMMAND DOCS without the fields that are written for people."""
+    if isinstance(value, dict):
+        return {key: without_prose(item) for key, item in value.items() if key not in PROSE}
+    return [without_prose(item) for item in value] if isinstance(value, list) else value
+
+
 def commands_are_told_as_redis_tells_them(cluster, redis):
     theirs = set(ask3(redis, "COMMAND", "LIST"))
     names = [name for name in ask3(cluster[0].port, "COMMAND", "LIST") if name in theirs]
@@ -237,7 +247,7 @@ def commands_are_told_as_redis_tells_them(cluster, redis):
                 a, b = a[:9], b[:9]  # The tenth: subcommands, which are compared by themselves.
             else:
                 a, b = ({k: v for k, v in x.items() if k != "subcommands"} for x in (a, b))
-            check_equal(a, b, f"COMMAND {what} {name}")
+            check_equal(without_prose(a), without_prose(b), f"COMMAND {what} {name}")
     heard = [sorted(ask3(port, "COMMAND", "LIST", "FILTERBY", "ACLCAT", "PubSub")) for port in (cluster[0].port, redis)]
     check_equal(heard[0], heard[1], "the commands of a category, in any case")
     count("commands_compared_with_redis", len(names))
@@ -442,7 +452,8 @@ def redis_cli_tools_work(cluster, redis):
     for words in ("set", "client kill", "memory usage", "slowlog get", "mset", "cluster slots"):
         ours, theirs = (run(["redis-cli", "-p", str(one)], input=f"help {words}\n")
                         for one in (cluster[0].port, redis))
-        check("summary:" in theirs, theirs)
+        check("summary:" in ours and "summary:" in theirs, ours + theirs)
+        ours, theirs = (re.sub(r"summary:.*", "", text) for text in (ours, theirs))
         check_equal(ours, theirs, f"help {words}, which redis-cli takes from COMMAND DOCS")
     port = str(cluster[0].port)
     run(["redis-cli", "-p", port, "set", "memory", "m" * 3000])

@@ -116,16 +116,6 @@ static const struct {
     {2, "PUBSUB FOO",
      "-ERR unknown subcommand 'FOO'. Try PUBSUB HELP.~",
      ""},
-    {2, "PUBSUB HELP",
-     "*14~+PUBSUB <subcommand> [<arg> [value] [opt] ...]. Subcommands are:~+CHANNELS [<pattern>]"
-     "~+    Return the currently active channels matching a <pattern> (default: '*').~+NUMPAT~+ "
-     "   Return number of subscriptions to patterns.~+NUMSUB [<channel> ...]~+    Return the num"
-     "ber of subscribers for the specified channels, excluding~+    pattern subscriptions(defaul"
-     "t: no channels).~+SHARDCHANNELS [<pattern>]~+    Return the currently active shard level c"
-     "hannels matching a <pattern> (default: '*').~+SHARDNUMSUB [<shardchannel> ...]~+    Return"
-     " the number of subscribers for the specified shard level channel(s)~+HELP~+    Prints this"
-     " help.~",
-     ""},
     {2, "PUBLISH a",
      "-ERR wrong number of arguments for 'publish' command~",
      ""},

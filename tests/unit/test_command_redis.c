@@ -110,17 +110,12 @@ static const struct {
          "\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n*0\r\n",
          false},
         {"COMMAND INFO set",
-         "*1\r\n*10\r\n$3\r\nset\r\n:-3\r\n*2\r\n+write\r\n+denyoom\r\n:1\r\n:1\r\n:1\r\n*3\r\n+@"
-         "write"
-         "\r\n+@string\r\n+@slow\r\n*0\r\n*1\r\n*8\r\n$5\r\nnotes\r\n$48\r\nRW and ACCESS due to "
-         "the o"
-         "ptional `GET` "
-         "argument\r\n$5\r\nflags\r\n*4\r\n+RW\r\n+access\r\n+update\r\n+variable_flags"
-         "\r\n$12\r\nbegin_search\r\n*4\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n*2\r\n$"
-         "5\r\ninde"
-         "x\r\n:1\r\n$9\r\nfind_keys\r\n*4\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n*6\r\n$"
-         "7\r\nl"
-         "astkey\r\n:0\r\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n*0\r\n",
+         "*1\r\n*10\r\n$3\r\nset\r\n:-3\r\n*2\r\n+write\r\n+denyoom\r\n:1\r\n:1\r\n:1\r\n"
+         "*3\r\n+@write\r\n+@string\r\n+@slow\r\n*0\r\n*1\r\n*6\r\n$5\r\nflags\r\n*4\r\n"
+         "+RW\r\n+access\r\n+update\r\n+variable_flags\r\n$12\r\nbegin_search\r\n*4\r\n$4\r\n"
+         "type\r\n$5\r\nindex\r\n$4\r\nspec\r\n*2\r\n$5\r\nindex\r\n:1\r\n$9\r\nfind_keys\r\n"
+         "*4\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n*6\r\n$7\r\nlastkey\r\n:0\r\n$7\r\n"
+         "keystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n*0\r\n",
          false},
         {"COMMAND INFO mset",
          "*1\r\n*10\r\n$4\r\nmset\r\n:-3\r\n*2\r\n+write\r\n+denyoom\r\n:1\r\n:-1\r\n:2\r\n*3\r\n+@"
@@ -156,31 +151,21 @@ static const struct {
          false},
         {"COMMAND DOCS foo", "*0\r\n", false},
         {"COMMAND DOCS get",
-         "*2\r\n$3\r\nget\r\n*10\r\n$7\r\nsummary\r\n$22\r\nGet the value of a "
-         "key\r\n$5\r\nsince\r\n$"
-         "5\r\n1.0.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n$10\r\ncomplexity\r\n$4\r\nO(1)\r\n$"
-         "9\r\nargume"
-         "nts\r\n*1\r\n*6\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n$14\r\nkey_spec_"
-         "ind"
-         "ex\r\n:0\r\n",
+         "*2\r\n$3\r\nget\r\n*8\r\n$7\r\nsummary\r\n$12\r\nReads a key.\r\n$5\r\nsince\r\n"
+         "$5\r\n1.0.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n$9\r\narguments\r\n*1\r\n*6\r\n$4\r\n"
+         "name\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n$14\r\nkey_spec_index\r\n:0\r\n",
          false},
         {"COMMAND DOCS ping",
-         "*2\r\n$4\r\nping\r\n*10\r\n$7\r\nsummary\r\n$15\r\nPing the "
-         "server\r\n$5\r\nsince\r\n$5\r\n1"
-         ".0.0\r\n$5\r\ngroup\r\n$10\r\nconnection\r\n$10\r\ncomplexity\r\n$4\r\nO(1)\r\n$"
-         "9\r\nargumen"
-         "ts\r\n*1\r\n*6\r\n$4\r\nname\r\n$7\r\nmessage\r\n$4\r\ntype\r\n$6\r\nstring\r\n$"
-         "5\r\nflags\r"
-         "\n*1\r\n+optional\r\n",
+         "*2\r\n$4\r\nping\r\n*8\r\n$7\r\nsummary\r\n$30\r\nReturns PONG, or its argument.\r\n"
+         "$5\r\nsince\r\n$5\r\n1.0.0\r\n$5\r\ngroup\r\n$10\r\nconnection\r\n$9\r\n"
+         "arguments\r\n*1\r\n*6\r\n$4\r\nname\r\n$7\r\nmessage\r\n$4\r\ntype\r\n$6\r\n"
+         "string\r\n$5\r\nflags\r\n*1\r\n+optional\r\n",
          false},
         {"COMMAND DOCS strlen",
-         "*2\r\n$6\r\nstrlen\r\n*10\r\n$7\r\nsummary\r\n$43\r\nGet the length of the value stored "
-         "in a"
-         " key\r\n$5\r\nsince\r\n$5\r\n2.2.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n$"
-         "10\r\ncomplexity\r\n$4"
-         "\r\nO(1)\r\n$9\r\narguments\r\n*1\r\n*6\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\ntype\r\n$"
-         "3\r\nke"
-         "y\r\n$14\r\nkey_spec_index\r\n:0\r\n",
+         "*2\r\n$6\r\nstrlen\r\n*8\r\n$7\r\nsummary\r\n$32\r\n"
+         "Returns a value's size in bytes.\r\n$5\r\nsince\r\n$5\r\n2.2.0\r\n$5\r\ngroup\r\n"
+         "$6\r\nstring\r\n$9\r\narguments\r\n*1\r\n*6\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\n"
+         "type\r\n$3\r\nkey\r\n$14\r\nkey_spec_index\r\n:0\r\n",
          false},
         {"COMMAND LIST FILTERBY FOO x", "-ERR syntax error\r\n", false},
         {"COMMAND LIST FILTERBY PATTERN ge?", "*1\r\n$3\r\nget\r\n", false},
@@ -302,16 +287,12 @@ static const struct {
        "\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n~0\r\n",
        false},
       {"COMMAND INFO set",
-       "*1\r\n*10\r\n$3\r\nset\r\n:-3\r\n~2\r\n+write\r\n+denyoom\r\n:1\r\n:1\r\n:1\r\n~3\r\n+@"
-       "write"
-       "\r\n+@string\r\n+@slow\r\n~0\r\n~1\r\n%4\r\n$5\r\nnotes\r\n$48\r\nRW and ACCESS due to the "
-       "o"
-       "ptional `GET` argument\r\n$5\r\nflags\r\n~4\r\n+RW\r\n+access\r\n+update\r\n+variable_flags"
-       "\r\n$12\r\nbegin_search\r\n%2\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n%1\r\n$"
-       "5\r\ninde"
-       "x\r\n:1\r\n$9\r\nfind_keys\r\n%2\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n%3\r\n$"
-       "7\r\nl"
-       "astkey\r\n:0\r\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n~0\r\n",
+       "*1\r\n*10\r\n$3\r\nset\r\n:-3\r\n~2\r\n+write\r\n+denyoom\r\n:1\r\n:1\r\n:1\r\n"
+       "~3\r\n+@write\r\n+@string\r\n+@slow\r\n~0\r\n~1\r\n%3\r\n$5\r\nflags\r\n~4\r\n"
+       "+RW\r\n+access\r\n+update\r\n+variable_flags\r\n$12\r\nbegin_search\r\n%2\r\n$4\r\n"
+       "type\r\n$5\r\nindex\r\n$4\r\nspec\r\n%1\r\n$5\r\nindex\r\n:1\r\n$9\r\nfind_keys\r\n"
+       "%2\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n%3\r\n$7\r\nlastkey\r\n:0\r\n$7\r\n"
+       "keystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n~0\r\n",
        false},
       {"COMMAND INFO exists",
        "*1\r\n*10\r\n$6\r\nexists\r\n:-2\r\n~2\r\n+readonly\r\n+fast\r\n:1\r\n:-1\r\n:1\r\n~3\r\n+@"
@@ -333,13 +314,9 @@ static const struct {
        "\r\n~0\r\n",
        false},
       {"COMMAND DOCS get",
-       "%1\r\n$3\r\nget\r\n%5\r\n$7\r\nsummary\r\n$22\r\nGet the value of a "
-       "key\r\n$5\r\nsince\r\n$5"
-       "\r\n1.0.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n$10\r\ncomplexity\r\n$4\r\nO(1)\r\n$"
-       "9\r\nargumen"
-       "ts\r\n*1\r\n%3\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n$14\r\nkey_spec_"
-       "inde"
-       "x\r\n:0\r\n",
+       "%1\r\n$3\r\nget\r\n%4\r\n$7\r\nsummary\r\n$12\r\nReads a key.\r\n$5\r\nsince\r\n"
+       "$5\r\n1.0.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n$9\r\narguments\r\n*1\r\n%3\r\n$4\r\n"
+       "name\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n$14\r\nkey_spec_index\r\n:0\r\n",
        false},
       {"COMMAND LIST FILTERBY PATTERN ge?", "*1\r\n$3\r\nget\r\n", false},
       {"CONFIG GET maxmemory", "%1\r\n$9\r\nmaxmemory\r\n$1\r\n0\r\n", false},

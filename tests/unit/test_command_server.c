@@ -1,6 +1,7 @@
 /* What commands about the server do in time and between connections: pauses, sleeping calls,
  * MONITOR, SLOWLOG, histograms, pushes of moved slots, failed logins. */
 #include "node/command.h"
+#include "node/command_help.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/clients_fake.h"
 
@@ -27,6 +28,49 @@ static void pass_ms(struct fake *fake, uint64_t ms)
         clients_on_timer(fake->clients, fake->now);
     }
 }
+
+TEST(help_shows_usage_and_summary_of_each_subcommand)
+{
+    struct fake *fake = fake_pair(FACE_CLUSTER);
+    expect_of(fake, 1, "SLOWLOG HELP",
+              "*9\r\n+SLOWLOG <subcommand> [argument ...]\r\n"
+              "+GET [count]\r\n"
+              "+    Returns the newest entries: 10 by default, all for a count of -1.\r\n"
+              "+HELP\r\n+    Lists the subcommands.\r\n"
+              "+LEN\r\n+    Counts the entries.\r\n"
+              "+RESET\r\n+    Discards all entries.\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "DEBUG HELP"), "+SLEEP seconds\r\n"));
+    const char *client = fake_ask(fake, 1, "CLIENT HELP");
+    ck_assert_ptr_nonnull(strstr(client, "+PAUSE timeout [WRITE|ALL]\r\n"));
+    ck_assert_ptr_nonnull(strstr(client, "+REPLY (ON|OFF|SKIP)\r\n"));
+    ck_assert_ptr_nonnull(strstr(client, " [PREFIX prefix [PREFIX prefix ...]] "));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(the_references_are_generated_from_the_tables)
+{
+    static const char *const EXPECTED[] = {
+        "\n## Strings\n",
+        "\n* `MSET key value [key value ...]`: Writes several keys.\n",
+        "\n* `DEBUG SLEEP seconds`: ",
+        "\n| `weight` | `1` | 1 to 1000 | no | ",
+        "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | yes | ",
+        "\n| `replica-priority`, `slave-priority` | `100` |\n",
+        "\n| `databases` | `16` |\n",
+    };
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    command_reference(&text, true /* markdown */);
+    config_reference(&text);
+    buf_put_u8(&text, '\0');
+    for (size_t i = 0; i < ARRAY_COUNT(EXPECTED); i++) {
+        ck_assert_msg(strstr((const char *)text.data, EXPECTED[i]) != NULL, "%s", EXPECTED[i]);
+    }
+    buf_release(&text);
+}
+END_TEST
 
 TEST(who_is_in_a_transaction_or_reads_only_is_shown)
 {
@@ -701,6 +745,8 @@ END_TEST
 UNIT_MAIN(a_user_may_no_more_with_our_own_commands, what_waits_is_done_for_who_may_do_it_still,
           who_sets_the_password_that_is_set_changes_no_user, names_and_rules_of_users_may_be_long,
           who_lost_its_channels_or_its_user_is_closed,
+          help_shows_usage_and_summary_of_each_subcommand,
+          the_references_are_generated_from_the_tables,
           who_is_in_a_transaction_or_reads_only_is_shown,
           a_pause_of_writes_holds_writes_until_its_time,
           a_pause_of_all_holds_even_unpause_and_is_not_made_shorter, a_stop_ends_pauses_and_sleep,
