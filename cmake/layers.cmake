@@ -1,3 +1,11 @@
+# Hardening of the shipped code. _FORTIFY_SOURCE needs optimisation and hides calls from sanitizers. It also
+# makes glibc warn about results that are cast to void; the other builds still check unused results.
+set(HARDENING_LINK -pie LINKER:-z,relro LINKER:-z,now LINKER:-z,noexecstack)
+if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize" AND (CMAKE_C_FLAGS MATCHES "-O[23s]" OR CMAKE_BUILD_TYPE MATCHES "Rel"))
+  set(HARDENING -fPIE -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
+                -Wno-unused-result)
+endif()
+
 # One library per folder; arrows only downward. A new file needs no registration.
 function(folder_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;LINK")
@@ -7,6 +15,7 @@ function(folder_library name)
   else()
     add_library(${name} STATIC ${arg_FILES})
     target_link_libraries(${name} PUBLIC ${arg_LINK})
+    target_compile_options(${name} PRIVATE ${HARDENING})
   endif()
 endfunction()
 
@@ -55,4 +64,6 @@ target_include_directories(rf_node PRIVATE ${CMAKE_BINARY_DIR})
 if(NODE_MAIN_FILES)
   add_executable(ringfort ${NODE_MAIN_FILES})
   target_link_libraries(ringfort PRIVATE rf_node)
+  target_compile_options(ringfort PRIVATE ${HARDENING})
+  target_link_options(ringfort PRIVATE ${HARDENING_LINK})
 endif()
