@@ -11,7 +11,6 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 from cluster import Cluster, Connection, reserve_ports, run, spawn, start_redis, stop, wait_until  # noqa: E402
 
-RINGFORT_OPTIONS = {"n": 3, "r": 2, "w": 2, "sync": "always"}
 REDIS_OPTIONS = ["--save", "", "--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"]
 
 
@@ -20,14 +19,16 @@ class Ringfort:
 
     quiet_windows = 3  # INFO's counters of the process are renewed each second.
 
-    def __init__(self, name, binary, cache, workloads):
+    def __init__(self, name, binary, options, workloads):
         self.name = name
         self.workloads = workloads
-        self.cluster = Cluster(binary, options=dict(RINGFORT_OPTIONS, **{"cache-bytes": cache}))
+        self.cluster = Cluster(binary, options=options)
         self.cluster.start()
         self.cluster.wait_all_live()
         self.port = self.cluster[0].port
         self.command = shlex.join(["ringfort"] + self.cluster.command()[1:])
+        with self.cluster[0].connect() as connection:
+            self.command += f" (cache-bytes {connection.call('CONFIG', 'GET', 'cache-bytes')[1].decode()} per node)"
         self.version = run([binary, "--version"]).split()[1]
 
     def pids(self):
