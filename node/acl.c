@@ -5,6 +5,7 @@
 #include "node/glob.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 enum { HASH_SIZE = 32 };
@@ -442,6 +443,29 @@ static uint32_t split(struct bytes text, struct bytes *out, uint32_t max)
     return count;
 }
 
+/* Errors of users-file are logged, and a rule that is not about commands, keys or channels can be a
+ * password or part of one. Remove such a rule, which stands in quotes, from the error in `words`.
+ */
+static void hide_rule(struct buf *words)
+{
+    uint8_t *open = memchr(words->data, '\'', words->size);
+    uint8_t *end = words->data + words->size;
+    uint8_t *close = open == NULL ? NULL : memrchr(open, '\'', (size_t)(end - open));
+    uint8_t *reason = close;
+
+    if (open == close || strchr("+-~%&", open[1]) != NULL) {
+        return;
+    }
+    while (reason > open && (end - reason < 3 || memcmp(reason, "': ", 3) != 0)) {
+        reason--;
+    }
+    char rest[256];
+    reason = reason > open ? reason + 1 : end;
+    snprintf(rest, sizeof(rest), "%.*s", (int)(end - reason), (const char *)reason);
+    words->size = (size_t)(open - words->data);
+    buf_printf(words, "(redacted)%s", rest);
+}
+
 /* A line says all of a user: what "default" may do besides is forgotten. */
 static bool read_line(struct acl *acl, struct bytes *line, uint32_t count, struct buf *words)
 {
@@ -454,6 +478,7 @@ static bool read_line(struct acl *acl, struct bytes *line, uint32_t count, struc
     }
     line[1] = BYTES_LITERAL("reset");
     if (!acl_set_user(acl, name, line + 1, count - 1, words)) {
+        hide_rule(words);
         return false;
     }
     acl_find(acl, name)->is_of_file = true;

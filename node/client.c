@@ -92,11 +92,38 @@ static void on_drained(struct stream *stream)
     }
 }
 
+static void ending_leave(struct client *client)
+{
+    client->set->ending_count -= !list_empty(&client->ending_link);
+    list_remove(&client->ending_link);
+}
+
+/* The core bounds the open connections. Connections that it has ended linger for STREAM_END_MS, and
+ * a flood of them must not use up the descriptors. */
+static void close_ending(struct client_set *set)
+{
+    if (set->clients.count + set->ending_count < set->open_max) {
+        return;
+    }
+    loop_slice(set->loop); /* Their last replies are written first. */
+    for (int pass = 0; pass < 2 && set->clients.count + set->ending_count >= set->open_max;
+         pass++) {
+        LIST_FOR_SAFE (item, after, &set->ending) {
+            struct client *client = CONTAINER_OF(item, struct client, ending_link);
+            if (pass == 1 || stream_pending(&client->stream) == 0) {
+                ending_leave(client);
+                stream_close(&client->stream);
+            }
+        }
+    }
+}
+
 static void on_released(struct stream *stream)
 {
     struct client *client = client_of(stream);
     ASSERT(client->set->open_count > 0);
     client->set->open_count--;
+    ending_leave(client);
     late_forget(client);
     mem_free(client);
 }
@@ -117,13 +144,12 @@ static void on_accept(uv_stream_t *handle, int status)
     client->set = set;
     client->id = set->id_next++;
     late_init(client);
+    list_init(&client->ending_link);
     stream_init(&client->stream, set->loop, &STREAM_OWNER, set->options->client_output_max_bytes);
     set->open_count++;
     int result = uv_accept(handle, (uv_stream_t *)&client->stream.tcp);
-    if (result != 0 || set->open_count > set->open_max) {
-        log_line(set->log, LOG_ERROR, "a client was turned away: %s",
-                 result != 0 ? uv_strerror(result)
-                             : "there is no room for more connections (max-clients, ulimit -n)");
+    if (result != 0) {
+        log_line(set->log, LOG_ERROR, "a client could not be accepted: %s", uv_strerror(result));
         stream_close(&client->stream);
         return;
     }
@@ -133,6 +159,7 @@ static void on_accept(uv_stream_t *handle, int status)
     struct event event = {
         .type = EVENT_CLIENT_OPEN, .id = client->id, .face = face, .address = client->address};
     loop_event(set->loop, &event);
+    close_ending(set);
 }
 
 void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
@@ -145,6 +172,7 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
     set->open_max = open_max;
     set->id_next = 1;
     map_init(&set->clients);
+    list_init(&set->ending);
     late_set_init(set);
 }
 
@@ -250,6 +278,8 @@ void client_set_carry_out(struct client_set *set, const struct effect *effect)
         (void)map_remove(&set->clients, effect->id);
         late_leave(client);
         stream_end(&client->stream);
+        list_push_back(&set->ending, &client->ending_link);
+        set->ending_count++;
     }
 }
 

@@ -20,6 +20,8 @@ struct client_set {
     uv_timer_t late_timer;
     uint64_t late_bytes;           /* Of requests that were kept meanwhile. */
     unsigned open_count, open_max; /* Connections, ending ones included. */
+    struct list ending;            /* Connections that the core has ended, oldest first. */
+    unsigned ending_count;
     struct client_listener {
         uv_tcp_t tcp;
         bool is_open;
@@ -30,16 +32,17 @@ struct client {
     struct stream stream;
     struct client_set *set;
     uint64_t id;
-    bool is_paused;         /* By the core. */
-    bool is_overflowing;    /* Too many unread replies: paused here. */
-    uint64_t above_soft_ns; /* Since when it leaves more than pubsub-output-soft-bytes unread. */
-    uint64_t message_bytes; /* Unread behind its last message, at most, since it had read all. */
-    struct list late_link;  /* In set->late. */
-    struct buf late;        /* Requests that came while it read no replies, */
-    size_t late_at;         /* and how much of them the core has had. */
-    size_t late_pending;    /* What it had not read at the last look, */
-    uint64_t late_look_ms;  /* and when the next one is due. */
-    bool is_stuck;          /* It has read nothing since, */
+    struct list ending_link; /* In set->ending. */
+    bool is_paused;          /* By the core. */
+    bool is_overflowing;     /* Too many unread replies: paused here. */
+    uint64_t above_soft_ns;  /* Since when it leaves more than pubsub-output-soft-bytes unread. */
+    uint64_t message_bytes;  /* Unread behind its last message, at most, since it had read all. */
+    struct list late_link;   /* In set->late. */
+    struct buf late;         /* Requests that came while it read no replies, */
+    size_t late_at;          /* and how much of them the core has had. */
+    size_t late_pending;     /* What it had not read at the last look, */
+    uint64_t late_look_ms;   /* and when the next one is due. */
+    bool is_stuck;           /* It has read nothing since, */
     uint64_t
         full_since_ns; /* and there has been no room for the rest of its requests; 0: there is. */
     bool has_ended;    /* Nothing comes behind `late`. */
@@ -49,8 +52,7 @@ struct client {
 /* Close it at once, with these words in the log. */
 void client_cut(struct client *client, const char *why);
 
-/* `open_max`: connections the process may have open at once; what comes beyond is closed at
- * once. */
+/* `open_max`: descriptors for connections; must exceed the number that the core admits. */
 void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
                      const struct options *options, unsigned open_max);
 /* Listen on both faces. Return OK, or ERR_IO after an error was logged. */

@@ -25,7 +25,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->io = *io;
     clients->now = now;
     clients->started_ns = now.ns;
-    clients->started_wall_ms = clients->saved_wall_ms = now.wall_ms;
+    clients->started_wall_ms = now.wall_ms;
     clients->seed = seed;
     clients->number_next = 1;
     pubsub_init(&clients->pubsub, hash_seeded(BYTES_LITERAL("pubsub"), seed));
@@ -36,6 +36,9 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     list_init(&clients->publishers);
     turns_init(clients);
     list_init(&clients->dead);
+    list_init(&clients->unauthenticated);
+    list_init(&clients->delayed);
+    clients->delayed_at_ns = UINT64_MAX;
     list_init(&clients->calls_free);
     list_init(&clients->sleeping);
     list_init(&clients->flooded);
@@ -192,25 +195,14 @@ static void leave(struct clients *clients)
     clients->depth--;
 }
 
-/* One of our own verbs, which an operator needs most when there is no place left. */
-static bool is_own(const char *address)
-{
-    static const char V4[] = CLIENTS_OWN_ADDRESS ":", V6[] = "[::ffff:" CLIENTS_OWN_ADDRESS "]:";
-
-    return strncmp(address, V4, sizeof(V4) - 1) == 0 || strncmp(address, V6, sizeof(V6) - 1) == 0;
-}
-
 void clients_on_open(struct clients *clients, struct now now, uint64_t client, enum face face,
                      const char *address)
 {
-    uint32_t most = clients->options->max_clients + (is_own(address) ? CLIENTS_OWN_MORE : 0);
-
     enter(clients, now);
     ASSERT(map_get(&clients->sessions, client) == NULL);
-    if (clients->sessions_count >= most) {
+    if (!login_admit(clients, address)) {
         clients->stats.connections_rejected++;
-        clients->io.send(clients->io.context, client,
-                         BYTES_LITERAL("-ERR max number of clients reached\r\n"));
+        clients->io.send(clients->io.context, client, BYTES_LITERAL("-" CLIENTS_FULL_ERROR "\r\n"));
         clients->io.close(clients->io.context, client);
     } else {
         struct session *session = session_new(clients, client, face, address);
@@ -248,9 +240,13 @@ void clients_on_blocked(struct clients *clients, struct now now, uint64_t client
     enter(clients, now);
     session->unread_bytes = unread_bytes;
     session_weigh(session);
-    clients->large_at_ns = 0; /* A large value may go on, */
-    if (unread_bytes == 0 && (session->block == BLOCK_FULL || !list_empty(&session->woken))) {
-        session_ready(session); /* and what was asked for behind it. */
+    clients->large_at_ns = 0; /* A large value may go on. */
+    if (unread_bytes > 0 && !session_is_known(session)) {
+        clients->stats.evicted++; /* An unauthenticated client gets no output buffer. */
+        session_kill(session);
+    } else if (unread_bytes == 0 &&
+               (session->block == BLOCK_FULL || !list_empty(&session->woken))) {
+        session_ready(session); /* The commands behind it may go on. */
     }
     leave(clients);
 }
@@ -471,6 +467,7 @@ void clients_on_timer(struct clients *clients, struct now now)
     hold_on_timer(clients);
     migrations_on_timer(clients);
     idle_on_timer(clients);
+    logins_on_timer(clients);
     leave(clients);
 }
 
@@ -483,6 +480,7 @@ uint64_t clients_deadline_ns(const struct clients *clients)
     uint64_t deadline = MIN(migrations_deadline_ns(clients), clients->large_at_ns);
     deadline = MIN(deadline, intakes_deadline_ns(clients));
     deadline = MIN(deadline, idle_deadline_ns(clients));
+    deadline = MIN(deadline, clients->delayed_at_ns);
 
     if (!list_empty(&clients->sleeping)) {
         const struct call *first = CONTAINER_OF(clients->sleeping.next, struct call, sleep_link);

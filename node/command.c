@@ -309,6 +309,11 @@ static bool is_cross_protocol(struct bytes word)
     return bytes_equal_nocase(word, "post") || bytes_equal_nocase(word, "host:");
 }
 
+static bool command_has_password(const struct invocation *in)
+{
+    return in->command->run == run_auth || (in->command->run == run_hello && in->argc >= 5);
+}
+
 /* Must the request wait? Then the session's block says for what. */
 static bool must_wait(struct invocation *in, bool alone)
 {
@@ -325,6 +330,10 @@ static bool must_wait(struct invocation *in, bool alone)
     }
     if (alone && session->calls_count > 0) {
         session->block = BLOCK_IDLE;
+        return true;
+    }
+    if (command_has_password(in) && login_waits(session)) {
+        session->block = BLOCK_LOGIN;
         return true;
     }
     if (publish_waits(in)) {
@@ -552,9 +561,12 @@ void command_execute(struct session *session, const struct bytes *argv, uint32_t
         return;
     }
     if (is_cross_protocol(argv[0])) {
-        clients->io.log(clients->io.context, LOG_WARNING,
-                        "a client sent POST or Host:, as a web page's request to this port would; "
-                        "its connection is closed");
+        if (session_is_known(session)) { /* Unauthenticated clients cannot write the log. */
+            clients->io.log(
+                clients->io.context, LOG_WARNING,
+                "a client sent POST or Host:, as a web page's request to this port would; "
+                "its connection is closed");
+        }
         session_close_later(session);
         return;
     }

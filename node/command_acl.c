@@ -223,7 +223,7 @@ enum run run_acl_deluser(struct invocation *in)
             struct session *session = CONTAINER_OF(item, struct session, link);
             if (session->user == user) {
                 session_forget_user(session);
-                session->authenticated = false;
+                login_set(session, false);
                 cut_off(in, session);
             }
         }
@@ -238,6 +238,13 @@ enum run run_acl_deluser(struct invocation *in)
 /* ACL LOAD, ACL SAVE */
 enum run run_acl_file(struct invocation *in)
 {
+    if (in->clients->options->users_file[0] != '\0') {
+        reply_error(&in->reply,
+                    "ERR nothing was loaded or saved: users-file is read only at startup, and "
+                    "never written. "
+                    "Edit the file and restart the node, or use ACL SETUSER on each node");
+        return RUN_REPLIED;
+    }
     reply_error(&in->reply,
                 "ERR This Redis instance is not configured to use an ACL file. You may want to "
                 "specify users via the ACL SETUSER command and then issue a CONFIG REWRITE "

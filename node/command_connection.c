@@ -97,15 +97,28 @@ enum run run_time(struct invocation *in)
 
 static bool authenticate(struct invocation *in, struct bytes name, struct bytes password)
 {
-    struct acl_user *user = acl_login(in->clients->acl, name, password);
+    struct session *session = in->session;
 
+    if (!login_may_try(session)) { /* A command inside EXEC cannot be delayed. */
+        reply_error(&in->reply,
+                    "ERR too many wrong passwords from this address; send AUTH by itself");
+        return false;
+    }
+    struct acl_user *user = acl_login(in->clients->acl, name, password);
+    login_on_tried(session, user != NULL);
     if (user == NULL) {
         acl_log_add(in, ACL_ALLOWED, name, in->argv[0]);
         reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
         return false;
     }
-    in->session->user = user;
-    in->session->authenticated = true;
+    if (!session_is_known(session) && !login_has_slot(in->clients, session->address)) {
+        in->clients->stats.connections_rejected++;
+        reply_error(&in->reply, CLIENTS_FULL_ERROR);
+        session_close_later(session);
+        return false;
+    }
+    session->user = user;
+    login_set(session, true);
     return true;
 }
 

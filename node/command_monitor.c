@@ -29,6 +29,25 @@ void put_quoted(struct buf *out, struct bytes text)
     buf_put_u8(out, '"');
 }
 
+/* Whether an argument before `index` announces a password. All later arguments are then hidden,
+ * because a password with an unquoted space arrives as several. */
+static bool follows_password_key(const struct invocation *in, uint32_t index)
+{
+    enum { LOOK_MAX = 32 }; /* SLOWLOG keeps no more arguments. */
+    static const char *const KEYS[] = {
+        "requirepass", "masterauth", "masteruser", "tls-key-file-pass", "tls-client-key-file-pass",
+        "auth",        "auth2",      "setuser"};
+
+    for (uint32_t i = 1; i < MIN(index, (uint32_t)LOOK_MAX); i++) {
+        for (size_t key = 0; key < ARRAY_COUNT(KEYS); key++) {
+            if (bytes_equal_nocase(in->argv[i], KEYS[key])) {
+                return true;
+            }
+        }
+    }
+    return index > LOOK_MAX;
+}
+
 bool argument_is_secret(const struct invocation *in, uint32_t index)
 {
     const char *name = in->command->name;
@@ -40,10 +59,9 @@ bool argument_is_secret(const struct invocation *in, uint32_t index)
         return (index >= 2 && bytes_word_is(in->argv[index - 1], "AUTH")) ||
                (index >= 3 && bytes_word_is(in->argv[index - 2], "AUTH"));
     }
-    if (strcmp(name, "config|set") == 0) {
-        return index >= 3 && (bytes_equal_nocase(in->argv[index - 1], "requirepass") ||
-                              bytes_equal_nocase(in->argv[index - 1], "masterauth") ||
-                              bytes_equal_nocase(in->argv[index - 1], "masteruser"));
+    if (strcmp(name, "config|set") == 0 || strcmp(name, "acl|dryrun") == 0 ||
+        strcmp(name, "migrate") == 0) {
+        return follows_password_key(in, index);
     }
     return strcmp(name, "acl|setuser") == 0 && index >= 2;
 }

@@ -4,8 +4,8 @@
 #include <string.h>
 
 /* Small questions about the server: ROLE, LASTSAVE, SAVE and its kin, MODULE, FUNCTION, SCRIPT,
- * LOLWUT. Every node is a master without replicas that can be shown; every acknowledged write is
- * durable already, so that saving is done when it is asked for; and there is nothing that could
+ * LOLWUT. Every node is a master without replicas that can be shown; there are no snapshots and no
+ * append-only file; and there is nothing that could
  * run a script. */
 
 enum run run_role(struct invocation *in)
@@ -19,7 +19,7 @@ enum run run_role(struct invocation *in)
 
 enum run run_lastsave(struct invocation *in)
 {
-    reply_integer(&in->reply, in->clients->saved_wall_ms / 1000);
+    reply_integer(&in->reply, 0); /* No snapshot was ever written. */
     return RUN_REPLIED;
 }
 
@@ -32,16 +32,11 @@ enum run run_save(struct invocation *in)
         (in->argc > 2 || !bytes_word_is(in->argv[1], "schedule"))) {
         return command_syntax_error(in);
     }
-    if (in->command->variant == BGREWRITEAOF) {
-        reply_simple(&in->reply, "Background append only file rewriting started");
-        return RUN_REPLIED;
-    }
-    in->clients->saved_wall_ms = in->clients->now.wall_ms;
-    if (in->command->variant == SAVE) {
-        reply_ok(&in->reply);
-    } else {
-        reply_simple(&in->reply, "Background saving started");
-    }
+    reply_error(&in->reply,
+                in->command->variant == BGREWRITEAOF
+                    ? "ERR Ringfort has no append-only file to rewrite; its store compacts itself"
+                    : "ERR Ringfort writes no RDB snapshot; nothing was saved. Acknowledged "
+                      "writes are already in the data directories of their replicas");
     return RUN_REPLIED;
 }
 

@@ -18,6 +18,11 @@ enum {
     SECRET_MIN = 16,
 };
 
+struct credential {
+    uint8_t bytes[2 * OPTIONS_SECRET_MAX]; /* A file that fills this is too long for every use. */
+    size_t size;
+};
+
 /* inih as Debian builds it truncates lines at 200 bytes, but joins lines that begin with a blank.
  * So a long line is handed over in pieces, each after the first behind a blank, and on_value glues
  * them together. */
@@ -125,6 +130,26 @@ static bool has_key(const char *text)
     return *behind == '=' || *behind == ':';
 }
 
+/* Whether the line sets requirepass, possibly after a byte order mark. */
+static bool is_password_line(const char *text)
+{
+    static const char KEY[] = "requirepass";
+    size_t word = strcspn(text, " \t=:"), size = sizeof(KEY) - 1;
+
+    return word >= size && memcmp(text + word - size, KEY, size) == 0;
+}
+
+/* inih begins a comment at a semicolon after white space. */
+static bool has_comment(const char *text)
+{
+    for (const char *at = text; (at = strchr(at + 1, ';')) != NULL;) {
+        if (isspace((unsigned char)at[-1]) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Look at a new line before inih does, since inih would pass over what is wrong with it. */
 static void reader_look(struct file_reader *reader)
 {
@@ -135,14 +160,27 @@ static void reader_look(struct file_reader *reader)
         return;
     }
     reader->goes_on = start != reader->line && reader->name[0] != '\0';
-    size_t shown = strcspn(start, "\r\n");
+    /* Errors show only the first word of a line: the rest, or a lone word, can be a password. */
+    size_t shown = strcspn(start, " \t\r\n");
+    bool is_alone = start[shown + strspn(start + shown, " \t\r\n")] == '\0';
     char text[100];
     snprintf(text, sizeof(text), "%.*s", (int)MIN(shown, sizeof(text) - 1), start);
-    if (*start == '[') {
+    if (reader->goes_on && (is_password_line(start) || is_password_line(reader->name))) {
+        reader_fail(reader, reader->number,
+                    "an indented line continues the previous value, and requirepass needs a line "
+                    "of its own",
+                    NULL);
+    } else if (*start == '[') {
         reader_fail(reader, reader->number, "there are no sections here, only key = value, not ",
                     text);
     } else if (!reader->goes_on && !has_key(start)) {
-        reader_fail(reader, reader->number, "expected key = value, not ", text);
+        reader_fail(reader, reader->number, is_alone ? "expected key = value" : "expected = after ",
+                    is_alone ? NULL : text);
+    } else if (is_password_line(start) && has_comment(start)) {
+        reader_fail(reader, reader->number,
+                    "' ;' would begin a comment and cut the password: remove the comment, or use "
+                    "requirepass-file",
+                    NULL);
     }
 }
 
@@ -239,16 +277,50 @@ enum err config_file(struct options *options, const char *path, struct buf *word
     return reader.err;
 }
 
+void config_put_unexpected(struct buf *words, char **arguments, int index)
+{
+    char key[NAME_MAX_SIZE];
+
+    for (int i = 0; i < index; i++) {
+        if (strstr(arguments[i], "pass") != NULL) {
+            buf_printf(words, "argument %d, which is not shown because it follows a password",
+                       index + 1);
+            return;
+        }
+    }
+    size_t size = strcspn(arguments[index], " \t=");
+    snprintf(key, sizeof(key), "%.*s%s", (int)MIN(size, sizeof(key)), arguments[index],
+             arguments[index][size] == '\0' ? "" : "...");
+    options_put_shown(words, key);
+}
+
+bool config_is_option(const char *argument)
+{
+    size_t size = strcspn(argument, "=");
+
+    return strncmp(argument, "--", 2) == 0 && strcspn(argument, " \t") >= size;
+}
+
+void config_hide_passwords(int count, char **arguments, struct arena *arena)
+{
+    static const char KEY[] = "--requirepass=";
+    const size_t size = sizeof(KEY) - 1;
+
+    for (int i = count - 1; i > 0; i--) {
+        bool is_joined = strncmp(arguments[i], KEY, size) == 0;
+        if (is_joined || strcmp(arguments[i - 1], "--requirepass") == 0) {
+            char *password = arguments[i] + (is_joined ? size : 0);
+            arguments[i] = arena_printf(arena, "%s", arguments[i]);
+            explicit_bzero(password, strlen(password));
+        }
+    }
+}
+
 /* One step of the walk over the arguments. Return how many were used, 0 with words on error. */
 static int argument_next(int count, char **arguments, char key[NAME_MAX_SIZE], const char **value,
                          struct buf *words)
 {
     const char *argument = arguments[0];
-    if (strncmp(argument, "--", 2) != 0 && strcmp(argument, "-c") != 0) {
-        buf_printf(words, "expected --key value or -c FILE, not ");
-        options_put_shown(words, argument);
-        return 0;
-    }
     const char *name = argument[1] == '-' ? argument + 2 : argument + 1;
     size_t size = argument[1] == '-' ? strcspn(name, "=") : 1;
     if (size >= NAME_MAX_SIZE) {
@@ -276,6 +348,11 @@ static enum err arguments_walk(struct options *options, int count, char **argume
     for (int i = 0; i < count;) {
         char key[NAME_MAX_SIZE];
         const char *value;
+        if (!config_is_option(arguments[i]) && strcmp(arguments[i], "-c") != 0) {
+            buf_printf(words, "expected --key value or -c FILE, not ");
+            config_put_unexpected(words, arguments, i);
+            return ERR_INVALID;
+        }
         int used = argument_next(count - i, arguments + i, key, &value, words);
         if (used == 0) {
             return ERR_INVALID;
@@ -301,37 +378,87 @@ enum err config_arguments(struct options *options, int count, char **arguments, 
     return err != OK ? err : arguments_walk(options, count, arguments, false /* files */, words);
 }
 
-/* `key` names `path`. */
-static enum err read_secret(const char *key, const char *path, uint8_t out[OPTIONS_SECRET_MAX],
-                            size_t *out_size, struct buf *words)
+/* Read the file at `path`, which the option `key` names, without its final line ends. The checks
+ * apply to the opened file, so a symbolic link counts as its target. */
+static enum err read_credential(const char *key, const char *path, struct credential *out,
+                                struct buf *words)
 {
     FILE *file = fopen(path, "re");
     struct stat status;
-    if (file == NULL || fstat(fileno(file), &status) != 0) {
+    size_t size = file == NULL ? 0 : fread(out->bytes, 1, sizeof(out->bytes), file);
+
+    if (file == NULL || ferror(file) != 0 || fstat(fileno(file), &status) != 0) {
         buf_printf(words, "%s %s: cannot be read: %s", key, path, strerror(errno));
         if (file != NULL) {
             fclose(file);
         }
         return ERR_IO;
     }
-    uint8_t bytes[OPTIONS_SECRET_MAX + 2];
-    size_t size = fread(bytes, 1, sizeof(bytes), file);
     fclose(file);
-    while (size > 0 && (bytes[size - 1] == '\n' || bytes[size - 1] == '\r')) {
-        size--;
-    }
-    if ((status.st_mode & 077) != 0) {
-        buf_printf(words, "%s %s can be read by others: chmod 600 it", key, path);
+    if ((status.st_mode & (S_IWGRP | S_IRWXO)) != 0) {
+        buf_printf(words, "%s %s can be %s: chmod 600 or 640 it", key, path,
+                   (status.st_mode & S_IROTH) != 0 ? "read by others" : "changed or run by others");
         return ERR_INVALID;
     }
-    if (size < SECRET_MIN || size > OPTIONS_SECRET_MAX) {
+    bool is_whole = size < sizeof(out->bytes);
+    while (is_whole && size > 0 && (out->bytes[size - 1] == '\n' || out->bytes[size - 1] == '\r')) {
+        size--;
+    }
+    out->size = size;
+    return OK;
+}
+
+static enum err read_secret(const char *key, const char *path, uint8_t out[OPTIONS_SECRET_MAX],
+                            size_t *out_size, struct buf *words)
+{
+    struct credential secret;
+    enum err err = read_credential(key, path, &secret, words);
+
+    if (err != OK) {
+        return err;
+    }
+    if (secret.size < SECRET_MIN || secret.size > OPTIONS_SECRET_MAX) {
         buf_printf(words, "%s %s must hold %d to %d bytes", key, path, SECRET_MIN,
                    OPTIONS_SECRET_MAX);
         return ERR_INVALID;
     }
-    memcpy(out, bytes, size);
-    *out_size = size;
+    memcpy(out, secret.bytes, secret.size);
+    *out_size = secret.size;
     return OK;
+}
+
+enum err config_password_file(const char *key, const char *path, char out[OPTIONS_TEXT_MAX],
+                              struct buf *words)
+{
+    struct credential password;
+    enum err err = read_credential(key, path, &password, words);
+
+    if (err != OK) {
+        return err;
+    }
+    if (password.size == 0 || password.size >= OPTIONS_TEXT_MAX ||
+        memchr(password.bytes, '\0', password.size) != NULL ||
+        memchr(password.bytes, '\n', password.size) != NULL) {
+        buf_printf(words, "%s %s must hold one line of 1 to %d bytes, without a NUL byte", key,
+                   path, OPTIONS_TEXT_MAX - 1);
+        return ERR_INVALID;
+    }
+    memcpy(out, password.bytes, password.size);
+    out[password.size] = '\0';
+    return OK;
+}
+
+enum err config_password(struct options *options, struct buf *words)
+{
+    if (options->requirepass_file[0] == '\0') {
+        return OK;
+    }
+    if (options->requirepass[0] != '\0') {
+        buf_printf(words, "requirepass and requirepass-file exclude each other");
+        return ERR_INVALID;
+    }
+    return config_password_file("requirepass-file", options->requirepass_file, options->requirepass,
+                                words);
 }
 
 static enum err read_users(struct options *options, struct buf *words)
@@ -345,8 +472,8 @@ static enum err read_users(struct options *options, struct buf *words)
     size_t size = fread(options->users, 1, sizeof(options->users), file);
     bool failed = ferror(file) != 0;
     fclose(file);
-    if (failed || size == sizeof(options->users)) {
-        buf_printf(words, "users-file %s must be a file of less than %zu bytes", path,
+    if (failed || size == sizeof(options->users) || memchr(options->users, '\0', size) != NULL) {
+        buf_printf(words, "users-file %s must be a text file of less than %zu bytes", path,
                    sizeof(options->users));
         return ERR_INVALID;
     }
@@ -381,6 +508,10 @@ enum err config_finish(struct options *options, struct buf *words)
 {
     if (options->node_name[0] == '\0') {
         name_by_host(options);
+    }
+    enum err password = config_password(options, words);
+    if (password != OK) {
+        return password;
     }
     if (options->secret_file[0] != '\0') {
         enum err err = read_secret("secret-file", options->secret_file, options->secret,

@@ -18,3 +18,18 @@ MUST_CHECK enum err config_arguments(struct options *options, int count, char **
 /* Fill in node-name from the host's name, read secret-file, check what keys decide together. Return
  * OK, ERR_INVALID or ERR_IO with words. */
 MUST_CHECK enum err config_finish(struct options *options, struct buf *words);
+/* Read requirepass-file, if it is set, into `requirepass`; config_finish includes this step. Return
+ * OK, ERR_INVALID or ERR_IO with words. */
+MUST_CHECK enum err config_password(struct options *options, struct buf *words);
+/* Read a one-line password from `path`; `key` names the option in errors. Return OK; ERR_IO if the
+ * file cannot be read; ERR_INVALID if it is empty, too long, open to other users or writable by its
+ * group. `words` never contains the password. */
+MUST_CHECK enum err config_password_file(const char *key, const char *path,
+                                         char out[OPTIONS_TEXT_MAX], struct buf *words);
+/* Erase the values of --requirepass from the process's command line, which `ps` shows. `arguments`
+ * then points to copies in `arena`. */
+void config_hide_passwords(int count, char **arguments, struct arena *arena);
+/* Whether an argument has the form `--key` or `--key=value`. */
+bool config_is_option(const char *argument);
+/* Describe the unexpected argument `index` in `words`, without anything that can be a password. */
+void config_put_unexpected(struct buf *words, char **arguments, int index);

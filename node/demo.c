@@ -1,6 +1,8 @@
 /* node/demo.c - configuration files and processes. demo_probe.c asks whether they serve. */
 #include "node/demo.h"
 
+#include "node/ration.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -100,6 +102,10 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     }
     for (unsigned i = 0; i < demo->passed_count; i++) {
         fprintf(file, "%s = %s\n", demo->passed[i][0], demo->passed[i][1]);
+    }
+    if (demo->options->cache_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
+        fprintf(file, "cache-bytes = %llumb\n",
+                (unsigned long long)ration_cache_bytes(demo->nodes_count) >> 20);
     }
     bool is_ok = ferror(file) == 0;
     if (fclose(file) != 0 || !is_ok) {

@@ -2,6 +2,8 @@
  */
 #include "node/demo.h"
 
+#include "node/config.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -103,8 +105,13 @@ bool demo_parse(struct demo *demo, int count, char **arguments)
 {
     for (int i = 0; i < count; i++) {
         char *argument = arguments[i];
-        if (strncmp(argument, "--", 2) != 0) {
-            fprintf(stderr, "ringfort demo: expected --key value, not '%s'\n", argument);
+        if (!config_is_option(argument)) {
+            struct buf shown;
+            buf_init(&shown, 1024);
+            config_put_unexpected(&shown, arguments, i);
+            fprintf(stderr, "ringfort demo: expected --key value, not %.*s\n", (int)shown.size,
+                    (const char *)shown.data);
+            buf_release(&shown);
             return false;
         }
         char *equals = strchr(argument, '=');
@@ -126,7 +133,7 @@ bool demo_parse(struct demo *demo, int count, char **arguments)
     options->w = demo_was_passed(demo, "w") ? options->w : options->n / 2 + 1;
     struct buf words;
     buf_init(&words, 2048);
-    bool is_ok = options_check(options, &words) == OK;
+    bool is_ok = config_password(options, &words) == OK && options_check(options, &words) == OK;
     if (!is_ok) {
         fprintf(stderr, "ringfort demo: %.*s\n", (int)words.size, (const char *)words.data);
     }

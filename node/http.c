@@ -5,7 +5,14 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { CONNECTIONS_MAX = 64, IDLE_S = 10, MEMORY_MAX = 16 * 1024, BACKLOG = 64, ROUNDS_MAX = 16 };
+enum { CONNECTIONS_MAX = 64, IDLE_S = 10, MEMORY_MAX = 16 * 1024, BACKLOG = 1024, ROUNDS_MAX = 16 };
+/* libmicrohttpd accepts up to 10 connections before it closes those that were shut down. */
+_Static_assert(CONNECTIONS_MAX + 10 < HTTP_FILES_MAX, "the listener never stops accepting");
+
+struct http_connection {
+    struct list link; /* In http->connections, until the connection is shut down. */
+    int fd;
+};
 
 /* node/dashboard.html, made by cmake/embed.cmake. */
 static const uint8_t DASHBOARD[] = {
@@ -71,6 +78,32 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
                   http->status == MHD_HTTP_OK ? type_of(url) : type_of(""), buf_bytes(&http->page));
 }
 
+/* A new connection beyond the limit displaces the oldest one, so that idle, slow and persistent
+ * connections cannot keep a health probe out. */
+static void on_connection(void *context, struct MHD_Connection *connection, void **own,
+                          enum MHD_ConnectionNotificationCode code)
+{
+    struct http *http = context;
+    struct http_connection *it = *own;
+
+    if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
+        http->connections_count -= !list_empty(&it->link);
+        list_remove(&it->link);
+        mem_free(it);
+        return;
+    }
+    if (http->connections_count == CONNECTIONS_MAX) {
+        it = CONTAINER_OF(http->connections.next, struct http_connection, link);
+        (void)shutdown(it->fd, SHUT_RDWR); /* libmicrohttpd sees the end and closes the socket. */
+        list_remove(&it->link);
+        http->connections_count--;
+    }
+    *own = it = mem_alloc(sizeof(*it));
+    it->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    list_push_back(&http->connections, &it->link);
+    http->connections_count++;
+}
+
 void http_on_page(struct http *http, unsigned status, struct bytes page)
 {
     http->status = status;
@@ -104,6 +137,7 @@ void http_init(struct http *http, struct loop *loop, struct log *log)
     memset(http, 0, sizeof(*http));
     http->loop = loop;
     http->log = log;
+    list_init(&http->connections);
     buf_init(&http->page, SIZE_MAX);
 }
 
@@ -141,11 +175,11 @@ enum err http_listen(struct http *http, const char *address)
     }
     int fd = open_socket(http->loop, address, &result);
     if (fd >= 0) {
-        http->daemon = MHD_start_daemon(MHD_USE_EPOLL, 0, NULL, NULL, on_request, http,
-                                        MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
-                                        (unsigned)CONNECTIONS_MAX, MHD_OPTION_CONNECTION_TIMEOUT,
-                                        (unsigned)IDLE_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-                                        (size_t)MEMORY_MAX, MHD_OPTION_END);
+        http->daemon = MHD_start_daemon(
+            MHD_USE_EPOLL, 0, NULL, NULL, on_request, http, MHD_OPTION_LISTEN_SOCKET, fd,
+            MHD_OPTION_CONNECTION_LIMIT, (unsigned)HTTP_FILES_MAX, MHD_OPTION_NOTIFY_CONNECTION,
+            on_connection, http, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S,
+            MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)MEMORY_MAX, MHD_OPTION_END);
         result = http->daemon == NULL ? UV_ENOMEM : 0;
     }
     if (result != 0) {

@@ -7,6 +7,8 @@
 #include "node/log.h"
 #include "node/loop.h"
 
+enum { HTTP_FILES_MAX = 80 }; /* Connections, including those that are being closed. */
+
 struct MHD_Daemon;
 
 struct http {
@@ -14,6 +16,8 @@ struct http {
     struct log *log;
     struct MHD_Daemon *daemon; /* NULL: off. */
     uv_poll_t poll;
+    struct list connections; /* Oldest first. */
+    unsigned connections_count;
     unsigned status; /* Of the page that the core has just made; 0: none. */
     struct buf page;
 };

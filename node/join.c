@@ -37,7 +37,7 @@ static redisContext *connect_to(const char *host, int port, const char *password
                                 size_t size)
 {
     const struct timeval timeout = {.tv_sec = TIMEOUT_S};
-    redisContext *redis = redisConnectWithTimeout(host, port, timeout);
+    redisContext *redis = status_dial(host, port, TIMEOUT_S);
 
     if (redis == NULL || redis->err != 0) {
         snprintf(words, size, "%s", redis == NULL ? "out of memory" : redis->errstr);

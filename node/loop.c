@@ -132,16 +132,24 @@ void loop_event(struct loop *loop, struct event *event)
         return;
     }
     loop->owner.on_event(loop->owner.context, event);
-    uint64_t now_ns = uv_hrtime();
-    if (!loop->is_slicing && now_ns - loop->now_ns >= MAX(SLICE_NS, loop->between_ns)) {
-        uint64_t began_ns = loop->now_ns;
-        loop->is_slicing = true;
-        loop->is_time_fresh = false;
-        loop->owner.on_slice(loop->owner.context);
-        loop->is_slicing = false;
-        slice_end(loop, began_ns);
-        loop->between_ns = MIN(uv_hrtime() - now_ns, BETWEEN_MOST * SLICE_NS);
+    if (uv_hrtime() - loop->now_ns >= MAX(SLICE_NS, loop->between_ns)) {
+        loop_slice(loop);
     }
+}
+
+void loop_slice(struct loop *loop)
+{
+    if (loop->is_slicing) {
+        return;
+    }
+    uint64_t now_ns = uv_hrtime();
+    uint64_t began_ns = loop->now_ns;
+    loop->is_slicing = true;
+    loop->is_time_fresh = false;
+    loop->owner.on_slice(loop->owner.context);
+    loop->is_slicing = false;
+    slice_end(loop, began_ns);
+    loop->between_ns = MIN(uv_hrtime() - now_ns, BETWEEN_MOST * SLICE_NS);
 }
 
 struct loop_later *loop_event_later(struct loop *loop, enum event_type type, size_t value_max)
@@ -614,6 +622,19 @@ void stream_own_address(const struct stream *stream, char text[64])
     }
 }
 
+/* Whether this host has the address, whichever ports are taken. */
+static bool is_local(const struct addrinfo *address)
+{
+    int fd = socket(address->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+    if (fd < 0) {
+        return false;
+    }
+    bool is = bind(fd, address->ai_addr, address->ai_addrlen) == 0 || errno == EADDRINUSE;
+    (void)close(fd);
+    return is;
+}
+
 int loop_address(struct loop *loop, const char *address, struct sockaddr_storage *out)
 {
     char host[128];
@@ -627,7 +648,11 @@ int loop_address(struct loop *loop, const char *address, struct sockaddr_storage
     uv_getaddrinfo_t resolve;
     int result = uv_getaddrinfo(&loop->uv, &resolve, NULL, host, service, &hints);
     if (result == 0) {
-        memcpy(out, resolve.addrinfo->ai_addr, resolve.addrinfo->ai_addrlen);
+        const struct addrinfo *found = resolve.addrinfo;
+        while (found->ai_next != NULL && !is_local(found)) {
+            found = found->ai_next;
+        }
+        memcpy(out, found->ai_addr, found->ai_addrlen);
         uv_freeaddrinfo(resolve.addrinfo);
     }
     return result;

@@ -79,6 +79,8 @@ void loop_stamp(struct loop *loop, struct event *event);
  * the batch that it belongs to is written. A slice may end in this call: it is a callback's last.
  */
 void loop_event(struct loop *loop, struct event *event);
+/* End the slice now, which writes pending output. Allowed wherever loop_event is. */
+void loop_slice(struct loop *loop);
 /* Queue an event, which is delivered before the turn ends; its value buffer is empty and may take
  * `value_max` bytes. The pointer is valid until the next call. */
 struct loop_later *loop_event_later(struct loop *loop, enum event_type type, size_t value_max);
@@ -167,7 +169,8 @@ void stream_close(struct stream *stream);
 void stream_address(const struct stream *stream, char text[64]);
 /* The same of this end. */
 void stream_own_address(const struct stream *stream, char text[64]);
-/* What host:port means; names are looked up at once. Return 0 or libuv's error. */
+/* The first address of host:port that belongs to this host, for listening. The lookup blocks.
+ * Return 0 or libuv's error. */
 int loop_address(struct loop *loop, const char *address, struct sockaddr_storage *out);
 /* Whether nobody has this address, by TCP or UDP. */
 bool loop_is_free(struct loop *loop, const char *address);

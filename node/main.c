@@ -1,5 +1,6 @@
 /* node/main.c - the verbs of the one program, ringfort. */
 #include "node/command_help.h"
+#include "node/config.h"
 #include "node/demo.h"
 #include "node/join.h"
 #include "node/members.h"
@@ -11,6 +12,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -156,6 +158,8 @@ static void print_help(void)
            "  ringfort help commands|config [--markdown]\n      list the Redis commands, or the "
            "options\n"
            "  ringfort --version\n\n"
+           "Subcommands that ask a node take its password from --password-file FILE or "
+           "REDISCLI_AUTH.\n"
            "Exit status: 0 done, 1 failed, 2 bad usage.\n");
 }
 
@@ -243,6 +247,49 @@ static void keep_standard_files(void)
     }
 }
 
+/* Remove `--password-file FILE` from the arguments, and put its password where status_connect looks
+ * for one. Return false after printing an error. */
+static bool take_password_file(const struct verb *verb, int *count, char **arguments)
+{
+    char password[OPTIONS_TEXT_MAX];
+    struct buf words;
+    int at = 0;
+
+    while (at < *count - 1 && strcmp(arguments[at], "--password-file") != 0) {
+        at++;
+    }
+    if (at >= *count - 1) {
+        return true;
+    }
+    buf_init(&words, 8192);
+    bool is_ok = config_password_file("--password-file", arguments[at + 1], password, &words) == OK;
+    if (is_ok) {
+        setenv("REDISCLI_AUTH", password, 1);
+        *count -= 2;
+        memmove(arguments + at, arguments + at + 2, (size_t)(*count - at + 1) * sizeof(*arguments));
+    } else {
+        fprintf(stderr, "ringfort %s: %.*s\n", verb->name, (int)words.size,
+                (const char *)words.data);
+    }
+    buf_release(&words);
+    return is_ok;
+}
+
+static int run_verb(const struct verb *verb, int count, char **arguments)
+{
+    bool runs_node = strstr(verb->usage, "--KEY VALUE") != NULL; /* Those have requirepass-file. */
+    struct arena arena;
+
+    if (!runs_node && !take_password_file(verb, &count, arguments)) {
+        return 2;
+    }
+    arena_init(&arena, 1024);
+    config_hide_passwords(count, arguments, &arena);
+    int status = verb->run(count, arguments);
+    arena_release(&arena);
+    return status;
+}
+
 int main(int count, char **arguments)
 {
     keep_standard_files();
@@ -265,5 +312,5 @@ int main(int count, char **arguments)
     if (count > 2 && strcmp(arguments[2], "--help") == 0) {
         return print_verb(verb);
     }
-    return verb->run(count - 2, arguments + 2);
+    return run_verb(verb, count - 2, arguments + 2);
 }

@@ -112,8 +112,9 @@ static enum err set_number(const struct option *option, void *field, const char 
 static enum err set_size(const struct option *option, void *field, const char *value,
                          struct buf *words)
 {
-    uint64_t number;
-    if (parse_size(value, &number) && number >= option->min && number <= option->max) {
+    uint64_t number = OPTIONS_AUTO;
+    bool is_auto = strcmp(value, "auto") == 0 && strcmp(option->initial, "auto") == 0;
+    if (is_auto || (parse_size(value, &number) && number >= option->min && number <= option->max)) {
         ASSERT(option->size == sizeof(number));
         memcpy(field, &number, sizeof(number));
         return OK;
@@ -337,6 +338,9 @@ const char *options_get(const struct options *options, const char *key, struct a
     case KIND_POWER:
         return arena_printf(arena, "%u", number);
     case KIND_SIZE:
+        if (*(const uint64_t *)field == OPTIONS_AUTO) {
+            return "auto";
+        }
         return size_text(*(const uint64_t *)field, arena_alloc(arena, 32));
     case KIND_SWITCH:
         return *(const bool *)field ? "yes" : "no";

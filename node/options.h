@@ -51,6 +51,9 @@ struct options_database {
 /* Of unread replies, at most: Redis's "no limit". */
 #define OPTIONS_OUTPUT_MAX ((uint64_t)16 << 30)
 
+/* The size "auto". */
+#define OPTIONS_AUTO UINT64_MAX
+
 struct options {
     /* Where. */
     char data_dir[OPTIONS_TEXT_MAX];
@@ -87,7 +90,7 @@ struct options {
         DEFAULT_USER_OPEN, /* Needs no password. */
         DEFAULT_USER_CLOSED,
     } default_user; /* and what a line there makes of the user "default". */
-    char requirepass[OPTIONS_TEXT_MAX];
+    char requirepass[OPTIONS_TEXT_MAX], requirepass_file[OPTIONS_TEXT_MAX];
     enum allow_open_option { ALLOW_OPEN_NO, ALLOW_OPEN_HTTP, ALLOW_OPEN_YES } allow_open;
     enum log_level_option {
         OPTION_LOG_DEBUG,
@@ -105,8 +108,10 @@ struct options {
     uint32_t notify_events;        /* Of enum notify_class. */
     /* Limits of users. */
     uint32_t max_clients;
-    uint32_t client_idle_s; /* Silence after which a client is closed; 0: never. */
-    uint64_t max_value_bytes, max_request_bytes, cache_bytes;
+    uint32_t table_files_max; /* Open in the store; set by the shell from ulimit -n. */
+    uint32_t client_idle_s;   /* Silence after which a client is closed; 0: never. */
+    uint64_t max_value_bytes, max_request_bytes;
+    uint64_t cache_bytes;            /* The shell replaces OPTIONS_AUTO by a part of the memory. */
     uint64_t large_value_bytes;      /* From this size on a value is kept and sent in pieces. */
     uint64_t large_bytes_per_second; /* Pieces that a node writes and reads, so that others are
                                         served. */

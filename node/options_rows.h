@@ -9,7 +9,7 @@ enum kind {
     KIND_POWER,       /* As KIND_NUMBER, a power of two. */
     KIND_OR_NEVER,    /* As KIND_NUMBER, or -1, which is UINT32_MAX. */
     KIND_OR_DEFAULT,  /* As KIND_NUMBER, or the word "default", which is 0. */
-    KIND_SIZE,        /* 64 bits, min..max, kb, mb, gb. */
+    KIND_SIZE,        /* 64 bits, min..max, kb, mb, gb; or "auto" if that is the default. */
     KIND_SWITCH,      /* bool: yes or no. */
     KIND_CHOICE,      /* An enum: one of `choices`. */
     KIND_CONSISTENCY, /* db.N.consistency: lies in a struct options_database. */
@@ -140,6 +140,8 @@ static const struct option OPTIONS[] = {
      "file with another secret that nodes may come with, while it is being changed"},
     {"requirepass", KIND_SECRET, FIELD(requirepass), 0, 0, "", NULL,
      "password that clients must give"},
+    {"requirepass-file", KIND_TEXT, FIELD(requirepass_file), 0, 0, "", NULL,
+     "file with the password that clients must give, instead of requirepass"},
     {"users-file", KIND_TEXT, FIELD(users_file), 0, 0, "", NULL,
      "file with what users may do, a line each, as ACL LIST shows them"},
     {"allow-open", KIND_CHOICE, FIELD(allow_open), 0, 0, "no", ALLOW_OPENS,
@@ -173,8 +175,8 @@ static const struct option OPTIONS[] = {
      "size of a value"},
     {"max-request-bytes", KIND_SIZE, FIELD(max_request_bytes), KB, GB, "128mb", NULL,
      "size of a command with all its arguments"},
-    {"cache-bytes", KIND_SIZE, FIELD(cache_bytes), MB, 1024 * GB, "64mb", NULL,
-     "memory for caches, half of it the store's block cache"},
+    {"cache-bytes", KIND_SIZE, FIELD(cache_bytes), MB, 1024 * GB, "auto", NULL,
+     "memory for caches, half of it the store's block cache; auto: an eighth of the usable memory"},
     {"write-buffer-bytes", KIND_SIZE, FIELD(write_buffer_bytes), 64 * KB, GB, "32mb", NULL,
      "new data in memory before the store writes a table file"},
     {"disk-reserve", KIND_SIZE, FIELD(disk_reserve_bytes), 0, 1024 * GB, "2gb", NULL,

@@ -18,19 +18,22 @@ struct peer {
     char address[128];
 };
 
-/*   resolving --> connecting --> done        (a deadline over both; `done` once the event is sent)
+/*   resolving --> connecting --> done        (`done` once the event is sent)
+ *                   ^     |
+ *                   +-----+ next address     (the lookup and each address have PEER_CONNECT_MS)
  *
- * The struct goes when no callback of libuv can name it any more. */
+ * The struct is freed when no callback of libuv can refer to it any more. */
 struct dial {
     struct peer_set *set;
-    struct peer *peer; /* Made at once: its stream connects. NULL once handed on or closed. */
+    struct peer *peer; /* The stream that connects; NULL between attempts. */
     struct list link;
     uint16_t member;
-    char service[8];
-    uv_getaddrinfo_t resolve;
+    char address[128];
+    struct resolved found;
+    unsigned tried, refused; /* Addresses of `found`. */
     uv_connect_t connect;
     uv_timer_t deadline;
-    unsigned users; /* Callbacks to come: resolve, connect, close of the timer. */
+    unsigned users; /* Callbacks to come: connect, close of the timer. */
     bool is_done;
 };
 
@@ -150,106 +153,112 @@ static void on_deadline_closed(uv_handle_t *handle)
     dial_unuse(handle->data);
 }
 
-/* Report the outcome once. What libuv still has in hand is cancelled; its callbacks come later. */
-static void dial_end(struct dial *dial, const char *failure, bool nobody)
+static void dial_drop_stream(struct dial *dial)
 {
-    if (dial->is_done) {
-        return;
+    if (dial->peer != NULL) {
+        stream_close(&dial->peer->stream);
+        dial->peer = NULL;
     }
+}
+
+/* Report the outcome once. A connect in flight is cancelled; its callback comes later. */
+static void dial_end(struct dial *dial, const char *failure)
+{
+    ASSERT(!dial->is_done);
     dial->is_done = true;
     list_remove(&dial->link);
-    struct peer *peer = dial->peer;
-    dial->peer = NULL;
-    uv_cancel((uv_req_t *)&dial->resolve); /* Fails when it is not running: nothing to cancel. */
     uv_close((uv_handle_t *)&dial->deadline, on_deadline_closed);
     if (failure == NULL) {
-        peer_opened(peer, dial->member);
+        peer_opened(dial->peer, dial->member);
         return;
     }
-    log_line(dial->set->log, LOG_DEBUG, "peer %s cannot be reached: %s", peer->address, failure);
-    stream_close(&peer->stream);
+    log_line(dial->set->log, LOG_DEBUG, "peer %s cannot be reached: %s", dial->address, failure);
+    dial_drop_stream(dial);
     /* Perhaps still inside the step that asked for the dial. */
     struct event *event = &loop_event_later(dial->set->loop, EVENT_PEER_FAILED, 1)->event;
     event->member = dial->member;
     event->words = failure;
-    event->on = nobody;
+    event->on = dial->refused > 0 && dial->refused == dial->found.count;
 }
 
 static void on_deadline(uv_timer_t *handle)
 {
-    dial_end(handle->data, "no answer in time", false);
+    struct dial *dial = handle->data;
+
+    if (dial->found.count == 0) {
+        dial_end(dial, "the name lookup is still in flight"); /* A later dial uses its answer. */
+    } else {
+        dial_drop_stream(dial); /* on_connect follows with UV_ECANCELED. */
+    }
+}
+
+static void on_connect(uv_connect_t *request, int status);
+
+/* Connect to the next address, or end the dial with the last attempt's `status`. */
+static void dial_next(struct dial *dial, int status)
+{
+    while (dial->tried < dial->found.count) {
+        const struct sockaddr *to = (const struct sockaddr *)&dial->found.addresses[dial->tried++];
+        dial_drop_stream(dial);
+        dial->peer = peer_new(dial->set);
+        memcpy(dial->peer->address, dial->address, sizeof(dial->address));
+        status = uv_tcp_connect(&dial->connect, &dial->peer->stream.tcp, to, on_connect);
+        if (status == 0) {
+            dial->users++;
+            uv_timer_start(&dial->deadline, on_deadline, PEER_CONNECT_MS, 0);
+            return;
+        }
+    }
+    dial_end(dial, status == UV_ECANCELED ? "no answer in time" : uv_strerror(status));
 }
 
 static void on_connect(uv_connect_t *request, int status)
 {
     struct dial *dial = request->data;
-    dial_end(dial, status == 0 ? NULL : uv_strerror(status), status == UV_ECONNREFUSED);
-    dial_unuse(dial);
-}
 
-static void dial_connect(struct dial *dial, const struct sockaddr *address)
-{
-    dial->connect.data = dial;
-    int result = uv_tcp_connect(&dial->connect, &dial->peer->stream.tcp, address, on_connect);
-    if (result == 0) {
-        dial->users++;
-    } else {
-        dial_end(dial, uv_strerror(result), false);
-    }
-}
-
-static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    struct dial *dial = request->data;
-    if (status != 0) {
-        dial_end(dial, status == UV_EAI_AGAIN ? "no name server answers" : uv_strerror(status),
-                 false);
+    dial->refused += status == UV_ECONNREFUSED;
+    if (!dial->is_done && status == 0) {
+        dial_end(dial, NULL);
     } else if (!dial->is_done) {
-        dial_connect(dial, found->ai_addr);
+        dial_next(dial, status);
     }
-    uv_freeaddrinfo(found);
     dial_unuse(dial);
 }
 
-static void on_dial(struct dial *dial, const char *host, uint16_t port)
+static void dial_resolve(struct dial *dial)
 {
-    struct sockaddr_storage address;
-    if (uv_ip4_addr(host, port, (struct sockaddr_in *)&address) == 0 ||
-        uv_ip6_addr(host, port, (struct sockaddr_in6 *)&address) == 0) {
-        dial_connect(dial, (const struct sockaddr *)&address);
-        return;
+    resolver_find(&dial->set->resolver, dial->address, RESOLVER_CONNECT, &dial->found);
+    if (dial->found.count > 0) {
+        dial_next(dial, 0);
+    } else if (dial->found.failure != NULL) {
+        dial_end(dial, dial->found.failure);
     }
-    const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    snprintf(dial->service, sizeof(dial->service), "%u", port);
-    dial->resolve.data = dial;
-    int result = uv_getaddrinfo(&dial->set->loop->uv, &dial->resolve, on_resolved, host,
-                                dial->service, &hints);
-    if (result == 0) {
-        dial->users++;
-    } else {
-        dial_end(dial, uv_strerror(result), false);
+}
+
+static void on_resolved(void *context)
+{
+    struct peer_set *set = context;
+
+    LIST_FOR_SAFE (item, after, &set->dials) {
+        struct dial *dial = CONTAINER_OF(item, struct dial, link);
+        if (dial->found.count == 0) {
+            dial_resolve(dial);
+        }
     }
 }
 
 void peer_set_dial(struct peer_set *set, uint16_t member, const char *address)
 {
-    char host[128];
-    uint16_t port;
-    if (!options_address(address, host, &port)) {
-        loop_event_later(set->loop, EVENT_PEER_FAILED, 1)->event.member = member;
-        return;
-    }
     struct dial *dial = mem_alloc_zero(1, sizeof(*dial));
     dial->set = set;
     dial->member = member;
-    dial->peer = peer_new(set);
-    snprintf(dial->peer->address, sizeof(dial->peer->address), "%s", address);
+    snprintf(dial->address, sizeof(dial->address), "%s", address);
     list_push_back(&set->dials, &dial->link);
     uv_timer_init(&set->loop->uv, &dial->deadline);
-    dial->deadline.data = dial;
+    dial->deadline.data = dial->connect.data = dial;
     dial->users = 1;
     uv_timer_start(&dial->deadline, on_deadline, PEER_CONNECT_MS, 0);
-    on_dial(dial, host, port);
+    dial_resolve(dial);
 }
 
 /* --- the set ---------------------------------------------------------------------------------- */
@@ -265,6 +274,7 @@ void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
     set->id_next = 1;
     map_init(&set->peers);
     list_init(&set->dials);
+    resolver_init(&set->resolver, loop, on_resolved, set);
 }
 
 enum err peer_set_listen(struct peer_set *set)
@@ -348,8 +358,9 @@ void peer_set_close(struct peer_set *set)
         uv_close((uv_handle_t *)&set->listener, NULL);
     }
     while (!list_empty(&set->dials)) {
-        dial_end(CONTAINER_OF(set->dials.next, struct dial, link), "this node stops", false);
+        dial_end(CONTAINER_OF(set->dials.next, struct dial, link), "this node stops");
     }
+    resolver_close(&set->resolver);
     MAP_FOR (i, &set->peers) {
         struct peer *peer = set->peers.slots[i].value;
         stream_close(&peer->stream);

@@ -7,6 +7,7 @@
 #include "base/map.h"
 #include "node/log.h"
 #include "node/loop.h"
+#include "node/resolver.h"
 
 enum { PEER_CONNECT_MS = 1000 };
 
@@ -16,6 +17,7 @@ struct peer_set {
     const struct options *options;
     struct map peers; /* By id; connected ones. */
     struct list dials;
+    struct resolver resolver;
     uint64_t id_next;
     unsigned open_count, open_max; /* Accepted and dialed. */
     uv_tcp_t listener;
@@ -26,7 +28,8 @@ void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
                    const struct options *options, unsigned open_max);
 /* Listen on peer-listen, if it is set. Return OK, or ERR_IO after an error was logged. */
 MUST_CHECK enum err peer_set_listen(struct peer_set *set);
-/* Answered by EVENT_PEER_OPEN, or by EVENT_PEER_FAILED after PEER_CONNECT_MS at the latest. */
+/* Answered by EVENT_PEER_OPEN or EVENT_PEER_FAILED. The name lookup and each of the addresses that
+ * it returns get PEER_CONNECT_MS. */
 void peer_set_dial(struct peer_set *set, uint16_t member, const char *address);
 /* An unknown id is passed over: the connection may just have gone. */
 void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes);

@@ -1,16 +1,24 @@
 /* node/process.c - what the system says of this process, and what it allows. */
 #include "node/process.h"
 
+#include "node/http.h"
+#include "node/piece_files.h"
+
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 enum {
-    FILES_RESERVED = 800, /* For the store, the log and what libraries open. */
-    MEMBERS_MORE = 16U,   /* So many may join before files can become scarce. */
-    FILES_CLIENTS_MORE =
-        64, /* Connections beyond max-clients, which the core refuses with words. */
+    FILES_OWN = 64,        /* Listeners, the store's log and manifest, name lookups, libraries. */
+    FILES_PEERS_MORE = 16, /* Peer connections that are being closed. */
+    MEMBERS_MORE = 16U,    /* So many may join before files can become scarce. */
+    /* Connections beyond max-clients: subcommands, unauthenticated ones, those being closed. */
+    FILES_CLIENTS_MORE = 64,
+    TABLES_MIN =
+        32, /* The store's open table files: an eighth of the limit, within these bounds. */
+    TABLES_MAX = 512,
+    TABLES_PART = 8,
 };
 
 void process_machine(uint8_t out[16])
@@ -66,31 +74,38 @@ void process_stats(struct shell_stats *stats)
     stats->cpu_system_us = timeval_us(usage.ru_stime);
 }
 
-unsigned process_clients_max(struct log *log, const struct options *options)
+unsigned process_fit_files(struct log *log, struct options *options)
 {
-    rlim_t reserved = FILES_RESERVED + 4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
-    rlim_t needed = reserved + options->max_clients + FILES_CLIENTS_MORE;
+    rlim_t reserved = FILES_OWN + PIECE_FILES_OPEN + HTTP_FILES_MAX + PEER_STRANGERS_MAX +
+                      FILES_PEERS_MORE + FILES_CLIENTS_MORE +
+                      4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
+    rlim_t needed =
+        MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_PART);
     struct rlimit limit;
+
     getrlimit(RLIMIT_NOFILE, &limit);
     if (limit.rlim_cur < needed) {
         limit.rlim_cur = MIN(needed, limit.rlim_max);
         (void)setrlimit(RLIMIT_NOFILE, &limit);
         getrlimit(RLIMIT_NOFILE, &limit);
     }
-    if (limit.rlim_cur >= needed) {
-        return options->max_clients + FILES_CLIENTS_MORE;
-    }
-    if (limit.rlim_cur <= reserved) {
+    rlim_t tables = MAX(MIN(limit.rlim_cur / TABLES_PART, (rlim_t)TABLES_MAX), (rlim_t)TABLES_MIN);
+    if (limit.rlim_cur <= reserved + tables) {
         log_line(log, LOG_ERROR,
                  "only %llu files may be open, at least %llu are needed: raise ulimit -n",
                  (unsigned long long)limit.rlim_cur,
-                 (unsigned long long)reserved + FILES_CLIENTS_MORE);
+                 (unsigned long long)reserved * TABLES_PART / (TABLES_PART - 1) + 2);
         return 0;
     }
-    log_line(log, LOG_WARNING,
-             "max-clients %u needs %llu open files and %llu are allowed: %llu clients find room; "
-             "raise ulimit -n",
-             options->max_clients, (unsigned long long)needed, (unsigned long long)limit.rlim_cur,
-             (unsigned long long)(limit.rlim_cur - reserved));
-    return (unsigned)(limit.rlim_cur - reserved);
+    options->table_files_max = (uint32_t)tables;
+    rlim_t clients_max = limit.rlim_cur - reserved - tables;
+    if (clients_max < options->max_clients) {
+        log_line(log, LOG_WARNING,
+                 "max-clients is lowered from %u to %llu, because only %llu files may be open: "
+                 "raise ulimit -n to %llu",
+                 options->max_clients, (unsigned long long)clients_max,
+                 (unsigned long long)limit.rlim_cur, (unsigned long long)needed);
+        options->max_clients = (uint32_t)clients_max;
+    }
+    return options->max_clients + FILES_CLIENTS_MORE;
 }

@@ -8,6 +8,7 @@
 void process_machine(uint8_t out[16]);
 /* Fill in memory, processor time and the process id. */
 void process_stats(struct shell_stats *stats);
-/* Raise the limit of open files as far as needed and allowed. Return how many connections of
- * clients it leaves room for, 0 after an error was logged. */
-unsigned process_clients_max(struct log *log, const struct options *options);
+/* Raise the limit of open files as far as needed and allowed, and lower `max_clients` and
+ * `table_files_max` to what fits. Return the number of descriptors for client connections, or 0
+ * after logging that the limit is too low for a node. */
+unsigned process_fit_files(struct log *log, struct options *options);

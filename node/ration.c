@@ -6,6 +6,7 @@
 #include <malloc.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 enum {
@@ -71,6 +72,7 @@ static uint64_t groups_limit(void)
         }
         if (group == kind + 1) {
             least = MIN(least, group_limit("/sys/fs/cgroup", group + 1, "memory.max"));
+            least = MIN(least, group_limit("/sys/fs/cgroup", group + 1, "memory.high"));
         } else if (strncmp(kind, ":memory:", strlen(":memory:")) == 0) {
             least = MIN(least,
                         group_limit("/sys/fs/cgroup/memory", group + 1, "memory.limit_in_bytes"));
@@ -89,6 +91,30 @@ static uint64_t machine_bytes(void)
     return pages <= 0 ? UINT64_MAX : (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
+static uint64_t rlimit_bytes(void)
+{
+    struct rlimit space = {.rlim_cur = RLIM_INFINITY}, data = space;
+
+    (void)getrlimit(RLIMIT_AS, &space);
+    (void)getrlimit(RLIMIT_DATA, &data);
+    return MIN(space.rlim_cur, data.rlim_cur);
+}
+
+static uint64_t usable_bytes(void)
+{
+    uint64_t least = MIN(machine_bytes(), groups_limit());
+
+    return MAX(MIN(least, rlimit_bytes()), (uint64_t)16 * MEGABYTE);
+}
+
+uint64_t ration_cache_bytes(unsigned nodes_count)
+{
+    ASSERT(nodes_count > 0);
+    uint64_t megabytes = usable_bytes() / CACHE_PART / nodes_count / MEGABYTE;
+
+    return MIN(MAX(megabytes, (uint64_t)1), (uint64_t)MEGABYTE /* 1024gb */) * MEGABYTE;
+}
+
 static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
 {
     return value == initial ? MIN(value, part) : value;
@@ -97,11 +123,13 @@ static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
 void ration_fit(struct ration *ration, struct options *options)
 {
     struct options *initial = mem_alloc(sizeof(*initial));
-    uint64_t memory = MAX(MIN(machine_bytes(), groups_limit()), (uint64_t)16 * MEGABYTE);
+    uint64_t memory = usable_bytes();
 
     *ration = (struct ration){.memory_bytes = memory};
     options_init(initial);
-    options->cache_bytes = lowered(options->cache_bytes, initial->cache_bytes, memory / CACHE_PART);
+    if (options->cache_bytes == OPTIONS_AUTO) {
+        options->cache_bytes = ration_cache_bytes(1);
+    }
     options->write_buffer_bytes =
         lowered(options->write_buffer_bytes, initial->write_buffer_bytes,
                 MIN(memory / WRITE_BUFFER_PART, spare_buffer_max(options)));
@@ -118,19 +146,13 @@ void ration_fit(struct ration *ration, struct options *options)
 
 void ration_tell(const struct ration *ration, const struct options *options, struct log *log)
 {
-    struct options *initial = mem_alloc(sizeof(*initial));
-
-    options_init(initial);
-    if (ration->memory_bytes / CLIENTS_PART < initial->clients_max_bytes) {
-        log_line(log, LOG_INFO,
-                 "there are %llu MB of memory: cache-bytes %llu MB, write-buffer-bytes %llu KB, "
-                 "maxmemory-clients %llu MB, running-max %u",
-                 (unsigned long long)ration->memory_bytes / MEGABYTE,
-                 (unsigned long long)options->cache_bytes / MEGABYTE,
-                 (unsigned long long)options->write_buffer_bytes / 1024,
-                 (unsigned long long)options->clients_max_bytes / MEGABYTE, options->running_max);
-    }
-    mem_free(initial);
+    log_line(log, LOG_INFO,
+             "there are %llu MB of memory: cache-bytes %llu MB, write-buffer-bytes %llu KB, "
+             "maxmemory-clients %llu MB, running-max %u",
+             (unsigned long long)ration->memory_bytes / MEGABYTE,
+             (unsigned long long)options->cache_bytes / MEGABYTE,
+             (unsigned long long)options->write_buffer_bytes / 1024,
+             (unsigned long long)options->clients_max_bytes / MEGABYTE, options->running_max);
 }
 
 /* Mostly what the allocator keeps. By what is resident alone nobody would see that a burst of

@@ -257,7 +257,9 @@ static const char *problem_with(enum redis_setting_kind kind, struct bytes text)
                    ? "dbfilename can't be a path, just a filename"
                    : NULL;
     case SETTING_SAVE:
-        return is_save(text) ? NULL : "Invalid save parameters";
+        return !is_save(text)  ? "Invalid save parameters"
+               : text.size > 0 ? "Ringfort writes no RDB snapshots"
+                               : NULL;
     case SETTING_INT64:
     case SETTING_INT32:
     case SETTING_MEMORY:

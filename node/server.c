@@ -440,7 +440,6 @@ static void server_finish(struct server *server)
     loop_release(&server->loop);
     client_set_release(&server->clients);
     peer_set_release(&server->peers);
-    udp_release(&server->udp);
     node_free(server->node);
     log_tick(&server->log, true /* all */);
     log_line(&server->log, LOG_INFO, "stopped");
@@ -505,7 +504,7 @@ int server_run(struct options *options)
     server->deadline_ns = UINT64_MAX;
     ration_fit(&server->ration, options);
     log_init(&server->log, options);
-    unsigned open_max = process_clients_max(&server->log, options);
+    unsigned open_max = process_fit_files(&server->log, options);
     if (open_max == 0) {
         mem_free(server);
         return 1;
@@ -517,7 +516,7 @@ int server_run(struct options *options)
     peer_set_init(&server->peers, loop, &server->log, options,
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +
                       PEER_STRANGERS_MAX + 16 /* Being closed. */);
-    udp_init(&server->udp, loop, &server->log);
+    udp_init(&server->udp, loop, &server->log, &server->peers.resolver);
     http_init(&server->http, loop, &server->log);
     buf_init(&server->joined, SIZE_MAX);
     /* A taken port stops the start before the store is touched. A store of one node that names no

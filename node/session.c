@@ -28,6 +28,8 @@ struct session *session_new(struct clients *clients, uint64_t id, enum face face
     session->number = clients->number_next++;
     session->face = face;
     session->resp = 2;
+    list_init(&session->unauthenticated_link);
+    list_init(&session->delayed_link);
     session_forget_user(session);
     session->opened_ns = session->active_ns = session->read_ns = clients->now.ns;
     /* How long its values are is not known yet: its first commands begin a few at a time. */
@@ -109,7 +111,7 @@ bool session_is_known(const struct session *session)
 void session_forget_user(struct session *session)
 {
     session->user = acl_default(session->clients->acl);
-    session->authenticated = acl_is_open(session->clients->acl);
+    login_set(session, acl_is_open(session->clients->acl));
 }
 
 void session_close_later(struct session *session)
@@ -148,6 +150,7 @@ void session_detach(struct session *session)
     }
     list_remove(&session->flooded_link);
     session_leave_queue(session);
+    login_leave(session);
     intake_end(session, false);
     pubsub_leave_all(session);
     session->dead = session->closing = true;

@@ -39,8 +39,11 @@ enum {
     SESSION_OUT_KEEP_SIZE = 256 * 1024, /* Memory kept by the shared out-buffer. */
     SESSION_CALLS_KEEP = 4096,          /* Unused calls kept for reuse. */
     COMMAND_INDEX_SIZE = 1024,
+    LOGIN_SOURCES_COUNT = 1024,
     USES_COUNT = 32768, /* Keys of which a node notes when it was last asked for them. */
 };
+
+#define CLIENTS_FULL_ERROR "ERR max number of clients reached"
 
 struct call;
 struct command;
@@ -73,12 +76,19 @@ enum session_block {
     BLOCK_PAUSE, /* Until CLIENT PAUSE is over. */
     BLOCK_START, /* Until the node serves, or has stopped. */
     BLOCK_TURN,  /* Until it has its turn (session_turn.c). */
+    BLOCK_LOGIN, /* Until its password may be checked (session_login.c). */
     BLOCK_PEERS, /* Until the other nodes have room for a message. */
 };
 
 /* Bytes of a stream, up to `end`, had come by then. */
 struct arrival {
     uint64_t end, ns;
+};
+
+/* Wrong passwords from the source addresses that share a hash bucket. */
+struct login_source {
+    uint64_t empty_ns; /* When the leaky bucket is empty. */
+    uint64_t next_ns;  /* When the next delayed attempt may be checked. */
 };
 
 struct session {
@@ -102,10 +112,15 @@ struct session {
     uint8_t resp, database;
     bool authenticated; /* See session_is_known. */
     struct acl_user *user;
-    bool exclusive; /* A call that wants to be alone is in flight. */
-    bool closing;   /* Parse no more; close when all calls have ended. */
-    bool ended;     /* Nothing more will come: close when all that has come is answered. */
-    bool dead;      /* Closed; freed when the outermost clients_* call ends. */
+    struct list unauthenticated_link, delayed_link; /* In the lists of `clients`. */
+    struct login_source *source;                    /* NULL before the first AUTH. */
+    uint64_t try_at_ns; /* When its delayed AUTH may be checked, at the earliest. */
+    unsigned failures;  /* Wrong passwords, as far as they lengthen the delay. */
+    bool has_waited;    /* The delay is over: one password may be checked. */
+    bool exclusive;     /* A call that wants to be alone is in flight. */
+    bool closing;       /* Parse no more; close when all calls have ended. */
+    bool ended;         /* Nothing more will come: close when all that has come is answered. */
+    bool dead;          /* Closed; freed when the outermost clients_* call ends. */
     bool paused, no_evict, no_touch;
     bool readonly;              /* READONLY: shown, and nothing else. */
     bool watch_refused;         /* A WATCH was: its transaction must not be done. */
@@ -271,9 +286,13 @@ struct clients {
     uint32_t monitors_count, cluster_count; /* Of the cluster face. */
     struct list sleeping;                   /* Calls by the time when they wake. */
     uint64_t pause_until_ns;                /* CLIENT PAUSE; 0: none. */
-    uint64_t held_at_ns;   /* When to look whether the node serves; 0: no command waits for it. */
-    bool pause_all;        /* Reads too. */
-    int64_t saved_wall_ms; /* LASTSAVE */
+    uint64_t held_at_ns; /* When to look whether the node serves; 0: no command waits for it. */
+    bool pause_all;      /* Reads too. */
+    struct list unauthenticated; /* Sessions, oldest first. */
+    uint32_t unauthenticated_count;
+    struct list delayed;    /* Sessions whose AUTH is delayed, oldest first. */
+    uint64_t delayed_at_ns; /* When to look at them; UINT64_MAX: never. */
+    struct login_source sources[LOGIN_SOURCES_COUNT];
     struct acl *acl;
     struct slowlog *slowlog;
     struct acl_log *acl_log;
@@ -387,6 +406,25 @@ struct buf *session_out(struct session *session);
 uint64_t clients_read_clock(struct clients *clients);
 /* Send what is in it. */
 void clients_flush(struct clients *clients);
+
+/* ---- Unauthenticated connections and wrong passwords (session_login.c) ---- */
+
+/* Whether max-clients allows one more authenticated connection from `address`. */
+bool login_has_slot(const struct clients *clients, const char *address);
+/* Whether a new connection is accepted. May close the oldest unauthenticated connection. */
+bool login_admit(struct clients *clients, const char *address);
+/* Record whether the session is authenticated. */
+void login_set(struct session *session, bool authenticated);
+/* Remove the session from this module's lists. */
+void login_leave(struct session *session);
+/* Whether a password of this session may be checked now. */
+bool login_may_try(struct session *session);
+/* Queue the session and return true unless login_may_try. logins_on_timer resumes the session. */
+bool login_waits(struct session *session);
+/* Count the outcome of a password check. */
+void login_on_tried(struct session *session, bool is_right);
+/* Resume the sessions whose delay is over; due at `delayed_at_ns`. */
+void logins_on_timer(struct clients *clients);
 
 /* ---- Calls (session_call.c) ---- */
 

@@ -151,6 +151,7 @@ static bool session_may_go_on(const struct session *session, bool keyed, uint64_
         return session->calls_count == 0;
     case BLOCK_FULL:
         break;
+    case BLOCK_LOGIN:
     case BLOCK_PAUSE:
     case BLOCK_START:
     case BLOCK_TURN:

@@ -19,7 +19,8 @@ void session_end(struct session *session)
 {
     bool gave_up = session->clients->now.ns - session->read_ns >= SECOND_NS;
 
-    if (gave_up || session->block == BLOCK_PAUSE) { /* As redis-server ends who is paused. */
+    /* redis-server closes a paused client too. A delayed AUTH gives up its place in the queue. */
+    if (gave_up || session->block == BLOCK_PAUSE || session->block == BLOCK_LOGIN) {
         session_close_later(session);
         return;
     }

@@ -34,10 +34,28 @@ static struct session *largest(struct clients *clients)
     return found;
 }
 
+/* Unauthenticated connections are closed first, and without a log line. */
+static void evict_unauthenticated(struct clients *clients, uint64_t most)
+{
+    LIST_FOR_SAFE (item, after, &clients->unauthenticated) {
+        struct session *session = CONTAINER_OF(item, struct session, unauthenticated_link);
+        if (clients->buffer_bytes <= most || session_is_known(session)) {
+            return;
+        }
+        if (session->buffer_bytes > 0) {
+            clients->stats.evicted++;
+            session_kill(session);
+        }
+    }
+}
+
 void sessions_evict(struct clients *clients)
 {
     uint64_t most = clients->options->clients_max_bytes;
 
+    if (most != 0) {
+        evict_unauthenticated(clients, most);
+    }
     while (most != 0 && clients->buffer_bytes > most) {
         struct session *session = largest(clients);
         if (session == NULL || session->buffer_bytes == 0) {

@@ -7,6 +7,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <hiredis/hiredis.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,7 +132,7 @@ static bool authenticate(const char *verb, redisContext *redis)
     redisReply *reply = status_log_in(redis, password);
     bool is_ok = reply != NULL && reply->type != REDIS_REPLY_ERROR;
     if (!is_ok) {
-        fprintf(stderr, "ringfort %s: the password in REDISCLI_AUTH is refused: %s\n", verb,
+        fprintf(stderr, "ringfort %s: the password is refused: %s\n", verb,
                 reply == NULL ? status_why_silent(redis) : reply->str);
     }
     freeReplyObject(reply);
@@ -164,6 +165,28 @@ static redisContext *connect_as_own(const char *host, int port, const struct tim
     return redisConnectFd(socket_fd);
 }
 
+redisContext *status_dial(const char *host, int port, int timeout_s)
+{
+    const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    const struct timeval timeout = {.tv_sec = timeout_s};
+    struct addrinfo *found = NULL;
+    redisContext *redis = NULL;
+
+    if (getaddrinfo(host, NULL, &hints, &found) != 0) {
+        return redisConnectWithTimeout(host, port, timeout); /* hiredis reports the failure. */
+    }
+    for (const struct addrinfo *it = found; it != NULL && (redis == NULL || redis->err != 0);
+         it = it->ai_next) {
+        char numeric[NI_MAXHOST] = "";
+        (void)getnameinfo(it->ai_addr, it->ai_addrlen, numeric, sizeof(numeric), NULL, 0,
+                          NI_NUMERICHOST);
+        redisFree(redis);
+        redis = redisConnectWithTimeout(numeric, port, timeout);
+    }
+    freeaddrinfo(found);
+    return redis;
+}
+
 /* Return NULL, or a context whose `err` tells whether it is connected. */
 static redisContext *open_connection(const char *host, int port)
 {
@@ -171,7 +194,7 @@ static redisContext *open_connection(const char *host, int port)
     redisContext *redis = connect_as_own(host, port, &timeout);
 
     if (redis == NULL) {
-        redis = redisConnectWithTimeout(host, port, timeout);
+        redis = status_dial(host, port, CONNECT_TIMEOUT_S);
     }
     if (redis != NULL && redis->err == 0) {
         redisSetTimeout(redis, timeout);

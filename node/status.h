@@ -19,3 +19,6 @@ const char *status_why_silent(const struct redisContext *redis);
 /* Return the exit status; words go to standard error. */
 int status_main(int count, char **arguments);
 int ring_main(int count, char **arguments);
+/* Connect to the first address of `host` that accepts within `timeout_s` seconds. The caller frees
+ * the result, which is NULL or has `err` set on failure. */
+struct redisContext *status_dial(const char *host, int port, int timeout_s);

@@ -173,6 +173,7 @@ static enum err open_storage(struct store *store, const struct options *options,
     const struct rocks_options rocks = {
         .directory = path,
         .cache_bytes = options->cache_bytes / 2,
+        .files_open_max = options->table_files_max,
         .write_buffer_bytes = options->write_buffer_bytes,
         .sync = options->sync != SYNC_OS,
         .create = true,

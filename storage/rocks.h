@@ -39,6 +39,7 @@ struct rocks_watcher {
 struct rocks_options {
     const char *directory;     /* Its parent must exist. Nothing else may live in it. */
     size_t cache_bytes;        /* Block cache, at least 1 MB. */
+    unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     size_t write_buffer_bytes; /* Of data, before it is flushed, at least 64 KB; 0: 32 MB. */
     bool sync;                 /* False: sync hands over to the operating system only. */
     bool create;   /* Make the directory (mode 0700) and the store if they are not there. */

@@ -217,7 +217,6 @@ static void set_process_wide(rocksdb_options_t *db, bool create, size_t write_bu
     rocksdb_options_set_wal_recovery_mode(db, RECOVERY_POINT_IN_TIME);
     rocksdb_options_set_max_total_wal_size(db, WAL_BUFFERS_MAX * write_buffer_bytes);
     rocksdb_options_set_max_background_jobs(db, 2);
-    rocksdb_options_set_max_open_files(db, FILES_OPEN_MAX);
     rocksdb_options_set_bytes_per_sync(db, MEGABYTE);
     rocksdb_options_set_is_fd_close_on_exec(db, 1);
     /* One thread writes; only then does the insert hint apply. */
@@ -318,6 +317,8 @@ static char *open_database(struct rocks *rocks, const struct rocks_options *from
     rocksdb_options_t *db = rocksdb_options_create();
     rocksdb_block_based_table_options_t *table = table_options(rocks->cache);
     set_process_wide(db, from->create, write_buffer_bytes);
+    rocksdb_options_set_max_open_files(db, from->files_open_max > 0 ? (int)from->files_open_max
+                                                                    : FILES_OPEN_MAX);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
         options[i] = family_options(&families[i], write_buffer_bytes, table);

@@ -19,7 +19,7 @@
 #include <string.h>
 
 enum {
-    FAKE_CLIENTS_MAX = 16,
+    FAKE_CLIENTS_MAX = 128,
     FAKE_KEYS_MAX = 4096,
     FAKE_PENDING_MAX = 4096,
     FAKE_MEMBERS = 3,

@@ -142,9 +142,15 @@ static const struct blame {
     {"r = 1\nfrobnicate = 7\n", "ringfort.conf:2: unknown key 'frobnicate'"},
     {"r = 1\nclint-listen = off\n",
      "ringfort.conf:2: unknown key 'clint-listen'; did you mean client-listen?"},
-    {"client-listen 127.0.0.1:6379\n",
-     "ringfort.conf:1: expected key = value, not 'client-listen 127.0.0.1:6379'"},
-    {"r = 1\n\nfrobnicate\n", "ringfort.conf:3: expected key = value, not 'frobnicate'"},
+    {"client-listen 127.0.0.1:6379\n", "ringfort.conf:1: expected = after 'client-listen'"},
+    {"requirepass hunter2\n", "ringfort.conf:1: expected = after 'requirepass'"},
+    {"requirepass = a ;b\n", "ringfort.conf:1: ' ;' would begin a comment and cut the password: "
+                             "remove the comment, or use requirepass-file"},
+    {"r = 1\n  requirepass = hunter2\n", "ringfort.conf:2: an indented line continues the previous "
+                                         "value, and requirepass needs a line of its own"},
+    {"requirepass = hunter2\n  r = 1\n", "ringfort.conf:2: an indented line continues the previous "
+                                         "value, and requirepass needs a line of its own"},
+    {"r = 1\n\nfrobnicate\n", "ringfort.conf:3: expected key = value"},
     {"r = 1\n[server]\nw = 1\n",
      "ringfort.conf:2: there are no sections here, only key = value, not '[server]'"},
     {"r =\n", "ringfort.conf:1: r must be a number from 1 to 7, not ''"},
@@ -218,6 +224,11 @@ TEST(a_wrong_command_line_is_refused_with_words)
     ck_assert_str_eq(ARGUMENTS("-c"), "-c needs a value");
     ck_assert_str_eq(ARGUMENTS("r", "1"), "expected --key value or -c FILE, not 'r'");
     ck_assert_str_eq(ARGUMENTS("-r", "1"), "expected --key value or -c FILE, not '-r'");
+    ck_assert_str_eq(ARGUMENTS("--requirepass hunter2"),
+                     "expected --key value or -c FILE, not '--requirepass...'");
+    ck_assert_str_eq(ARGUMENTS("requirepass=hunter2"),
+                     "expected --key value or -c FILE, not 'requirepass...'");
+    ck_assert_ptr_null(strstr(ARGUMENTS("--requirepass", "two", "hunter2"), "hunter2"));
     ck_assert_str_eq(ARGUMENTS("--", "1"), "unknown key ''");
     ck_assert_str_eq(ARGUMENTS("--r=9"), "r must be a number from 1 to 7, not '9'");
     ck_assert_str_eq(ARGUMENTS("--request-timeout", "9"),
@@ -244,9 +255,10 @@ TEST(a_secret_is_read_only_when_nobody_else_can)
     ck_assert_str_eq(finished(0600, "0123456789abcdef\n"), "");
     ck_assert_uint_eq(options.secret_size, 16);
     ck_assert_mem_eq(options.secret, "0123456789abcdef", 16);
-    snprintf(expected, sizeof(expected), "secret-file %s can be read by others: chmod 600 it",
-             path);
-    ck_assert_str_eq(finished(0640, "0123456789abcdef"), expected);
+    snprintf(expected, sizeof(expected),
+             "secret-file %s can be read by others: chmod 600 or 640 it", path);
+    ck_assert_str_eq(finished(0640, "0123456789abcdef"), "");
+    ck_assert_ptr_nonnull(strstr(finished(0660, "0123456789abcdef"), "changed"));
     ck_assert_str_eq(finished(0604, "0123456789abcdef"), expected);
     snprintf(expected, sizeof(expected), "secret-file %s must hold 16 to 256 bytes", path);
     ck_assert_str_eq(finished(0600, "0123456789abcde\n"), expected);
@@ -320,7 +332,55 @@ TEST(a_node_is_named_after_its_host)
     released();
 }
 
-UNIT_MAIN(a_file_sets_keys_and_the_later_one_counts,
+static enum err read_password(const char *link, const char *text, size_t size)
+{
+    write_file(text, size);
+    ck_assert_int_eq(chmod(path, 0640), 0);
+    options_init(&options);
+    buf_clear(&words);
+    ck_assert_int_eq(options_set(&options, "requirepass-file", link, &words), OK);
+    return config_finish(&options, &words);
+}
+
+TEST(a_password_file_is_read_whole_through_a_link_or_refused)
+{
+    char link[80], longest[OPTIONS_TEXT_MAX];
+
+    given();
+    snprintf(link, sizeof(link), "%s/link", directory);
+    ck_assert_int_eq(symlink("ringfort.conf", link), 0);
+    ck_assert_int_eq(read_password(link, " a ;b #c\n", 9), OK);
+    ck_assert_str_eq(options.requirepass, " a ;b #c");
+    ck_assert_int_eq(config_finish(&options, &words), ERR_INVALID); /* Both keys are set. */
+    ck_assert_int_eq(read_password(link, "\n", 1), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "a\0b", 3), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, "a\nb", 3), ERR_INVALID);
+    memset(longest, 'x', sizeof(longest));
+    ck_assert_int_eq(read_password(link, longest, sizeof(longest)), ERR_INVALID);
+    ck_assert_int_eq(read_password(link, longest, sizeof(longest) - 1), OK);
+    ck_assert_int_eq(unlink(link), 0);
+    released();
+}
+
+TEST(an_error_in_the_users_file_shows_no_password)
+{
+    static const char *const LINES[] = {"user a on hunter2", "user a on <hunter2",
+                                        "user a >x it's': hunter2", "user a (hunter2",
+                                        "user a on #hunter2"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(LINES); i++) {
+        given();
+        write_file(LINES[i], strlen(LINES[i]));
+        ck_assert_int_eq(options_set(&options, "users-file", path, &words), OK);
+        ck_assert_int_eq(config_finish(&options, &words), ERR_INVALID);
+        ck_assert_ptr_nonnull(memmem(words.data, words.size, "line 1", 6));
+        ck_assert_ptr_null(strstr(words_text(), "hunter2"));
+        released();
+    }
+}
+
+UNIT_MAIN(a_password_file_is_read_whole_through_a_link_or_refused,
+          an_error_in_the_users_file_shows_no_password, a_file_sets_keys_and_the_later_one_counts,
           a_value_goes_on_in_lines_that_begin_with_a_blank, a_long_line_is_read_whole,
           the_wrong_line_is_named, a_nul_byte_is_refused,
           a_line_that_cannot_be_cut_or_held_is_refused, a_missing_file_is_named,

@@ -1,6 +1,8 @@
 /* tests/unit/test_shell_ration.c - when free memory goes back to the system. */
 #include "node/ration.h"
 
+#include <sys/resource.h>
+
 #include "tests/lib/unit.h"
 
 #define MB ((uint64_t)1 << 20)
@@ -53,6 +55,30 @@ TEST(where_memory_is_scarce_it_is_given_back_at_once)
     ck_assert(second_later(&ration, 70, 10, BUSY));
 }
 
-UNIT_MAIN(what_a_burst_leaves_is_given_back_once_nobody_waits,
+TEST(the_default_cache_follows_rlimits_and_a_given_size_stays)
+{
+    static struct options options;
+    struct ration ration;
+
+    options_init(&options);
+    options.cache_bytes = 64 * MB;
+    ration_fit(&ration, &options);
+    ck_assert_uint_eq(options.cache_bytes, 64 * MB);
+    options_init(&options);
+    ration_fit(&ration, &options);
+    ck_assert_uint_eq(options.cache_bytes, ration.memory_bytes / 8 / MB * MB);
+#ifndef __SANITIZE_ADDRESS__ /* Its shadow memory exceeds every limit. */
+    struct rlimit before, low;
+    getrlimit(RLIMIT_DATA, &before);
+    low = (struct rlimit){.rlim_cur = 96 * MB, .rlim_max = before.rlim_max};
+    setrlimit(RLIMIT_DATA, &low);
+    uint64_t each = ration_cache_bytes(3);
+    setrlimit(RLIMIT_DATA, &before);
+    ck_assert_uint_eq(each, 4 * MB);
+#endif
+}
+
+UNIT_MAIN(the_default_cache_follows_rlimits_and_a_given_size_stays,
+          what_a_burst_leaves_is_given_back_once_nobody_waits,
           what_the_allocator_cannot_give_back_is_not_asked_for_again,
           where_memory_is_scarce_it_is_given_back_at_once)
