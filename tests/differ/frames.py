@@ -12,7 +12,7 @@ import silence
 from resp import encode, encode_inline, quoted
 
 COMMANDS = [[b"PING"], [b"PING", b"x"], [b"ECHO", b"hello world"], [b"SET", b"d1", b"1"], [b"GET", b"d1"], [b"MGET", b"d1", b"d2"],
-            [b"ECHO", b"'"], [b"ECHO", b'"\\x'], [b"nosuch", b"\r\n"], [b"ECHO", b""], [b"COMMAND", b"GETKEYS", b"GET", b"k"], []]
+            [b"ECHO", b"'"], [b"ECHO", b'"\\x'], [b"nosuch", b"\r\n"], [b"ECHO", b""], [b"OBJECT", b"ENCODING", b"nosuch"], []]
 PIECES = [b"*", b"$", b"\r\n", b"\n", b"\r", b"-1", b"0", b"*1\r\n", b"*0\r\n", b"*-1\r\n", b"$-1\r\n", b"$0\r\n\r\n", b"$04\r\nPING\r\n",
           b"*+1\r\n", b"*01\r\n", b"$ 4\r\n", b"*-10\r\n", b"*99999999999\r\n", b'"', b"'", b"\\", b" ", b"\t", b"\v", b"\f", b"\\x4", b"\\n", b"+"]
 DAMAGES_MAX = 3
