@@ -127,11 +127,7 @@ static void check_local_data(struct collector *to)
 static void check_down(struct collector *to, uint16_t index, bool awaited)
 {
     const struct view_member *member = &to->view->members[index];
-    /* A member that is leaving cannot join again with an empty data directory. */
-    const char *advice = member->standing == STANDING_LEAVING
-                             ? "it is leaving and can return only with its data directory; if that "
-                               "is lost, run"
-                             : "start it, or if it is dead for good run";
+    const char *advice = "start it, or if it is dead for good run";
 
     if (member->twins || member->refuses) {
         add(to, ALERT_DUPLICATE_NODE,

@@ -7,10 +7,7 @@
 static const char *join_problem(const struct configuration *now, const struct change_wish *wish,
                                 int index)
 {
-    if (index >= 0 && now->members[index].standing == STANDING_LEAVING) {
-        return "the member of this name is leaving and can return only with its data directory; if "
-               "that is lost, run `ringfort remove` for it, and join under another node-name";
-    }
+    /* A member that lost its data while it was leaving may return to finish the handoff. */
     if (index >= 0 && now->members[index].standing > STANDING_LEAVING) {
         return "a node of this name has left the cluster: its name is not given again, choose "
                "another node-name";
@@ -248,7 +245,7 @@ static bool member_is_granted(const struct configuration *now, const struct chan
     }
     const struct configured_member *member = &now->members[index];
     if (wish->kind == CHANGE_JOIN) {
-        return member->standing < STANDING_LEAVING &&
+        return member->standing <= STANDING_LEAVING &&
                strcmp(member->address, wish->member.address) == 0;
     }
     return member->standing >= (wish->kind == CHANGE_LEAVE ? STANDING_LEAVING : STANDING_REMOVED);

@@ -57,7 +57,7 @@ if(TARGET ringfort)
   end_to_end(members waits 80 members.py)
   end_to_end(clock waits 10 clock.py $<TARGET_FILE:skew>)
   end_to_end(changes waits 45 changes.py)
-  end_to_end(operator_view waits 28 operator_view.py)
+  end_to_end(operator_view waits 32 operator_view.py)
   end_to_end(survivors waits 12 survivors.py)
   # Of the campaign `./dev damage` every day only that it would notice.
   end_to_end(damages_alarm waits 10 damages.py $<TARGET_FILE:store_harm> --alarm)

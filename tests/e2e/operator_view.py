@@ -111,15 +111,14 @@ def a_replica_is_dropped_only_by_force(cluster):
     wait_until(lambda: "n3 is leaving" in read_text(cluster[1].log), "every member logs the change")
 
 
-def a_wiped_node_that_was_leaving_gets_one_advice(cluster):
+def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
     remove_data(cluster[2].directory)
     advice = alerts(cluster[0])["member_down"]
-    check("ringfort remove n3" in advice and "start it" not in advice, f"the advice of status: {advice}")
+    check("start it" in advice, f"the advice of status: {advice}")
     status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
                             cluster[2].directory, "--client-listen", "off", "--peer-listen",
-                            f"127.0.0.1:{cluster[2].peer_port}"])
-    check(status == 1 and "ringfort remove" in said, f"the advice of the refused node: {said}")
-    run(verb(cluster[0], "remove", "n3"))
+                            f"127.0.0.1:{cluster[2].peer_port}"], 90)
+    check(status == 0 and "has left the cluster" in said, f"n3 joins, finishes its handoff and stops: {said}")
     wait_until(lambda: set(alerts(cluster[0])) == {"too_few_members"}, lambda: f"one alert: {alerts(cluster[0])}")
 
 
@@ -129,7 +128,7 @@ def run_all():
         return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
                            a_paused_node_is_not_ready_before_it_has_compared_itself, a_lost_quorum_shows_everywhere,
                            changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
-                           a_wiped_node_that_was_leaving_gets_one_advice], cluster)
+                           a_wiped_node_that_was_leaving_can_start_as_advised], cluster)
 
 
 main(run_all)
