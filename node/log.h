@@ -31,7 +31,8 @@ struct log {
 };
 
 void log_init(struct log *log, const struct options *options);
-/* Write one line; control characters become '?', what is longer than LOG_LINE_MAX is cut. */
+/* Write one line; control characters and invalid UTF-8 become '?', and text beyond LOG_LINE_MAX is
+ * cut. */
 void log_line(struct log *log, enum log_level level, const char *format, ...) PRINTF_LIKE(3, 4);
 /* As log_line, for a change of state: it is written at once, even when the same words were written
  * less than a second ago, since what was true in between would not be seen otherwise. */

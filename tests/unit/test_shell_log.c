@@ -83,6 +83,15 @@ TEST(a_log_that_nobody_reads_holds_up_nothing)
     ck_assert_uint_eq(end("lines are missing here: nobody read the log"), 1);
 }
 
-UNIT_MAIN(the_same_words_within_a_second_are_counted,
+TEST(control_characters_and_invalid_utf8_are_replaced)
+{
+    begin(LOG_INFO);
+    log_line(&log_out, LOG_INFO, "%s",
+             "<\n\033|\xc2\x9b|\xe2\x80\xa8|\xff\xc0\x8a|\xc3\xa9|\xe2\x82");
+    ck_assert_uint_eq(end("<?\?|?\?|?\?\?|?\?\?|\xc3\xa9|?\?\n"), 1);
+}
+
+UNIT_MAIN(control_characters_and_invalid_utf8_are_replaced,
+          the_same_words_within_a_second_are_counted,
           a_change_of_state_is_written_at_once_however_often,
           a_level_that_is_not_wanted_is_not_written, a_log_that_nobody_reads_holds_up_nothing)
