@@ -40,6 +40,19 @@ bool bytes_equal_nocase(struct bytes a, const char *text)
     return text[a.size] == '\0';
 }
 
+bool bytes_is_alphanumeric(struct bytes text, const char *more)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        bool is_letter = (byte | 0x20) >= 'a' && (byte | 0x20) <= 'z';
+        bool is_digit = byte >= '0' && byte <= '9';
+        if (!is_letter && !is_digit && (byte == 0 || strchr(more, byte) == NULL)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool bytes_word_is(struct bytes a, const char *text)
 {
     const uint8_t *end = a.size == 0 ? NULL : memchr(a.data, 0, a.size);

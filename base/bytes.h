@@ -25,6 +25,10 @@ int bytes_compare(struct bytes a, struct bytes b);
 bool bytes_equal_nocase(struct bytes a, const char *text);
 /* The same, but `a` ends before its first zero byte: so Redis reads the words of options. */
 bool bytes_word_is(struct bytes a, const char *text);
+/* Return whether `text` consists of ASCII letters, digits and characters of `more`; empty text
+ * does.
+ */
+bool bytes_is_alphanumeric(struct bytes text, const char *more);
 /* Parse a decimal int64 exactly as Redis's string2ll: optional '-', no '+', no leading zeros, no
  * spaces, whole input. Return false and leave *out alone when it is none. */
 bool bytes_to_i64(struct bytes text, int64_t *out);

@@ -7,10 +7,18 @@
 
 enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CONTEXT_TOKEN_MAX * 2 };
 
-static struct context_binding binding_of(const struct view *view, struct bytes key)
+struct context_binding command_binding(struct clients *clients, struct bytes key)
 {
+    const struct view *view = clients_view(clients);
+    const struct clients_io *io = &clients->io;
+    uint64_t hlc = io->quorum != NULL ? quorum_hlc(io->quorum(io->context)) : 0;
+
     return (struct context_binding){
-        .cluster_id = view->cluster_id, .context_key = view->context_key, .key = key};
+        .cluster_id = view->cluster_id,
+        .context_key = view->context_key,
+        .key = key,
+        .timestamp_max = context_timestamp_max(hlc, clients->now.wall_ms),
+    };
 }
 
 /* ---- Showing versions ---- */
@@ -54,7 +62,7 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
     ASSERT(part == 0);
     if (command_outcome(&reply, result, false)) {
         struct bytes key = {call->reply_key, call->reply_key_size};
-        struct context_binding binding = binding_of(clients_view(clients), key);
+        struct context_binding binding = command_binding(clients, key);
         struct buf token;
         buf_init(&token, TEXT_SIZE_MAX);
         context_encode(&binding, result->context, result->context_count, &clients->arena, &token);
@@ -123,7 +131,7 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
     if (token.data == NULL) {
         return true;
     }
-    struct context_binding binding = binding_of(clients_view(in->clients), in->key);
+    struct context_binding binding = command_binding(in->clients, in->key);
     struct seen_dot *dots = NULL;
     enum context_result result =
         context_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);

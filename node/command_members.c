@@ -1,4 +1,5 @@
 #include "node/command.h"
+#include "node/secret.h"
 
 #include <string.h>
 
@@ -7,11 +8,17 @@
  * on and done behind the reply; whoever asked asks again until it is, as the verbs of `ringfort`
  * do. */
 
+/* Copy a name, rack or address to `out`. Return false after replying with an error. */
 static bool text_fits(struct invocation *in, struct bytes text, char *out, size_t size,
-                      const char *what)
+                      const char *what, const char *characters)
 {
-    if (text.size >= size || (text.size > 0 && memchr(text.data, '\0', text.size) != NULL)) {
+    if (text.size >= size) {
         reply_error_printf(&in->reply, "ERR %s is too long", what);
+        return false;
+    }
+    if (!bytes_is_alphanumeric(text, characters)) {
+        reply_error_printf(&in->reply, "ERR %s may contain only letters, digits and any of %s",
+                           what, characters);
         return false;
     }
     memcpy(out, text.data, text.size);
@@ -72,28 +79,41 @@ enum run run_rf_join(struct invocation *in)
     char host[128];
     uint16_t port;
 
-    if (!text_fits(in, in->argv[1], member->ring.name, sizeof(member->ring.name), "the name") ||
-        !text_fits(in, in->argv[2], member->address, sizeof(member->address), "the address") ||
-        !text_fits(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack") ||
+    if (!text_fits(in, in->argv[1], member->ring.name, sizeof(member->ring.name), "the name",
+                   CONFIGURATION_NAME_CHARACTERS) ||
+        !text_fits(in, in->argv[2], member->address, sizeof(member->address), "the address",
+                   CONFIGURATION_ADDRESS_CHARACTERS) ||
+        !text_fits(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
+                   CONFIGURATION_RACK_CHARACTERS) ||
         !command_i64(in, in->argv[4], &weight)) {
         return RUN_REPLIED;
     }
-    if (!options_is_name(member->ring.name, "._-") ||
-        !options_address(member->address, host, &port) || weight < 1 || weight > RING_WEIGHT_MAX) {
+    if (member->ring.name[0] == '\0' || !options_address(member->address, host, &port) ||
+        weight < 1 || weight > RING_WEIGHT_MAX) {
         reply_error(&in->reply, "ERR RF.JOIN needs a node-name, the host:port of its peer port, a "
                                 "rack and a weight from 1 to 1000");
         return RUN_REPLIED;
     }
     member->ring.weight = (unsigned)weight;
     bool replaces = in->argc > 6 && bytes_equal_nocase(in->argv[5], "replace");
-    if (replaces &&
-        !text_fits(in, in->argv[6], wish.replaces, sizeof(wish.replaces), "the other name")) {
+    if (replaces && !text_fits(in, in->argv[6], wish.replaces, sizeof(wish.replaces),
+                               "the other name", CONFIGURATION_NAME_CHARACTERS)) {
         return RUN_REPLIED;
     }
     unsigned words = replaces ? 7 : 5;
+    struct bytes proof = {NULL, 0};
+    if (in->argc > words + 1 && bytes_equal_nocase(in->argv[words], "proof")) {
+        proof = in->argv[words + 1];
+        words += 2;
+    }
+    bool plans = in->argc > words && bytes_equal_nocase(in->argv[words], "plan");
+    if (!plans && !secret_verify_join(in->clients->options, &wish, proof)) {
+        reply_error(&in->reply, "ERR the joining node does not know the cluster's secret: start "
+                                "'ringfort join' with the same secret-file as the members");
+        return RUN_REPLIED;
+    }
     int64_t room = 0;
-    if (in->argc == words + 2 && bytes_equal_nocase(in->argv[words], "plan") &&
-        !command_i64(in, in->argv[words + 1], &room)) {
+    if (in->argc == words + 2 && plans && !command_i64(in, in->argv[words + 1], &room)) {
         return RUN_REPLIED;
     }
     wish.room = (uint64_t)MAX(room, (int64_t)0);
@@ -135,7 +155,7 @@ static enum run leave(struct invocation *in, enum change_kind kind)
     struct change_wish wish = {.kind = kind};
 
     if (!text_fits(in, in->argv[1], wish.member.ring.name, sizeof(wish.member.ring.name),
-                   "the name")) {
+                   "the name", CONFIGURATION_NAME_CHARACTERS)) {
         return RUN_REPLIED;
     }
     wish.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
@@ -174,7 +194,8 @@ static bool take_weight(struct invocation *in, unsigned at, struct change_wish *
     char name[64];
     int64_t weight;
 
-    if (!text_fits(in, in->argv[at], name, sizeof(name), "the name") ||
+    if (!text_fits(in, in->argv[at], name, sizeof(name), "the name",
+                   CONFIGURATION_NAME_CHARACTERS) ||
         !command_i64(in, in->argv[at + 1], &weight)) {
         return false;
     }

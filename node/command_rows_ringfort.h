@@ -39,7 +39,7 @@
     {"rf.join", -5, ALONE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Adds a node to the cluster. Returns null until the change is agreed; retry then.",
      "node:string address:string rack:string weight:integer [REPLACE=other-node:string] "
-     "[=plan:PLAN]", run_rf_join, 0},
+     "[PROOF=proof:string] [=plan:PLAN]", run_rf_join, 0},
     {"rf.leave", -2, ALONE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Makes a node hand off its partitions and leave the cluster.",
      "node:string [=force:FORCE] [how<=plan:PLAN|=follow:FOLLOW>]", run_rf_leave, 0},

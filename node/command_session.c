@@ -151,6 +151,8 @@ static const char *words_of(enum context_result result)
         return "that is the context of a key, not a session";
     case CONTEXT_FORGED:
         return "the session was not made by this cluster";
+    case CONTEXT_AHEAD:
+        return "the session is far ahead of this node's clock";
     case CONTEXT_OK:
     case CONTEXT_DAMAGED:
         break;
@@ -161,10 +163,8 @@ static const char *words_of(enum context_result result)
 /* RF.SESSION begins one, if need be, and gives its token; RF.SESSION token goes on with one. */
 enum run run_rf_session(struct invocation *in)
 {
-    const struct view *view = clients_view(in->clients);
     struct session *session = in->session;
-    struct context_binding cluster = {.cluster_id = view->cluster_id,
-                                      .context_key = view->context_key};
+    struct context_binding cluster = command_binding(in->clients, (struct bytes){NULL, 0});
     struct seen seen = {.count = 0};
 
     if (in->argc > 2) {

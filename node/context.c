@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/timestamp.h"
 
 #include <string.h>
 
@@ -13,6 +14,7 @@ enum {
     CLUSTER_ID_SIZE = 16,
     GROUP_SIZE_MIN = 8 + 1 + 2, /* An actor with one dot. */
     COUNT_SIZE = 2,             /* Of actors. */
+    AHEAD_MS = 3600 * 1000,
     RAW_SIZE_MAX = CONTEXT_TOKEN_MAX / 4 * 3,
 };
 
@@ -85,6 +87,20 @@ static struct seen_dot *sorted(const struct seen_dot *dots, uint32_t count, stru
         copy[at] = dot;
     }
     return copy;
+}
+
+/* Remove repeated dots, which a faulty replica may report, from a sorted array. Return how many
+ * remain. */
+static uint32_t remove_repeats(struct seen_dot *dots, uint32_t count)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (kept == 0 || dot_compare(dots[kept - 1].dot, dots[i].dot) != 0) {
+            dots[kept++] = dots[i];
+        }
+    }
+    return kept;
 }
 
 static size_t varint_size(uint64_t value)
@@ -181,13 +197,14 @@ void context_encode(const struct context_binding *binding, const struct seen_dot
 {
     dots = newest_first(dots, count, arena);
     count = fitting(dots, count);
-    const struct seen_dot *in_order = sorted(dots, count, arena);
+    struct seen_dot *in_order = sorted(dots, count, arena);
+    count = remove_repeats(in_order, count);
     uint64_t newest = 0;
     uint8_t mac[MAC_SIZE];
     struct buf raw;
 
     for (uint32_t i = 0; i < count; i++) {
-        newest = MAX(newest, dots[i].timestamp);
+        newest = MAX(newest, in_order[i].timestamp);
     }
     buf_init(&raw, RAW_SIZE_MAX);
     buf_put_u8(&raw, FORMAT);
@@ -204,6 +221,14 @@ void context_encode(const struct context_binding *binding, const struct seen_dot
 
 /* ---- Reading ---- */
 
+uint64_t context_timestamp_max(uint64_t hlc, int64_t wall_ms)
+{
+    uint64_t limit = timestamp_limit(wall_ms);
+    uint64_t now_ms = MAX(hlc >> 16, (uint64_t)MAX(wall_ms, (int64_t)0));
+
+    return MIN(now_ms + AHEAD_MS, limit >> 16) << 16;
+}
+
 /* Dots of one actor. */
 static bool get_group(struct reader *in, uint64_t newest, struct seen_dot *dots, uint32_t *count,
                       uint32_t count_max)
@@ -219,7 +244,7 @@ static bool get_group(struct reader *in, uint64_t newest, struct seen_dot *dots,
     for (uint64_t i = 0; i < size; i++) {
         uint64_t step = reader_varint(in);
         uint64_t age = reader_varint(in);
-        if (in->failed || step == 0 || step > UINT64_MAX - counter || age > newest) {
+        if (in->failed || step == 0 || step > CLOCK_COUNTER_MAX - counter || age > newest) {
             return false;
         }
         counter += step;
@@ -283,6 +308,9 @@ enum context_result context_decode(const struct context_binding *binding, struct
         !MUTANT(context_unchecked)) {
         return CONTEXT_FORGED;
     }
+    if (be64_at(body.data + HEADER_SIZE - 8) > binding->timestamp_max) {
+        return CONTEXT_AHEAD;
+    }
     return get_dots(body, arena, dots, count) ? CONTEXT_OK : CONTEXT_DAMAGED;
 }
 
@@ -299,6 +327,8 @@ const char *context_text(enum context_result result)
         return "the context is of another key: use the one that RF.GET of this key gave";
     case CONTEXT_FORGED:
         return "the context was not made by this cluster: read the key with RF.GET";
+    case CONTEXT_AHEAD:
+        return "the context is far ahead of this node's clock: read the key with RF.GET";
     }
     return "";
 }

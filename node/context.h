@@ -23,6 +23,7 @@ struct context_binding {
     const uint8_t *cluster_id;  /* 16 bytes */
     const uint8_t *context_key; /* 16 bytes */
     struct bytes key;           /* Its stored name. */
+    uint64_t timestamp_max;     /* Decoding refuses a token with a higher timestamp. */
 };
 
 enum context_result {
@@ -31,10 +32,15 @@ enum context_result {
     CONTEXT_FOREIGN,   /* Of another cluster. */
     CONTEXT_OTHER_KEY, /* Of another key. */
     CONTEXT_FORGED,    /* Well-formed, but nobody of this cluster made it. */
+    CONTEXT_AHEAD,     /* Signed, but with a timestamp above `timestamp_max`. */
 };
 
-/* Append the token of `dots`, in any order, or of the newest of them, to `out`: at most
- * CONTEXT_TOKEN_MAX bytes. */
+/* Return the highest timestamp that a token may carry at a node whose hybrid clock is `hlc` and
+ * whose wall clock shows `wall_ms` (unix ms). Members exchange hybrid clocks every second, so a
+ * genuine token is barely ahead of both; the limit allows an hour. */
+uint64_t context_timestamp_max(uint64_t hlc, int64_t wall_ms);
+/* Append the token of `dots`, in any order and possibly repeated, or of the newest of them, to
+ * `out`: at most CONTEXT_TOKEN_MAX bytes. */
 void context_encode(const struct context_binding *binding, const struct seen_dot *dots,
                     uint32_t count, struct arena *arena, struct buf *out);
 /* Read a token back: dots by dot, from `arena`; both out-parameters are untouched on failure. */

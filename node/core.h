@@ -31,8 +31,10 @@
 #include "gossip/gossip.h"
 #include "node/clients.h"
 #include "node/node.h"
+#include "node/secret.h"
 #include "node/wire.h"
 #include "quorum/quorum.h"
+#include "quorum/timestamp.h"
 #include "ring/change.h"
 #include "ring/paxos.h"
 #include "ring/place.h"
@@ -78,7 +80,8 @@ struct connection {
     char listens[128];  /* Where it listens for members, as it says. */
     struct buf in, out; /* `out` collects the sends of one step. */
     struct buf own_hello, in_hello; /* Until the proofs have been exchanged. */
-    uint8_t nonce[16], their_nonce[16], expected[32], accepted[32];
+    uint8_t nonce[16], their_nonce[16];
+    enum secret secret; /* The secret that made the peer's proof. */
     uint64_t opened_ns, heard_ns, sent_ns;
     /* Bytes of WIRE_PUBLISH: sent, of those taken in there; taken in here, and told of. */
     uint64_t published, published_taken, heard_published, told_published;
@@ -90,6 +93,11 @@ struct connection {
     uint64_t full_ns;             /* Messages wait for it since then; 0: none does. */
     bool stuck;                   /* It has taken in none for long: none waits any more. */
     char address[64], own_ip[48]; /* Of the other end; of this one, "" while of no use. */
+};
+
+struct refusal_limit {
+    uint64_t until_ns; /* The end of the current period. */
+    unsigned count;    /* Refused connections that were logged in that period. */
 };
 
 /* What we were told by, and so must be found again at, another member. */
@@ -282,7 +290,8 @@ struct node {
     uint16_t self;
     uint8_t id[NODE_ID_SIZE];
     uint8_t cluster_id[16];
-    uint8_t context_key[16];
+    uint8_t context_key[16];  /* Signs contexts and session tokens; see core_form.c. */
+    bool context_key_unsaved; /* The store was formed without one. */
     uint8_t genesis[16];
     enum phase phase;
     bool clean;       /* The last stop left its mark. */
@@ -343,6 +352,7 @@ struct node {
     struct large large;
     struct list shares; /* Of this step's effects. */
     uint64_t strangers; /* Connections refused before or at their hello. */
+    struct refusal_limit refusals, refusals_unauthenticated;
 };
 
 /* -- core_io.c */
@@ -418,6 +428,12 @@ void load_configuration(struct node *node, struct bytes configuration);
 /* -- core_form.c */
 /* The identity of a cluster before it has an id: what all members must have been told alike. */
 void form_genesis(const struct node *node, uint8_t out[16]);
+/* Draw a token-signing key. The key of a cluster that already exists replaces it. */
+void form_draw_key(struct node *node);
+/* Load the record "cluster". Return false if it was written for other options. */
+MUST_CHECK bool form_load(struct node *node, struct bytes record);
+/* Add the token-signing key to a record "cluster" that was written without one. */
+void form_save_key(struct node *node);
 /* A member was heard, or has ended: forming may go on, and so may this node's start. */
 void form_step(struct node *node);
 void form_on_form(struct node *node, struct connection *connection, const struct frame *frame);
@@ -551,12 +567,6 @@ void publish_release(struct node *node);
 /* `late_ns`: so long this process stood still. */
 void publish_on_timer(struct node *node, uint64_t late_ns);
 
-/* -- core_hello.c */
-void hello_send(struct node *node, struct connection *connection);
-void hello_on_hello(struct node *node, struct connection *connection, struct bytes body);
-void hello_on_proof(struct node *node, struct connection *connection, struct bytes body);
-void hello_on_refused(struct node *node, struct connection *connection, struct bytes words);
-
 /* -- core_gone.c */
 /* This member, of a lower index, should have dialed us long ago: see what it says. */
 bool gone_knocks(const struct node *node, uint16_t index);
@@ -577,7 +587,7 @@ void known_listen(struct node *node);
 /* Whether to listen for them before this node makes a store of its own. */
 bool known_waits(const struct node *node);
 /* Somebody knocks at our peer port: wait for its hello. */
-void known_on_datagram(struct node *node);
+void known_on_datagram(struct node *node, struct bytes bytes);
 /* This node has only just begun: members of a cluster that it does not know may be its own. */
 bool known_may_be(const struct node *node);
 /* The member with this name, connected from `peer`, is of such a cluster; it serves clients at
@@ -650,15 +660,6 @@ void retire_on_timer(struct node *node);
 void operator_on_port(struct node *node, enum err err);
 /* A client wants this change, and asks again until it is seen. */
 void operator_change(struct node *node, const struct change_wish *wish, struct change_result *out);
-/* -- core_hello.c */
-/* How others reach our peer port. */
-const char *hello_address(const struct node *node);
-/* This is our end of a connection; NULL: unknown. */
-void hello_note_own(struct connection *connection, const char *address);
-/* The address in digits of our cluster face, for clients that do not resolve its name: the one that
- * it listens on, else `own_ip`, where connections with members end here. "": it is not known. */
-void hello_cluster_ip(const struct node *node, const char own_ip[48], char out[48]);
-
 /* -- core_wall.c */
 /* By our own clock, or most members' where that is far; never earlier than it was for anybody. */
 int64_t wall_now_ms(struct node *node, const struct event *event);

@@ -2,8 +2,15 @@
  *
  * The first member by name, when all members are connected and empty, draws the cluster id; all
  * store it with all node ids; then all serve. Whoever knows the cluster tells those who do not: so
- * an initial member that has lost its directory gets its identity back. */
+ * an initial member that has lost its directory gets its identity back.
+ *
+ * The key that signs contexts and session tokens takes the same path. The first member draws it,
+ * FORM carries it encrypted, and every member stores it. The key does not depend on the secret, so
+ * tokens outlive a rotation of the secret. The stored record "cluster" is:
+ *
+ *     cluster id | genesis | phase u8, with RECORD_HAS_KEY | key, 16 bytes | node ids */
 #include "node/core.h"
+#include "node/core_hello.h"
 
 #include "base/hash.h"
 #include "base/mutant.h"
@@ -12,7 +19,15 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { FORM_BODY_CLUSTER = 1, FORM_BODY_GENESIS = 2, FORM_BODY_IDS = 3, FORM_BODY_EPOCHS = 4 };
+enum {
+    FORM_BODY_CLUSTER = 1,
+    FORM_BODY_GENESIS = 2,
+    FORM_BODY_IDS = 3,
+    FORM_BODY_EPOCHS = 4,
+    FORM_BODY_KEY = 5
+};
+
+enum { RECORD_HAS_KEY = 0x80 };
 
 void form_genesis(const struct node *node, uint8_t out[16])
 {
@@ -30,21 +45,76 @@ void form_genesis(const struct node *node, uint8_t out[16])
     buf_release(&text);
 }
 
-/* Make the cluster's identity and our phase durable; it counts once it is. */
-static void form_store(struct node *node, enum phase phase)
+void form_draw_key(struct node *node)
+{
+    uint8_t mac[SECRET_MAC_SIZE];
+
+    /* node_random is not suitable: its output predicts its state, and node ids show that output. */
+    hash_hmac_sha256((struct bytes){node->seed, sizeof(node->seed)}, BYTES_LITERAL("token key"),
+                     mac);
+    memcpy(node->context_key, mac, sizeof(node->context_key));
+}
+
+bool form_load(struct node *node, struct bytes record)
+{
+    struct reader in = reader_of(record);
+    struct bytes cluster_id = reader_bytes(&in, 16);
+    struct bytes genesis = reader_bytes(&in, 16);
+    uint8_t flags = reader_u8(&in);
+    struct bytes key = reader_bytes(&in, (flags & RECORD_HAS_KEY) != 0 ? 16 : 0);
+    bool agreed = node->topology.known.number > 1; /* It names the members; some may be newer. */
+    uint8_t mac[SECRET_MAC_SIZE];
+
+    if (in.failed || memcmp(genesis.data, node->genesis, 16) != 0 ||
+        (!agreed && reader_left(&in) != (size_t)node->members_count * NODE_ID_SIZE)) {
+        return false;
+    }
+    memcpy(node->cluster_id, cluster_id.data, 16);
+    node->phase = (flags & ~RECORD_HAS_KEY) == PHASE_SERVING ? PHASE_SERVING : PHASE_STORED;
+    for (unsigned i = 0; i < node->members_count && !agreed; i++) {
+        memcpy(node->members[i].id, reader_bytes(&in, NODE_ID_SIZE).data, NODE_ID_SIZE);
+        node->members[i].id_known = node->members[i].id_durable = true;
+    }
+    node->context_key_unsaved = key.size == 0;
+    if (key.size > 0) {
+        memcpy(node->context_key, key.data, key.size);
+    } else if (node->members_count > 1) {
+        /* Members of a cluster that was formed without a key must all arrive at the same one. */
+        secret_sign(&node->options, SECRET_OWN, "token key", cluster_id, mac);
+        memcpy(node->context_key, mac, sizeof(node->context_key));
+    }
+    return true;
+}
+
+static void put_record(struct node *node, enum phase phase)
 {
     struct buf value;
 
     buf_init(&value, SIZE_MAX);
     buf_put(&value, node->cluster_id, 16);
     buf_put(&value, node->genesis, 16);
-    buf_put_u8(&value, (uint8_t)phase);
+    buf_put_u8(&value, (uint8_t)((unsigned)phase | RECORD_HAS_KEY));
+    buf_put(&value, node->context_key, sizeof(node->context_key));
     for (unsigned i = 0; i < node->members_count; i++) {
         ASSERT(node->members[i].id_known);
         buf_put(&value, node->members[i].id, NODE_ID_SIZE);
     }
     meta_put(node, BYTES_LITERAL("cluster"), value.data, value.size);
     buf_release(&value);
+}
+
+void form_save_key(struct node *node)
+{
+    if (node->context_key_unsaved && node->phase >= PHASE_STORED) {
+        put_record(node, node->phase);
+    }
+    node->context_key_unsaved = false;
+}
+
+/* Make the cluster's identity and our phase durable; it counts once it is. */
+static void form_store(struct node *node, enum phase phase)
+{
+    put_record(node, phase);
     node->form_sequence = quorum_sequence(node->quorum);
     node->form_phase = phase;
     memory_formed(node);
@@ -52,10 +122,15 @@ static void form_store(struct node *node, enum phase phase)
 
 static void form_send(struct node *node, struct connection *connection)
 {
+    uint8_t key[sizeof(node->context_key)];
     struct buf body;
 
+    memcpy(key, node->context_key, sizeof(key));
+    hello_mask_key(node, connection, true /* sends */, key);
     buf_init(&body, SIZE_MAX);
-    pack_map(&body, 4);
+    pack_map(&body, 5);
+    pack_u64(&body, FORM_BODY_KEY);
+    pack_bin(&body, (struct bytes){key, sizeof(key)});
     pack_u64(&body, FORM_BODY_CLUSTER);
     pack_bin(&body, (struct bytes){node->cluster_id, 16});
     pack_u64(&body, FORM_BODY_GENESIS);
@@ -77,7 +152,7 @@ static void form_send(struct node *node, struct connection *connection)
 
 /* What a FORM says. */
 struct form {
-    struct bytes cluster, genesis, *ids;
+    struct bytes cluster, genesis, key, *ids;
     uint64_t *epochs;
     uint32_t ids_count;
 };
@@ -98,6 +173,8 @@ static bool get_form(struct node *node, const struct frame *frame, struct form *
             form->cluster = unpack_bin(&in);
         } else if (field == FORM_BODY_GENESIS) {
             form->genesis = unpack_bin(&in);
+        } else if (field == FORM_BODY_KEY) {
+            form->key = unpack_bin(&in);
         } else if (field == FORM_BODY_IDS || field == FORM_BODY_EPOCHS) {
             count = unpack_array(&in);
             in.failed = in.failed || count != node->members_count;
@@ -114,7 +191,8 @@ static bool get_form(struct node *node, const struct frame *frame, struct form *
             }
         }
     }
-    return unpack_done(&in) && form->cluster.size == 16 && form->ids_count == node->members_count &&
+    return unpack_done(&in) && form->cluster.size == 16 && form->key.size == 16 &&
+           form->ids_count == node->members_count &&
            bytes_equal(form->genesis, (struct bytes){node->genesis, 16});
 }
 
@@ -166,6 +244,8 @@ void form_on_form(struct node *node, struct connection *connection, const struct
     }
     bool known = memcmp(node->id, form.ids[node->self].data, NODE_ID_SIZE) == 0;
     memcpy(node->cluster_id, form.cluster.data, 16);
+    memcpy(node->context_key, form.key.data, sizeof(node->context_key));
+    hello_mask_key(node, connection, false /* sends */, node->context_key);
     for (unsigned i = 0; i < node->members_count; i++) {
         memcpy(node->members[i].id, form.ids[i].data, NODE_ID_SIZE);
         node->members[i].id_known = true;
@@ -239,13 +319,10 @@ static unsigned place_among_members(const struct node *node, unsigned *count)
 
 static void serve(struct node *node)
 {
-    uint8_t mac[32];
     unsigned count;
     unsigned place = place_among_members(node, &count);
 
     node->state = NODE_SERVING;
-    hash_hmac_sha256((struct bytes){node->cluster_id, 16}, BYTES_LITERAL("ringfort context"), mac);
-    memcpy(node->context_key, mac, sizeof(node->context_key));
     node->view_dirty = true;
     quorum_serve(node->quorum, node->now);
     node_log(node, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",

@@ -3,6 +3,7 @@
  * Before a connection is established it may say hello, and little else; afterwards a malformed
  * frame ends it. */
 #include "node/core.h"
+#include "node/core_hello.h"
 #include "node/core_listeners.h"
 
 static void on_phase(struct node *node, struct connection *connection, uint16_t flags)
@@ -63,6 +64,12 @@ static bool inbox_add(struct node *node, uint16_t member, const struct frame *fr
     if (wire_get_message(frame, &node->step, message) != OK) {
         return false;
     }
+    if (message_timestamp_max(message) > timestamp_limit(node->now.wall_ms)) {
+        node_log(node, LOG_WARNING,
+                 "%s sent a timestamp more than %d years ahead of this node's clock",
+                 node->members[member].ring.name, TIMESTAMP_AHEAD_YEARS);
+        return false;
+    }
     if (++node->inbox_count == ARRAY_COUNT(node->inbox)) {
         inbox_empty(node, member);
     }
@@ -73,6 +80,14 @@ static void on_unsupported(struct node *node, const struct connection *connectio
 {
     if (!listeners_on_unsupported(node, connection, number)) {
         quorum_on_unsupported(node->quorum, connection->member);
+    }
+}
+
+/* A clock that is far ahead is ignored here, so that PING and PONG can still tell the time. */
+static void hear_clock(struct node *node, const struct frame *frame)
+{
+    if (frame->hlc <= timestamp_limit(node->now.wall_ms)) {
+        quorum_hear_hlc(node->quorum, frame->hlc);
     }
 }
 
@@ -87,7 +102,7 @@ static bool on_member_frame(struct node *node, struct connection *connection,
         return true;
     }
     inbox_empty(node, connection->member);
-    quorum_hear_hlc(node->quorum, frame->hlc);
+    hear_clock(node, frame);
     switch (frame->type) {
     case WIRE_PING:
         on_phase(node, connection, frame->flags);
@@ -159,7 +174,7 @@ static bool on_frame(struct node *node, struct connection *connection, const str
         if (connection->established) {
             inbox_empty(node, connection->member); /* What it said before still counts. */
         }
-        hello_on_refused(node, connection, frame->body);
+        hello_on_refused(node, connection, frame);
         return false;
     }
     if (connection->held) {
@@ -170,7 +185,7 @@ static bool on_frame(struct node *node, struct connection *connection, const str
         return on_member_frame(node, connection, frame) && peers_find(node, id) != NULL;
     }
     if (frame->type == WIRE_HELLO) {
-        hello_on_hello(node, connection, frame->body);
+        hello_on_hello(node, connection, frame);
     } else if (frame->type == WIRE_PROOF) {
         hello_on_proof(node, connection, frame->body);
     } else {

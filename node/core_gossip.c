@@ -5,6 +5,7 @@
  * finds changes neither routing nor ownership: a request asks the peers that are live by our own
  * connection to them (core_peers.c), and gossip adds who is really dead, and on whose word. */
 #include "node/core.h"
+#include "node/core_hello.h"
 
 #include <string.h>
 
@@ -251,7 +252,7 @@ void detect_on_datagram(struct node *node, const struct event *event)
     if (node->gossip != NULL) {
         gossip_on_datagram(node->gossip, node->now.ns, event->address, event->bytes);
     } else {
-        known_on_datagram(node);
+        known_on_datagram(node, event->bytes);
     }
 }
 

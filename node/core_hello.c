@@ -1,17 +1,31 @@
 /* node/core_hello.c - how two members come to know each other.
  *
- * Both say hello with a nonce; both prove with HMAC-SHA256(secret, role | dialer's nonce |
- * acceptor's nonce | own hello) that they know the secret. Until then a connection may send a few
- * hundred bytes and changes nothing. */
+ * Both sides send a HELLO with a nonce, then prove that they know the secret with the MAC of
+ * role | dialer's nonce | acceptor's nonce | own HELLO (node/secret.h). Until then a connection may
+ * send a few hundred bytes and changes nothing.
+ *
+ * HELLO and REFUSED frames also carry a short MAC, the tag, in their `request` field. A peer whose
+ * HELLO has no valid tag receives one fixed refusal and nothing else. A tag can be replayed, so
+ * only the proof establishes a connection. */
+#include "node/core_hello.h"
 #include "node/core.h"
 
 #include "base/coverage.h"
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/pack.h"
+#include "node/secret.h"
 
 #include <stdio.h>
 #include <string.h>
+
+enum {
+    TAG_SIZE = 8,
+    REFUSALS_LOGGED_MAX = 10, /* In each period. */
+    REFUSALS_PERIOD_MS = 60000,
+};
+
+static const char WRONG_SECRET[] = "it does not know the secret (secret-file differs)";
 
 enum hello_field {
     HELLO_CLUSTER_NAME = 1,
@@ -94,6 +108,58 @@ void hello_cluster_ip(const struct node *node, const char own_ip[48], char out[4
     memcpy(out, ip, strlen(ip) + 1);
 }
 
+static uint64_t tag_of(const struct node *node, const char *label, struct bytes text)
+{
+    uint8_t mac[SECRET_MAC_SIZE];
+
+    secret_sign(&node->options, SECRET_OWN, label, text, mac);
+    return be64_at(mac);
+}
+
+static bool tag_is_valid(const struct node *node, const char *label, struct bytes text,
+                         uint64_t tag)
+{
+    uint8_t mac[TAG_SIZE];
+
+    be64_set(mac, tag);
+    return secret_verify(&node->options, label, text, (struct bytes){mac, sizeof(mac)}) !=
+           SECRET_UNKNOWN;
+}
+
+/* Return a nonce followed by `rest`, in the step arena. */
+static struct bytes after_nonce(struct node *node, const uint8_t nonce[16], struct bytes rest)
+{
+    uint8_t *text = arena_alloc(&node->step, 16 + rest.size);
+
+    memcpy(text, nonce, 16);
+    if (rest.size > 0) {
+        memcpy(text + 16, rest.data, rest.size);
+    }
+    return (struct bytes){text, 16 + rest.size};
+}
+
+/* Return the dialer's nonce, the acceptor's nonce and `rest`, in the step arena. */
+static struct bytes after_nonces(struct node *node, const struct connection *connection,
+                                 struct bytes rest)
+{
+    const uint8_t *dialer = connection->dialed ? connection->nonce : connection->their_nonce;
+    const uint8_t *acceptor = connection->dialed ? connection->their_nonce : connection->nonce;
+
+    return after_nonce(node, dialer, after_nonce(node, acceptor, rest));
+}
+
+/* The node's generator is predictable from its output, so a nonce is a keyed hash of that output.
+ */
+static void draw_nonce(struct node *node, uint8_t nonce[16])
+{
+    uint8_t mac[SECRET_MAC_SIZE];
+
+    node_random(node, nonce, 16);
+    hash_hmac_sha256((struct bytes){node->seed, sizeof(node->seed)}, (struct bytes){nonce, 16},
+                     mac);
+    memcpy(nonce, mac, 16);
+}
+
 void hello_send(struct node *node, struct connection *connection)
 {
     struct buf *body = &connection->own_hello;
@@ -101,7 +167,7 @@ void hello_send(struct node *node, struct connection *connection)
     bool known = node->phase >= PHASE_STORED && !connection->anew;
 
     buf_clear(body);
-    node_random(node, connection->nonce, sizeof(connection->nonce));
+    draw_nonce(node, connection->nonce);
     hello_cluster_ip(node, connection->own_ip, cluster_ip);
     pack_map(body, 21);
     pack_text(body, HELLO_CLUSTER_NAME, node->options.cluster_name);
@@ -129,7 +195,8 @@ void hello_send(struct node *node, struct connection *connection)
     pack_number(body, HELLO_RECOVERED, node->memory.recovered);
     pack_number(body, HELLO_DURABLE, memory_durable(node));
     pack_text(body, HELLO_CLUSTER_IP, cluster_ip);
-    peers_send_frame(node, connection, WIRE_HELLO, buf_bytes(body));
+    peers_send_request(node, connection, WIRE_HELLO, tag_of(node, "hello", buf_bytes(body)),
+                       buf_bytes(body));
     connection->hello_sent = true;
 }
 
@@ -155,6 +222,20 @@ static void get_number(struct unpack *in, uint64_t field, struct hello *hello)
     } else {
         unpack_skip(in);
     }
+}
+
+/* The texts of a HELLO are stored, logged and shown to clients. */
+static bool texts_are_valid(const struct hello *hello)
+{
+    bool valid = bytes_is_alphanumeric(hello->cluster_name, CONFIGURATION_NAME_CHARACTERS) &&
+                 bytes_is_alphanumeric(hello->node_name, CONFIGURATION_NAME_CHARACTERS) &&
+                 bytes_is_alphanumeric(hello->cluster_ip, CONFIGURATION_ADDRESS_CHARACTERS);
+
+    for (size_t i = 0; i < ARRAY_COUNT(hello->advertise); i++) {
+        valid =
+            valid && bytes_is_alphanumeric(hello->advertise[i], CONFIGURATION_ADDRESS_CHARACTERS);
+    }
+    return valid;
 }
 
 static bool get_hello(struct node *node, struct bytes body, struct hello *hello)
@@ -199,14 +280,46 @@ static bool get_hello(struct node *node, struct bytes body, struct hello *hello)
     }
     return unpack_done(&in) && hello->genesis.size == 16 && hello->node_id.size == NODE_ID_SIZE &&
            hello->nonce.size == 16 && hello->phase <= PHASE_SERVING && hello->epoch < UINT32_MAX &&
-           (hello->cluster_id.size == 0 || hello->cluster_id.size == 16);
+           (hello->cluster_id.size == 0 || hello->cluster_id.size == 16) && texts_are_valid(hello);
 }
 
-static void refuse(struct node *node, struct connection *connection, const char *words)
+/* Log a refusal, unless `limit` has already had its share of lines in this period. */
+static void log_refusal(struct node *node, struct refusal_limit *limit, const char *address,
+                        const char *reason)
+{
+    if (node->now.ns >= limit->until_ns) {
+        *limit = (struct refusal_limit){.until_ns = node->now.ns + REFUSALS_PERIOD_MS * 1000000ULL};
+    }
+    if (limit->count < REFUSALS_LOGGED_MAX) {
+        limit->count++;
+        node_log(node, LOG_WARNING, "refused %s: %s%s", address, reason,
+                 limit->count == REFUSALS_LOGGED_MAX
+                     ? "; more such refusals are not logged for up to a minute"
+                     : "");
+    }
+}
+
+/* Refuse a peer whose HELLO had a valid tag. */
+static void refuse(struct node *node, struct connection *connection, const char *reason)
+{
+    struct bytes text = after_nonce(node, connection->their_nonce, bytes_of(reason));
+
+    node->strangers++;
+    log_refusal(node, &node->refusals, connection->address, reason);
+    peers_send_request(node, connection, WIRE_REFUSED, tag_of(node, "refused", text),
+                       bytes_of(reason));
+    peers_close(node, connection, true);
+}
+
+/* The header of this refusal is empty. A tag would let the peer test guesses of the secret offline,
+ * and the other fields tell the state of this node. */
+static void refuse_unauthenticated(struct node *node, struct connection *connection)
 {
     node->strangers++;
-    node_log(node, LOG_WARNING, "refused %s: %s", connection->address, words);
-    peers_send_frame(node, connection, WIRE_REFUSED, bytes_of(words));
+    log_refusal(node, &node->refusals_unauthenticated, connection->address, WRONG_SECRET);
+    size_t start = wire_begin(&connection->out, &(struct frame){.type = WIRE_REFUSED});
+    buf_put_bytes(&connection->out, bytes_of(WRONG_SECRET));
+    wire_end(&connection->out, start);
     peers_close(node, connection, true);
 }
 
@@ -268,35 +381,27 @@ static const char *hello_problem(struct node *node, const struct connection *con
     return NULL;
 }
 
-static void proof(struct bytes secret, const struct connection *connection, bool of_dialer,
-                  struct bytes hello, uint8_t out[32])
+static void send_proof(struct node *node, struct connection *connection)
 {
-    struct buf text;
-    const uint8_t *dialer = connection->dialed ? connection->nonce : connection->their_nonce;
-    const uint8_t *acceptor = connection->dialed ? connection->their_nonce : connection->nonce;
+    uint8_t mac[SECRET_MAC_SIZE];
 
-    buf_init(&text, SIZE_MAX);
-    buf_put_bytes(&text, of_dialer ? BYTES_LITERAL("dialer") : BYTES_LITERAL("acceptor"));
-    buf_put(&text, dialer, 16);
-    buf_put(&text, acceptor, 16);
-    buf_put_bytes(&text, hello);
-    hash_hmac_sha256(secret, buf_bytes(&text), out);
-    buf_release(&text);
+    secret_sign(&node->options, SECRET_OWN, connection->dialed ? "dialer" : "acceptor",
+                after_nonces(node, connection, buf_bytes(&connection->own_hello)), mac);
+    peers_send_frame(node, connection, WIRE_PROOF, (struct bytes){mac, sizeof(mac)});
 }
 
-static struct bytes own_secret(const struct node *node)
+void hello_mask_key(struct node *node, const struct connection *connection, bool sends,
+                    uint8_t key[16])
 {
-    return (struct bytes){node->options.secret, node->options.secret_size};
-}
+    uint8_t pad[SECRET_MAC_SIZE];
 
-/* What the other one has to say: either of two while the secret is being changed. */
-static void expect_proof(const struct node *node, struct connection *connection, struct bytes hello)
-{
-    struct bytes accepted = {node->options.accept_secret, node->options.accept_secret_size};
-
-    proof(own_secret(node), connection, !connection->dialed, hello, connection->expected);
-    proof(accepted.size > 0 ? accepted : own_secret(node), connection, !connection->dialed, hello,
-          connection->accepted);
+    ASSERT(connection->established);
+    secret_sign(&node->options, sends ? SECRET_OWN : connection->secret,
+                sends == connection->dialed ? "key of dialer" : "key of acceptor",
+                after_nonces(node, connection, (struct bytes){NULL, 0}), pad);
+    for (size_t i = 0; i < 16; i++) {
+        key[i] ^= pad[i];
+    }
 }
 
 static void note_text(char *out, size_t capacity, struct bytes text)
@@ -339,17 +444,22 @@ static bool may_know_us(const struct node *node, const struct connection *connec
            !bytes_equal(hello->node_name, bytes_of(node->options.node_name));
 }
 
-void hello_on_hello(struct node *node, struct connection *connection, struct bytes body)
+void hello_on_hello(struct node *node, struct connection *connection, const struct frame *frame)
 {
+    struct bytes body = frame->body;
     struct hello hello;
     uint16_t index = MEMBER_NONE;
-    uint8_t mac[32];
 
+    if (!tag_is_valid(node, "hello", body, frame->request)) {
+        refuse_unauthenticated(node, connection);
+        return;
+    }
     if (connection->hello_heard || !get_hello(node, body, &hello)) {
         node->strangers++;
         peers_close(node, connection, true);
         return;
     }
+    memcpy(connection->their_nonce, hello.nonce.data, 16);
     const char *problem = hello_problem(node, connection, &hello, &index);
     connection->anew = problem != NULL && may_know_us(node, connection, &hello);
     if (problem != NULL && !connection->anew) {
@@ -363,13 +473,10 @@ void hello_on_hello(struct node *node, struct connection *connection, struct byt
     }
     connection->hello_heard = true;
     connection->member = connection->anew ? MEMBER_NONE : index;
-    memcpy(connection->their_nonce, hello.nonce.data, 16);
     if (!connection->dialed) {
         hello_send(node, connection);
-        proof(own_secret(node), connection, false, buf_bytes(&connection->own_hello), mac);
-        peers_send_frame(node, connection, WIRE_PROOF, (struct bytes){mac, sizeof(mac)});
+        send_proof(node, connection);
     }
-    expect_proof(node, connection, body);
     /* Believed only once the proof has come. */
     buf_clear(&connection->in_hello);
     buf_put_bytes(&connection->in_hello, body);
@@ -457,37 +564,46 @@ static void establish(struct node *node, struct connection *connection)
 
 void hello_on_proof(struct node *node, struct connection *connection, struct bytes body)
 {
-    uint8_t mac[32];
-
-    if (!connection->hello_heard || connection->established) {
+    if (!connection->hello_heard || connection->established || body.size != SECRET_MAC_SIZE) {
         peers_close(node, connection, true);
         return;
     }
-    if (body.size != sizeof(mac) || (!hash_equal(body.data, connection->expected, sizeof(mac)) &&
-                                     !hash_equal(body.data, connection->accepted, sizeof(mac)))) {
-        refuse(node, connection, "it does not know the secret (secret-file differs)");
+    connection->secret =
+        secret_verify(&node->options, connection->dialed ? "acceptor" : "dialer",
+                      after_nonces(node, connection, buf_bytes(&connection->in_hello)), body);
+    if (connection->secret == SECRET_UNKNOWN) {
+        refuse_unauthenticated(node, connection);
         return;
     }
     if (connection->dialed) {
-        proof(own_secret(node), connection, true, buf_bytes(&connection->own_hello), mac);
-        peers_send_frame(node, connection, WIRE_PROOF, (struct bytes){mac, sizeof(mac)});
+        send_proof(node, connection);
     }
     establish(node, connection);
 }
 
-void hello_on_refused(struct node *node, struct connection *connection, struct bytes words)
+void hello_on_refused(struct node *node, struct connection *connection, const struct frame *frame)
 {
+    bool is_authentic =
+        connection->hello_sent &&
+        tag_is_valid(node, "refused", after_nonce(node, connection->nonce, frame->body),
+                     frame->request);
     char text[160];
 
-    (void)snprintf(text, sizeof(text), "%.*s", (int)MIN(words.size, (size_t)150), words.data);
-    for (char *at = text; *at != '\0'; at++) {
-        *at = *at < ' ' || *at > '~' ? '?' : *at;
+    if (connection->member == MEMBER_NONE || (!is_authentic && !connection->dialed)) {
+        peers_close(node, connection, true);
+        return;
     }
-    if (connection->member != MEMBER_NONE) {
-        struct node_member *member = &node->members[connection->member];
-        if (strcmp(member->refused, text) != 0) {
+    struct node_member *member = &node->members[connection->member];
+    note_text(text, sizeof(text), is_authentic ? frame->body : bytes_of(WRONG_SECRET));
+    if (strcmp(member->refused, text) != 0) {
+        memcpy(member->refused, text, sizeof(text));
+        if (is_authentic) {
             node_log(node, LOG_WARNING, "%s refused us: %s", member->ring.name, text);
-            memcpy(member->refused, text, sizeof(text));
+        } else {
+            node_log(node, LOG_WARNING,
+                     "the process at %s, the address of %s, refused us without proving that it "
+                     "knows the secret: check that secret-file is the same on both",
+                     connection->address, member->ring.name);
         }
     }
     peers_close(node, connection, true);

@@ -16,6 +16,8 @@
  * in its first minute it ends and says what can be done, later it only refuses the stranger. */
 #include "node/core.h"
 
+#include "gossip/datagram.h"
+
 #include <string.h>
 
 enum { KNOCKED_MS = 8000, YOUNG_MS = 60000 };
@@ -43,9 +45,26 @@ bool known_waits(const struct node *node)
            strcmp(node->options.peer_listen, OPTIONS_PEER_LISTEN) != 0;
 }
 
-void known_on_datagram(struct node *node)
+/* This node does not know the cluster id yet, so the datagram may name any. */
+static bool is_authentic(const struct node *node, struct bytes bytes)
 {
-    if (node->state == NODE_FORMING && node->phase == PHASE_EMPTY && !node->knocked) {
+    struct datagram_key key = {
+        .secret = {node->options.secret, node->options.secret_size},
+        .accept = {node->options.accept_secret, node->options.accept_secret_size},
+    };
+    struct datagram datagram;
+
+    if (bytes.size < DATAGRAM_HEADER_SIZE) {
+        return false;
+    }
+    memcpy(key.cluster_id, bytes.data + 4 /* The magic number. */, sizeof(key.cluster_id));
+    return datagram_get(bytes, &key, &datagram) == OK;
+}
+
+void known_on_datagram(struct node *node, struct bytes bytes)
+{
+    if (node->state == NODE_FORMING && node->phase == PHASE_EMPTY && !node->knocked &&
+        is_authentic(node, bytes)) {
         node->knocked = true;
         node->memory.hear_until_ns = node->now.ns + (uint64_t)KNOCKED_MS * 1000000;
     }

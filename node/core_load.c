@@ -22,24 +22,27 @@ void load_configuration(struct node *node, struct bytes configuration)
 
 static void load_cluster(struct node *node, struct bytes value)
 {
-    size_t size = 16 + 16 + 1 + (size_t)node->members_count * NODE_ID_SIZE;
-    bool agreed = node->topology.known.number > 1; /* It names the members; some may be newer. */
-
-    if (value.size < 33 || memcmp(value.data + 16, node->genesis, 16) != 0 ||
-        (value.size != size && !agreed)) {
+    if (!form_load(node, value)) {
         node_fatal(node,
                    "the data directory %s belongs to a cluster that was formed with other members, "
                    "racks, weights, partitions, n, r, w or cluster-name: start with what it was "
                    "formed with, or give a new data-dir",
                    node->options.data_dir);
+    }
+}
+
+static void load_hlc_bound(struct node *node, uint64_t bound)
+{
+    const int64_t day_ms = 24 * 3600 * 1000; /* The bound runs ahead of the hybrid clock. */
+
+    if (bound > timestamp_limit(node->now.wall_ms + day_ms)) {
+        node_fatal(node,
+                   "the data directory %s holds timestamps more than %d years ahead of this "
+                   "machine's clock: correct the clock, or give this node an empty data-dir",
+                   node->options.data_dir, TIMESTAMP_AHEAD_YEARS);
         return;
     }
-    memcpy(node->cluster_id, value.data, 16);
-    node->phase = value.data[32] == PHASE_SERVING ? PHASE_SERVING : PHASE_STORED;
-    for (unsigned i = 0; i < node->members_count && !agreed; i++) {
-        memcpy(node->members[i].id, value.data + 33 + i * NODE_ID_SIZE, NODE_ID_SIZE);
-        node->members[i].id_known = node->members[i].id_durable = true;
-    }
+    node->hlc_bound = bound;
 }
 
 /* The store is opened and yet not what was written: begin with an empty one. */
@@ -138,7 +141,7 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
     } else if (bytes_equal(name, BYTES_LITERAL("boot"))) {
         node->boot = reader_be64(&in);
     } else if (bytes_equal(name, BYTES_LITERAL("hlc"))) {
-        node->hlc_bound = reader_be64(&in);
+        load_hlc_bound(node, reader_be64(&in));
     } else if (bytes_equal(name, BYTES_LITERAL("clean"))) {
         node->clean = true;
     } else if (bytes_equal(name, BYTES_LITERAL(QUORUM_FOLDING_RECORD))) {

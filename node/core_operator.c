@@ -4,6 +4,7 @@
  * `ringfort join` and the like ask again and again, any member, until it is done. What is not
  * agreed yet is proposed by core_vote.c. */
 #include "node/core.h"
+#include "node/core_hello.h"
 
 #include <string.h>
 

@@ -3,6 +3,7 @@
  * The member with the lower index dials (but see core_gone.c). A member is live while its
  * connection is established, not blocked, and was heard within the last peer-alive-ms. */
 #include "node/core.h"
+#include "node/core_hello.h"
 #include "node/core_listeners.h"
 
 #include <stdio.h>
@@ -248,21 +249,45 @@ void peers_release(struct node *node)
 
 /* -- Open, closed, time. */
 
-/* The one that has to go next: the oldest of those that have said nothing, else of all. A member
- * says hello at once, so that strangers who keep silent, and dial again, cannot keep it out. */
+static bool is_unauthenticated(const struct connection *connection)
+{
+    return (!connection->established || connection->held) && !connection->dialed;
+}
+
+/* Return how many unauthenticated connections come from the same host as `connection`. */
+static unsigned count_from_host(const struct node *node, const struct connection *connection)
+{
+    const char *colon = strrchr(connection->address, ':');
+    size_t size = colon != NULL ? (size_t)(colon - connection->address) + 1 : 0;
+    unsigned count = 0;
+
+    for (size_t i = 0; i < node->connections_count; i++) {
+        const struct connection *other = node->connections[i];
+        count +=
+            is_unauthenticated(other) && memcmp(other->address, connection->address, size) == 0;
+    }
+    return count;
+}
+
+/* Choose the unauthenticated connection to close next: one from the host that has the most, if
+ * possible one without a valid HELLO, and of those the oldest. A member sends its HELLO at once, so
+ * a flood of connections displaces its own connections and not the member's. */
 static struct connection *next_stranger_out(const struct node *node, unsigned *count)
 {
     struct connection *out = NULL;
+    unsigned out_rank = 0;
 
     *count = 0;
     for (size_t i = 0; i < node->connections_count; i++) {
         struct connection *it = node->connections[i];
-        if ((it->established && !it->held) || it->dialed) {
+        if (!is_unauthenticated(it)) {
             continue;
         }
-        bool worse = out == NULL || (out->hello_heard && !it->hello_heard) ||
-                     (out->hello_heard == it->hello_heard && it->id < out->id);
-        out = worse ? it : out;
+        unsigned rank = 2 * count_from_host(node, it) + !it->hello_heard;
+        if (out == NULL || rank > out_rank || (rank == out_rank && it->id < out->id)) {
+            out = it;
+            out_rank = rank;
+        }
         (*count)++;
     }
     return out;

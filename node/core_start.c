@@ -20,6 +20,7 @@ void start_on_start(struct node *node, const struct event *event)
 {
     MAYBE(event->wall_ms > 0);
     form_genesis(node, node->genesis);
+    form_draw_key(node);
     node->peers_at_ns = UINT64_MAX;
     node->phase = PHASE_EMPTY;
     memory_on_start(node, event);
@@ -106,6 +107,7 @@ void start_identify(struct node *node)
     meta_put_u64(node, BYTES_LITERAL("boot"), node->boot);
     quorum_put_meta(node->quorum, BYTES_LITERAL("clean"), NULL);
     quorum_put_meta(node->quorum, BYTES_LITERAL(QUORUM_FOLDING_RECORD), NULL);
+    form_save_key(node);
     if (node->topology.stored == 0) {
         topology_store(node);
     }

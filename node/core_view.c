@@ -1,5 +1,6 @@
 /* node/core_view.c - what clients and people may know of the cluster. */
 #include "node/core.h"
+#include "node/core_hello.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,9 +2,11 @@
 #include "node/join.h"
 
 #include "node/config.h"
+#include "node/secret.h"
 #include "node/server.h"
 #include "node/spare.h"
 #include "node/status.h"
+#include "ring/wish.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -66,13 +68,27 @@ static bool is_passing(const redisReply *reply)
             (strncmp(reply->str, "LOADING", 7) == 0 || strncmp(reply->str, "TRYAGAIN", 8) == 0));
 }
 
+/* Write the proof that this node knows the secret, for a request to join at `address`. */
+static void sign_join(const struct options *options, const char *address,
+                      char proof[SECRET_JOIN_PROOF_SIZE + 1])
+{
+    struct change_wish join = {.kind = CHANGE_JOIN, .member.ring.weight = options->weight};
+    struct configured_member *member = &join.member;
+
+    (void)snprintf(member->ring.name, sizeof(member->ring.name), "%.63s", options->node_name);
+    (void)snprintf(member->ring.rack, sizeof(member->ring.rack), "%.63s", options->rack);
+    (void)snprintf(member->address, sizeof(member->address), "%.127s", address);
+    (void)snprintf(join.replaces, sizeof(join.replaces), "%.63s", options->replace);
+    secret_sign_join(options, SECRET_OWN, &join, proof);
+}
+
 static redisReply *ask_to_join(redisContext *redis, const struct options *options, bool plans)
 {
     const char *words[9] = {"RF.JOIN", options->node_name,
                             options->advertise_peer[0] != '\0' ? options->advertise_peer
                                                                : options->peer_listen,
                             options->rack};
-    char weight[16], room[24];
+    char weight[16], room[24], proof[SECRET_JOIN_PROOF_SIZE + 1];
     int count = 5;
 
     if (redis == NULL) {
@@ -90,6 +106,10 @@ static redisReply *ask_to_join(redisContext *redis, const struct options *option
                        (unsigned long long)MAX(MIN(bytes, (uint64_t)INT64_MAX), (uint64_t)1));
         words[count++] = "PLAN";
         words[count++] = room; /* On the disk of data-dir, if it is to be there. */
+    } else {
+        sign_join(options, words[2], proof);
+        words[count++] = "PROOF";
+        words[count++] = proof;
     }
     return redisCommandArgv(redis, count, words, NULL);
 }

@@ -1,5 +1,6 @@
 /* node/node.c - one step of a node: an event goes to the part that it concerns. */
 #include "node/core.h"
+#include "node/core_hello.h"
 #include "node/core_listeners.h"
 
 #include "base/mutant.h"

@@ -10,11 +10,15 @@
 /* Of peer-alive-ms: after so many a connection ends whose bytes nobody has received. */
 enum { SILENCES_MAX = 4 };
 
+/* Ended connections that may stay open while new ones are accepted. */
+enum { ENDING_MAX = 16 };
+
 struct peer {
     struct stream stream;
     struct peer_set *set;
     uint64_t id;
-    bool is_blocked;
+    bool is_blocked, is_ending;
+    struct list ending_link;
     char address[128];
 };
 
@@ -68,9 +72,19 @@ static void on_drained(struct stream *stream)
     }
 }
 
+static void unlink_ending(struct peer *peer)
+{
+    if (peer->is_ending) {
+        peer->is_ending = false;
+        list_remove(&peer->ending_link);
+        peer->set->ending_count--;
+    }
+}
+
 static void on_released(struct stream *stream)
 {
     struct peer *peer = peer_of(stream);
+    unlink_ending(peer);
     ASSERT(peer->set->open_count > 0);
     peer->set->open_count--;
     mem_free(peer);
@@ -124,9 +138,14 @@ static void on_accept(uv_stream_t *handle, int status)
         log_line(set->log, LOG_ERROR, "a peer could not be accepted: %s", uv_strerror(status));
         return;
     }
+    while (set->ending_count > ENDING_MAX) { /* A refused peer need not close its side. */
+        struct peer *oldest = CONTAINER_OF(set->ending.next, struct peer, ending_link);
+        unlink_ending(oldest);
+        stream_close(&oldest->stream);
+    }
     struct peer *peer = peer_new(set);
     int result = uv_accept(handle, (uv_stream_t *)&peer->stream.tcp);
-    if (result != 0 || set->open_count > set->open_max) {
+    if (result != 0 || set->peers.count + set->ending_count >= set->open_max) {
         log_line(set->log, LOG_ERROR, "a peer was turned away: %s",
                  result != 0 ? uv_strerror(result) : "too many connections of peers");
         stream_close(&peer->stream);
@@ -136,6 +155,8 @@ static void on_accept(uv_stream_t *handle, int status)
     stream_address(&peer->stream, address);
     snprintf(peer->address, sizeof(peer->address), "%s", address);
     peer_opened(peer, MEMBER_NONE);
+    /* libuv accepts the whole backlog before it reads: a member's HELLO must not wait for that. */
+    stream_look(&peer->stream);
 }
 
 /* --- dialing ---------------------------------------------------------------------------------- */
@@ -275,6 +296,7 @@ void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
     map_init(&set->peers);
     list_init(&set->dials);
     resolver_init(&set->resolver, loop, on_resolved, set);
+    list_init(&set->ending);
 }
 
 enum err peer_set_listen(struct peer_set *set)
@@ -339,6 +361,9 @@ void peer_set_end(struct peer_set *set, uint64_t id)
 {
     struct peer *peer = map_remove(&set->peers, id);
     if (peer != NULL) {
+        peer->is_ending = true;
+        list_push_back(&set->ending, &peer->ending_link);
+        set->ending_count++;
         stream_end(&peer->stream);
     }
 }

@@ -18,6 +18,8 @@ struct peer_set {
     struct map peers; /* By id; connected ones. */
     struct list dials;
     struct resolver resolver;
+    struct list ending; /* Connections that wait for the other side to close, oldest first. */
+    unsigned ending_count;
     uint64_t id_next;
     unsigned open_count, open_max; /* Accepted and dialed. */
     uv_tcp_t listener;

@@ -227,7 +227,8 @@ void seen_encode(const struct seen *seen, struct context_binding cluster, struct
         dots[count++] = (struct seen_dot){{0, COUNTER_UNSHOWN}, seen->unheld ? newest : 0};
     }
     if (seen->epoch > 0) {
-        dots[count++] = (struct seen_dot){{0, COUNTER_EPOCH + seen->epoch}, newest};
+        uint64_t epoch = MIN(seen->epoch, CLOCK_COUNTER_MAX - COUNTER_EPOCH);
+        dots[count++] = (struct seen_dot){{0, COUNTER_EPOCH + epoch}, newest};
     }
     for (uint32_t i = 0; i < seen->count; i++) {
         const struct seen_key *key = seen->keys + i;
@@ -235,6 +236,33 @@ void seen_encode(const struct seen *seen, struct context_binding cluster, struct
         dots[count++] = (struct seen_dot){{key->key, 1 + what}, key->timestamp};
     }
     context_encode(&binding, dots, count, arena, out);
+}
+
+/* Add one dot of a token to `seen`. Return false for a dot that seen_encode cannot have written. */
+static bool take_dot(struct seen *seen, struct seen_dot item)
+{
+    uint64_t key = item.dot.actor, counter = item.dot.counter;
+
+    if (key != 0) {
+        uint64_t shown = (counter - 1) >> SEEN_FLAG_BITS;
+        uint8_t flags = (uint8_t)((counter - 1) & ((1U << SEEN_FLAG_BITS) - 1));
+        if (shown > UINT16_MAX || item.timestamp == 0 || seen->count == SEEN_KEYS_MAX ||
+            find(seen, key) < seen->count) {
+            return false;
+        }
+        seen->keys[seen->count++] = (struct seen_key){key, item.timestamp, (uint16_t)shown, flags};
+    } else if (counter > COUNTER_EPOCH) {
+        if (seen->epoch != 0) {
+            return false;
+        }
+        seen->epoch = counter - COUNTER_EPOCH;
+    } else if (counter == COUNTER_UNSHOWN) {
+        seen->unshown = true;
+        seen->unheld = item.timestamp != 0;
+    } else {
+        *(counter == COUNTER_FLOOR ? &seen->floor : &seen->floor_weak) = item.timestamp;
+    }
+    return true;
 }
 
 /* The order of keys comes back as that of their hashes, which is as good as any. */
@@ -251,19 +279,8 @@ enum context_result seen_decode(struct context_binding cluster, struct bytes tok
         return result;
     }
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t what = dots[i].dot.counter - 1;
-        if (dots[i].dot.actor == 0 && dots[i].dot.counter > COUNTER_EPOCH) {
-            found.epoch = dots[i].dot.counter - COUNTER_EPOCH;
-        } else if (dots[i].dot.actor == 0 && dots[i].dot.counter == COUNTER_UNSHOWN) {
-            found.unshown = true;
-            found.unheld = dots[i].timestamp != 0;
-        } else if (dots[i].dot.actor == 0) {
-            *(dots[i].dot.counter == COUNTER_FLOOR ? &found.floor : &found.floor_weak) =
-                dots[i].timestamp;
-        } else if (found.count < SEEN_KEYS_MAX) {
-            found.keys[found.count++] = (struct seen_key){
-                dots[i].dot.actor, dots[i].timestamp, (uint16_t)(what >> SEEN_FLAG_BITS),
-                (uint8_t)(what & ((1U << SEEN_FLAG_BITS) - 1))};
+        if (!take_dot(&found, dots[i])) {
+            return CONTEXT_DAMAGED;
         }
     }
     *seen = found;

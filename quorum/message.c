@@ -102,6 +102,40 @@ struct message *message_copy(const struct message *message, struct arena *arena)
     return copy;
 }
 
+static uint64_t max_of_versions(uint64_t max, const struct version *versions, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        max = MAX(max, versions[i].timestamp);
+    }
+    return max;
+}
+
+static uint64_t max_of_context(uint64_t max, const struct seen_dot *context, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        max = MAX(max, context[i].timestamp);
+    }
+    return max;
+}
+
+uint64_t message_timestamp_max(const struct message *message)
+{
+    const struct op_result *result = &message->result;
+    uint64_t max = MAX(message->hlc, MAX(message->op.stamp, result->timestamp));
+
+    max = max_of_versions(max, message->versions, message->versions_count);
+    max = max_of_versions(max, result->siblings, result->siblings_count);
+    max = max_of_context(max, message->op.context, message->op.context_count);
+    max = max_of_context(max, result->context, result->context_count);
+    for (uint32_t i = 0; i < message->keys_count; i++) {
+        max = max_of_versions(max, message->keys[i].versions, message->keys[i].versions_count);
+    }
+    for (uint32_t i = 0; i < result->owners_count; i++) {
+        max = max_of_versions(max, result->owners[i].versions, result->owners[i].versions_count);
+    }
+    return max;
+}
+
 uint64_t message_keys_bytes(const struct message *message)
 {
     uint64_t bytes = 0;

@@ -147,6 +147,8 @@ struct message {
 
 /* It has what every message of its type must have, so that nothing behind has to look. */
 bool message_is_whole(const struct message *message);
+/* Return the highest hybrid timestamp in the header or the body of a message. */
+uint64_t message_timestamp_max(const struct message *message);
 /* Copy a message and all that it borrows into `arena`. */
 struct message *message_copy(const struct message *message, struct arena *arena);
 /* About how many bytes the keys that a message lists take, with their versions: for counters. */

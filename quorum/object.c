@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/timestamp.h"
 
 #include <string.h>
 
@@ -427,6 +428,7 @@ void version_decode(struct reader *in, struct version *version)
     *version = (struct version){0};
     version->dot = dot_decode(in);
     version->timestamp = reader_be64(in);
+    in->failed = in->failed || version->timestamp > TIMESTAMP_MAX;
     version->expiry_ms = (int64_t)reader_be64(in);
     version->kind = reader_u8(in);
     version->flags = reader_u8(in);

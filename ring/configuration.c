@@ -217,11 +217,11 @@ void configuration_encode(const struct configuration *configuration, struct buf 
     }
 }
 
-static bool get_text(struct reader *in, char *out, size_t size)
+static bool get_text(struct reader *in, char *out, size_t size, const char *characters)
 {
     struct bytes text = reader_bytes(in, reader_u8(in));
 
-    if (text.size >= size || (text.size > 0 && memchr(text.data, '\0', text.size) != NULL)) {
+    if (text.size >= size || !bytes_is_alphanumeric(text, characters)) {
         return false;
     }
     if (text.size > 0) {
@@ -233,9 +233,10 @@ static bool get_text(struct reader *in, char *out, size_t size)
 
 static bool get_member(struct reader *in, uint8_t format, struct configured_member *member)
 {
-    bool sound = get_text(in, member->ring.name, sizeof(member->ring.name)) &&
-                 get_text(in, member->ring.rack, sizeof(member->ring.rack)) &&
-                 get_text(in, member->address, sizeof(member->address));
+    bool sound =
+        get_text(in, member->ring.name, sizeof(member->ring.name), CONFIGURATION_NAME_CHARACTERS) &&
+        get_text(in, member->ring.rack, sizeof(member->ring.rack), CONFIGURATION_RACK_CHARACTERS) &&
+        get_text(in, member->address, sizeof(member->address), CONFIGURATION_ADDRESS_CHARACTERS);
 
     if (!sound) {
         return false;

@@ -27,6 +27,12 @@ enum {
     CONFIGURATION_GENERATION_MAX = 4095,
 };
 
+/* The characters that a member's texts may contain besides ASCII letters and digits. These texts
+ * appear unescaped in logs, replies, metrics and web pages. */
+#define CONFIGURATION_NAME_CHARACTERS "._-"
+#define CONFIGURATION_RACK_CHARACTERS "._-/"
+#define CONFIGURATION_ADDRESS_CHARACTERS "._-:[]%"
+
 enum standing {
     STANDING_JOINING,
     STANDING_ACTIVE,

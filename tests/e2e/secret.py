@@ -2,12 +2,14 @@
 """Members with one secret form a cluster; who has another, or none, is refused with words."""
 
 import os
+import re
 
 from cluster import (Cluster, Error, arguments, check, check_equal, exit_of, main, read_text,
-                     run_claims, spawn, stop, tail, wait_until)
+                     remove_data, reserve_ports, run_claims, spawn, stop, tail, wait_until)
 
 REFUSES_S = 30
 KEYS = 200
+TOKENS = []  # Session tokens that every node must accept from then on.
 
 
 def write_file(cluster, name, text):
@@ -23,6 +25,7 @@ def nodes_with_one_secret_serve(cluster):
     with cluster[0].connect() as connection:
         replies = connection.pipeline([("SET", f"key:{i}", f"value {i}") for i in range(KEYS)])
         check_equal(set(replies), {"OK"}, "replies to SET")
+        TOKENS.append(connection.call("RF.SESSION"))
     check_keys(cluster.nodes)
 
 
@@ -31,6 +34,8 @@ def check_keys(nodes):
         with node.connect() as connection:
             check_equal(connection.pipeline([("GET", f"key:{i}") for i in range(KEYS)]),
                         [f"value {i}".encode() for i in range(KEYS)], f"keys of {node.name}")
+            for token in TOKENS:
+                check_equal(connection.call("RF.SESSION", token), "OK", f"a session token at {node.name}")
 
 
 def is_refused(cluster, node, server_options, label):
@@ -111,6 +116,40 @@ def the_secret_is_changed_without_a_gap(cluster):
     is_refused(cluster, cluster[1], ["-c", cluster[1].configuration, "--secret-file", old], "the-old-secret")
 
 
+def a_wiped_node_gets_the_token_key_during_a_rotation(cluster):
+    """The wiped node signs with another secret than the members that send it the key."""
+    node, next_secret = cluster[1], write_file(cluster, "next-secret", "what comes after that 0123456789\n")
+    for other in (cluster[0], cluster[2]):
+        other.terminate()
+        other.start("--accept-secret-file", next_secret)
+        other.wait_serving()
+    cluster.wait_all_live()
+    configuration = read_text(node.configuration)
+    node.terminate()
+    remove_data(re.search(r"^data-dir *= *(.*)$", configuration, re.M).group(1))
+    os.makedirs(node.directory, exist_ok=True)
+    with open(node.configuration, "w", encoding="utf-8") as file:
+        file.write(configuration)
+    node.start("--secret-file", next_secret, "--accept-secret-file", cluster.secret)
+    node.wait_serving()
+    cluster.wait_all_live()
+    check_keys([node])
+
+
+def a_node_without_the_secret_is_not_voted_in(cluster):
+    base = reserve_ports()
+    wrong = write_file(cluster, "wrong-secret", "not what the members have\n")
+    for secret in (["--secret-file", wrong], []):
+        status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n4",
+                                "--data-dir", os.path.join(cluster.root, "n4"), "--client-listen",
+                                f"127.0.0.1:{base}", "--peer-listen", f"127.0.0.1:{base + 1000}", *secret], REFUSES_S)
+        check(status != 0 and "secret-file" in said, f"exit status {status}; it said: {said}")
+    with cluster[0].connect() as connection:
+        reply = connection.call("RF.JOIN", "n4", f"127.0.0.1:{base + 1000}", "", "1")
+        check(isinstance(reply, Error) and "secret-file" in reply, f"RF.JOIN without a proof: {reply}")
+        check(b"n4" not in connection.call("RF.STATUS"), "n4 is not a member")
+
+
 def the_secret_is_shown_nowhere(cluster):
     secret = read_text(cluster.secret).strip()
     for node in cluster:
@@ -133,6 +172,8 @@ def body():
             no_secret_is_refused,
             a_secret_file_that_cannot_be_used_stops_the_start,
             the_secret_is_changed_without_a_gap,
+            a_wiped_node_gets_the_token_key_during_a_rotation,
+            a_node_without_the_secret_is_not_voted_in,
             the_secret_is_shown_nowhere,
         ], cluster)
 

@@ -261,6 +261,20 @@ def a_hello_from_another_cluster_is_refused_with_words(cluster, given):
     check_unharmed(cluster)
 
 
+def refused_peers_that_stay_connected_take_no_places(cluster, given):
+    """Every one of them gets its refusal, so none was turned away for lack of room; few are logged."""
+    hello, node, crowd = catch_hello(cluster, given), cluster[2], []
+    mark = len(read_text(node.log))
+    for _ in range(600):
+        crowd.append(socket.create_connection(("127.0.0.1", node.peer_port), ANSWER_S))
+        crowd[-1].sendall(hello)
+        check(b"initial-members" in crowd[-1].recv(4096), f"peer {len(crowd)} is told why it is refused")
+    for stranger in crowd:
+        stranger.close()
+    check(read_text(node.log)[mark:].count("refused") <= 20, f"few refusals are logged:\n{tail(node.log)}")
+    check_unharmed(cluster)
+
+
 def peer_frames_on_client_ports_are_refused(cluster, given):
     """They are no RESP: lines of unknown commands at best, as for Redis. Nothing but errors answers them."""
     hello = catch_hello(cluster, given)
@@ -315,6 +329,7 @@ def body():
         ], cluster)
         run_claims([
             a_hello_from_another_cluster_is_refused_with_words,
+            refused_peers_that_stay_connected_take_no_places,
             peer_frames_on_client_ports_are_refused,
             client_ports_bear_nonsense,
         ], cluster, given)

@@ -62,6 +62,7 @@ set(MUTATIONS 1000)
 fuzzer(disk fuzz_node)
 fuzzer(session fuzz_node)
 fuzzer(peer fuzz_node)
+fuzzer(signed fuzz_node)
 set(MUTATIONS 20000)
 
 # A parser that loses its place at one kind of cut: the alarm must ring.

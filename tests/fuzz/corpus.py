@@ -164,9 +164,9 @@ BIG = 2 ** 64 - 1
 KEY = stored_key(b"key")
 CLOCK = clock({7: [(0, 4), (3, 0)], 9: [(1, 1)]})
 OWNER = [2, True, True, False, [version(7, 1, b"", absent=True, size=5)]]
-OP = [1, False, True, False, 2, 2, 1000, 0, b"value", [7, 1, 1 << 50, 9, 3, 1 << 49]]
+OP = [1, False, True, False, 2, 2, 1000, 0, b"value", [7, 1, 1 << 50, 9, 3, 1 << 49], False, 0, False]
 RESULT = [0, True, 2, 1, 30, 0, 0, 1 << 50, 7, 3, b"value", [version(7, 3), version(9, 1, flags=1)],
-          [7, 3, 1 << 50], [OWNER]]
+          [7, 3, 1 << 50], [OWNER], 0]
 FIELDS = {  # By number: what is right for it, then what is not, or just so.
     1: [KEY, b"", KEY + b"x", KEY[:-1], b"\x00" * 8, stored_key(b""), stored_key(b"a" * 100), b"\x00\x00", 1],
     2: [[7, 1, 9, 3], [], [7], [7, 0], [7, BIG], [7, 1, 7, 1], [9, 3, 7, 1], [b"", 1], {}],
@@ -176,7 +176,7 @@ FIELDS = {  # By number: what is right for it, then what is not, or just so.
         [version(7, 1, kind=2)], [version(7, 1, flags=2)], [version(7, 1, absent=True)],
         [version(7, 1, b"", absent=True, size=BIG)], [version(7, 1, size=4)], [version(7, 1, expiry=-5)],
         [version(7, 0)], [version(7, 1)[:8]], [version(7, 1) + [0]], [1], [[]], [version(7, 1, b"p", kind=0)],
-        [version(7, BIG - 1)], [version(9, 1), version(7, 1), version(7, 1)], [None] * 200],
+        [version(7, 1)[:2] + [BIG] + version(7, 1)[3:]], [version(7, BIG - 1)], [version(9, 1), version(7, 1), version(7, 1)], [None] * 200],
     6: [b"\x00" * 8, b"\x00" * 16, b"\x00" * 7, b"", 0],
     7: [1, 2, 3, 0, 4, 255, 256, BIG],
     8: [[3, CLOCK], [], [3, b""], [3, clock({})], [65536, CLOCK], [3], [3, CLOCK + b"x"], [3, CLOCK[:-1]],
@@ -187,17 +187,22 @@ FIELDS = {  # By number: what is right for it, then what is not, or just so.
          [KEY, [], [9]], [KEY, [version(7, 1)], [9, 3], stored_key(b"other"), [version(8, 2)], []]],
     11: [True, 0], 12: [True, 0],
     13: [OP, [], OP[:9], OP + [1], [7] + OP[1:], OP[:4] + [8, 2] + OP[6:], OP[:6] + [3600001] + OP[7:],
-         OP[:9] + [[7, 1]], OP[:7] + [-1, b"", []], OP[:9] + [[7, 1, 5] * 40]],
-    14: [RESULT, [], RESULT[:13], [6] + RESULT[1:], RESULT[:13] + [[[65536] + OWNER[1:]]], RESULT[:13] + [[[]]],
-         RESULT[:11] + [[], [], []], [0, True, 256, 1] + RESULT[4:], [0, True, 2, 1, 1 << 40] + RESULT[5:]],
+         *[OP[:9] + [context] + OP[10:] for context in ([7, 1], [7, 1, 5] * 40, [7, 1, BIG])], OP[:7] + [-1, b"", []] + OP[10:]],
+    14: [RESULT, [], RESULT[:13], [6] + RESULT[1:], RESULT[:13] + [[[65536] + OWNER[1:]], 0], RESULT[:13] + [[[]], 0],
+         RESULT[:11] + [[], [], [], 0], RESULT[:12] + [[7, 3, 5] * 2, [], 0], [0, True, 256, 1] + RESULT[4:], [0, True, 2, 1, 1 << 40] + RESULT[5:]],
     15: [1, 16384 << 32, BIG, -1], 16: [16384 << 32, BIG], 17: [100, 0, BIG, 1 << 24], 18: [1, 15, 16, BIG],
     19: [[b"key", 5, True], [], [b"key", 5], [b"", 0, False], [1, 2, 3], [b"a" * 200, BIG, True] * 3],
     20: [b"\x00\x03", b"\x00", b"", b"\xff\xff"], 21: [b"\x00" * 256, b"", b"\x00" * 255, b"\x00" * 257],
-    0: [1], 22: [{}], 99: [[[[]]]], BIG: [None],
+    22: [b"\x00\x00\x00\x00\x00\x01", b"\x00\x01\x00\x00\x00\x05", b"\xff" * 6, b"\x00", {}], 23: [1, 0, BIG],
+    25: [1, 0, 65535], 26: [[7, 2], [7, 1, 7, 1]], 28: [b"piece", b""], 29: [[9, 1], [7, 1]], 30: [1 << 50, BIG],
+    27: [(300000).to_bytes(8, "big") + b"r" * 21, b"\x00" * 29, b"\xff" * 29, b"r"],
+    0: [1], 99: [[[[]]]], BIG: [None],
 }
 TYPES = {  # The fields that a type has, as the first entries of FIELDS.
     16: [1, 2, 3], 17: [1, 4, 5], 18: [1, 2, 5], 19: [1, 2, 5], 20: [6], 21: [7], 22: [8], 23: [8],
-    24: [8, 9, 10, 11], 25: [1, 13], 26: [1, 14], 27: [15, 16, 17, 18], 28: [15, 19], 29: [20], 30: [21],
+    24: [8, 9, 10, 11], 25: [1, 13, 30], 26: [1, 14], 27: [15, 16, 17, 18], 28: [15, 19], 29: [20], 30: [21],
+    31: [22], 32: [1, 12, 23], 33: [1, 8, 10, 11], 34: [1, 2, 5, 25, 29], 35: [11, 12, 16], 36: [16, 21],
+    37: [15, 27], 38: [15, 27, 28], 39: [27], 40: [7, 27], 41: [], 42: [15],
 }
 BODIES = [b"", b"\x80", b"\x90", b"\xc0", b"\x81", b"\x81\x01", b"\xdf\xff\xff\xff\xff", b"\xdd\xff\xff\xff\xff",
           b"\x81\x05\xdd\x7f\xff\xff\xff", b"\x81\x01\xc6\xff\xff\xff\xff", b"\x81\x01\xdb\x7f\xff\xff\xff",
@@ -464,19 +469,36 @@ def seeds_session():
         seed("session", 0, *[request("RF.SET", "k", "v%d" % i) for i in range(count)], request("RF.GET", "k"), request("GET", "k"), request("RF.DEL", "k"), request("GET", "k"))
 
 
+def seeds_signed():
+    for mode in (0, 1):
+        for newest in (1, 1750000000000 << 16, 1750003000000 << 16, (1 << 64) - 1):
+            for actor in (0, 7):
+                for steps in ([1], [1, 1], [4, 1], [1, 1 << 20], [(1 << 64) - 2], [(1 << 64) - 1]):
+                    seed("signed", mode, newest.to_bytes(8, "big"), b"\x01", actor.to_bytes(8, "big"),
+                         varint(len(steps)), *[varint(step) + b"\x00" for step in steps])
+    for value in (b"\x03abc", b"\x40\x01a", b"\x80\x00\x00\x00\x01a", b"\x81" + b"\xff" * 8, b"\xc0\x80",
+                  b"\xc2\x01\x02\x03\x04", b"\xc3\x05\x0b\x00a\xe0\x01\x00"):
+        seed("signed", 2, b"\x00", value, b"\x0a\x00")
+
+
 # ---- Members ----
 
 GET, SET, DEL, SET_OTHER, RF_GET, RF_SET, RF_DEL, EXPLAIN, SCAN, DBSIZE, KEYS_, MSET, MGET = range(0x20, 0x2d)
 PASS, GONE_AND_BACK = 0x40, 0x60
+PIECE = 128  # The frame type of a piece of a published message.
 ANSWERS = 1
 
 
 def said(kind, fields, flags=0):
     body = fields if isinstance(fields, bytes) else pack(fields)
-    return bytes([kind, flags]) + len(body).to_bytes(2, "big") + body
+    return bytes([0x1f if kind == PIECE else kind if kind < 31 else 0x70 + kind - 31, flags]) + len(body).to_bytes(2, "big") + body
 
 
 def seeds_peer():
+    for field in range(1, 23):
+        for value in (b"\x00", b"\xcf" + b"\xff" * 8, b"\xc4\x03h:1", b"\xc4\x03\n\"\x1b"):
+            seed("peer", 2, bytes([1, field]), value)
+    seed("peer", 1, b"\x04\x0e\x00\x00", bytes([SET, PASS, GET]))  # A PING with the highest clock.
     for kind, fields in TYPES.items():
         right = {field: FIELDS[field][0] for field in fields}
         for flags in [0, 1, 2]:
@@ -508,8 +530,8 @@ def seeds_peer():
         seed("peer", 1, PASS + 9, said(14, body), said(14, body, ANSWERS), said(15, {}, ANSWERS), GET)
         whole = pack(body)
         for size, at, piece in [(len(whole), 0, whole), (len(whole) + 1, 0, whole), (len(whole), 1, whole), (BIG, 0, whole), (0, 0, b""), (1, 0, b"")]:
-            seed("peer", 1, PASS + 9, said(31, {0: size, 1: at, 2: piece}), GET)
-        seed("peer", 1, PASS + 9, said(31, {0: len(whole), 1: 0, 2: whole[:2]}), said(31, {0: len(whole), 1: 2, 2: whole[2:]}), said(31, {}), GET)
+            seed("peer", 1, PASS + 9, said(PIECE, {0: size, 1: at, 2: piece}), GET)
+        seed("peer", 1, PASS + 9, said(PIECE, {0: len(whole), 1: 0, 2: whole[:2]}), said(PIECE, {0: len(whole), 1: 2, 2: whole[2:]}), said(PIECE, {}), GET)
     many = b"".join(said(18, {1: stored_key(b"key%d" % c), 5: [version(7, c, b"v" * 300)]}) for c in range(1, 12))
     seed("peer", 1, many, PASS, GET, SCAN)
     seed("peer", 1, GET, many, PASS, GONE_AND_BACK, many, GET)

@@ -10,6 +10,7 @@
 
 #include "base/hash.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/fuzz/fuzz_object.h"
 
 #include <string.h>
 
@@ -18,7 +19,6 @@ enum {
     MODE_SIGNED,
     MODE_DOTS,
     MODES_COUNT,
-    MAC_SIZE = 16,
     DOTS_MAX = 64,
     DOTS_FIT = 25, /* At least, however large their numbers are. */
     MEMORY_FACTOR = 32,
@@ -38,6 +38,7 @@ _Static_assert(sizeof(CLUSTER_ID) == 16 && sizeof(CONTEXT_KEY) == 16 && sizeof(O
 static const struct context_binding BINDING = {
     .cluster_id = CLUSTER_ID,
     .context_key = CONTEXT_KEY,
+    .timestamp_max = UINT64_MAX,
     .key = {(const uint8_t *)"stored name", 11},
 };
 
@@ -127,46 +128,15 @@ static void check_token(struct bytes token, struct arena *arena)
 
 /* ---- Signed by somebody who knows the secret, but says what we would not ---- */
 
-static void put_base64(struct buf *out, struct bytes in)
-{
-    static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    uint32_t bits = 0;
-    unsigned held = 0;
-
-    for (size_t i = 0; i < in.size; i++) {
-        bits = bits << 8 | in.data[i];
-        for (held += 8; held >= 6; held -= 6) {
-            buf_put_u8(out, (uint8_t)DIGITS[bits >> (held - 6) & 63]);
-        }
-    }
-    if (held > 0) {
-        buf_put_u8(out, (uint8_t)DIGITS[bits << (6 - held) & 63]);
-    }
-}
-
 static void check_signed(struct bytes said, struct arena *arena)
 {
     struct seen_dot *dots = NULL;
     uint32_t count = 0;
-    uint8_t mac[MAC_SIZE];
-    struct buf raw, token, again;
+    struct buf token, again;
 
-    buf_init(&raw, SIZE_MAX);
     buf_init(&token, SIZE_MAX);
     buf_init(&again, SIZE_MAX);
-    buf_put_u8(&raw, 1);
-    buf_put(&raw, CLUSTER_ID, 4);
-    buf_put_be32(&raw, (uint32_t)(hash_xxh3(BINDING.key) >> 32));
-    buf_put_bytes(&raw, said);
-    size_t size = raw.size;
-    buf_put(&raw, CLUSTER_ID, 16);
-    buf_put_bytes(&raw, BINDING.key);
-    hash_siphash128(buf_bytes(&raw), CONTEXT_KEY, mac);
-    raw.size = size;
-    buf_put(&raw, mac, sizeof(mac));
-    buf_put_be32(&raw, (uint32_t)hash_xxh3(buf_bytes(&raw)));
-    put_base64(&token, buf_bytes(&raw));
-
+    fuzz_sign_token(&BINDING, said, &token);
     enum context_result result = decode(&BINDING, buf_bytes(&token), arena, &dots, &count);
     ASSERT(result == CONTEXT_OK || result == CONTEXT_DAMAGED);
     fuzz_mark(result == CONTEXT_OK ? MARK_SIGNED_TAKEN : MARK_SIGNED_REFUSED);
@@ -175,7 +145,6 @@ static void check_signed(struct bytes said, struct arena *arena)
         check_round(dots, count, arena, &again);
         ASSERT(again.size <= token.size);
     }
-    buf_release(&raw);
     buf_release(&token);
     buf_release(&again);
 }
@@ -230,7 +199,7 @@ static uint32_t dots_of(struct bytes input, struct seen_dot *dots)
         dot.counter = actor_step > 0 ? 0 : dot.counter;
         dot.actor += actor_step;
         uint64_t counter_step = (step & 0x20) == 0 ? 1 + (step & 0x0fU) : UINT64_MAX / 3;
-        if (counter_step > UINT64_MAX - dot.counter) {
+        if (counter_step > CLOCK_COUNTER_MAX - dot.counter) {
             break;
         }
         dot.counter += counter_step;

@@ -37,9 +37,6 @@ static void put_entry(struct storage *storage, struct reader *in, struct arena *
         key = (struct bytes){number, sizeof(number)};
     }
     uint8_t *record = fuzz_exact(value);
-    if ((what & 3) == STORAGE_META && bytes_equal(key, BYTES_LITERAL("hlc")) && value.size > 0) {
-        record[0] &= 0x0f; /* In the next thousand years. */
-    }
     if ((what & FLAG_CHECKSUM) != 0) {
         fuzz_put_checksum(record, value.size, key);
         struct bytes checked = {record, value.size};

@@ -66,3 +66,41 @@ uint16_t fuzz_put_keys(uint8_t *data, size_t size)
     }
     return slot;
 }
+
+static void put_base64(struct buf *out, struct bytes in)
+{
+    static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    uint32_t bits = 0;
+    unsigned held = 0;
+
+    for (size_t i = 0; i < in.size; i++) {
+        bits = bits << 8 | in.data[i];
+        for (held += 8; held >= 6; held -= 6) {
+            buf_put_u8(out, (uint8_t)DIGITS[bits >> (held - 6) & 63]);
+        }
+    }
+    if (held > 0) {
+        buf_put_u8(out, (uint8_t)DIGITS[bits << (6 - held) & 63]);
+    }
+}
+
+void fuzz_sign_token(const struct context_binding *binding, struct bytes said, struct buf *out)
+{
+    uint8_t mac[16];
+    struct buf raw;
+
+    buf_init(&raw, SIZE_MAX);
+    buf_put_u8(&raw, 1);
+    buf_put(&raw, binding->cluster_id, 4);
+    buf_put_be32(&raw, (uint32_t)(hash_xxh3(binding->key) >> 32));
+    buf_put_bytes(&raw, said);
+    size_t size = raw.size;
+    buf_put(&raw, binding->cluster_id, 16);
+    buf_put_bytes(&raw, binding->key);
+    hash_siphash128(buf_bytes(&raw), binding->context_key, mac);
+    raw.size = size;
+    buf_put(&raw, mac, sizeof(mac));
+    buf_put_be32(&raw, (uint32_t)hash_xxh3(buf_bytes(&raw)));
+    put_base64(out, buf_bytes(&raw));
+    buf_release(&raw);
+}

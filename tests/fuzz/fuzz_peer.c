@@ -7,14 +7,20 @@
  *             1f is a piece of a message that is published
  *     20..3f  a command of the node's client
  *     40..5f  1 to 32 times 20 ms pass
- *     60..7f  the connection ends, and n1 comes back
+ *     60..6f  the connection ends, and n1 comes back
+ *     70..7f  a frame as above, of type 1f..2e
  *     80..ff  so many bytes (two bytes of size) as they are
  *
+ * With a first byte of 2, n1 adds fields to its HELLO and signs it: a count, then the fields.
+ *
  * Properties: the node does not break, whatever a member says; every command of the client gets one
- * well-formed reply; a stranger changes nothing, and takes few bytes; cuts make no difference. */
+ * well-formed reply; the hybrid clock stays within its limit; a stranger changes nothing, learns
+ * nothing, and takes few bytes; cuts make no difference. */
 #include "base/hash.h"
 #include "base/pack.h"
+#include "node/secret.h"
 #include "node/wire.h"
+#include "quorum/timestamp.h"
 #include "ring/slot.h"
 #include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
@@ -27,13 +33,16 @@
 enum {
     MODE_STRANGER,
     MODE_MEMBER,
+    MODE_HELLO,
     MODES_COUNT,
     CLIENT = 1,
     LISTENER = 2, /* Another client, which hears all messages. */
     PEER = 1,
     PARTITIONS = 8,
-    FLAG_ANSWERS = 1, /* The frame's request is the last one that the node has asked. */
-    FLAG_FUTURE = 2,  /* Its clock is an hour ahead. */
+    FLAG_ANSWERS = 1,       /* The frame's request is the last one that the node has asked. */
+    FLAG_FUTURE = 2,        /* Its clock is an hour ahead. */
+    FLAG_OTHER_EPOCH = 4,   /* Its epoch is 0 to 3 instead of the current one. */
+    FLAGS_END_OF_TIME = 14, /* Its clock is about to wrap around. */
     STRANGER_MEMORY_MAX = 16 * 1024,
     ID_SIZE = 16,
     MAC_SIZE = 32,
@@ -61,6 +70,7 @@ struct scene {
     struct buf pending; /* What n1 says in its next breath. */
     uint8_t genesis[ID_SIZE], their_id[ID_SIZE], their_nonce[ID_SIZE];
     struct buf their_hello;
+    struct bytes more_fields; /* Of n1's HELLO: a count, then the fields. */
     uint16_t question;        /* Of its last question. */
     uint64_t asked;           /* Id of its last request, */
     uint16_t asked_partition; /* and where its key lies. */
@@ -131,6 +141,9 @@ static void hear(struct scene *scene)
 
     arena_init(&arena, 1024);
     while (wire_next(buf_bytes(out), SIZE_MAX, &frame, &used) == OK) {
+        /* A second of slack: the node counts on from a timestamp at the limit. */
+        ASSERT(frame.hlc <=
+               timestamp_limit(1750000001000 + (int64_t)(scene->node.now_ns / 1000000)));
         if (frame.type == WIRE_HELLO) {
             hear_hello(scene, &frame);
         } else if (frame.type >= MESSAGE_ASK && frame.type < MESSAGE_END) {
@@ -200,7 +213,10 @@ static void pack_text(struct buf *body, uint64_t field, const void *data, size_t
 
 static void put_hello(struct buf *out, struct buf *body, const struct scene *scene)
 {
-    pack_map(body, 8);
+    struct reader more = reader_of(scene->more_fields);
+    uint8_t mac[SECRET_MAC_SIZE];
+
+    pack_map(body, 8U + reader_u8(&more));
     pack_text(body, 1, "ringfort", 8);
     pack_text(body, 2, scene->genesis, ID_SIZE);
     pack_text(body, 4, "n1", 2);
@@ -212,7 +228,10 @@ static void put_hello(struct buf *out, struct buf *body, const struct scene *sce
     pack_u64(body, 1);
     pack_u64(body, 16);
     pack_u64(body, options_of()->max_value_bytes);
-    put_frame(out, &(struct frame){.type = WIRE_HELLO, .body = buf_bytes(body)});
+    buf_put_bytes(body, reader_bytes(&more, reader_left(&more)));
+    secret_sign(options_of(), SECRET_OWN, "hello", buf_bytes(body), mac);
+    put_frame(
+        out, &(struct frame){.type = WIRE_HELLO, .request = be64_at(mac), .body = buf_bytes(body)});
 }
 
 static void put_proof(struct buf *out, const struct buf *own_hello, const struct scene *scene)
@@ -236,7 +255,8 @@ static void put_form(struct buf *out, const struct scene *scene)
     struct buf body;
 
     buf_init(&body, SIZE_MAX);
-    pack_map(&body, 3);
+    pack_map(&body, 4);
+    pack_text(&body, 5, NONCE, ID_SIZE); /* Any bytes decrypt to some key. */
     pack_text(&body, 1, CLUSTER, ID_SIZE);
     pack_text(&body, 2, scene->genesis, ID_SIZE);
     pack_u64(&body, 3);
@@ -275,7 +295,7 @@ static void join(struct scene *scene)
     fuzz_peer_open(&scene->node, PEER);
     put_hello(out, &own_hello, scene);
     say_pending(scene);
-    ASSERT(scene->hello_heard);
+    ASSERT(scene->hello_heard || scene->more_fields.size > 0);
     put_proof(out, &own_hello, scene);
     put_ping(out, 1);
     put_form(out, scene);
@@ -299,6 +319,9 @@ static void put_asked(uint8_t *data, size_t size, uint64_t asked)
 /* The types that lie beyond those of the quorum take the place of two others. */
 static uint8_t type_of(uint8_t what)
 {
+    if (what >= 0x70) {
+        return (uint8_t)(what - 0x70 + 0x1f);
+    }
     return what == 0x1f ? WIRE_PUBLISH_PIECE : what == 0 ? WIRE_LISTENERS : what;
 }
 
@@ -316,9 +339,13 @@ static void say_frame(struct scene *scene, uint8_t type, struct reader *in)
         .request = (flags & FLAG_ANSWERS) != 0 ? scene->asked : flags,
         .partition =
             (flags & FLAG_ANSWERS) != 0 ? scene->asked_partition : slot_partition(slot, PARTITIONS),
+        .epoch = (flags & FLAG_OTHER_EPOCH) != 0 ? flags >> 6 : 1,
         .hlc = (flags & FLAG_FUTURE) != 0 ? now + (3600000ULL << 16) : now,
         .body = {exact, body.size},
     };
+    if ((flags & FLAGS_END_OF_TIME) == FLAGS_END_OF_TIME) {
+        frame.hlc = UINT64_MAX - 1;
+    }
     if (type != WIRE_GONE) { /* A member may say that this node has left: then it ends, rightly. */
         put_frame(&scene->pending, &frame);
         fuzz_mark(MARK_FRAME);
@@ -371,19 +398,20 @@ static void play(struct scene *scene, struct bytes script)
 
     while (reader_left(&in) > 0 && !in.failed) {
         uint8_t what = reader_u8(&in);
-        if (what >= 0x20) {
+        bool is_frame = what < 0x20 || (what >= 0x70 && what < 0x80);
+        if (!is_frame) {
             say_pending(scene);
         }
-        if (scene->node.peers[PEER].closed || (what >= 0x60 && what < 0x80)) {
+        if (scene->node.peers[PEER].closed || (what >= 0x60 && what < 0x70)) {
             fuzz_peer_close(&scene->node, PEER);
             fuzz_node_settle(&scene->node);
             buf_clear(&scene->pending);
             join(scene);
         }
-        if (what >= 0x20) {
+        if (!is_frame) {
             say_pending(scene);
         }
-        if (what < 0x20) {
+        if (is_frame) {
             say_frame(scene, type_of(what), &in);
         } else if (what < 0x40) {
             command(scene, what - 0x20U);
@@ -442,7 +470,7 @@ static void play_member(struct scene *scene, struct bytes script, const struct s
     }
 }
 
-static void check_member(struct bytes script)
+static void check_member(struct bytes script, struct bytes more_fields)
 {
     static struct scene genesis;
     static bool learned;
@@ -454,8 +482,9 @@ static void check_member(struct bytes script)
         learned = true;
     }
     scene_init(&whole, false);
+    whole.more_fields = more_fields;
     play_member(&whole, script, &genesis);
-    if (hash_xxh3(script) % 4 == 0 && !whole.flushed) {
+    if (more_fields.size == 0 && hash_xxh3(script) % 4 == 0 && !whole.flushed) {
         scene_init(&cut, true);
         play_member(&cut, script, &genesis);
         ASSERT(bytes_equal(buf_bytes(&whole.heard), buf_bytes(&cut.heard)));
@@ -483,6 +512,15 @@ static void check_stranger(struct bytes stream)
     while (pieces_next(&pieces, &piece)) {
         fuzz_peer_bytes(&scene.node, PEER, piece);
     }
+    struct bytes told = buf_bytes(&scene.node.peers[PEER].out);
+    struct frame refusal;
+    size_t used = 0;
+    if (told.size > 0) {
+        ASSERT(wire_next(told, SIZE_MAX, &refusal, &used) == OK);
+        ASSERT(used == told.size);
+        ASSERT(refusal.type == WIRE_REFUSED);
+        ASSERT(refusal.request == 0 && refusal.hlc == 0 && refusal.flags == 0);
+    }
     buf_release(&scene.node.peers[PEER].out);
     ASSERT(mem_used() <= before + STRANGER_MEMORY_MAX);
     fuzz_node_pass(&scene.node, 3000);
@@ -499,9 +537,12 @@ static void check_stranger(struct bytes stream)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes input = {data, size};
+    unsigned mode = fuzz_mode(&input, MODES_COUNT);
 
-    if (fuzz_mode(&input, MODES_COUNT) == MODE_MEMBER) {
-        check_member(input);
+    if (mode == MODE_MEMBER) {
+        check_member(input, (struct bytes){NULL, 0});
+    } else if (mode == MODE_HELLO) {
+        check_member(BYTES_LITERAL("\x21\x40\x20"), input); /* SET, 20 ms, GET. */
     } else {
         check_stranger(input);
     }

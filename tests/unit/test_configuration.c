@@ -168,7 +168,28 @@ TEST(what_the_first_format_does_not_say_is_as_if_nothing_were_under_way)
     buf_release(&bytes);
 }
 
-UNIT_MAIN(what_the_first_format_does_not_say_is_as_if_nothing_were_under_way,
+TEST(a_name_rack_or_address_with_other_characters_is_refused)
+{
+    struct prng prng;
+
+    prng_init(&prng, 2);
+    for (unsigned i = 0; i < 3; i++) {
+        struct configuration made, read;
+        struct buf bytes;
+        make(&made, &prng, 4);
+        char *texts[] = {made.members[1].ring.name, made.members[1].ring.rack,
+                         made.members[1].address};
+        memcpy(texts[i], "a\"\n", 4);
+        buf_init(&bytes, SIZE_MAX);
+        configuration_encode(&made, &bytes);
+        ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), &read), ERR_MALFORMED);
+        buf_release(&bytes);
+        configuration_release(&made);
+    }
+}
+
+UNIT_MAIN(a_name_rack_or_address_with_other_characters_is_refused,
+          what_the_first_format_does_not_say_is_as_if_nothing_were_under_way,
           what_is_decoded_is_what_was_encoded,
           changed_or_cut_bytes_are_refused_or_a_sound_configuration,
           seven_vote_and_they_are_of_as_many_racks_as_can_be)

@@ -24,6 +24,7 @@ static void world_init(struct world *world)
     world->binding = (struct context_binding){
         .cluster_id = CLUSTER,
         .context_key = SECRET,
+        .timestamp_max = UINT64_MAX,
         .key = key_encode(&world->arena, 0, BYTES_LITERAL("k")),
     };
     buf_init(&world->token, CONTEXT_TOKEN_MAX);
@@ -202,7 +203,24 @@ TEST(another_key_cluster_or_secret_has_words_of_its_own)
 }
 END_TEST
 
-UNIT_MAIN(every_context_comes_back,
+TEST(a_dot_that_a_replica_reports_twice_is_encoded_once)
+{
+    const struct seen_dot twice[] = {{{3, 9}, 100}, {{4, 1}, 70}, {{3, 9}, 90}};
+    struct seen_dot *dots = NULL;
+    uint32_t count = 0;
+    struct world world;
+
+    world_init(&world);
+    context_encode(&world.binding, twice, 3, &world.arena, &world.token);
+    ck_assert(context_decode(&world.binding, buf_bytes(&world.token), &world.arena, &dots,
+                             &count) == CONTEXT_OK);
+    ck_assert_uint_eq(count, 2);
+    ck_assert_uint_eq(dots[0].timestamp, 100);
+    buf_release(&world.token);
+    arena_release(&world.arena);
+}
+
+UNIT_MAIN(a_dot_that_a_replica_reports_twice_is_encoded_once, every_context_comes_back,
           thirty_two_siblings_of_as_many_actors_fit_1_kb_of_printable_text,
           of_more_dots_than_fit_the_newest_are_named, every_changed_bit_is_noticed,
           another_key_cluster_or_secret_has_words_of_its_own)

@@ -1,6 +1,7 @@
 /* tests/unit/test_hint.c - the record of a hint: whole, or refused. */
 #include "quorum/hint.h"
 
+#include "quorum/timestamp.h"
 #include "tests/lib/unit.h"
 #include "tests/unit/wire_fake.h"
 
@@ -16,6 +17,7 @@ static struct hint some_hint(struct maker *maker)
         .version = some_versions(maker, 1, false)[0],
     };
 
+    hint.version.timestamp &= TIMESTAMP_MAX;
     hint.replaced = some_dots(maker, &hint.replaced_count);
     hint.joined = some_dots(maker, &hint.joined_count);
     hint.beside = some_dots(maker, &hint.beside_count);

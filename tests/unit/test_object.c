@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
+#include "quorum/timestamp.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -430,7 +431,7 @@ static struct object some_object(struct prng *prng, unsigned versions, unsigned 
         struct version version =
             version_of(CAUSAL, prng_next(prng), prng_next(prng) >> prng_below(prng, 64) | 1, i);
         version.expiry_ms = (int64_t)prng_next(prng);
-        version.timestamp = prng_next(prng);
+        version.timestamp = prng_next(prng) & TIMESTAMP_MAX;
         if (prng_chance(prng, 3)) {
             version.flags |= VERSION_TOUCHED;
             version.touches = prng_next(prng) | 1;
@@ -513,7 +514,23 @@ TEST(a_wrong_record_with_a_right_checksum_does_no_harm)
     arena_release(&arena);
 }
 
-UNIT_MAIN(the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace,
+TEST(a_record_with_a_timestamp_beyond_the_maximum_is_malformed)
+{
+    struct arena arena;
+    struct prng prng;
+
+    arena_init(&arena, 4096);
+    prng_init(&prng, 3);
+    struct object object = some_object(&prng, 1, 0, &arena), back;
+    object.versions[0].timestamp = TIMESTAMP_MAX + 1;
+    struct buf record = encoded(&object);
+    ck_assert_int_eq(object_decode(buf_bytes(&record), key, &arena, &back), ERR_MALFORMED);
+    buf_release(&record);
+    arena_release(&arena);
+}
+
+UNIT_MAIN(a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
+          the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace,
           only_causal_values_and_the_highest_tag_stay,
           a_version_that_is_known_is_not_inserted_again,
           forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered,

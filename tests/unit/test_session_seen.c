@@ -1,6 +1,7 @@
 /* What a session has seen: read your writes, monotonic reads, and their token. */
 #include "node/session_seen.h"
 
+#include "node/command.h"
 #include "quorum/key.h"
 #include "ring/slot.h"
 #include "tests/unit/clients_fake.h"
@@ -8,7 +9,8 @@
 #include "tests/lib/unit.h"
 
 static const struct context_binding CLUSTER = {.cluster_id = (const uint8_t *)"0123456789abcdef",
-                                               .context_key = (const uint8_t *)"fedcba9876543210"};
+                                               .context_key = (const uint8_t *)"fedcba9876543210",
+                                               .timestamp_max = UINT64_MAX};
 
 static struct seen_event event_of(uint64_t key, uint64_t timestamp, bool weak, unsigned flags)
 {
@@ -343,7 +345,58 @@ TEST(what_is_no_session_is_refused_in_words)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_clear_ends_what_was_seen_of_its_own_keys_only, what_most_owners_hold_needs_no_others,
+/* Return a correctly signed session token of `dots`, valid until the next call. */
+static const char *signed_session(struct context_binding binding, const struct seen_dot *dots,
+                                  uint32_t count)
+{
+    static char line[2 * CONTEXT_TOKEN_MAX];
+    struct arena arena;
+    struct buf token;
+
+    arena_init(&arena, 4096);
+    buf_init(&token, CONTEXT_TOKEN_MAX);
+    binding.key = BYTES_LITERAL("session");
+    context_encode(&binding, dots, count, &arena, &token);
+    snprintf(line, sizeof(line), "RF.SESSION %.*s", (int)token.size, (const char *)token.data);
+    buf_release(&token);
+    arena_release(&arena);
+    return line;
+}
+
+TEST(a_signed_token_that_no_session_can_produce_is_refused)
+{
+    static const struct seen_dot IMPOSSIBLE[][2] = {
+        {{{7, 1}, 5}, {{7, 2}, 5}},       /* One key twice. */
+        {{{7, 1}, 5}, {{8, 1 << 21}, 5}}, /* A digest of more than 16 bits. */
+        {{{7, 1}, 5}, {{8, 1}, 0}},       /* A key without a timestamp. */
+        {{{0, 4}, 5}, {{0, 5}, 5}},       /* Two epochs. */
+        {{{7, 1}, 5}, {{0, UINT64_MAX}, 5}},
+    };
+    const char *damaged = "-ERR the session is damaged: hand back exactly what RF.SESSION gave\r\n";
+    struct seen_dot many[SEEN_KEYS_MAX + 1];
+    struct fake *fake = fake_new(1);
+
+    fake_start(fake);
+    fake_open(fake, 1, FACE_PLAIN);
+    struct context_binding binding = command_binding(fake->clients, (struct bytes){NULL, 0});
+    for (size_t i = 0; i < ARRAY_COUNT(IMPOSSIBLE); i++) {
+        ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, IMPOSSIBLE[i], 2)), damaged);
+    }
+    for (uint32_t i = 0; i < ARRAY_COUNT(many); i++) {
+        many[i] = (struct seen_dot){{i + 1, 1}, 5};
+    }
+    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, SEEN_KEYS_MAX)), "+OK\r\n");
+    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, SEEN_KEYS_MAX + 1)), damaged);
+    many[0].timestamp = (uint64_t)(fake->now.wall_ms + 60 * 1000) << 16;
+    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, 1)), "+OK\r\n");
+    many[0].timestamp = (uint64_t)(fake->now.wall_ms + 2 * 3600 * 1000) << 16;
+    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, 1)),
+                     "-ERR the session is far ahead of this node's clock\r\n");
+    fake_free(fake);
+}
+
+UNIT_MAIN(a_signed_token_that_no_session_can_produce_is_refused,
+          a_clear_ends_what_was_seen_of_its_own_keys_only, what_most_owners_hold_needs_no_others,
           what_few_owners_hold_needs_all_of_them, counts_alone_are_no_newer_than_a_value,
           a_count_is_not_shown_before_it_can_be_found_again,
           nothing_older_than_what_was_seen_may_be_shown, overlapping_quorums_need_no_help,
