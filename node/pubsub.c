@@ -11,9 +11,11 @@ enum { MESSAGE_SLACK = 256 }; /* Of a message, around channel, pattern and conte
 /* Budgets for patterns, in steps of glob_match. */
 enum {
     MESSAGE_STEPS = GLOB_STEPS / 2,
-    EVENT_STEPS = 4 * GLOB_STEPS, /* For all messages of one event, such as a read from a peer. */
-    RESERVE_STEPS_MIN = 256 * 1024,
+    BURST_STEPS = 4 * GLOB_STEPS,   /* A leaky bucket over all messages: its size, */
+    LEAK_NS_PER_STEP = 4,           /* and its rate. */
+    RESERVE_STEPS_MIN = 128 * 1024, /* What a message may take while the bucket is full. */
     COPY_BYTES_PER_STEP = 8,
+    VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
 };
 
 void pubsub_init(struct pubsub *pubsub, uint64_t seed)
@@ -265,11 +267,11 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct letter
     struct pubsub *pubsub = &clients->pubsub;
     uint32_t receivers = 0;
 
-    if (pubsub->spent_at_ns != clients->now.ns) {
-        pubsub->spent_at_ns = clients->now.ns;
-        pubsub->spent_steps = 0;
-    }
-    uint64_t steps = pubsub->spent_steps < EVENT_STEPS ? MESSAGE_STEPS : 0;
+    uint64_t leaked = (clients->now.ns - pubsub->spent_at_ns) / LEAK_NS_PER_STEP;
+    pubsub->spent_steps -= MIN(pubsub->spent_steps, leaked);
+    pubsub->spent_steps = MIN(pubsub->spent_steps, (uint64_t)BURST_STEPS);
+    pubsub->spent_at_ns = clients->now.ns;
+    uint64_t steps = pubsub->spent_steps + MESSAGE_STEPS <= BURST_STEPS ? MESSAGE_STEPS : 0;
     uint64_t end = pubsub->spent_steps + steps;
     uint64_t reserve =
         MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) / pubsub->counts[CHANNEL_PATTERN];
@@ -277,7 +279,7 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct letter
     LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
         const struct topic *topic = CONTAINER_OF(item, struct topic, link);
         uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
-        uint64_t budget = granted;
+        uint64_t budget = granted - MIN(granted, (uint64_t)VISIT_STEPS);
         uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
         enum glob_result result =
             glob_match((struct bytes){topic->name, topic->size}, letter->channel, &budget);

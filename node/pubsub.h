@@ -45,7 +45,7 @@ struct pubsub {
     uint32_t counts[CHANNEL_KINDS_COUNT];   /* Of them. */
     uint64_t bytes;                         /* Of all topics and subscriptions. */
     uint64_t published, delivered;          /* Messages since the start. */
-    uint64_t spent_steps, spent_at_ns;      /* Work for patterns in the event of that time. */
+    uint64_t spent_steps, spent_at_ns;      /* The leaky bucket of work for patterns. */
 };
 
 void pubsub_init(struct pubsub *pubsub, uint64_t seed);

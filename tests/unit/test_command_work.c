@@ -63,6 +63,28 @@ TEST(many_patterns_share_the_budget_of_a_message)
 }
 END_TEST
 
+TEST(a_burst_of_messages_shares_a_budget)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    char channel[2001] = "";
+    const struct letter letter = {.channel = bytes_of(memset(channel, 'a', 2000))};
+
+    fake_open(fake, 2, FACE_PLAIN);
+    ask_repeated(fake, 2, "PSUBSCRIBE *", "a", 1000, "b"); /* A million steps per message. */
+    for (unsigned i = 0; i < 150; i++) {
+        fake->now.ns += 10000000;
+        clients_on_published(fake->clients, fake->now, &letter);
+    }
+    ck_assert(!fake->of[2].closed);
+    for (unsigned i = 0; i < 150; i++) {
+        fake->now.ns += 1000;
+        clients_on_published(fake->clients, fake->now, &letter);
+    }
+    ck_assert(fake->of[2].closed);
+    fake_free(fake);
+}
+END_TEST
+
 TEST(commands_refuse_an_expensive_pattern)
 {
     static const char *const COMMANDS_WITH_PATTERN[] = {"KEYS *", "SCAN 0 MATCH *",
@@ -196,7 +218,8 @@ TEST(randomkey_samples_a_slot_that_holds_all_keys)
 END_TEST
 
 UNIT_MAIN(an_expensive_pattern_disconnects_only_its_subscriber,
-          many_patterns_share_the_budget_of_a_message, commands_refuse_an_expensive_pattern,
-          acl_rules_and_checks_are_bounded, a_command_of_many_keys_yields,
-          monitor_truncates_a_long_command, time_on_the_loop_is_counted,
-          a_slow_pipeline_yields_between_commands, randomkey_samples_a_slot_that_holds_all_keys)
+          many_patterns_share_the_budget_of_a_message, a_burst_of_messages_shares_a_budget,
+          commands_refuse_an_expensive_pattern, acl_rules_and_checks_are_bounded,
+          a_command_of_many_keys_yields, monitor_truncates_a_long_command,
+          time_on_the_loop_is_counted, a_slow_pipeline_yields_between_commands,
+          randomkey_samples_a_slot_that_holds_all_keys)
