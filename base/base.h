@@ -5,7 +5,7 @@
  * operator can cause.
  *
  * Memory: mem_alloc aborts instead of returning NULL, because every size is already bounded by a
- * limit of node/options.h. The only malloc and free of the project are in base/. */
+ * limit of node/config/options.h. The only malloc and free of the project are in base/. */
 #pragma once
 
 #include <stdbool.h>

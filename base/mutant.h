@@ -12,7 +12,7 @@
  * The second word tells where the bug is from: "model", an executable model in model/ knows it by
  * the same name; a letter and a number, other stores of this kind have had one like it; "own", it
  * was found here. Where drawing everything meets its trouble too rarely, AIMS in
- * tests/sim/sim_mutants.c names a swarm that is aimed at it. */
+ * tests/sim/mutants.c names a swarm that is aimed at it. */
 #pragma once
 
 #define MUTANT_LIST(X)                                                                             \
@@ -217,7 +217,7 @@
     X(disk_names_unsynced, "G10", "the names of new directories are not synced")
 
 /* Bugs of the failure detector: ringfort-gossip-mutants has them, and its simulation of gossip
- * alone (tests/gossip) must notice each. */
+ * alone (tests/sim/gossip) must notice each. */
 #define MUTANT_GOSSIP_LIST(X)                                                                      \
     X(gossip_one_word, "E15", "one accuser is enough to declare a member dead")                    \
     X(gossip_no_indirect, "E12", "nobody is asked to probe whom we cannot hear")                   \

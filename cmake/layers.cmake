@@ -22,20 +22,18 @@ endfunction()
 file(GLOB BASE_FILES CONFIGURE_DEPENDS base/*.c)
 file(GLOB RING_FILES CONFIGURE_DEPENDS ring/*.c)
 file(GLOB GOSSIP_FILES CONFIGURE_DEPENDS gossip/*.c)
-file(GLOB QUORUM_FILES CONFIGURE_DEPENDS quorum/*.c)
+file(GLOB_RECURSE QUORUM_FILES CONFIGURE_DEPENDS quorum/*.c)
 file(GLOB STORAGE_FILES CONFIGURE_DEPENDS storage/*.c)
-file(GLOB NODE_FILES CONFIGURE_DEPENDS node/*.c)
+file(GLOB_RECURSE NODE_FILES CONFIGURE_DEPENDS node/*.c)
 
 set(STORAGE_ROCKS_FILES ${STORAGE_FILES})
 list(FILTER STORAGE_ROCKS_FILES INCLUDE REGEX "/rocks[^/]*$")
 list(FILTER STORAGE_FILES EXCLUDE REGEX "/rocks[^/]*$")
 
-# The pure part of node/. Every other file there is shell: it knows a socket, a file, a thread or the time.
-set(NODE_PURE "/(node|acl|core|pubsub|wire|clients|resp|session|command|context|glob|options|metrics|info|dump|redis|secret)(_[a-z0-9_]+)?\\.c$")
+# node/io and node/cli are the shell, which uses the operating system. The rest of node/ is pure.
+file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/io/*.c node/cli/*.c)
 set(NODE_PURE_FILES ${NODE_FILES})
-list(FILTER NODE_PURE_FILES INCLUDE REGEX ${NODE_PURE})
-set(NODE_SHELL_FILES ${NODE_FILES})
-list(FILTER NODE_SHELL_FILES EXCLUDE REGEX ${NODE_PURE})
+list(REMOVE_ITEM NODE_PURE_FILES ${NODE_SHELL_FILES})
 set(NODE_MAIN_FILES ${NODE_SHELL_FILES})
 list(FILTER NODE_MAIN_FILES INCLUDE REGEX "/main\\.c$")
 list(FILTER NODE_SHELL_FILES EXCLUDE REGEX "/main\\.c$")
@@ -55,9 +53,9 @@ folder_library(rf_node FILES ${NODE_SHELL_FILES}
 
 # The dashboard is a page of its own; the program holds it.
 add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/dashboard.inc
-  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/node/dashboard.html
+  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/node/info/dashboard.html
           -DTO=${CMAKE_BINARY_DIR}/node/dashboard.inc -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
-  DEPENDS node/dashboard.html cmake/embed.cmake)
+  DEPENDS node/info/dashboard.html cmake/embed.cmake)
 target_sources(rf_node PRIVATE ${CMAKE_BINARY_DIR}/node/dashboard.inc)
 target_include_directories(rf_node PRIVATE ${CMAKE_BINARY_DIR})
 

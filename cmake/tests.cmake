@@ -15,23 +15,22 @@ function(waits seconds)
   set_tests_properties(${ARGN} PROPERTIES COST ${seconds})
 endfunction()
 
-# One program per module: tests/unit/test_<module>.c or test_<module>_<part>.c. Those of base/ and
-# ring/ see no more than that; test_shell*, test_rocks* and test_disk* see the shell and RocksDB too.
+# tests/unit mirrors the source tree. Each test_NAME.c is one program; names are unique. Tests of base/
+# and ring/ link only those libraries, and only tests of the shell and of RocksDB link RocksDB.
 file(GLOB TESTLIB_FILES CONFIGURE_DEPENDS tests/lib/*.c)
 folder_library(rf_testlib FILES ${TESTLIB_FILES} LINK rf_node_pure rf_storage_memory)
 
 function(unit_test file)
   get_filename_component(name ${file} NAME_WE)
-  string(REGEX REPLACE "^test_([a-z0-9]+).*" "\\1" module ${name})
   set(libraries rf_testlib rf_node_pure rf_storage_memory)
-  if(EXISTS ${CMAKE_SOURCE_DIR}/base/${module}.h)
+  if(file MATCHES "/tests/unit/base/")
     set(libraries rf_base)
-  elseif(EXISTS ${CMAKE_SOURCE_DIR}/ring/${module}.h)
+  elseif(file MATCHES "/tests/unit/ring/")
     set(libraries rf_ring)
-  elseif(module MATCHES "^(shell|rocks|disk)$")
+  elseif(file MATCHES "/tests/unit/(node/(io|cli)/|storage/test_rocks)")
     list(PREPEND libraries rf_node rf_storage_rocks)
   endif()
-  if(module STREQUAL "model")
+  if(name STREQUAL "test_model_replay")
     if(NOT JANSSON_FOUND)
       message(STATUS "Without libjansson there is no ${name}: ./dev deps")
       return()
@@ -45,8 +44,8 @@ function(unit_test file)
     set(libraries ${BASE_LIBRARIES})
   else()
     add_executable(${name} ${file})
-    # Compiled in a third of the time: what works for long is in the libraries, but for test_lin.
-    if(CMAKE_C_FLAGS MATCHES "-fsanitize=address" AND NOT name STREQUAL "test_lin")
+    # Compiled in a third of the time: what works for long is in the libraries, but for test_linearizability.
+    if(CMAKE_C_FLAGS MATCHES "-fsanitize=address" AND NOT name STREQUAL "test_linearizability")
       target_compile_options(${name} PRIVATE -O0)
     endif()
   endif()
@@ -54,13 +53,13 @@ function(unit_test file)
   add_test(NAME ${name} COMMAND ${name} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
 endfunction()
 
-file(GLOB UNIT_FILES CONFIGURE_DEPENDS tests/unit/test_*.c)
+file(GLOB_RECURSE UNIT_FILES CONFIGURE_DEPENDS tests/unit/test_*.c)
 foreach(file ${UNIT_FILES})
   unit_test(${file})
 endforeach()
-set_tests_properties(test_cache test_lin test_memory test_place test_rocks PROPERTIES COST 10)
-if(TEST test_model)
-  set_tests_properties(test_model PROPERTIES COST 20)
+set_tests_properties(test_cache test_linearizability test_memory test_place test_rocks PROPERTIES COST 10)
+if(TEST test_model_replay)
+  set_tests_properties(test_model_replay PROPERTIES COST 20)
 endif()
 
 # These models have no trace to replay: they run by themselves, and show that they can fail.
@@ -77,7 +76,7 @@ add_test(NAME expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/
 add_test(NAME expiry_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py --alarm)
 add_test(NAME clear_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clear_model.py 100 1)
 add_test(NAME clear_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clear_model.py --alarm)
-# test_model replays most of this one; full syncs, crashes and times to live of counters run here only.
+# test_model_replay replays most of this one; full syncs, crashes and times to live of counters run here only.
 add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 150 110900)
 add_test(NAME mset_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/mset_model.py 4000 1)
 add_test(NAME mset_model_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/mset_model.py --alarm)
@@ -117,7 +116,8 @@ target_link_libraries(rf_mutants INTERFACE rf_testlib rf_node_pure rf_storage_me
 
 # The simulator is production code and a model of the world in one program. ringfort-sim-mutants comes
 # from the same sources with the known bugs of base/mutant.h in them, to be switched on one by one.
-file(GLOB SIM_FILES CONFIGURE_DEPENDS tests/sim/*.c)
+file(GLOB_RECURSE SIM_FILES CONFIGURE_DEPENDS tests/sim/*.c)
+list(FILTER SIM_FILES EXCLUDE REGEX "/tests/sim/gossip/")
 set(SIM_MAIN ${SIM_FILES})
 list(FILTER SIM_MAIN INCLUDE REGEX "/(main|sim|sim_main)\\.c$")
 if(SIM_MAIN)
@@ -133,19 +133,18 @@ if(SIM_MAIN)
 endif()
 
 # What else these folders build and run they say themselves.
-foreach(folder sim gossip fuzz transcripts bench e2e differ crash chaos)
+foreach(folder sim sim/gossip fuzz transcripts bench e2e compat/differential crash chaos)
   if(EXISTS ${CMAKE_SOURCE_DIR}/tests/${folder}/CMakeLists.txt)
     add_subdirectory(tests/${folder})
   endif()
 endforeach()
 
 # The house rules that no compiler knows, and proof that their alarm rings.
-add_test(NAME tidy COMMAND ${CMAKE_SOURCE_DIR}/cmake/tidy.sh ${CMAKE_BINARY_DIR})
-add_test(NAME tidy_alarm
-  COMMAND ${CMAKE_SOURCE_DIR}/cmake/tidy_test.sh ${CMAKE_BINARY_DIR}/tidy_alarm)
-add_test(NAME promises COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/promises.py ${CMAKE_BINARY_DIR})
-add_test(NAME promises_alarm COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/promises.py ${CMAKE_BINARY_DIR}
+add_test(NAME tidy COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy.py ${CMAKE_BINARY_DIR})
+add_test(NAME tidy_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
+add_test(NAME promises COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/guarantees.py ${CMAKE_BINARY_DIR})
+add_test(NAME promises_alarm COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/guarantees.py ${CMAKE_BINARY_DIR}
          --alarm)
-add_test(NAME protocol COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/protocol.py)
-add_test(NAME protocol_alarm COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/protocol.py --alarm)
+add_test(NAME protocol COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/reference.py)
+add_test(NAME protocol_alarm COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/reference.py --alarm)
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/cmake/format.sh)

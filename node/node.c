@@ -1,7 +1,7 @@
 /* node/node.c - one step of a node: an event goes to the part that it concerns. */
-#include "node/core.h"
-#include "node/core_hello.h"
-#include "node/core_listeners.h"
+#include "node/cluster/handshake.h"
+#include "node/env/state.h"
+#include "node/peer/subscriber_count.h"
 
 #include "base/mutant.h"
 

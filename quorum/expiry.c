@@ -2,10 +2,10 @@
  *
  * Wall clocks differ, so time is a register that only grows (model/expiry_model.py): every question
  * to an owner tells the time, and every answer; whoever hears a later one than his own goes by that
- * (node/core_wall.c). A read decides by the time at which it asked, which R owners know by then.
- * Where something expires between that and what it has heard since, others may have been told so:
- * it asks again. With 2 R > N any later read asks one who knows. With a smaller R so many owners
- * are asked about what ends soon; who hears nothing answers with fewer, as in absence.c. */
+ * (node/peer/clock_skew.c). A read decides by the time at which it asked, which R owners know by
+ * then. Where something expires between that and what it has heard since, others may have been told
+ * so: it asks again. With 2 R > N any later read asks one who knows. With a smaller R so many
+ * owners are asked about what ends soon; who hears nothing answers with fewer, as in absence.c. */
 #include "quorum/request.h"
 
 /* By any two clocks that are as near to each other as they should be. */

@@ -1,8 +1,8 @@
 /* quorum/message.h - what members of a cluster say to each other about data.
  *
- * Typed here, encoded by node/wire.c. Arrays and bytes are borrowed; message_copy makes them live
- * in an arena. Every message carries the sender's hybrid clock, so that no clock falls behind what
- * its node has heard of. */
+ * Typed here, encoded by node/peer/wire.c. Arrays and bytes are borrowed; message_copy makes them
+ * live in an arena. Every message carries the sender's hybrid clock, so that no clock falls behind
+ * what its node has heard of. */
 #pragma once
 
 #include "base/arena.h"

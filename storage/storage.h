@@ -25,7 +25,8 @@ enum storage_family {
     STORAGE_LOG,  /* Dots that some owner may still lack; see quorum/partition.h. */
     STORAGE_HINT, /* Deltas kept for an owner that is down. */
     STORAGE_META, /* Names: identity, clean-stop mark, clock checkpoints, ... */
-    STORAGE_BLOB, /* Pieces of large values; empty on real nodes, which have node/piece_files.h. */
+    STORAGE_BLOB, /* Pieces of large values; empty on real nodes, which have node/io/blob_files.h.
+                   */
     STORAGE_FAMILIES_COUNT,
 };
 

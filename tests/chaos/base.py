@@ -5,7 +5,7 @@ import sys
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "..", ".."))
-sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
+sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
 # pylint: disable=unused-import,wrong-import-position
 from cluster import (LOG_ALARMS, Error, Failed, Reader, check, count, encode, fields,  # noqa: E402,F401

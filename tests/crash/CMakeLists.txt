@@ -10,10 +10,10 @@ if(TARGET ringfort)
   target_link_libraries(crash_shim PRIVATE Threads::Threads ${CMAKE_DL_LIBS})
 
   # The shipped program but for the files with known bugs (base/mutant.h), one of which is switched on.
-  set(MUTANT_FILES ${NODE_MAIN_FILES} ${CMAKE_SOURCE_DIR}/node/disk.c ${CMAKE_SOURCE_DIR}/node/piece_files.c
+  set(MUTANT_FILES ${NODE_MAIN_FILES} ${CMAKE_SOURCE_DIR}/node/io/disk.c ${CMAKE_SOURCE_DIR}/node/io/blob_files.c
                    ${CMAKE_SOURCE_DIR}/storage/rocks.c
                    ${CMAKE_SOURCE_DIR}/storage/rocks_failure.c ${CMAKE_SOURCE_DIR}/storage/directory.c)
-  add_executable(ringfort-crash-mutants ${MUTANT_FILES} ../transcripts/mutants.c)
+  add_executable(ringfort-crash-mutants ${MUTANT_FILES} ../transcripts/runner/mutants.c)
   target_compile_definitions(ringfort-crash-mutants PRIVATE RINGFORT_MUTANTS)
   target_link_libraries(ringfort-crash-mutants PRIVATE rf_node)
 

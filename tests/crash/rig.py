@@ -18,7 +18,7 @@ import time
 
 import powercut
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
 from cluster import (Connection, Error, Failed, LOG_ALARMS, check, check_equal, read_text,  # noqa: E402
                      remove_data, reserve_ports, shown, spawn, stop, tail)
 
@@ -142,7 +142,7 @@ class Machine:
         return self
 
     def spawn(self, is_watched=True):
-        # Without a reserve a full disk ends the process; with one it would begin anew (node/spare.h).
+        # Without a reserve a full disk ends the process; with one it would begin anew (node/io/ballast.h).
         options = {"data-dir": self.data, "client-listen": f"127.0.0.1:{self.rig.port}",
                    "peer-listen": "off", "partitions": 16, "disk-reserve": 0,
                    "request-timeout-ms": 60000,

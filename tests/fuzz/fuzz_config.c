@@ -6,7 +6,7 @@
  * - a refusal changes nothing and says why in one printable line;
  * - what a file has set, written as a file again, sets the same; so does the file with \r\n;
  * - `key = value` in a file means what setting the key means. */
-#include "node/config.h"
+#include "node/io/config_file.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

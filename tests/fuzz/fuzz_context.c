@@ -6,7 +6,7 @@
  * - a token that is cut off, changed, or of another key, cluster or secret is refused with its
  * reason;
  * - a refusal leaves the out-parameters alone, and memory stays within a multiple of the token. */
-#include "node/context.h"
+#include "node/resp/causal_token.h"
 
 #include "base/hash.h"
 #include "tests/fuzz/fuzz.h"

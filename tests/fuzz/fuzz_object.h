@@ -1,7 +1,7 @@
 /* tests/fuzz/fuzz_object.h - stored records and names as fuzzers make and judge them. */
 #pragma once
 
-#include "node/context.h"
+#include "node/resp/causal_token.h"
 #include "quorum/object.h"
 
 /* Years ahead of the fuzzers' clocks, and within timestamp_limit. */

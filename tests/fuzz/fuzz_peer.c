@@ -18,8 +18,8 @@
  * nothing, and takes few bytes; cuts make no difference. */
 #include "base/hash.h"
 #include "base/pack.h"
-#include "node/secret.h"
-#include "node/wire.h"
+#include "node/config/secret.h"
+#include "node/peer/wire.h"
 #include "quorum/timestamp.h"
 #include "ring/slot.h"
 #include "storage/memory.h"

@@ -5,7 +5,7 @@
  * - after an error nothing that follows is a request, whatever it is;
  * - a request that was understood, written down as an array, is understood the same;
  * - arguments lie within the limits, and memory within a multiple of what was received. */
-#include "node/resp.h"
+#include "node/resp/parser.h"
 #include "tests/fuzz/fuzz.h"
 
 #include <string.h>

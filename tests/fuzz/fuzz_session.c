@@ -8,8 +8,8 @@
  * - what was accepted can be read by every command, and reads the same after a crash and a restart;
  * - memory stays within a multiple of what was received. */
 #include "base/hash.h"
-#include "node/dump.h"
-#include "node/resp.h"
+#include "node/resp/parser.h"
+#include "node/resp/rdb.h"
 #include "quorum/key.h"
 #include "quorum/object.h"
 #include "storage/memory.h"

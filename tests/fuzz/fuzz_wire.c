@@ -9,7 +9,7 @@
  * - every key that is let in names its own slot, and memory stays within a multiple of the frame.
  */
 #include "base/pack.h"
-#include "node/wire.h"
+#include "node/peer/wire.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_object.h"
 

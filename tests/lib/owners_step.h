@@ -4,7 +4,7 @@
  * node_step does with an event. */
 #pragma once
 
-#include "node/core.h"
+#include "node/env/state.h"
 
 static inline void owners_step(struct node *core, struct now now, uint16_t partition,
                                const struct owners *owners, struct effects *effects)

@@ -1,5 +1,5 @@
 /* tests/lib/transcript_net.c - connections between nodes: every byte arrives, in order, in time. */
-#include "node/wire.h"
+#include "node/peer/wire.h"
 #include "tests/lib/transcript_world.h"
 
 static const uint64_t DIAL_TIMEOUT_NS = 1000000000;

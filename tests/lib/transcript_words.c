@@ -1,5 +1,5 @@
 /* tests/lib/transcript_words.c - messages of members, as one would tell them to a colleague. */
-#include "node/wire.h"
+#include "node/peer/wire.h"
 #include "quorum/key.h"
 #include "tests/lib/transcript_world.h"
 

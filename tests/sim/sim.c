@@ -5,17 +5,17 @@
 #include <string.h>
 
 #include "base/coverage.h"
-#include "node/core.h"
-#include "tests/sim/sim_audit.h"
-#include "tests/sim/sim_check.h"
-#include "tests/sim/sim_cut.h"
-#include "tests/sim/sim_quiet.h"
-#include "tests/sim/sim_recover.h"
-#include "tests/sim/sim_state.h"
-#include "tests/sim/sim_steps.h"
-#include "tests/sim/sim_totals.h"
-#include "tests/sim/sim_votes.h"
-#include "tests/sim/sim_wall.h"
+#include "node/env/state.h"
+#include "tests/sim/check/audit.h"
+#include "tests/sim/check/check.h"
+#include "tests/sim/check/quiet.h"
+#include "tests/sim/check/steps.h"
+#include "tests/sim/check/totals.h"
+#include "tests/sim/check/votes.h"
+#include "tests/sim/faults/cut.h"
+#include "tests/sim/faults/recover.h"
+#include "tests/sim/faults/wall.h"
+#include "tests/sim/world/state.h"
 
 enum {
     MILLI = 1000000,
@@ -269,10 +269,11 @@ static void check_ring(struct sim *sim, uint64_t seed)
     char words[200];
 
     if (!votes_agree(seed)) {
-        sim_fail(sim, CHECK_CONFIGURATION, "two values were chosen for one number (sim_votes.c)");
+        sim_fail(sim, CHECK_CONFIGURATION,
+                 "two values were chosen for one number (tests/sim/check/votes.c)");
     }
     if (!steps_keep_all(seed, words, sizeof(words))) {
-        sim_fail(sim, CHECK_CONFIGURATION, "%s (sim_steps.c)", words);
+        sim_fail(sim, CHECK_CONFIGURATION, "%s (tests/sim/check/steps.c)", words);
     }
 }
 

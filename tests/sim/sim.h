@@ -10,18 +10,18 @@
 #include "base/heap.h"
 #include "base/map.h"
 #include "node/node.h"
-#include "tests/sim/sim_client.h"
-#include "tests/sim/sim_clone.h"
-#include "tests/sim/sim_hints.h"
-#include "tests/sim/sim_invariants.h"
-#include "tests/sim/sim_marks.h"
-#include "tests/sim/sim_members.h"
-#include "tests/sim/sim_net.h"
-#include "tests/sim/sim_node.h"
-#include "tests/sim/sim_owners.h"
-#include "tests/sim/sim_swarm.h"
-#include "tests/sim/sim_trace.h"
-#include "tests/sim/sim_workload.h"
+#include "tests/sim/check/hints.h"
+#include "tests/sim/check/invariants.h"
+#include "tests/sim/faults/clone.h"
+#include "tests/sim/faults/members.h"
+#include "tests/sim/faults/owners.h"
+#include "tests/sim/faults/swarm.h"
+#include "tests/sim/marks.h"
+#include "tests/sim/trace.h"
+#include "tests/sim/workload.h"
+#include "tests/sim/world/client.h"
+#include "tests/sim/world/net.h"
+#include "tests/sim/world/node.h"
 
 /* Something that happens at a virtual time; embedded in what it happens to. */
 struct sim_event {
@@ -86,7 +86,7 @@ struct sim {
     bool healed;                       /* Phase two has begun: no fault any more. */
     bool converged;                    /* All replicas have been found alike, then. */
     uint64_t converged_ns, converged_stamp;
-    bool granted; /* What sim_recover.c asked for last. */
+    bool granted; /* What tests/sim/faults/recover.c asked for last. */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_net net;
     struct sim_clients clients;
@@ -153,7 +153,7 @@ void sim_mark(struct sim *sim, enum mark mark);
 /* More about a failure, printed while tracing. */
 void sim_explain(struct sim *sim, const char *text, size_t size);
 
-/* sim_fault.c: strike from time to time until healed. */
+/* tests/sim/faults/fault.c: strike from time to time until healed. */
 void faults_begin(struct sim *sim);
 /* End every fault there is: connect, wake and restart everything, calm the clocks. */
 void faults_heal(struct sim *sim);

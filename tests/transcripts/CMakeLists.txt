@@ -1,20 +1,21 @@
 # Stories of a cluster in virtual time: NAME.txt is a script and what it tells.
-file(GLOB TRANSCRIPTS CONFIGURE_DEPENDS *.txt)
-list(FILTER TRANSCRIPTS EXCLUDE REGEX "CMakeLists")
-add_executable(transcripts transcripts.c sessions.c sessions_free.c expiries.c)
+file(GLOB TRANSCRIPTS CONFIGURE_DEPENDS */*.txt)
+file(GLOB RUNNER_FILES CONFIGURE_DEPENDS runner/*.c)
+list(FILTER RUNNER_FILES EXCLUDE REGEX "/mutants\\.c$")
+add_executable(transcripts ${RUNNER_FILES})
 target_link_libraries(transcripts PRIVATE rf_testlib rf_node_pure rf_storage_memory m)
 add_test(NAME transcripts COMMAND transcripts ${TRANSCRIPTS})
 
 # A runner that never differs proves nothing.
-add_test(NAME transcript_alarm COMMAND transcripts ${CMAKE_CURRENT_SOURCE_DIR}/alarm/wrong.txt)
+add_test(NAME transcript_alarm COMMAND transcripts ${CMAKE_CURRENT_SOURCE_DIR}/runner/alarm/wrong.txt)
 set_tests_properties(transcript_alarm PROPERTIES
   ENVIRONMENT UPDATE=0 PASS_REGULAR_EXPRESSION "wrong.txt: line 3 of the story")
 
 # The same stories with the known bugs of base/mutant.h: `./dev sim --mutants` asks which of them a story notices.
-add_executable(transcripts-mutants transcripts.c sessions.c sessions_free.c expiries.c mutants.c)
+add_executable(transcripts-mutants ${RUNNER_FILES} runner/mutants.c)
 set_target_properties(transcripts-mutants PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_libraries(transcripts-mutants PRIVATE rf_mutants)
-add_test(NAME transcript_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/mutants.py
+add_test(NAME transcript_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/runner/mutants.py
          $<TARGET_FILE:transcripts-mutants> ${CMAKE_CURRENT_SOURCE_DIR})
 busy(20 transcript_mutants)
 

@@ -1,0 +1,310 @@
+#!/usr/bin/env python3
+"""Check the rules of the source tree that the compiler does not check.
+
+    tidy.py BUILD_DIRECTORY [--root DIRECTORY] [--report] [PREFIX ...]
+
+Prints each violation as `file:line: message` and exits with status 1 if there is one. With prefixes,
+only violations in matching paths are shown. --report prints figures on the structure instead.
+
+Calls and purity are read from the symbols of the compiled objects, so that no macro or forward
+declaration can hide them. The layers are listed in cmake/layers.txt.
+"""
+
+import argparse
+import collections
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+TOP_FOLDERS = ("base", "ring", "gossip", "storage", "quorum", "node", "tests")
+
+COLUMNS_MAX = 100
+FUNCTION_LINES_MAX = 70
+FILE_LINES_MAX = 700
+FOLDER_FILES_MAX = 25
+STRUCT_FIELDS_MAX = 40
+CYCLE_FILES_MAX = 6
+
+# Libraries, and the only files that may include them.
+LIBRARIES = (
+    (r"msgpack(\.h|/)", ("base/pack.c",)),
+    (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
+    (r"xxhash\.h|openssl/", ("base/hash.c",)),
+    (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/io/", "node/cli/")),
+)
+BANNED = {
+    **dict.fromkeys(("strcpy", "strcat"), "it has no bound; use struct buf or arena_printf"),
+    **dict.fromkeys(("sprintf", "vsprintf", "gets"), "it has no bound; use buf_printf or arena_printf"),
+    **dict.fromkeys(("atoi", "atol"), "errors look like 0; use bytes_to_i64"),
+    "strtok": "it has hidden state",
+    "alloca": "it has no bound; use an arena",
+}
+ALLOCATORS = {"malloc", "calloc", "realloc", "free", "strdup", "strndup"}
+IMPURE = set("""accept accept4 bind clock clock_gettime clock_nanosleep close connect epoll_ctl epoll_wait
+    fopen fopen64 fprintf fputc fputs fread fwrite getentropy getenv getrandom gettimeofday listen
+    localtime localtime_r nanosleep open open64 openat openat64 perror poll pread pread64 printf putchar
+    puts pwrite pwrite64 rand rand_r random read recv recvfrom recvmsg secure_getenv select send sendmsg
+    sendto sleep socket srand srandom stderr stdin stdout syscall time usleep vfprintf vprintf write""".split())
+# base.c prints a failed assertion before it aborts, and counts the heap memory of the process.
+ALLOWED_IN_BASE = {"fprintf", "fputs", "fwrite", "stderr", "mem_live"}
+
+COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)*\'', re.S)
+FUNCTION_BODY = re.compile(r"^\{\n.*?^\}", re.S | re.M)
+
+
+class Layers:
+    """The table in layers.txt, with its transitive closure."""
+
+    def __init__(self, path):
+        self.below, self.shell = {}, set()
+        for line in path.read_text().splitlines():
+            if line and not line.startswith("#"):
+                name, lower = line.split(":")
+                folder = name.split()[0]
+                self.below[folder] = {folder}.union(*(self.below[each] for each in lower.split()))
+                if "(shell)" in name:
+                    self.shell.add(folder)
+
+    def allows(self, user, used):
+        return os.path.dirname(used) in self.below.get(os.path.dirname(user), ())
+
+    def is_pure(self, path):
+        return os.path.dirname(path) not in self.shell
+
+
+class Source:
+    """A C file. `code` is its text with comments and literals blanked, line for line."""
+
+    def __init__(self, path):
+        self.path = path
+        self.text = pathlib.Path(path).read_text()
+        self.code = COMMENT_OR_LITERAL.sub(lambda found: " " + "\n" * found[0].count("\n"), self.text)
+        self.is_product = not path.startswith("tests/")
+
+    def line_at(self, offset):
+        return self.code.count("\n", 0, offset) + 1
+
+    def line_of(self, word):
+        found = re.search(rf"\b{re.escape(word)}\b", self.code)
+        return self.line_at(found.start()) if found else 1
+
+
+class Symbols:
+    """What the object of one source file defines and uses."""
+
+    def __init__(self):
+        self.defined, self.used, self.variables = set(), set(), set()
+
+
+def read_symbols(build, sources):
+    """Return {source path: Symbols} for the production files that have been compiled."""
+    objects = {}
+    for entry in json.loads((build / "compile_commands.json").read_text()):
+        output = re.search(r" -o (\S+)", entry["command"])[1]
+        path = os.path.relpath(os.path.realpath(entry["file"]))
+        is_production = re.match(r"CMakeFiles/(rf_(?!mutant)\w+|ringfort)\.dir/", output)
+        if is_production and path in sources and sources[path].is_product and (build / output).exists():
+            objects[str(build / output)] = path
+    symbols = {path: Symbols() for path in objects.values()}
+    if not objects:
+        return symbols
+    listing = subprocess.run(["nm", "-A", "-f", "sysv", *objects], check=True, text=True, capture_output=True)
+    for line in listing.stdout.splitlines():
+        columns = [column.strip() for column in line.split("|")]
+        if len(columns) != 7:
+            continue
+        output, name = columns[0].rsplit(":", 1)
+        kind, section, own = columns[2], columns[6], symbols[objects[output]]
+        if kind in "Uw":
+            own.used.add(name.split("@")[0])
+        elif kind.isupper():
+            own.defined.add(name)
+        is_writable = re.match(r"\.data(?!\.rel\.ro)|\.bss|\*COM\*", section)
+        if is_writable and not re.match(r"\.|__odr_asan|_ZL|__asan", name):
+            own.variables.add(re.sub(r"\.\d+$", "", name))
+    return symbols
+
+
+def call_graph(symbols):
+    """Return {caller path: {callee path: symbols}}."""
+    home = {name: path for path, own in symbols.items() for name in own.defined}
+    graph = {path: collections.defaultdict(list) for path in symbols}
+    for path, own in symbols.items():
+        for name in sorted(own.used & home.keys()):
+            graph[path][home[name]].append(name)
+    return graph
+
+
+def cycles(graph):
+    """Return the strongly connected components of the graph, largest first."""
+    def reachable(start):
+        seen, stack = {start}, [start]
+        while stack:
+            new = graph[stack.pop()].keys() - seen
+            seen |= new
+            stack.extend(new)
+        return seen
+
+    reach = {path: reachable(path) for path in graph}
+    components = {tuple(sorted(other for other in reach[path] if path in reach[other])) for path in graph}
+    return sorted(components, key=lambda component: (-len(component), component))
+
+
+def structs(source):
+    """Yield (line, name, number of fields). A nested struct or union counts as one field."""
+    for found in re.finditer(r"^struct (\w+) \{(.*?)^\}", source.code, re.S | re.M):
+        body, nested = found[2], 1
+        while nested:
+            body, nested = re.subn(r"\{[^{}]*\}|\([^()]*\)", "", body)
+        yield source.line_at(found.start()), found[1], body.count(";") + body.count(",")
+
+
+def check_includes(source, layers):
+    for number, line in enumerate(source.text.splitlines(), 1):
+        own = re.match(r'\s*#\s*include\s*"(.*?)"', line)
+        library = re.match(r"\s*#\s*include\s*<(.*?)>", line)
+        if own and "/" not in own[1]:
+            yield number, f'include "{own[1]}" does not name its folder'
+        elif own and source.is_product and not layers.allows(source.path, own[1]):
+            yield number, f"{os.path.dirname(source.path)}/ must not include {own[1]}"
+        elif library and source.is_product:
+            for pattern, homes in LIBRARIES:
+                if re.match(pattern, library[1]) and not source.path.startswith(homes):
+                    yield number, f"<{library[1]}> is allowed only in {', '.join(homes)}"
+
+
+def check_lines(source):
+    for number, (line, code) in enumerate(zip(source.text.splitlines(), source.code.splitlines()), 1):
+        if len(line) > COLUMNS_MAX:
+            yield number, f"{len(line)} columns, at most {COLUMNS_MAX}"
+        if re.search(r"\b(TO[D]O|FIX[M]E|X[X]X|HA[C]K)\b", line):
+            yield number, "a note to do something later; do it or leave it out"
+        # gcc accepts this silently, because the constant comes from a system header.
+        if re.match(r"(enum | +[A-Z][A-Z0-9_]* = ).*\b(UINT32_MAX|U?INT64_MAX|SIZE_MAX)\b", code):
+            yield number, "an enumerator beyond int, which clang refuses"
+        # Only .c files that contain a mutant are compiled again for the mutant programs.
+        if source.path.endswith(".h") and source.path != "base/mutant.h" and re.search(r"\bMUTANT\(", code):
+            yield number, "a mutant belongs in a .c file"
+
+
+def check_product(source, layers):
+    if os.path.dirname(source.path) not in layers.below:
+        yield 1, "the folder is not listed in cmake/layers.txt"
+    for call in re.finditer(r"(?<![\w.>])(\w+)\s*\(", source.code):
+        if call[1] in BANNED:
+            yield source.line_at(call.start()), f"{call[1]} is banned: {BANNED[call[1]]}"
+        elif call[1] in ALLOCATORS and not source.path.startswith("base/"):
+            yield source.line_at(call.start()), f"{call[1]} is allowed only in base/; use mem_alloc"
+    for body in FUNCTION_BODY.finditer(source.code):
+        length = body[0].count("\n") - 1
+        if length > FUNCTION_LINES_MAX:
+            yield source.line_at(body.start()), f"a function of {length} lines, at most {FUNCTION_LINES_MAX}"
+    if source.text.count("\n") > FILE_LINES_MAX:
+        yield FILE_LINES_MAX + 1, f"more than {FILE_LINES_MAX} lines in one file"
+    for line, name, fields in structs(source):
+        if fields > STRUCT_FIELDS_MAX and not name.endswith(("options", "stats")):
+            yield line, f"struct {name} has {fields} fields, at most {STRUCT_FIELDS_MAX}"
+
+
+def check_header(source, own, sources):
+    """A .c file declares everything that it exports in the header of the same name."""
+    exported = sorted(name for name in own.defined - {"main"} if not name.startswith("__"))
+    header = sources.get(source.path[:-1] + "h")
+    if exported and not header:
+        yield 1, "the file has no header of its own"
+    elif exported:
+        for name in sorted(set(exported) - set(re.findall(r"\w+", header.code))):
+            yield source.line_of(name), f"{name} is not declared in {header.path}"
+
+
+def check_purity(source, own):
+    allowed = ALLOWED_IN_BASE if source.path == "base/base.c" else set()
+    for symbol in sorted(own.used):
+        name = re.sub(r"^__|_chk$", "", symbol)
+        if name not in allowed and (name in IMPURE or re.match(r"(pthread|uv|rocksdb|storage)_", name)):
+            yield source.line_of(name), f"{name} in pure code"
+    for name in sorted(own.variables - allowed):
+        yield source.line_of(name), f"{name} is a global variable in pure code"
+
+
+def check_calls(source, callees, layers):
+    for callee, names in sorted(callees.items()):
+        if not layers.allows(source.path, callee):
+            yield (source.line_of(names[0]),
+                   f"{os.path.dirname(source.path)}/ must not call {callee}: {' '.join(names)}")
+
+
+def violations(sources, symbols, layers):
+    """Yield (path, line, message)."""
+    graph = call_graph(symbols)
+    folders = collections.defaultdict(list)
+    for path, source in sources.items():
+        found = [*check_includes(source, layers), *check_lines(source)]
+        if source.is_product:
+            found += check_product(source, layers)
+        if source.is_product and path.endswith(".c"):
+            folders[os.path.dirname(path)].append(path)
+            if path not in symbols:
+                found.append((1, "the file has not been built"))
+            else:
+                found += check_header(source, symbols[path], sources)
+                found += check_calls(source, graph[path], layers)
+                found += check_purity(source, symbols[path]) if layers.is_pure(path) else []
+        yield from ((path, line, message) for line, message in sorted(found))
+    for folder, paths in folders.items():
+        if len(paths) > FOLDER_FILES_MAX:
+            yield paths[0], 1, f"{folder}/ has {len(paths)} .c files, at most {FOLDER_FILES_MAX}"
+    for cycle in cycles(graph):
+        if len(cycle) > CYCLE_FILES_MAX:
+            yield (cycle[0], 1,
+                   f"{len(cycle)} files call each other in a cycle, at most {CYCLE_FILES_MAX}: {' '.join(cycle)}")
+
+
+def report(sources, symbols):
+    product = [source for source in sources.values() if source.is_product]
+    folders = collections.defaultdict(list)
+    for source in product:
+        folders[os.path.dirname(source.path)].append(source)
+    print(f"{'folder':22}{'.c files':>9}{'lines':>8}{'code lines':>12}{'functions':>11}{'asserts each':>14}")
+    for folder, members in [*sorted(folders.items()), ("total", product)]:
+        code = "".join(source.code for source in members)
+        functions = len(FUNCTION_BODY.findall(code))
+        asserts = len(re.findall(r"\bASSERT\(", code))
+        print(f"{folder:22}{sum(source.path.endswith('.c') for source in members):9}{len(code.splitlines()):8}"
+              f"{sum(bool(line.strip()) for line in code.splitlines()):12}{functions:11}"
+              f"{asserts / max(functions, 1):14.2f}")
+    largest = cycles(call_graph(symbols))[0]
+    print(f"\nlargest call cycle: {len(largest)} files: {' '.join(largest)}")
+    sizes = sorted(((fields, name) for source in product for _, name, fields in structs(source)), reverse=True)
+    print("largest structs:", ", ".join(f"{name} {fields}" for fields, name in sizes[:8]))
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("prefixes", nargs="*")
+    parser.add_argument("--root", type=pathlib.Path, default=HERE.parent)
+    parser.add_argument("--report", action="store_true")
+    arguments = parser.parse_intermixed_args()
+    build = arguments.build.resolve()
+    os.chdir(arguments.root)
+    paths = sorted(str(path) for folder in TOP_FOLDERS for path in pathlib.Path(folder).rglob("*.[ch]"))
+    sources = {path: Source(path) for path in paths}
+    symbols = read_symbols(build, sources)
+    if arguments.report:
+        report(sources, symbols)
+        return 0
+    found = [f"{path}:{line}: {message}"
+             for path, line, message in violations(sources, symbols, Layers(HERE / "layers.txt"))
+             if path.startswith(tuple(arguments.prefixes) or "")]
+    if found:
+        print("\n".join(found))
+    return 1 if found else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,507 @@
+#include "node/acl/selector.h"
+
+#include "node/command/dispatch.h"
+#include "node/resp/glob.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES] = {
+    "keyspace", "read",   "write",       "set",       "sortedset",  "list",        "hash",
+    "string",   "bitmap", "hyperloglog", "geo",       "stream",     "pubsub",      "admin",
+    "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting",
+};
+
+/* ---- Commands have numbers: those of Redis first, then our own ---- */
+
+static int compare_name(const void *name, const void *entry)
+{
+    return strcmp(name, *(const char *const *)entry);
+}
+
+static int redis_number(const char *name)
+{
+    const char *const *found = bsearch(name, REDIS_COMMANDS, REDIS_COMMANDS_COUNT,
+                                       sizeof(REDIS_COMMANDS[0]), compare_name);
+
+    return found == NULL ? -1 : (int)(found - REDIS_COMMANDS);
+}
+
+unsigned acl_number(const struct command *command)
+{
+    int number = redis_number(command->name);
+
+    return number >= 0 ? (unsigned)number : REDIS_COMMANDS_COUNT + command_number(command);
+}
+
+unsigned acl_numbers_count(void)
+{
+    unsigned count = REDIS_COMMANDS_COUNT + COMMANDS_COUNT;
+
+    ASSERT(count <= ACL_NUMBERS_MAX);
+    return count;
+}
+
+const char *acl_name(unsigned number)
+{
+    if (number < REDIS_COMMANDS_COUNT) {
+        return REDIS_COMMANDS[number];
+    }
+    const char *name = COMMANDS[number - REDIS_COMMANDS_COUNT].name;
+    return redis_number(name) >= 0 ? NULL : name;
+}
+
+bool acl_is_in(unsigned number, unsigned category)
+{
+    return number < REDIS_COMMANDS_COUNT
+               ? (ACL_REDIS_CATEGORIES[number] >> category & 1) != 0
+               : command_has_word(COMMANDS[number - REDIS_COMMANDS_COUNT].acl,
+                                  bytes_of(ACL_CATEGORY_NAMES[category]));
+}
+
+static bool is_sub_of(const char *name, const char *container)
+{
+    size_t size = strlen(container);
+
+    return strncmp(name, container, size) == 0 && name[size] == '|';
+}
+
+/* By the name as rules have it, "config|get", in any mixture of case. -1: there is none. */
+static int find_number(struct bytes name)
+{
+    for (unsigned i = 0; i < acl_numbers_count(); i++) {
+        if (acl_name(i) != NULL && bytes_equal_nocase(name, acl_name(i))) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+static bool is_container(unsigned number)
+{
+    for (unsigned i = 0; i < acl_numbers_count(); i++) {
+        if (acl_name(i) != NULL && is_sub_of(acl_name(i), acl_name(number))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- Lists of texts ---- */
+
+/* The next one behind `*entry`, which begins as {0}. */
+bool acl_next(const struct buf *list, struct acl_entry *entry)
+{
+    size_t at = entry->text.data == NULL ? 0 : entry->at + 8 + entry->text.size;
+
+    if (at == list->size) {
+        return false;
+    }
+    *entry = (struct acl_entry){.at = at, .tag = be32_at(list->data + at)};
+    entry->text = (struct bytes){list->data + at + 8, be32_at(list->data + at + 4)};
+    return true;
+}
+
+static bool add_entry(struct buf *list, uint32_t tag, struct bytes text)
+{
+    if (list->size + 8 + text.size > ACL_RULES_MAX) {
+        return false;
+    }
+    buf_put_be32(list, tag);
+    buf_put_be32(list, (uint32_t)text.size);
+    buf_put_bytes(list, text);
+    return true;
+}
+
+/* ---- Selectors ---- */
+
+struct acl_selector *acl_selector_new(void)
+{
+    struct acl_selector *selector = mem_alloc_zero(1, sizeof(*selector));
+
+    list_init(&selector->link);
+    buf_init(&selector->keys, ACL_RULES_MAX);
+    buf_init(&selector->channels, ACL_RULES_MAX);
+    buf_init(&selector->firsts, ACL_RULES_MAX);
+    return selector;
+}
+
+void acl_selector_free(struct acl_selector *selector)
+{
+    list_remove(&selector->link);
+    buf_release(&selector->keys);
+    buf_release(&selector->channels);
+    buf_release(&selector->firsts);
+    mem_free(selector);
+}
+
+struct acl_selector *acl_selector_copy(const struct acl_selector *from)
+{
+    struct acl_selector *to = acl_selector_new();
+    struct acl_selector empty = *to;
+
+    *to = *from;
+    list_init(&to->link);
+    to->keys = empty.keys;
+    to->channels = empty.channels;
+    to->firsts = empty.firsts;
+    buf_put_bytes(&to->keys, buf_bytes(&from->keys));
+    buf_put_bytes(&to->channels, buf_bytes(&from->channels));
+    buf_put_bytes(&to->firsts, buf_bytes(&from->firsts));
+    return to;
+}
+
+static void put_bit(struct acl_selector *selector, unsigned number, bool allow)
+{
+    uint64_t bit = (uint64_t)1 << number % 64;
+
+    selector->commands[number / 64] =
+        allow ? selector->commands[number / 64] | bit : selector->commands[number / 64] & ~bit;
+    selector->any_command = selector->any_command && allow;
+}
+
+/* Names are sorted, so subcommands follow; and some of them are only here. */
+static void put_subs(struct acl_selector *selector, unsigned number, bool allow)
+{
+    const char *name = acl_name(number);
+    unsigned next = number + 1;
+
+    for (; next < REDIS_COMMANDS_COUNT && is_sub_of(acl_name(next), name); next++) {
+        put_bit(selector, next, allow);
+    }
+    if (number < REDIS_COMMANDS_COUNT && next == number + 1) {
+        return; /* It has none. */
+    }
+    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        if (is_sub_of(COMMANDS[i].name, name)) {
+            put_bit(selector, acl_number(COMMANDS + i), allow);
+        }
+    }
+}
+
+void acl_put(struct acl_selector *selector, unsigned number, bool allow)
+{
+    struct acl_entry entry = {0};
+
+    put_bit(selector, number, allow);
+    put_subs(selector, number, allow);
+    while (acl_next(&selector->firsts, &entry)) {
+        if (entry.tag == number) {
+            be32_set(selector->firsts.data + entry.at, UINT32_MAX); /* Of no command. */
+        }
+    }
+}
+
+void acl_put_category(struct acl_selector *selector, unsigned category, bool allow)
+{
+    for (unsigned i = 0; i < acl_numbers_count(); i++) {
+        if (acl_is_in(i, category) && acl_name(i) != NULL) {
+            acl_put(selector, i, allow);
+        }
+    }
+}
+
+void acl_put_all(struct acl_selector *selector, bool allow)
+{
+    memset(selector->commands, allow ? 255 : 0, sizeof(selector->commands));
+    selector->any_command = selector->later = allow;
+    buf_clear(&selector->firsts);
+}
+
+/* ---- Rules ---- */
+
+const char *const ACL_FAULTS[] = {
+    [ACL_UNKNOWN] = "Unknown command or category name in ACL",
+    [ACL_SYNTAX] = "Syntax error",
+    [ACL_ANY_KEY] =
+        "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and "
+        "does not have any effect. Try 'resetkeys' to start with an empty list of patterns",
+    [ACL_ANY_CHANNEL] =
+        "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid "
+        "and does not have any effect. Try 'resetchannels' to start with an empty list "
+        "of channels",
+    [ACL_NO_PASSWORD] = "The password you are trying to remove from the user does not exist",
+    [ACL_NO_HASH] = "The password hash must be exactly 64 characters and contain only lowercase "
+                    "hexadecimal characters",
+    [ACL_FIRST_OF_SUB] = "Allowing first-arg of a subcommand is not supported",
+    [ACL_FULL] =
+        "a user's passwords, keys and channels take 64 KB each at most, its first-argument "
+        "rules 1 KB, and it has 32 selectors",
+};
+
+bool acl_has_spaces(struct bytes text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] == '\0' || isspace(text.data[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Words of rules end before a zero byte, as in Redis. */
+struct bytes acl_word(struct bytes text)
+{
+    const uint8_t *end = text.size == 0 ? NULL : memchr(text.data, '\0', text.size);
+
+    return end == NULL ? text : (struct bytes){text.data, (size_t)(end - text.data)};
+}
+
+struct bytes acl_behind(struct bytes text, size_t size)
+{
+    return (struct bytes){text.data + size, text.size - size};
+}
+
+/* ~pattern, %R~pattern, %W~pattern */
+static enum acl_fault add_key(struct acl_selector *selector, struct bytes rule)
+{
+    struct acl_entry entry = {0};
+    uint32_t access = rule.data[0] == '~' ? ACL_READ | ACL_WRITE : 0;
+    size_t at = 1;
+
+    if (selector->any_key) {
+        return ACL_ANY_KEY;
+    }
+    for (; rule.data[0] == '%' && at < rule.size && rule.data[at] != '~'; at++) {
+        uint32_t more = toupper(rule.data[at]) == 'R'   ? ACL_READ
+                        : toupper(rule.data[at]) == 'W' ? ACL_WRITE
+                                                        : 0;
+        if (more == 0 || (access & more) != 0) {
+            return ACL_SYNTAX;
+        }
+        access |= more;
+    }
+    at += rule.data[0] == '%' && at < rule.size;
+    struct bytes pattern = acl_behind(rule, at);
+    if (access == 0 || acl_has_spaces(pattern)) {
+        return ACL_SYNTAX;
+    }
+    while (acl_next(&selector->keys, &entry)) {
+        if (bytes_equal(entry.text, pattern)) {
+            be32_set(selector->keys.data + entry.at, entry.tag | access);
+            return ACL_GOOD;
+        }
+    }
+    return add_entry(&selector->keys, access, pattern) ? ACL_GOOD : ACL_FULL;
+}
+
+static enum acl_fault add_channel(struct acl_selector *selector, struct bytes pattern)
+{
+    struct acl_entry entry = {0};
+
+    if (selector->any_channel) {
+        return ACL_ANY_CHANNEL;
+    }
+    if (acl_has_spaces(pattern)) {
+        return ACL_SYNTAX;
+    }
+    while (acl_next(&selector->channels, &entry)) {
+        if (bytes_equal(entry.text, pattern)) {
+            return ACL_GOOD;
+        }
+    }
+    return add_entry(&selector->channels, 0, pattern) ? ACL_GOOD : ACL_FULL;
+}
+
+/* +select|0 allows a command with this first argument only. */
+static enum acl_fault add_first(struct acl_selector *selector, unsigned number, struct bytes first)
+{
+    struct acl_entry entry = {0};
+
+    while (acl_next(&selector->firsts, &entry)) {
+        if (entry.tag == number && entry.text.size == first.size &&
+            strncasecmp((const char *)entry.text.data, (const char *)first.data, first.size) == 0) {
+            return ACL_GOOD;
+        }
+    }
+    bool fits = selector->firsts.size + first.size <= ACL_FIRSTS_MAX;
+    return fits && add_entry(&selector->firsts, number, first) ? ACL_GOOD : ACL_FULL;
+}
+
+/* +command, +command|sub, -command, -command|sub */
+static enum acl_fault put_command(struct acl_selector *selector, struct bytes name, bool allow)
+{
+    const uint8_t *bar = name.size == 0 ? NULL : memrchr(name.data, '|', name.size);
+    int number = find_number(name);
+
+    if (bar != NULL && allow) {
+        struct bytes head = {name.data, (size_t)(bar - name.data)};
+        int container = find_number(head);
+        if (container < 0) {
+            return ACL_UNKNOWN;
+        }
+        if (memchr(head.data, '|', head.size) != NULL) {
+            return ACL_FIRST_OF_SUB;
+        }
+        if (head.size + 1 == name.size) {
+            return ACL_SYNTAX;
+        }
+        if (!is_container((unsigned)container)) {
+            return add_first(selector, (unsigned)container, acl_behind(name, head.size + 1));
+        }
+    }
+    if (number < 0) {
+        return ACL_UNKNOWN;
+    }
+    acl_put(selector, (unsigned)number, allow);
+    return ACL_GOOD;
+}
+
+static enum acl_fault put_category(struct acl_selector *selector, struct bytes name, bool allow)
+{
+    for (unsigned i = 0; i < ACL_CATEGORIES; i++) {
+        if (bytes_equal_nocase(name, ACL_CATEGORY_NAMES[i])) {
+            acl_put_category(selector, i, allow);
+            return ACL_GOOD;
+        }
+    }
+    return ACL_UNKNOWN;
+}
+
+/* A rule about commands, keys or channels. */
+enum acl_fault acl_selector_set(struct acl_selector *selector, struct bytes rule)
+{
+    struct bytes word = acl_word(rule);
+    uint8_t first = word.size == 0 ? 0 : word.data[0];
+
+    if (bytes_equal_nocase(word, "allkeys") || bytes_equal_nocase(word, "~*") ||
+        bytes_equal_nocase(word, "resetkeys")) {
+        selector->any_key = first != 'r' && first != 'R';
+        buf_clear(&selector->keys);
+    } else if (bytes_equal_nocase(word, "allchannels") || bytes_equal_nocase(word, "&*") ||
+               bytes_equal_nocase(word, "resetchannels")) {
+        selector->any_channel = first != 'r' && first != 'R';
+        buf_clear(&selector->channels);
+    } else if (bytes_equal_nocase(word, "allcommands") || bytes_equal_nocase(word, "+@all")) {
+        acl_put_all(selector, true);
+    } else if (bytes_equal_nocase(word, "nocommands") || bytes_equal_nocase(word, "-@all")) {
+        acl_put_all(selector, false);
+    } else if (first == '~' || first == '%') {
+        return add_key(selector, rule);
+    } else if (first == '&') {
+        return add_channel(selector, acl_behind(rule, 1));
+    } else if ((first == '+' || first == '-') && word.size > 1 && word.data[1] == '@') {
+        return put_category(selector, acl_behind(word, 2), first == '+');
+    } else if (first == '+' || first == '-') {
+        return put_command(selector, acl_behind(word, 1), first == '+');
+    } else {
+        return ACL_SYNTAX;
+    }
+    return ACL_GOOD;
+}
+
+/* ---- May it be done? ---- */
+
+/* Some commands are allowed with a first argument only. */
+static bool allows_first(const struct acl_selector *selector, unsigned number,
+                         const struct command *command, const struct bytes *argv, uint32_t argc)
+{
+    struct acl_entry entry = {0};
+    uint32_t at = strchr(command->name, '|') == NULL ? 1 : 2;
+    struct bytes given = at < argc ? argv[at] : (struct bytes){NULL, 0};
+
+    given = acl_word((struct bytes){given.data, MIN(given.size, (size_t)ACL_FIRSTS_MAX + 1)});
+    while (acl_next(&selector->firsts, &entry)) {
+        if (entry.tag == number && at < argc && given.size == entry.text.size &&
+            strncasecmp((const char *)given.data, (const char *)entry.text.data, given.size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Charge the visit of one pattern to a glob budget. Return false once the budget is used up. */
+static bool spend_on_entry(uint64_t *budget)
+{
+    enum { ENTRY_STEPS = 4 };
+
+    *budget -= MIN(*budget, (uint64_t)ENTRY_STEPS);
+    return *budget > 0;
+}
+
+static bool allows_key(const struct acl_selector *selector, struct bytes key, uint32_t access,
+                       uint64_t *budget)
+{
+    struct acl_entry entry = {0};
+
+    while (spend_on_entry(budget) && acl_next(&selector->keys, &entry)) {
+        if ((entry.tag & access) == access && glob_match(entry.text, key, budget) == GLOB_MATCH) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What a command does with its keys, by the flags that COMMAND tells of them. */
+static uint32_t access_of(const char *flags)
+{
+    bool writes = strstr(flags, "insert") != NULL || strstr(flags, "delete") != NULL ||
+                  strstr(flags, "update") != NULL;
+
+    return (strstr(flags, "access") != NULL ? ACL_READ : 0U) | (writes ? ACL_WRITE : 0U);
+}
+
+bool acl_selector_listens(const struct acl_selector *selector, struct bytes channel,
+                          bool is_pattern, uint64_t *budget)
+{
+    struct acl_entry entry = {0};
+
+    while (!selector->any_channel && spend_on_entry(budget) &&
+           acl_next(&selector->channels, &entry)) {
+        if (is_pattern ? bytes_equal(entry.text, channel)
+                       : glob_match(entry.text, channel, budget) == GLOB_MATCH) {
+            return true;
+        }
+    }
+    return selector->any_channel;
+}
+
+/* Which arguments are channels: first..last; 0: none. */
+static uint32_t channels_of(const struct command *command, uint32_t argc, uint32_t *last)
+{
+    static const char *const NAMES[] = {"subscribe", "psubscribe", "ssubscribe"};
+
+    *last = argc - 1;
+    for (size_t i = 0; i < ARRAY_COUNT(NAMES); i++) {
+        if (strcmp(command->name, NAMES[i]) == 0) {
+            return 1;
+        }
+    }
+    *last = 1;
+    return strcmp(command->name, "publish") == 0 || strcmp(command->name, "spublish") == 0;
+}
+
+enum acl_denial acl_selector_check(const struct acl_selector *selector,
+                                   const struct command *command, const struct bytes *argv,
+                                   uint32_t argc, uint32_t *at, uint64_t *budget)
+{
+    bool always = (command->traits & COMMAND_NO_AUTH) != 0;
+    uint32_t first = 0;
+    uint32_t step = 0;
+    uint32_t last;
+
+    if (!selector->any_command && !always) {
+        unsigned number = acl_number(command);
+        if (!acl_has(selector, number) && !allows_first(selector, number, command, argv, argc)) {
+            return ACL_DENIED_COMMAND;
+        }
+    }
+    uint32_t count = selector->any_key ? 0 : command_keys(command, argc, &first, &step);
+    const char *flags = count == 0 ? "not_key" : command_key_flags(command, argv, argc);
+    for (uint32_t i = 0; i < count && strcmp(flags, "not_key") != 0; i++) {
+        *at = first + i * step;
+        if (!allows_key(selector, argv[*at], access_of(flags), budget)) {
+            return ACL_DENIED_KEY;
+        }
+    }
+    uint32_t channel = selector->any_channel ? 0 : channels_of(command, argc, &last);
+    for (uint32_t i = channel; channel > 0 && i <= last; i++) {
+        *at = i;
+        if (!acl_selector_listens(selector, argv[i], strcmp(command->name, "psubscribe") == 0,
+                                  budget)) {
+            return ACL_DENIED_CHANNEL;
+        }
+    }
+    return ACL_ALLOWED;
+}

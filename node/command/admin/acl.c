@@ -1,0 +1,418 @@
+#include "node/acl/selector.h"
+#include "node/command/dispatch.h"
+#include "node/resp/glob.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* ACL: who may do what (node/acl/acl.h). Users are known to this node, until it stops; those of
+ * users-file from the start on. */
+
+enum { NAME_SHOWN_MAX = 128 };
+
+static const char OVER_BUDGET[] = "ERR checking these arguments against the user's ACL patterns "
+                                  "would block the node; send fewer or shorter ones";
+
+bool acl_admits(struct invocation *in)
+{
+    struct session *session = in->session;
+    uint32_t at;
+    enum acl_denial denial = acl_check(session->user, in->command, in->argv, in->argc, &at);
+
+    switch (denial) {
+    case ACL_ALLOWED:
+        return true;
+    case ACL_DENIED_COMMAND:
+        acl_log_add(in, denial, session->user->name, bytes_of(in->command->name));
+        reply_error_printf(&in->reply,
+                           "NOPERM this user has no permissions to run the '%s' command",
+                           in->command->name);
+        return false;
+    case ACL_DENIED_KEY:
+    case ACL_DENIED_CHANNEL:
+        acl_log_add(in, denial, session->user->name, in->argv[at]);
+        reply_error_printf(&in->reply,
+                           "NOPERM this user has no permissions to access one of the %s used as "
+                           "arguments",
+                           denial == ACL_DENIED_KEY ? "keys" : "channels");
+        return false;
+    case ACL_OVER_BUDGET:
+        reply_error(&in->reply, OVER_BUDGET);
+        return false;
+    }
+    ASSERT(false);
+    return false;
+}
+
+/* ---- Users ---- */
+
+enum run run_acl_whoami(struct invocation *in)
+{
+    reply_bulk(&in->reply, in->session->user->name);
+    return RUN_REPLIED;
+}
+
+/* ACL USERS, ACL LIST */
+enum run run_acl_users(struct invocation *in)
+{
+    const struct list *users = acl_users(in->clients->acl);
+    size_t count = 0;
+    struct buf text;
+
+    LIST_FOR (item, users) {
+        count++;
+    }
+    reply_array(&in->reply, count);
+    buf_init(&text, SIZE_MAX);
+    LIST_FOR (item, users) {
+        const struct acl_user *user = CONTAINER_OF(item, struct acl_user, link);
+        buf_clear(&text);
+        buf_printf(&text, in->command->variant == 0 ? "" : "user ");
+        buf_put_bytes(&text, user->name);
+        if (in->command->variant == 1) {
+            buf_put_u8(&text, ' ');
+            buf_put_bytes(&text, buf_bytes(&user->text));
+        }
+        reply_bulk(&in->reply, buf_bytes(&text));
+    }
+    buf_release(&text);
+    return RUN_REPLIED;
+}
+
+static void reply_selector(struct reply *reply, const struct acl_selector *selector)
+{
+    static const struct {
+        const char *name;
+        void (*describe)(const struct acl_selector *, struct buf *);
+    } PARTS[] = {{"commands", acl_describe_commands},
+                 {"keys", acl_describe_keys},
+                 {"channels", acl_describe_channels}};
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    for (size_t i = 0; i < ARRAY_COUNT(PARTS); i++) {
+        buf_clear(&text);
+        PARTS[i].describe(selector, &text);
+        reply_bulk_text(reply, PARTS[i].name);
+        reply_bulk(reply, buf_bytes(&text));
+    }
+    buf_release(&text);
+}
+
+static void reply_passwords(struct reply *reply, struct bytes hashes)
+{
+    char text[65];
+
+    reply_array(reply, hashes.size / 32);
+    for (size_t i = 0; i < hashes.size; i++) {
+        snprintf(text + i % 32 * 2, 3, "%02x", hashes.data[i]);
+        if (i % 32 == 31) {
+            reply_bulk_text(reply, text);
+        }
+    }
+}
+
+enum run run_acl_getuser(struct invocation *in)
+{
+    struct reply *reply = &in->reply;
+    const struct acl_user *user = acl_find(in->clients->acl, in->argv[2]);
+    size_t selectors = 0;
+
+    if (user == NULL) {
+        reply_null(reply);
+        return RUN_REPLIED;
+    }
+    reply_map(reply, 6);
+    reply_bulk_text(reply, "flags");
+    reply_set(reply, 1 + (size_t)user->nopass + (user->sanitize[0] != '\0'));
+    reply_bulk_text(reply, user->on ? "on" : "off");
+    if (user->nopass) {
+        reply_bulk_text(reply, "nopass");
+    }
+    if (user->sanitize[0] != '\0') {
+        reply_bulk_text(reply, user->sanitize);
+    }
+    reply_bulk_text(reply, "passwords");
+    reply_passwords(reply, buf_bytes(&user->passwords));
+    LIST_FOR (item, &user->selectors) {
+        selectors++;
+    }
+    LIST_FOR (item, &user->selectors) {
+        bool is_own = item == user->selectors.next;
+        if (!is_own) {
+            reply_map(reply, 3);
+        }
+        reply_selector(reply, CONTAINER_OF(item, struct acl_selector, link));
+        if (is_own) {
+            reply_bulk_text(reply, "selectors");
+            reply_array(reply, selectors - 1);
+        }
+    }
+    return RUN_REPLIED;
+}
+
+/* Who listens to what its user may not hear any more. */
+static bool listens_in_vain(const struct session *session, uint64_t *budget)
+{
+    for (unsigned kind = 0; kind < CHANNEL_KINDS_COUNT; kind++) {
+        LIST_FOR (item, &session->subscriptions[kind]) {
+            const struct topic *topic = CONTAINER_OF(item, struct subscription, of_session)->topic;
+            struct bytes name = {topic->name, topic->size};
+            if (!acl_may_listen(session->user, name, kind == CHANNEL_PATTERN, budget)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* At once: nothing is begun any more of what it has sent. Who asks for it is answered before. */
+static void cut_off(const struct invocation *in, struct session *session)
+{
+    if (session == in->session) {
+        session_close_later(session);
+    } else {
+        session_kill(session);
+    }
+}
+
+enum run run_acl_setuser(struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    struct buf words;
+
+    buf_init(&words, 1 << 16);
+    if (!acl_set_user(clients->acl, in->argv[2], in->argv + 3, in->argc - 3, &words)) {
+        reply_error_printf(&in->reply, "ERR %.*s", (int)words.size, (const char *)words.data);
+        buf_release(&words);
+        return RUN_REPLIED;
+    }
+    buf_release(&words);
+    command_audit(in);
+    const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
+    uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
+    reply_ok(&in->reply);
+    LIST_FOR_SAFE (item, after, &clients->all) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->user == user && listens_in_vain(session, &budget)) {
+            cut_off(in, session);
+        }
+    }
+    return RUN_REPLIED;
+}
+
+/* ACL DELUSER name ...: their clients are closed. */
+enum run run_acl_deluser(struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    unsigned count = 0;
+
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (bytes_equal(acl_word(in->argv[i]), BYTES_LITERAL("default"))) {
+            reply_error(&in->reply, "ERR The 'default' user cannot be removed");
+            return RUN_REPLIED;
+        }
+    }
+    command_audit(in);
+    for (uint32_t i = 2; i < in->argc; i++) {
+        struct acl_user *user = acl_find(clients->acl, in->argv[i]);
+        if (user == NULL) {
+            continue;
+        }
+        LIST_FOR_SAFE (item, after, &clients->all) {
+            struct session *session = CONTAINER_OF(item, struct session, link);
+            if (session->user == user) {
+                session_forget_user(session);
+                login_set(session, false);
+                cut_off(in, session);
+            }
+        }
+        acl_remove(clients->acl, user);
+        count++;
+    }
+    in->reply = call_reply(in->call); /* Whoever was cut off has sent what it had. */
+    reply_integer(&in->reply, count);
+    return RUN_REPLIED;
+}
+
+/* ACL LOAD, ACL SAVE */
+enum run run_acl_file(struct invocation *in)
+{
+    if (in->clients->options->users_file[0] != '\0') {
+        reply_error(&in->reply,
+                    "ERR nothing was loaded or saved: users-file is read only at startup, and "
+                    "never written. "
+                    "Edit the file and restart the node, or use ACL SETUSER on each node");
+        return RUN_REPLIED;
+    }
+    reply_error(&in->reply,
+                "ERR This Redis instance is not configured to use an ACL file. You may want to "
+                "specify users via the ACL SETUSER command and then issue a CONFIG REWRITE "
+                "(assuming you have a Redis configuration file set) in order to store users in the "
+                "Redis configuration.");
+    return RUN_REPLIED;
+}
+
+/* ---- ACL CAT, ACL DRYRUN, ACL GENPASS ---- */
+
+static bool has_category(const struct command *command, const char *category)
+{
+    size_t size = strlen(category);
+
+    for (const char *at = command->acl; *at != '\0'; at += *at == ' ') {
+        size_t word = strcspn(at, " ");
+        if (word == size && memcmp(at, category, size) == 0) {
+            return true;
+        }
+        at += word;
+    }
+    return false;
+}
+
+/* Commands as Redis names them here: those with subcommands are told by these. */
+static bool is_told(const struct command *command, const char *category)
+{
+    return (command->traits & COMMAND_CONTAINER) == 0 && has_category(command, category);
+}
+
+enum run run_acl_cat(struct invocation *in)
+{
+    const char *category = NULL;
+    size_t count = 0;
+
+    if (in->argc > 3) {
+        return command_subcommand_error(in);
+    }
+    if (in->argc == 2) {
+        reply_array(&in->reply, ACL_CATEGORIES);
+        for (size_t i = 0; i < ACL_CATEGORIES; i++) {
+            reply_bulk_text(&in->reply, ACL_CATEGORY_NAMES[i]);
+        }
+        return RUN_REPLIED;
+    }
+    for (size_t i = 0; i < ACL_CATEGORIES; i++) {
+        category =
+            bytes_word_is(in->argv[2], ACL_CATEGORY_NAMES[i]) ? ACL_CATEGORY_NAMES[i] : category;
+    }
+    if (category == NULL) {
+        struct bytes shown = {in->argv[2].data, MIN(in->argv[2].size, (size_t)NAME_SHOWN_MAX)};
+        reply_error_word(&in->reply, "ERR Unknown category '", shown, "'");
+        return RUN_REPLIED;
+    }
+    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        count += is_told(COMMANDS + i, category);
+    }
+    reply_array(&in->reply, count);
+    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        if (is_told(COMMANDS + i, category)) {
+            reply_bulk_text(&in->reply, COMMANDS[i].name);
+        }
+    }
+    return RUN_REPLIED;
+}
+
+static void reply_denied(struct invocation *in, const char *before, struct bytes what,
+                         const char *after)
+{
+    struct buf text;
+
+    buf_init(&text, what.size + 256);
+    buf_printf(&text, "This user has no permissions to %s", before);
+    buf_put_bytes(&text, acl_word(what));
+    buf_printf(&text, "%s", after);
+    reply_bulk(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+}
+
+/* Whether the user may run these words, which are one of `*command`. False: answered. */
+static bool would_run(struct invocation *in, const struct acl_user *user, const struct bytes *argv,
+                      uint32_t argc, const struct command **command)
+{
+    uint32_t at;
+
+    *command = command_find_called(in->clients, argv, argc);
+    if (*command == NULL) {
+        reply_error_word(&in->reply, "ERR Command '", argv[0], "' not found");
+        return false;
+    }
+    int arity = (*command)->arity;
+    if (arity >= 0 ? argc != (uint32_t)arity : argc < (uint32_t)-arity) {
+        reply_error_printf(&in->reply, "ERR wrong number of arguments for '%s' command",
+                           (*command)->name);
+        return false;
+    }
+    switch (acl_check(user, *command, argv, argc, &at)) {
+    case ACL_ALLOWED:
+        return true;
+    case ACL_DENIED_COMMAND:
+        reply_denied(in, "run the '", bytes_of((*command)->name), "' command");
+        return false;
+    case ACL_DENIED_KEY:
+        reply_denied(in, "access the '", argv[at], "' key");
+        return false;
+    case ACL_DENIED_CHANNEL:
+        reply_denied(in, "access the '", argv[at], "' channel");
+        return false;
+    case ACL_OVER_BUDGET:
+        reply_error(&in->reply, OVER_BUDGET);
+        return false;
+    }
+    ASSERT(false);
+    return false;
+}
+
+/* ACL DRYRUN user command [arg ...]; of RF.WITH also what follows its options. */
+enum run run_acl_dryrun(struct invocation *in)
+{
+    const struct acl_user *user = acl_find(in->clients->acl, in->argv[2]);
+    const struct command *command;
+    struct invocation inner = *in;
+    struct wish wish = {.r = 0};
+    uint32_t at = 1;
+
+    if (user == NULL) {
+        reply_error_word(&in->reply, "ERR User '", in->argv[2], "' not found");
+        return RUN_REPLIED;
+    }
+    inner.argv += 3;
+    inner.argc -= 3;
+    if (!would_run(&inner, user, inner.argv, inner.argc, &command) ||
+        ((command->traits & COMMAND_WITH) != 0 &&
+         (!wish_parse(&inner, &at, false, &wish) ||
+          (at < inner.argc &&
+           !would_run(&inner, user, inner.argv + at, inner.argc - at, &command))))) {
+        in->reply = inner.reply;
+        return RUN_REPLIED;
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+/* ACL GENPASS [bits] */
+enum run run_acl_genpass(struct invocation *in)
+{
+    enum { BITS_MAX = 4096 };
+    uint8_t random[BITS_MAX / 8];
+    char text[BITS_MAX / 4 + 1];
+    int64_t bits = 256;
+
+    if (in->argc > 3) {
+        return command_subcommand_error(in);
+    }
+    if (in->argc == 3 && !command_i64(in, in->argv[2], &bits)) {
+        return RUN_REPLIED;
+    }
+    if (bits <= 0 || bits > BITS_MAX) {
+        reply_error(&in->reply, "ERR ACL GENPASS argument must be the number of bits for the "
+                                "output password, a positive number up to 4096");
+        return RUN_REPLIED;
+    }
+    size_t size = ((size_t)bits + 3) / 4;
+    in->clients->io.random(in->clients->io.context, random, (size + 1) / 2);
+    for (size_t i = 0; i < size; i++) {
+        text[i] = "0123456789abcdef"[(i % 2 == 0 ? random[i / 2] >> 4 : random[i / 2]) & 15];
+    }
+    text[size] = '\0';
+    reply_bulk_text(&in->reply, text);
+    return RUN_REPLIED;
+}

@@ -1,0 +1,281 @@
+#include "node/command/dispatch.h"
+#include "node/session/guarantees.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* CLIENT: who is connected. */
+
+enum run run_client_id(struct invocation *in)
+{
+    reply_integer(&in->reply, (int64_t)in->session->number);
+    return RUN_REPLIED;
+}
+
+enum run run_client_getname(struct invocation *in)
+{
+    if (in->session->name[0] == '\0') {
+        reply_null(&in->reply);
+    } else {
+        reply_bulk_text(&in->reply, in->session->name);
+    }
+    return RUN_REPLIED;
+}
+
+static bool is_printable(struct bytes text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        if (text.data[i] < '!' || text.data[i] > '~') {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Copy `value` into a field of SESSION_NAME_MAX bytes. False: answered. */
+static bool set_name(struct invocation *in, char *field, struct bytes value, const char *what)
+{
+    if (!is_printable(value)) {
+        reply_error_printf(&in->reply,
+                           "ERR %s cannot contain spaces, newlines or special characters.", what);
+        return false;
+    }
+    if (value.size >= SESSION_NAME_MAX) {
+        reply_error_printf(&in->reply, "ERR %s cannot be longer than %d bytes", what,
+                           SESSION_NAME_MAX - 1);
+        return false;
+    }
+    memset(field, 0, SESSION_NAME_MAX);
+    if (value.size > 0) {
+        memcpy(field, value.data, value.size);
+    }
+    return true;
+}
+
+bool client_set_name(struct invocation *in, struct bytes name)
+{
+    return set_name(in, in->session->name, name, "Client names");
+}
+
+enum run run_client_setname(struct invocation *in)
+{
+    if (client_set_name(in, in->argv[2])) {
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+/* redis-py 7.4 in cluster mode: one thread is pushed that slots have moved, another finds a
+ * connection broken, and all wait for each other for ever. Without pushes it asks for the map when
+ * that happens, and repeats what was on its way. It tells its name after it has asked for them. */
+static void look_at_library(struct session *session)
+{
+    static const char REDIS_PY[] = "redis-py";
+
+    if (strncmp(session->lib_name, REDIS_PY, sizeof(REDIS_PY) - 1) == 0) {
+        session->maint = false;
+    }
+}
+
+enum run run_client_setinfo(struct invocation *in)
+{
+    bool good;
+
+    if (bytes_word_is(in->argv[2], "lib-name")) {
+        good = set_name(in, in->session->lib_name, in->argv[3], "lib-name");
+        look_at_library(in->session);
+    } else if (bytes_word_is(in->argv[2], "lib-ver")) {
+        good = set_name(in, in->session->lib_version, in->argv[3], "lib-ver");
+    } else {
+        reply_error_word(&in->reply, "ERR Unrecognized option '", in->argv[2], "'");
+        return RUN_REPLIED;
+    }
+    if (good) {
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+/* CLIENT NO-EVICT on|off, CLIENT NO-TOUCH on|off: nothing is ever evicted here, so both only
+ * show. */
+enum run run_client_flag(struct invocation *in)
+{
+    bool on = bytes_word_is(in->argv[2], "on");
+
+    if (!on && !bytes_word_is(in->argv[2], "off")) {
+        return command_syntax_error(in);
+    }
+    if (in->command->variant == 0) {
+        in->session->no_evict = on;
+    } else {
+        in->session->no_touch = on;
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+/* ---- CLIENT INFO, CLIENT LIST ---- */
+
+void client_local(const struct session *session, char *out, size_t size)
+{
+    const struct view *view = clients_view(session->clients);
+    const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
+    bool cluster = session->face == FACE_CLUSTER;
+    const char *host = self == NULL ? "" : cluster ? self->cluster_ip : self->client_host;
+    unsigned port = self == NULL ? 0 : cluster ? self->cluster_port : self->client_port;
+
+    snprintf(out, size, strchr(host, ':') == NULL ? "%s:%u" : "[%s]:%u", host, port);
+}
+
+bool client_is_of_type(const struct session *session, struct bytes type)
+{
+    MAYBE(session->monitor); /* Also those are normal ones, as in Redis. */
+    return bytes_word_is(type, session_listens(session) ? "pubsub" : "normal");
+}
+
+size_t session_memory(const struct session *session)
+{
+    return sizeof(*session) + session->in.capacity + session->waiting_bytes +
+           (size_t)session->held_bytes + (size_t)session->unread_bytes +
+           session->calls_count * sizeof(struct call) + large_memory(session) +
+           transaction_memory(session) + (size_t)session->subscriptions_bytes +
+           (session->seen != NULL ? sizeof(*session->seen) : 0) +
+           (session->intake != NULL ? (size_t)BLOB_PIECE_MAX : 0);
+}
+
+void client_describe(struct buf *out, struct session *session)
+{
+    uint64_t now_ns = session->clients->now.ns;
+    bool blocked = session->block == BLOCK_PAUSE;
+    bool listens = session_listens(session);
+    bool plain = !session->no_evict && !session->no_touch && !session->monitor && !blocked &&
+                 !listens && session->transaction == NULL && !session->readonly;
+    char local[160];
+
+    client_local(session, local, sizeof(local));
+    buf_printf(
+        out,
+        "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s%s%s%s%s%s%s%s db=%u",
+        (unsigned long long)session->number, session->address, local, session->name,
+        (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
+        (unsigned long long)((now_ns - session->active_ns) / 1000000000),
+        session->monitor ? "O" : "", listens ? "P" : "", session->transaction != NULL ? "x" : "",
+        blocked ? "b" : "", session->readonly ? "r" : "", session->no_evict ? "e" : "",
+        session->no_touch ? "T" : "", plain ? "N" : "", session->database);
+    buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions_count[CHANNEL_NAME],
+               session->subscriptions_count[CHANNEL_PATTERN],
+               session->subscriptions_count[CHANNEL_SHARD], transaction_count(session));
+    buf_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=0",
+               MAX(session->in.size, session->request_size),
+               session->in.capacity - session->in.size);
+    buf_printf(out, " rbs=0 rbp=0 obl=0 oll=%u omem=%llu tot-mem=%zu events=%s cmd=%s",
+               session->calls_count -
+                   (session->request_size > 0 && session->calls_count > 0), /* Not this. */
+               (unsigned long long)(session->held_bytes + session->unread_bytes),
+               session_memory(session), session->paused ? "" : "r",
+               session->last == NULL ? "NULL" : session->last->name);
+    buf_printf(out, " user=%.*s redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
+               (int)session->user->name.size, (const char *)session->user->name.data, session->resp,
+               session->lib_name, session->lib_version);
+}
+
+enum { DESCRIPTIONS_SIZE_MAX = 1 << 30 };
+
+enum run run_client_info(struct invocation *in)
+{
+    struct buf text;
+
+    buf_init(&text, DESCRIPTIONS_SIZE_MAX);
+    client_describe(&text, in->session);
+    reply_verbatim(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+    return RUN_REPLIED;
+}
+
+/* Describe the clients whose numbers are the words from argv[3] on, in their order, as often as
+ * they are named. */
+static void describe_listed(struct invocation *in, struct buf *out)
+{
+    struct clients *clients = in->clients;
+    uint32_t count = 0;
+    struct session **sessions =
+        ARENA_ARRAY(&clients->arena, struct session *, clients->sessions_count + 1);
+
+    LIST_FOR (item, &clients->all) {
+        ASSERT(count < clients->sessions_count);
+        sessions[count++] = CONTAINER_OF(item, struct session, link);
+        ASSERT(count == 1 || sessions[count - 2]->number < sessions[count - 1]->number);
+    }
+    for (uint32_t i = 3; i < in->argc; i++) {
+        int64_t wanted = 0;
+        uint32_t low = 0, high = count;
+        (void)bytes_to_i64(in->argv[i], &wanted);
+        while (low < high) {
+            uint32_t middle = low + (high - low) / 2;
+            bool before = sessions[middle]->number < (uint64_t)wanted;
+            low = before ? middle + 1 : low;
+            high = before ? high : middle;
+        }
+        if (low < count && sessions[low]->number == (uint64_t)wanted) {
+            client_describe(out, sessions[low]);
+        }
+    }
+}
+
+/* CLIENT LIST [TYPE normal|master|replica|pubsub] [ID n ...]. False: answered. */
+static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
+{
+    struct bytes word = command_word(in, 2);
+    struct bytes value = command_word(in, 3);
+
+    if (in->argc == 4 && bytes_word_is(word, "TYPE")) {
+        bool known = bytes_word_is(value, "master") || bytes_word_is(value, "replica") ||
+                     bytes_word_is(value, "slave") || bytes_word_is(value, "pubsub");
+        if (!known && !bytes_word_is(value, "normal")) {
+            reply_error_word(&in->reply, "ERR Unknown client type '", value, "'");
+            return false;
+        }
+        *type = value;
+        return true;
+    }
+    if (in->argc > 3 && bytes_word_is(word, "ID")) {
+        for (uint32_t i = 3; i < in->argc; i++) {
+            int64_t number;
+            if (!bytes_to_i64(in->argv[i], &number)) {
+                reply_error(&in->reply, "ERR Invalid client ID");
+                return false;
+            }
+        }
+        *by_id = true;
+        return true;
+    }
+    if (in->argc != 2) {
+        command_syntax_error(in);
+        return false;
+    }
+    return true;
+}
+
+enum run run_client_list(struct invocation *in)
+{
+    struct bytes type = {NULL, 0};
+    bool by_id = false;
+    struct buf text;
+
+    if (!list_parse(in, &type, &by_id)) {
+        return RUN_REPLIED;
+    }
+    buf_init(&text, DESCRIPTIONS_SIZE_MAX);
+    LIST_FOR (item, &in->clients->all) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (!by_id && (type.data == NULL || client_is_of_type(session, type))) {
+            client_describe(&text, session);
+        }
+    }
+    if (by_id) {
+        describe_listed(in, &text);
+    }
+    reply_verbatim(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+    return RUN_REPLIED;
+}

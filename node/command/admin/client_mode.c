@@ -1,0 +1,307 @@
+#include "node/command/dispatch.h"
+
+#include <string.h>
+
+/* CLIENT subcommands that change how connections are served: PAUSE, REPLY, KILL, UNBLOCK, and
+ * what there is of TRACKING. */
+
+/* ---- CLIENT PAUSE, CLIENT UNPAUSE ---- */
+
+bool pause_holds(const struct invocation *in)
+{
+    const struct clients *clients = in->clients;
+
+    if (clients->pause_until_ns == 0) {
+        return false; /* The usual case. */
+    }
+    if (strcmp(in->command->name, "rf.status") == 0) {
+        return false; /* `ringfort status` has to work when nothing else does. */
+    }
+    return clients->pause_all || (in->command->traits & COMMAND_HELD) != 0 ||
+           strstr(in->command->flags, "write") != NULL;
+}
+
+static void pause_end(struct clients *clients)
+{
+    clients->pause_until_ns = 0;
+    sessions_go_on(clients);
+}
+
+void pause_on_timer(struct clients *clients)
+{
+    if (clients->pause_until_ns != 0 && clients->pause_until_ns <= clients->now.ns) {
+        pause_end(clients);
+    }
+}
+
+/* CLIENT PAUSE ms [WRITE|ALL]. As in Redis, a pause that is under way is not made shorter, nor
+ * ALL made WRITE. */
+enum run run_client_pause(struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    bool all = true;
+    int64_t ms;
+
+    if (in->argc > 4) {
+        return command_subcommand_error(in);
+    }
+    if (in->argc == 4) {
+        all = bytes_word_is(in->argv[3], "ALL");
+        if (!all && !bytes_word_is(in->argv[3], "WRITE")) {
+            reply_error(&in->reply, "ERR CLIENT PAUSE mode must be WRITE or ALL");
+            return RUN_REPLIED;
+        }
+    }
+    if (!command_timeout(in, in->argv[2], &ms)) {
+        return RUN_REPLIED;
+    }
+    if (ms > INT64_MAX - clients->now.wall_ms) {
+        reply_ok(&in->reply); /* To Redis that is past: it pauses nothing, and so never for good. */
+        return RUN_REPLIED;
+    }
+    uint64_t until_ns = (uint64_t)ms > (UINT64_MAX - clients->now.ns - 1) / 1000000
+                            ? UINT64_MAX
+                            : clients->now.ns + (uint64_t)ms * 1000000;
+    clients->pause_all = all || (clients->pause_until_ns != 0 && clients->pause_all);
+    clients->pause_until_ns = MAX(clients->pause_until_ns, until_ns);
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+enum run run_client_unpause(struct invocation *in)
+{
+    if (in->clients->pause_until_ns != 0) {
+        pause_end(in->clients);
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+/* ---- CLIENT REPLY ---- */
+
+enum run run_client_reply(struct invocation *in)
+{
+    struct session *session = in->session;
+
+    if (bytes_word_is(in->argv[2], "ON")) {
+        session->reply_off = session->reply_skip = false;
+        in->call->silent = false;
+        in->reply = call_reply(in->call);
+        reply_ok(&in->reply);
+    } else if (bytes_word_is(in->argv[2], "OFF")) {
+        session->reply_off = true;
+    } else if (bytes_word_is(in->argv[2], "SKIP")) {
+        session->reply_skip = !session->reply_off;
+    } else {
+        return command_syntax_error(in);
+    }
+    return RUN_REPLIED;
+}
+
+/* ---- CLIENT KILL, CLIENT UNBLOCK ---- */
+
+struct kill {
+    struct bytes address, local, type; /* data NULL: any. */
+    const struct acl_user *user;       /* NULL: any. */
+    uint64_t number;                   /* 0: any. */
+    bool skip_me;
+};
+
+/* False: answered. */
+static bool kill_option(struct invocation *in, struct kill *kill, struct bytes name,
+                        struct bytes value)
+{
+    int64_t number;
+
+    if (bytes_word_is(name, "ID")) {
+        if (!bytes_to_i64(value, &number) || number < 1) {
+            reply_error(&in->reply, "ERR client-id should be greater than 0");
+            return false;
+        }
+        kill->number = (uint64_t)number;
+    } else if (bytes_word_is(name, "TYPE")) {
+        static const char *const TYPES[] = {"normal", "slave", "replica", "pubsub", "master"};
+        bool known = false;
+        for (size_t i = 0; i < ARRAY_COUNT(TYPES); i++) {
+            known = known || bytes_word_is(value, TYPES[i]);
+        }
+        if (!known) {
+            reply_error_word(&in->reply, "ERR Unknown client type '", value, "'");
+            return false;
+        }
+        kill->type = value;
+    } else if (bytes_word_is(name, "ADDR")) {
+        kill->address = value;
+    } else if (bytes_word_is(name, "LADDR")) {
+        kill->local = value;
+    } else if (bytes_word_is(name, "USER")) {
+        kill->user = acl_find(in->clients->acl, value);
+        if (kill->user == NULL) {
+            reply_error_word(&in->reply, "ERR No such user '", value, "'");
+            return false;
+        }
+    } else if (bytes_word_is(name, "SKIPME") &&
+               (bytes_word_is(value, "yes") || bytes_word_is(value, "no"))) {
+        kill->skip_me = bytes_word_is(value, "yes");
+    } else {
+        command_syntax_error(in);
+        return false;
+    }
+    return true;
+}
+
+static bool is_to_be_killed(struct invocation *in, const struct kill *kill, struct session *session)
+{
+    char local[160];
+
+    client_local(session, local, sizeof(local));
+    return (kill->address.data == NULL || bytes_equal(kill->address, bytes_of(session->address))) &&
+           (kill->local.data == NULL || bytes_equal(kill->local, bytes_of(local))) &&
+           (kill->type.data == NULL || client_is_of_type(session, kill->type)) &&
+           (kill->number == 0 || kill->number == session->number) &&
+           (kill->user == NULL || kill->user == session->user) &&
+           !(kill->skip_me && session == in->session);
+}
+
+/* CLIENT KILL ip:port, or filters that must all fit, and how many there were is answered. */
+enum run run_client_kill(struct invocation *in)
+{
+    struct kill kill = {.skip_me = in->argc > 3};
+    unsigned killed = 0;
+
+    if (in->argc == 3) {
+        kill.address = in->argv[2];
+    } else {
+        for (uint32_t i = 2; i < in->argc; i += 2) {
+            if (i + 1 == in->argc) {
+                return command_syntax_error(in);
+            }
+            if (!kill_option(in, &kill, in->argv[i], in->argv[i + 1])) {
+                return RUN_REPLIED;
+            }
+        }
+    }
+    bool me = false;
+    LIST_FOR_SAFE (item, after, &in->clients->all) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (!is_to_be_killed(in, &kill, session)) {
+            continue;
+        }
+        killed++;
+        me = me || session == in->session;
+        if (session != in->session) {
+            session_kill(session);
+        }
+    }
+    in->reply = call_reply(in->call); /* Whoever was killed has sent what it had. */
+    if (in->argc > 3) {
+        reply_integer(&in->reply, killed);
+    } else if (killed > 0) {
+        reply_ok(&in->reply);
+    } else {
+        reply_error(&in->reply, "ERR No such client");
+    }
+    if (me) {
+        session_close_later(in->session);
+    }
+    return RUN_REPLIED;
+}
+
+/* CLIENT UNBLOCK id [TIMEOUT|ERROR]: no command of ours blocks. */
+enum run run_client_unblock(struct invocation *in)
+{
+    int64_t number;
+
+    if (in->argc > 4) {
+        return command_subcommand_error(in);
+    }
+    if (in->argc == 4 && !bytes_word_is(in->argv[3], "TIMEOUT") &&
+        !bytes_word_is(in->argv[3], "ERROR")) {
+        reply_error(&in->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        return RUN_REPLIED;
+    }
+    if (command_i64(in, in->argv[2], &number)) {
+        reply_integer(&in->reply, 0);
+    }
+    return RUN_REPLIED;
+}
+
+/* ---- CLIENT TRACKING and its kin ---- */
+
+static bool is_client(struct invocation *in, int64_t number)
+{
+    LIST_FOR (item, &in->clients->all) {
+        if (CONTAINER_OF(item, struct session, link)->number == (uint64_t)number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Nobody tells a node which keys others have written, so it cannot tell a client which to forget.
+ */
+enum run run_client_tracking(struct invocation *in)
+{
+    bool on = bytes_word_is(in->argv[2], "ON");
+
+    for (uint32_t i = 3; i < in->argc; i++) {
+        static const char *const WORDS[] = {"BCAST", "OPTIN", "OPTOUT", "NOLOOP"};
+        bool known = false;
+        for (size_t j = 0; j < ARRAY_COUNT(WORDS); j++) {
+            known = known || bytes_word_is(in->argv[i], WORDS[j]);
+        }
+        if (!known && i + 1 < in->argc && bytes_word_is(in->argv[i], "REDIRECT")) {
+            int64_t number;
+            if (!command_i64(in, in->argv[++i], &number)) {
+                return RUN_REPLIED;
+            }
+            if (!is_client(in, number)) {
+                reply_error(&in->reply, "ERR The client ID you want redirect to does not exist");
+                return RUN_REPLIED;
+            }
+            continue;
+        }
+        if (!known && i + 1 < in->argc && bytes_word_is(in->argv[i], "PREFIX")) {
+            i++;
+        } else if (!known) {
+            return command_syntax_error(in);
+        }
+    }
+    if (on) {
+        reply_error_printf(&in->reply,
+                           "ERR CLIENT TRACKING ON is not in Ringfort %s: a node does not see what "
+                           "is written through others; set an expiry on what clients cache",
+                           RINGFORT_VERSION);
+    } else if (bytes_word_is(in->argv[2], "OFF")) {
+        reply_ok(&in->reply);
+    } else {
+        command_syntax_error(in);
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_client_trackinginfo(struct invocation *in)
+{
+    reply_map(&in->reply, 3);
+    reply_bulk_text(&in->reply, "flags");
+    reply_set(&in->reply, 1);
+    reply_bulk_text(&in->reply, "off");
+    reply_bulk_text(&in->reply, "redirect");
+    reply_integer(&in->reply, -1);
+    reply_bulk_text(&in->reply, "prefixes");
+    reply_array(&in->reply, 0);
+    return RUN_REPLIED;
+}
+
+enum run run_client_getredir(struct invocation *in)
+{
+    reply_integer(&in->reply, -1);
+    return RUN_REPLIED;
+}
+
+enum run run_client_caching(struct invocation *in)
+{
+    reply_error(&in->reply, "ERR CLIENT CACHING can be called only when the client is in tracking "
+                            "mode with OPTIN or OPTOUT mode enabled");
+    return RUN_REPLIED;
+}

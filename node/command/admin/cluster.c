@@ -1,0 +1,362 @@
+#include "node/info/info.h"
+
+#include "ring/slot.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* CLUSTER as the cluster face shows it: primaries only, each slot exactly once, every node a
+ * master. Preference lists overlap and cannot be told as replicas; any node coordinates any key,
+ * so that a client with an old map costs a hop and nothing else. */
+
+static bool can_be_shown(const struct view *view, unsigned index)
+{
+    const struct view_member *member = view->members + index;
+
+    /* Clients could not use an unknown one. */
+    return member->live && !member->stops && !member->amnesiac && member->cluster_port != 0;
+}
+
+unsigned slot_primary(const struct view *view, unsigned slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    if (view->place == NULL) {
+        return QUORUM_MEMBER_NONE;
+    }
+    const struct place *place = view->place;
+    const uint16_t *owners =
+        place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
+    unsigned known = owners[0];
+    for (unsigned i = place_owners_count(place); i-- > 0;) {
+        known = view->members[owners[i]].cluster_port != 0 ? owners[i] : known;
+    }
+    for (unsigned i = 0; i < place_owners_count(place); i++) {
+        if (can_be_shown(view, owners[i])) {
+            return owners[i];
+        }
+    }
+    for (unsigned i = 0; i < view->members_count; i++) { /* At a dead one clients would wait. */
+        unsigned other = (owners[0] + i) % view->members_count;
+        if (can_be_shown(view, other)) {
+            return other;
+        }
+    }
+    return known;
+}
+
+int slot_beyond(const struct view *view, unsigned slot)
+{
+    const struct place *place = view->place;
+    unsigned count = 0;
+    int first = -1;
+
+    if (place == NULL || view->lost == 0 ||
+        view->map[slot_partition((uint16_t)slot, place->partitions_count)] != VIEW_LOST) {
+        return -1;
+    }
+    const uint16_t *owners =
+        place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
+    for (unsigned i = place_owners_count(place); i-- > 0;) {
+        const struct view_member *member = view->members + owners[i];
+        bool away = !member->live && !member->ended && !member->stops && !member->amnesiac;
+        if (away && member->cluster_port != 0) {
+            first = owners[i];
+            count++;
+        }
+    }
+    return count >= MAX(view->r, view->w) ? first : -1;
+}
+
+unsigned slot_shown(const struct view *view, unsigned slot)
+{
+    int beyond = slot_beyond(view, slot);
+
+    return beyond >= 0 ? (unsigned)beyond : slot_primary(view, slot);
+}
+
+/* The last slot of the run of slots from `first` on that are shown with one primary. */
+static unsigned run_end(const struct view *view, unsigned first)
+{
+    uint32_t partitions_count = view->place->partitions_count;
+    uint32_t partition = slot_partition((uint16_t)first, partitions_count) + 1U;
+    unsigned primary = slot_shown(view, first);
+
+    while (partition < partitions_count &&
+           slot_shown(view, slot_partition_first(partition, partitions_count)) == primary) {
+        partition++;
+    }
+    return slot_partition_first(partition, partitions_count) - 1U;
+}
+
+/* True, answered, where there is no cluster to be seen. */
+static bool refused_here(struct invocation *in)
+{
+    if (in->session->face == FACE_PLAIN) {
+        reply_error(&in->reply, "ERR This instance has cluster support disabled");
+        return true;
+    }
+    return false;
+}
+
+/* What an operator wants who sends the CLUSTER subcommands that change slots and members, and which
+ * command of ours does it. */
+static const struct {
+    const char *name, *instead;
+} REFUSED[] = {
+    {"cluster|failover", "nothing to do: each owner of a slot reads and writes it"},
+    {"cluster|forget", "use RF.REMOVE for a member that is dead, RF.LEAVE for one that is alive"},
+    {"cluster|meet", "use RF.JOIN, or 'ringfort join'"},
+    {"cluster|replicate", "use RF.SETN to keep more copies of every key"},
+    {"cluster|reset", "use RF.LEAVE"},
+    {"cluster|bumpepoch", "they agree on a configuration by themselves"},
+    {"cluster|saveconfig", "they keep their configuration by themselves"},
+    {"cluster|set-config-epoch", "they agree on a configuration by themselves"},
+};
+
+/* Slots are the ring's to give: refuse whatever would move them. */
+enum run run_cluster_refused(struct invocation *in)
+{
+    const char *name = in->command->name;
+    const char *instead = "use RF.REBALANCE to give a member another share";
+
+    if (refused_here(in)) {
+        return RUN_REPLIED;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(REFUSED); i++) {
+        if (strcmp(REFUSED[i].name, name) == 0) {
+            instead = REFUSED[i].instead;
+        }
+    }
+    reply_error_printf(&in->reply,
+                       "ERR CLUSTER %s is not possible: members and slots are managed by the ring; "
+                       "%s",
+                       strchr(name, '|') + 1, instead);
+    return RUN_REPLIED;
+}
+
+/* READONLY, READWRITE, ASKING: every node reads and writes anyway. */
+enum run run_cluster_ok(struct invocation *in)
+{
+    if (!refused_here(in)) {
+        in->session->readonly = strcmp(in->command->name, "readonly") == 0 ||
+                                (in->session->readonly && strcmp(in->command->name, "asking") == 0);
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+static const char *self_id(const struct view *view)
+{
+    return view->members_count > 0 ? view->members[view->self].id
+                                   : "0000000000000000000000000000000000000000";
+}
+
+enum run run_cluster_myid(struct invocation *in)
+{
+    if (!refused_here(in)) {
+        reply_bulk_text(&in->reply, self_id(clients_view(in->clients)));
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_cluster_keyslot(struct invocation *in)
+{
+    if (!refused_here(in)) {
+        reply_integer(&in->reply, slot_of(in->argv[2]));
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_cluster_info(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    unsigned size = info_count_live(view);
+    struct buf text;
+
+    if (refused_here(in)) {
+        return RUN_REPLIED;
+    }
+    buf_init(&text, 4096);
+    unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
+    unsigned lost = slots == 0 ? 0 : slots / view->place->partitions_count * view->lost;
+    bool ok = view->serving && lost < slots; /* Some keys can be served, be they ours or not. */
+    buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
+    buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", slots, slots - lost);
+    buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", lost);
+    buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", view->present_count, size);
+    buf_printf(&text, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n",
+               (unsigned long long)view->configuration, (unsigned long long)view->configuration);
+    buf_printf(&text, "cluster_stats_messages_sent:%llu\r\n",
+               (unsigned long long)view->peer_messages_sent);
+    buf_printf(&text, "cluster_stats_messages_received:%llu\r\n",
+               (unsigned long long)view->peer_messages_received);
+    buf_printf(&text, "total_cluster_links_buffer_limit_exceeded:0\r\n");
+    reply_verbatim(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+    return RUN_REPLIED;
+}
+
+/* ---- CLUSTER SLOTS, CLUSTER SHARDS, CLUSTER NODES ---- */
+
+bool command_knows_nobody(struct invocation *in, const struct view *view)
+{
+    bool nobody = view->place != NULL && view->lost == view->place->partitions_count;
+
+    for (unsigned i = 0; i < view->members_count && nobody; i++) {
+        nobody = view->members[i].self || view->members[i].cluster_port == 0;
+    }
+    if (nobody) {
+        /* redis-py 4 looks for the word itself, without the prefix. */
+        reply_error(&in->reply, "CLUSTERDOWN this node answers CLUSTERDOWN until it has met enough "
+                                "others after its start: ask one of them");
+    }
+    return nobody;
+}
+
+enum run run_cluster_slots(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    size_t count = 0;
+
+    if (refused_here(in) || command_knows_nobody(in, view)) {
+        return RUN_REPLIED;
+    }
+    unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
+    for (unsigned slot = 0; slot < slots; slot = run_end(view, slot) + 1) {
+        count++;
+    }
+    reply_array(&in->reply, count);
+    for (unsigned slot = 0; slot < slots;) {
+        const struct view_member *member = view->members + slot_shown(view, slot);
+        unsigned last = run_end(view, slot);
+        reply_array(&in->reply, 3);
+        reply_integer(&in->reply, slot);
+        reply_integer(&in->reply, last);
+        reply_array(&in->reply, 4);
+        reply_bulk_text(&in->reply, member->cluster_host);
+        reply_integer(&in->reply, member->cluster_port);
+        reply_bulk_text(&in->reply, member->id);
+        bool more = strcmp(member->cluster_ip, member->cluster_host) != 0;
+        reply_map(&in->reply, more);
+        if (more) {
+            reply_bulk_text(&in->reply, "ip");
+            reply_bulk_text(&in->reply, member->cluster_ip);
+        }
+        slot = last + 1;
+    }
+    return RUN_REPLIED;
+}
+
+/* Append the runs of slots of one member as integers; only count them when `reply` is NULL. */
+static size_t member_runs(const struct view *view, unsigned member, struct reply *reply)
+{
+    size_t count = 0;
+    unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
+
+    for (unsigned slot = 0; slot < slots;) {
+        unsigned last = run_end(view, slot);
+        if (slot_shown(view, slot) == member) {
+            count++;
+            if (reply != NULL) {
+                reply_integer(reply, slot);
+                reply_integer(reply, last);
+            }
+        }
+        slot = last + 1;
+    }
+    return count;
+}
+
+enum run run_cluster_shards(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    struct reply *reply = &in->reply;
+
+    if (refused_here(in) || command_knows_nobody(in, view)) {
+        return RUN_REPLIED;
+    }
+    reply_array(reply, view->present_count);
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = view->members + i;
+        if (member->standing == STANDING_GONE) {
+            continue;
+        }
+        reply_map(reply, 2);
+        reply_bulk_text(reply, "slots");
+        reply_array(reply, member_runs(view, i, NULL) * 2);
+        member_runs(view, i, reply);
+        reply_bulk_text(reply, "nodes");
+        reply_array(reply, 1);
+        bool named = options_is_hostname(member->cluster_host);
+        reply_map(reply, named ? 8 : 7);
+        reply_bulk_text(reply, "id");
+        reply_bulk_text(reply, member->id);
+        reply_bulk_text(reply, "port");
+        reply_integer(reply, member->cluster_port);
+        reply_bulk_text(reply, "ip");
+        reply_bulk_text(reply, member->cluster_ip);
+        reply_bulk_text(reply, "endpoint");
+        reply_bulk_text(reply, member->cluster_host);
+        if (named) {
+            reply_bulk_text(reply, "hostname");
+            reply_bulk_text(reply, member->cluster_host);
+        }
+        reply_bulk_text(reply, "role");
+        reply_bulk_text(reply, "master");
+        reply_bulk_text(reply, "replication-offset");
+        reply_integer(reply, 0);
+        reply_bulk_text(reply, "health");
+        bool there = member->live && member->cluster_port != 0; /* Clients go to who is online. */
+        reply_bulk_text(reply, !there ? "fail" : member->amnesiac ? "loading" : "online");
+    }
+    return RUN_REPLIED;
+}
+
+/* <id> <ip>:<port>@<cport>[,<name>] <flags> - <ping> <pong> <epoch> <link> <slots...>
+ * As in Redis <ping> is 0 unless its answer is still to come. */
+static void put_node(struct buf *text, const struct clients *clients, const struct view *view,
+                     unsigned index)
+{
+    const struct view_member *member = view->members + index;
+    int64_t wall_ms = clients->now.wall_ms;
+    int64_t ping_ms = member->waits_for_pong ? wall_ms - (int64_t)member->ping_ms_ago : 0;
+    int64_t pong_ms = member->heard ? wall_ms - (int64_t)member->pong_ms_ago : 0;
+    unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
+
+    bool named = options_is_hostname(member->cluster_host);
+    bool known = member->cluster_port != 0; /* Else it has just joined, or has no cluster-listen. */
+    buf_printf(text, "%s %s:%u@%u%s%s %smaster%s%s - %lld %lld %llu %s", member->id,
+               member->cluster_ip, member->cluster_port, known ? member->peer_port : 0,
+               named ? "," : "", named ? member->cluster_host : "", member->self ? "myself," : "",
+               (member->live || member->self) && !member->amnesiac ? "" : ",fail",
+               known ? "" : ",noaddr", /* Clients skip it then; port 0 is an error to them. */
+               (long long)ping_ms, (long long)pong_ms, (unsigned long long)view->configuration,
+               member->connected || member->self ? "connected" : "disconnected");
+    for (unsigned slot = 0; slot < slots;) {
+        unsigned last = run_end(view, slot);
+        if (slot_shown(view, slot) == index) {
+            buf_printf(text, slot == last ? " %u" : " %u-%u", slot, last);
+        }
+        slot = last + 1;
+    }
+    buf_printf(text, "\n");
+}
+
+enum run run_cluster_nodes(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    struct buf text;
+
+    if (refused_here(in)) {
+        return RUN_REPLIED;
+    }
+    buf_init(&text, 64 * 1024 * 1024);
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].standing != STANDING_GONE) {
+            put_node(&text, in->clients, view, i);
+        }
+    }
+    reply_verbatim(&in->reply, buf_bytes(&text));
+    buf_release(&text);
+    return RUN_REPLIED;
+}

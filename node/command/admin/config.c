@@ -1,0 +1,485 @@
+#include "node/command/dispatch.h"
+#include "node/resp/glob.h"
+
+#include <string.h>
+
+/* CONFIG: the keys of node/config/options.h under their own names, and those of Redis that tools
+ * ask for. */
+
+/* Keys of Redis that are keys of ours under another name. */
+static const struct {
+    const char *name, *key;
+} ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
+
+/* What CONFIG SET may change: read by the client side of this node, at every use. */
+static const char *const CHANGEABLE[] = {
+    "max-clients",
+    "max-value-bytes",
+    "max-request-bytes",
+    "request-timeout-ms",
+    "client-pipeline-max",
+    "client-pause-bytes",
+    "client-output-max-bytes",
+    "pubsub-output-max-bytes",
+    "pubsub-output-soft-bytes",
+    "pubsub-output-soft-ms",
+    "requirepass",
+    "disk-reserve",
+    "slowlog-log-slower-than",
+    "slowlog-max-len",
+    "pubsub-max-bytes",
+    "maxmemory-clients",
+    "notify-keyspace-events",
+    "latency-monitor-threshold",
+    "latency-tracking",
+    "latency-tracking-info-percentiles",
+    "timeout",
+};
+
+/* ---- CONFIG GET ---- */
+
+struct shown {
+    struct invocation *in;
+    bool counts; /* Only count. */
+    size_t count;
+};
+
+static bool is_pattern(struct bytes word)
+{
+    for (size_t i = 0; i < word.size; i++) {
+        if (word.data[i] == '*' || word.data[i] == '?' || word.data[i] == '[') {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The name under which CONFIG GET shows this key, without data where nothing asks for it. It is the
+ * word that asked, as in Redis: who asks for TIMEOUT looks for TIMEOUT in the reply. */
+static struct bytes name_wanted(const struct invocation *in, const char *name)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (is_pattern(in->argv[i])) {
+            if (glob_match_name(in->argv[i], name)) {
+                return bytes_of(name);
+            }
+        } else if (bytes_equal_nocase(in->argv[i], name)) {
+            return in->argv[i];
+        }
+    }
+    return (struct bytes){0};
+}
+
+static bool is_named(const struct invocation *in, const char *name)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (bytes_equal_nocase(in->argv[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_wanted(const struct shown *shown, const char *name)
+{
+    return name_wanted(shown->in, name).size > 0;
+}
+
+static void show(struct shown *shown, const char *name, const char *value)
+{
+    shown->count++;
+    if (!shown->counts) {
+        reply_bulk(&shown->in->reply, name_wanted(shown->in, name));
+        reply_bulk_text(&shown->in->reply, value);
+    }
+}
+
+struct pair {
+    const char *name, *value;
+};
+
+enum { COMPUTED_COUNT = 8 };
+
+/* Keys whose value depends on the node or on the face. */
+static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
+{
+    const struct options *options = in->clients->options;
+    struct arena *arena = &in->clients->arena;
+    bool cluster = in->session->face == FACE_CLUSTER;
+    const char *listen = cluster ? options->cluster_listen : options->client_listen;
+    const char *colon = strrchr(listen, ':');
+    const struct view *view = clients_view(in->clients);
+    const char *host = view->members_count > 0 ? view->members[view->self].cluster_host : "";
+    bool named = options_is_hostname(host);
+    const struct pair computed[COMPUTED_COUNT] = {
+        {"bind", colon == NULL ? "" : arena_printf(arena, "%.*s", (int)(colon - listen), listen)},
+        {"client-output-buffer-limit", output_limits_text(options, arena)},
+        {"cluster-announce-hostname", named ? host : ""},
+        {"cluster-enabled", cluster ? "yes" : "no"},
+        {"cluster-preferred-endpoint-type", named ? "hostname" : "ip"},
+        {"loglevel", options->log_level == OPTION_LOG_DEBUG  ? "debug"
+                     : options->log_level == OPTION_LOG_INFO ? "notice"
+                                                             : "warning"},
+        {"port", colon == NULL ? "0" : colon + 1},
+        {"proto-max-bulk-len",
+         arena_printf(arena, "%llu",
+                      (unsigned long long)MAX(options->max_value_bytes, (uint64_t)KEY_USER_MAX))},
+    };
+
+    memcpy(out, computed, sizeof(computed));
+}
+
+static void show_redis_settings(struct shown *shown)
+{
+    for (unsigned i = 0; redis_setting_at(i) != NULL; i++) {
+        const struct redis_setting *setting = redis_setting_at(i);
+        const char *value = redis_settings_get(&shown->in->clients->redis_settings, setting);
+        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name);
+        if (visible && is_wanted(shown, setting->name)) {
+            show(shown, setting->name, value);
+        }
+        if (setting->alias != NULL && is_wanted(shown, setting->alias)) {
+            show(shown, setting->alias, value);
+        }
+    }
+}
+
+/* Sizes are shown with their unit; but this one is a key of Redis, whose tools read a number. */
+static const char *option_shown(const struct options *options, const char *key, struct arena *arena)
+{
+    if (strcmp(key, "maxmemory-clients") == 0) {
+        return arena_printf(arena, "%llu", (unsigned long long)options->clients_max_bytes);
+    }
+    return options_get(options, key, arena);
+}
+
+static void show_all(struct shown *shown)
+{
+    struct invocation *in = shown->in;
+    const struct options *options = in->clients->options;
+    struct arena *arena = &in->clients->arena;
+
+    for (size_t i = 0; i < ARRAY_COUNT(ALIASES); i++) {
+        if (is_wanted(shown, ALIASES[i].name)) {
+            show(shown, ALIASES[i].name, options_get(options, ALIASES[i].key, arena));
+        }
+    }
+    struct pair computed[COMPUTED_COUNT];
+    compute(in, computed);
+    for (size_t i = 0; i < COMPUTED_COUNT; i++) {
+        if (is_wanted(shown, computed[i].name)) {
+            show(shown, computed[i].name, computed[i].value);
+        }
+    }
+    show_redis_settings(shown);
+    for (unsigned i = 0; options_key(i) != NULL; i++) {
+        if (is_wanted(shown, options_key(i))) {
+            show(shown, options_key(i), option_shown(options, options_key(i), arena));
+        }
+    }
+}
+
+enum run run_config_get(struct invocation *in)
+{
+    struct shown counted = {.in = in, .counts = true};
+    struct shown shown = {.in = in};
+    size_t patterns_size = 0;
+
+    for (uint32_t i = 2; i < in->argc; i++) {
+        patterns_size += is_pattern(in->argv[i]) ? in->argv[i].size : 0;
+    }
+    if (patterns_size > GLOB_NAME_PATTERN_MAX) {
+        reply_error(&in->reply, ERROR_PATTERN_COST);
+        return RUN_REPLIED;
+    }
+    show_all(&counted);
+    reply_map(&in->reply, counted.count);
+    show_all(&shown);
+    ASSERT(shown.count == counted.count);
+    return RUN_REPLIED;
+}
+
+/* ---- CONFIG SET ---- */
+
+static char *lower_text(struct arena *arena, struct bytes text)
+{
+    char *out = arena_alloc(arena, text.size + 1);
+
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t byte = text.data[i];
+        out[i] = (char)(byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte);
+    }
+    out[text.size] = '\0';
+    return out;
+}
+
+static void refuse_set(struct invocation *in, const char *name, const char *words)
+{
+    reply_error_printf(&in->reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
+                       name, words);
+}
+
+bool config_is_changeable(const char *key)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(CHANGEABLE); i++) {
+        if (strcmp(CHANGEABLE[i], key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return the value of a Redis setting that is derived from the node's options, or NULL. */
+static const char *computed_value(struct invocation *in, const char *name)
+{
+    struct pair computed[COMPUTED_COUNT];
+
+    compute(in, computed);
+    for (size_t i = 0; i < COMPUTED_COUNT; i++) {
+        if (strcmp(computed[i].name, name) == 0) {
+            return computed[i].value;
+        }
+    }
+    return NULL;
+}
+
+/* Our key for a key of Redis, or the name itself. */
+static const char *key_of_name(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(ALIASES); i++) {
+        if (strcmp(ALIASES[i].name, name) == 0) {
+            return ALIASES[i].key;
+        }
+    }
+    return name;
+}
+
+/* What was made at the start does not grow: file descriptors, and the frames that carry values. */
+static bool is_above_start(struct invocation *in, const struct options *changed, const char *name)
+{
+    const struct clients *clients = in->clients;
+    const char *words = NULL;
+
+    if (strcmp(key_of_name(name), "max-clients") == 0 &&
+        changed->max_clients > clients->max_clients_start) {
+        words = arena_printf(&in->clients->arena,
+                             "at most %u, for which this node reserved file descriptors when it "
+                             "started; a higher one needs a restart",
+                             clients->max_clients_start);
+    } else if (strcmp(name, "max-value-bytes") == 0 &&
+               changed->max_value_bytes > clients->max_value_start) {
+        words = arena_printf(&in->clients->arena,
+                             "at most %llu, for which the messages between nodes were sized when "
+                             "this node started; a higher one needs a restart of every node",
+                             (unsigned long long)clients->max_value_start);
+    }
+    if (words != NULL) {
+        refuse_set(in, name, words);
+    }
+    return words != NULL;
+}
+
+/* What CONFIG SET makes, before all of it is known to be good. */
+struct changed {
+    struct options options;
+    struct redis_settings redis_settings;
+};
+
+/* A key that cannot be changed takes the value that it has. False: answered. */
+static bool keep_value(struct invocation *in, const char *name, const char *value, const char *has,
+                       bool immutable)
+{
+    if (strcmp(has, value) == 0) {
+        return true;
+    }
+    refuse_set(in, name,
+               strcmp(name, "dir") == 0 ? "can't set protected config"
+               : immutable              ? "can't set immutable config"
+                           : arena_printf(&in->clients->arena, "Ringfort keeps it at '%s'", has));
+    return false;
+}
+
+/* What Redis says of a value that a number, a switch or percentiles do not take; NULL for other
+ * keys. */
+static const char *redis_words(const char *key, const char *has, struct bytes value,
+                               struct arena *arena)
+{
+    int64_t min, max, number;
+
+    if (strcmp(has, "yes") == 0 || strcmp(has, "no") == 0) {
+        return "argument must be 'yes' or 'no'";
+    }
+    if (strcmp(key, "latency-tracking-info-percentiles") == 0) {
+        for (size_t i = 0; i < value.size; i++) {
+            if (strchr("0123456789.+- ", value.data[i]) == NULL) {
+                return "Invalid latency-tracking-info-percentiles parameters";
+            }
+        }
+        return "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]";
+    }
+    if (!options_range(key, &min, &max)) {
+        return NULL;
+    }
+    if (!bytes_to_i64(value, &number)) {
+        return "argument couldn't be parsed into an integer";
+    }
+    return arena_printf(arena, "argument must be between %lld and %lld inclusive", (long long)min,
+                        (long long)max);
+}
+
+/* Set one pair in `changed`. False: answered. */
+static bool set_pair(struct invocation *in, struct changed *changed, struct bytes name_bytes,
+                     struct bytes value_bytes)
+{
+    struct arena *arena = &in->clients->arena;
+    const char *name = lower_text(arena, name_bytes);
+    const char *value = arena_printf(arena, "%.*s", (int)value_bytes.size,
+                                     value_bytes.size == 0 ? "" : (const char *)value_bytes.data);
+    const char *key = key_of_name(name);
+    const char *computed = computed_value(in, name);
+    const struct redis_setting *setting = redis_setting_find(name);
+
+    if (value_bytes.size > 0 && memchr(value_bytes.data, '\0', value_bytes.size) != NULL) {
+        refuse_set(in, name, "a value cannot hold a zero byte"); /* It would be cut there. */
+        return false;
+    }
+    if (strcmp(name, "client-output-buffer-limit") == 0) {
+        const char *problem = output_limits_set(&changed->options, value_bytes, arena);
+        if (problem != NULL) {
+            refuse_set(in, name, problem);
+        }
+        return problem == NULL;
+    }
+    if (computed != NULL) {
+        return keep_value(in, name, value, computed, false);
+    }
+    if (setting != NULL) {
+        const char *problem =
+            redis_settings_set(&changed->redis_settings, setting, value_bytes, arena);
+        if (problem != NULL) {
+            refuse_set(in, name, problem);
+        }
+        return problem == NULL;
+    }
+    const char *has = options_get(&changed->options, key, arena);
+    if (!config_is_changeable(key)) {
+        return keep_value(in, name, value, has, true);
+    }
+    struct buf words;
+    buf_init(&words, 4096);
+    bool good = options_set(&changed->options, key, value, &words) == OK;
+    if (!good) {
+        const char *as_redis = redis_words(key, has, value_bytes, arena);
+        refuse_set(in, name,
+                   as_redis != NULL
+                       ? as_redis
+                       : arena_printf(arena, "%.*s", (int)words.size, (char *)words.data));
+    }
+    buf_release(&words);
+    return good && !is_above_start(in, &changed->options, name);
+}
+
+static bool is_known(struct invocation *in, struct bytes word, const char *name)
+{
+
+    if (strlen(name) != word.size) { /* A zero byte. */
+        return false;
+    }
+    return computed_value(in, name) != NULL || redis_setting_find(name) != NULL ||
+           options_get(in->clients->options, key_of_name(name), &in->clients->arena) != NULL;
+}
+
+/* All names are known, and each stands there once. False: answered. */
+static bool names_are_good(struct invocation *in)
+{
+    struct arena *arena = &in->clients->arena;
+
+    for (uint32_t i = 2; i < in->argc; i += 2) {
+        const char *name = lower_text(arena, in->argv[i]);
+        if (!is_known(in, in->argv[i], name)) {
+            reply_error_word(&in->reply,
+                             "ERR Unknown option or number of arguments for CONFIG SET - '",
+                             in->argv[i], "'");
+            return false;
+        }
+        for (uint32_t j = 2; j < i; j += 2) {
+            const char *before = key_of_name(lower_text(arena, in->argv[j]));
+            if (strcmp(key_of_name(name), before) == 0) { /* Also under Redis's name for it. */
+                refuse_set(in, name, "duplicate parameter");
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* All pairs or none. */
+enum run run_config_set(struct invocation *in)
+{
+    enum { PAIRS_MAX = 64 };
+    struct buf words;
+
+    if (in->argc % 2 != 0 || in->argc > 2 + 2 * PAIRS_MAX) {
+        reply_error(&in->reply, "ERR syntax error");
+        return RUN_REPLIED;
+    }
+    struct changed *changed = mem_alloc(sizeof(*changed));
+    changed->options = *in->clients->options;
+    changed->redis_settings = in->clients->redis_settings;
+    bool good = names_are_good(in);
+    for (uint32_t i = 2; good && i < in->argc; i += 2) {
+        good = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
+    }
+    const char *password = changed->options.requirepass;
+    bool has_changed = strcmp(password, in->clients->options->requirepass) != 0;
+    if (has_changed) {
+        changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
+    }
+    buf_init(&words, 4096);
+    if (good && options_check(&changed->options, &words) != OK) {
+        reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)words.size,
+                           (const char *)words.data);
+        good = false;
+    }
+    if (good) {
+        command_audit(in);
+        if (has_changed) {
+            acl_set_password(in->clients->acl, password); /* Else as ACL SETUSER has left it. */
+        }
+        *in->clients->options = changed->options;
+        in->clients->idle_at_ns = 0; /* `timeout` may be shorter now. */
+        in->clients->redis_settings = changed->redis_settings;
+        reply_ok(&in->reply);
+    }
+    buf_release(&words);
+    mem_free(changed);
+    return RUN_REPLIED;
+}
+
+/* Configuration files are written by people, the same for every node but a line or two. */
+enum run run_config_rewrite(struct invocation *in)
+{
+    reply_error(&in->reply, "ERR The server is running without a config file that it may write: "
+                            "put what CONFIG SET has changed into the file yourself");
+    return RUN_REPLIED;
+}
+
+enum run run_config_resetstat(struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    struct clients_stats *stats = &clients->stats;
+    struct quorum_stats quorum;
+
+    clients->io.quorum_stats(clients->io.context, &quorum);
+    memset(clients->command_stats, 0, sizeof(*clients->command_stats) * COMMANDS_COUNT);
+    clients->errors = (struct reply_errors){.count = 0};
+    latency_reset(clients);
+    *stats = (struct clients_stats){
+        .sample_ns = stats->sample_ns,
+        .expired_before = quorum.versions_expired,
+        .clients_peak = clients->sessions_count,
+        .memory_peak = mem_used(),
+    };
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}

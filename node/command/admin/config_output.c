@@ -1,0 +1,121 @@
+#include "node/command/dispatch.h"
+
+#include <string.h>
+
+/* Redis has one key for all limits of unread replies, four words for each class of clients:
+ *
+ *     client-output-buffer-limit "normal 256mb 0 0 pubsub 32mb 8mb 60"
+ *
+ * Here there is always a bound; who asks for none (0) gets the highest. Replicas do not exist. */
+
+enum class { NORMAL, REPLICA, PUBSUB, CLASSES };
+
+struct limits {
+    int64_t hard, soft, soft_s;
+    bool given;
+};
+
+/* Redis's 0 for no limit. */
+static unsigned long long shown(uint64_t bytes)
+{
+    return bytes >= OPTIONS_OUTPUT_MAX ? 0 : bytes;
+}
+
+const char *output_limits_text(const struct options *options, struct arena *arena)
+{
+    unsigned long long soft = shown(options->pubsub_output_soft_bytes);
+
+    return arena_printf(arena, "normal %llu 0 0 slave 0 0 0 pubsub %llu %llu %u",
+                        shown(options->client_output_max_bytes),
+                        shown(options->pubsub_output_max_bytes), soft,
+                        soft == 0 ? 0 : options->pubsub_output_soft_ms / 1000);
+}
+
+/* Words with spaces between. Return how many; past `max` one more. */
+static uint32_t split(struct bytes text, struct bytes *out, uint32_t max)
+{
+    uint32_t count = 0;
+
+    for (size_t at = 0; at < text.size; at++) {
+        size_t begin = at;
+        while (at < text.size && text.data[at] != ' ') {
+            at++;
+        }
+        if (at > begin && count == max) {
+            return max + 1;
+        }
+        if (at > begin) {
+            out[count++] = (struct bytes){text.data + begin, at - begin};
+        }
+    }
+    return count;
+}
+
+static enum class class_of(struct bytes name) {
+    return bytes_word_is(name, "normal")                                    ? NORMAL
+           : bytes_word_is(name, "pubsub")                                  ? PUBSUB
+           : bytes_word_is(name, "replica") || bytes_word_is(name, "slave") ? REPLICA
+                                                                            : CLASSES;
+}
+
+/* Set one of our keys. Return words when it cannot be. */
+static const char *set_key(struct options *options, const char *key, int64_t number, bool is_bytes,
+                           struct arena *arena)
+{
+    int64_t value = is_bytes && number == 0 ? (int64_t)OPTIONS_OUTPUT_MAX : number;
+    const char *problem = NULL;
+    struct buf words;
+
+    buf_init(&words, 4096);
+    if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &words) != OK) {
+        problem = arena_printf(arena, "%.*s", (int)words.size, (const char *)words.data);
+    }
+    buf_release(&words);
+    return problem;
+}
+
+static const char *set_pubsub(struct options *options, const struct limits *given,
+                              struct arena *arena)
+{
+    const char *problem = set_key(options, "pubsub-output-max-bytes", given->hard, true, arena);
+
+    if (problem == NULL) {
+        problem = set_key(options, "pubsub-output-soft-bytes", given->soft, true, arena);
+    }
+    return problem != NULL
+               ? problem
+               : set_key(options, "pubsub-output-soft-ms", given->soft_s * 1000, false, arena);
+}
+
+const char *output_limits_set(struct options *options, struct bytes text, struct arena *arena)
+{
+    struct bytes words[4 * CLASSES];
+    struct limits limits[CLASSES] = {{0}};
+    uint32_t count = split(text, words, ARRAY_COUNT(words));
+    const char *problem = NULL;
+
+    if (count % 4 != 0) {
+        return "Wrong number of arguments in buffer limit configuration.";
+    }
+    for (uint32_t i = 0; i < count; i += 4) {
+        enum class class = class_of(words[i]);
+        struct limits one = {.given = true};
+        if (class == CLASSES) {
+            return "Invalid client class specified in buffer limit configuration.";
+        }
+        if (!config_memory(words[i + 1], &one.hard) || !config_memory(words[i + 2], &one.soft) ||
+            !bytes_to_i64(words[i + 3], &one.soft_s) || one.soft_s < 0) {
+            return "Error in hard, soft or soft_seconds setting in buffer limit configuration.";
+        }
+        one.soft_s = MIN(one.soft_s, (int64_t)3600);
+        limits[class] = one;
+    }
+    if (limits[NORMAL].soft > 0) {
+        return "Ringfort has a hard limit for normal clients only: give 0 0 for the soft one";
+    }
+    if (limits[NORMAL].given) {
+        problem = set_key(options, "client-output-max-bytes", limits[NORMAL].hard, true, arena);
+    }
+    return problem == NULL && limits[PUBSUB].given ? set_pubsub(options, &limits[PUBSUB], arena)
+                                                   : problem;
+}

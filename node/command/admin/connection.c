@@ -1,0 +1,298 @@
+#include "node/command/dispatch.h"
+
+#include <string.h>
+
+/* Commands about the connection itself: PING, ECHO, HELLO, AUTH, SELECT, RESET, QUIT. */
+
+enum run run_ping(struct invocation *in)
+{
+    if (in->argc > 2) {
+        reply_error(&in->reply, "ERR wrong number of arguments for 'ping' command");
+    } else if (in->reply.resp == 2 && session_listens(in->session)) {
+        /* Clients of RESP2 tell it from a message by its first word. */
+        reply_array(&in->reply, 2);
+        reply_bulk_text(&in->reply, "pong");
+        reply_bulk(&in->reply, command_word(in, 1));
+    } else if (in->argc == 2) {
+        reply_bulk(&in->reply, in->argv[1]);
+    } else {
+        reply_simple(&in->reply, "PONG");
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_echo(struct invocation *in)
+{
+    reply_bulk(&in->reply, in->argv[1]);
+    return RUN_REPLIED;
+}
+
+enum run run_quit(struct invocation *in)
+{
+    reply_ok(&in->reply);
+    session_close_later(in->session);
+    return RUN_REPLIED;
+}
+
+void session_reset(struct session *session)
+{
+    session->resp = 2;
+    session->database = 0;
+    transaction_end(session);
+    session->watch_refused = false;
+    session_forget_user(session);
+    session->no_evict = session->no_touch = session->readonly = false;
+    session->name[0] = '\0';
+    session->wish = (struct wish){.r = 0};
+    session->reply_off = session->reply_skip = false;
+    session_monitor(session, false);
+    pubsub_leave_all(session);
+    mem_free(session->seen);
+    session->seen = NULL;
+    session->maint = false;
+}
+
+enum run run_reset(struct invocation *in)
+{
+    /* It ends CLIENT REPLY OFF, but is what a SKIP before it means. */
+    in->call->silent = in->call->silent && !in->session->reply_off;
+    session_reset(in->session);
+    in->reply = call_reply(in->call);
+    reply_simple(&in->reply, "RESET");
+    return RUN_REPLIED;
+}
+
+enum run run_select(struct invocation *in)
+{
+    int64_t index;
+
+    if (!command_i64(in, in->argv[1], &index)) {
+        return RUN_REPLIED;
+    }
+    if (index < INT32_MIN || index > INT32_MAX) {
+        reply_error(&in->reply, "ERR value is out of range, value must between -2147483648 and "
+                                "2147483647");
+    } else if (in->session->face == FACE_CLUSTER && index != 0) {
+        reply_error(&in->reply, "ERR SELECT is not allowed in cluster mode");
+    } else if (index < 0 || index >= OPTIONS_DATABASES_COUNT) {
+        reply_error(&in->reply, "ERR DB index is out of range");
+    } else {
+        in->session->database = (uint8_t)index;
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_time(struct invocation *in)
+{
+    int64_t ms = in->clients->now.wall_ms;
+
+    reply_array(&in->reply, 2);
+    reply_bulk_u64(&in->reply, (uint64_t)(ms / 1000));
+    reply_bulk_u64(&in->reply, (uint64_t)(ms % 1000 * 1000));
+    return RUN_REPLIED;
+}
+
+/* ---- AUTH, HELLO ---- */
+
+static bool authenticate(struct invocation *in, struct bytes name, struct bytes password)
+{
+    struct session *session = in->session;
+
+    if (!login_may_try(session)) { /* A command inside EXEC cannot be delayed. */
+        reply_error(&in->reply,
+                    "ERR too many wrong passwords from this address; send AUTH by itself");
+        return false;
+    }
+    struct acl_user *user = acl_login(in->clients->acl, name, password);
+    login_on_tried(session, user != NULL);
+    if (user == NULL) {
+        acl_log_add(in, ACL_ALLOWED, name, in->argv[0]);
+        reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
+        return false;
+    }
+    if (!session_is_known(session) && !login_has_slot(in->clients, session->address)) {
+        in->clients->stats.connections_rejected++;
+        reply_error(&in->reply, CLIENTS_FULL_ERROR);
+        session_close_later(session);
+        return false;
+    }
+    session->user = user;
+    login_set(session, true);
+    return true;
+}
+
+enum run run_auth(struct invocation *in)
+{
+    if (in->argc > 3) {
+        return command_syntax_error(in);
+    }
+    if (in->argc == 2 && acl_default(in->clients->acl)->nopass) {
+        reply_error(&in->reply,
+                    "ERR AUTH <password> called without any password configured for the default "
+                    "user. Are you sure your configuration is correct?");
+        return RUN_REPLIED;
+    }
+    struct bytes user = in->argc == 2 ? BYTES_LITERAL("default") : in->argv[1];
+    if (authenticate(in, user, in->argv[in->argc - 1])) {
+        reply_ok(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+/* HELLO's options, one after the other as Redis does: the first that fails answers, and what was
+ * before it stays done. */
+static bool hello_options(struct invocation *in)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        uint32_t more = in->argc - 1 - i;
+        if (bytes_word_is(in->argv[i], "AUTH") && more >= 2) {
+            if (!authenticate(in, in->argv[i + 1], in->argv[i + 2])) {
+                return false;
+            }
+            i += 2;
+        } else if (bytes_word_is(in->argv[i], "SETNAME") && more >= 1) {
+            if (!client_set_name(in, in->argv[++i])) {
+                return false;
+            }
+        } else {
+            reply_error_word(&in->reply, "ERR Syntax error in HELLO option '", in->argv[i], "'");
+            return false;
+        }
+    }
+    return true;
+}
+
+enum run run_hello(struct invocation *in)
+{
+    int64_t version = 0; /* As it is. */
+    struct session *session = in->session;
+
+    if (in->argc >= 2 && !bytes_to_i64(in->argv[1], &version)) {
+        reply_error(&in->reply, "ERR Protocol version is not an integer or out of range");
+        return RUN_REPLIED;
+    }
+    if (in->argc >= 2 && (version < 2 || version > 3)) {
+        reply_error(&in->reply, "NOPROTO unsupported protocol version");
+        return RUN_REPLIED;
+    }
+    if (!hello_options(in)) {
+        return RUN_REPLIED;
+    }
+    if (!session_is_known(session)) {
+        reply_error(&in->reply,
+                    "NOAUTH HELLO must be called with the client already authenticated, otherwise "
+                    "the HELLO AUTH <user> <pass> option can be used to authenticate the client "
+                    "and select the RESP protocol version at the same time");
+        return RUN_REPLIED;
+    }
+    if (version != 0) {
+        session->resp = in->reply.resp = (uint8_t)version;
+    }
+    reply_map(&in->reply, 7);
+    reply_bulk_text(&in->reply, "server");
+    reply_bulk_text(&in->reply, "redis");
+    reply_bulk_text(&in->reply, "version");
+    reply_bulk_text(&in->reply, REDIS_VERSION);
+    reply_bulk_text(&in->reply, "proto");
+    reply_integer(&in->reply, session->resp);
+    reply_bulk_text(&in->reply, "id");
+    reply_integer(&in->reply, (int64_t)session->number);
+    reply_bulk_text(&in->reply, "mode");
+    reply_bulk_text(&in->reply, session->face == FACE_CLUSTER ? "cluster" : "standalone");
+    reply_bulk_text(&in->reply, "role");
+    reply_bulk_text(&in->reply, "master");
+    reply_bulk_text(&in->reply, "modules");
+    reply_array(&in->reply, 0);
+    return RUN_REPLIED;
+}
+
+/* ---- WAIT ---- */
+
+/* How many other owners hold this connection's last write for certain. A quorum write has waited
+ * for them already, so WAIT never waits: it tells what the write knew, W - 1 when it was done
+ * and 0 when its outcome is unknown, and the timeout passes at once where more are asked for. */
+enum run run_wait(struct invocation *in)
+{
+    int64_t wanted;
+    int64_t timeout_ms;
+
+    if (!command_i64(in, in->argv[1], &wanted) || !command_timeout(in, in->argv[2], &timeout_ms)) {
+        return RUN_REPLIED;
+    }
+    const struct view *view = clients_view(in->clients);
+    unsigned others = view->w > 0 ? view->w - 1 : 0;
+    reply_integer(&in->reply, in->session->wrote ? in->session->acked_others : others);
+    return RUN_REPLIED;
+}
+
+/* WAITAOF numlocal numreplicas ms, of Redis 7.2: how many owners have this connection's last write
+ * on their disks, as one "local" and the others. All acknowledgements are durable ones, so this
+ * too answers at once. The first of them counts as the local one, wherever it lies. */
+enum run run_waitaof(struct invocation *in)
+{
+    int64_t local;
+    int64_t others;
+    int64_t timeout_ms;
+
+    if (!command_i64(in, in->argv[1], &local) || !command_i64(in, in->argv[2], &others)) {
+        return RUN_REPLIED;
+    }
+    if (local < 0 || local > 1) {
+        reply_error(&in->reply, "ERR value is out of range, value must between 0 and 1");
+        return RUN_REPLIED;
+    }
+    if (others < 0) {
+        reply_error(&in->reply, "ERR value is out of range, must be positive");
+        return RUN_REPLIED;
+    }
+    if (!command_timeout(in, in->argv[3], &timeout_ms)) {
+        return RUN_REPLIED;
+    }
+    const struct view *view = clients_view(in->clients);
+    const struct session *session = in->session;
+    unsigned acked = session->wrote ? session->acked_others : view->w > 0 ? view->w - 1 : 0;
+    reply_array(&in->reply, 2);
+    reply_integer(&in->reply, !session->wrote || session->wrote_done);
+    reply_integer(&in->reply, acked);
+    return RUN_REPLIED;
+}
+
+/* RF.FALLBACKS: how many of the acknowledgements of this connection's last write came from nodes
+ * that are no owners and keep it for one that is down; 0 outside a sloppy quorum. */
+enum run run_rf_fallbacks(struct invocation *in)
+{
+    reply_integer(&in->reply, in->session->fallbacks);
+    return RUN_REPLIED;
+}
+
+/* ---- SHUTDOWN ---- */
+
+/* SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT] */
+enum run run_shutdown(struct invocation *in)
+{
+    static const char *const WORDS[] = {"NOSAVE", "SAVE", "NOW", "FORCE", "ABORT"};
+    enum { NOSAVE = 1, SAVE = 2, ABORT = 16 };
+    unsigned given = 0;
+
+    for (uint32_t i = 1; i < in->argc; i++) {
+        unsigned word = 0;
+        while (word < ARRAY_COUNT(WORDS) && !bytes_word_is(in->argv[i], WORDS[word])) {
+            word++;
+        }
+        if (word == ARRAY_COUNT(WORDS)) {
+            return command_syntax_error(in);
+        }
+        given |= 1U << word;
+    }
+    if ((given & (NOSAVE | SAVE)) == (NOSAVE | SAVE) || ((given & ABORT) != 0 && given != ABORT)) {
+        return command_syntax_error(in);
+    }
+    if (given == ABORT) {
+        reply_error(&in->reply, "ERR No shutdown in progress.");
+        return RUN_REPLIED;
+    }
+    session_close_later(in->session); /* Without a reply, as Redis. */
+    in->clients->io.stop(in->clients->io.context);
+    return RUN_REPLIED;
+}

@@ -1,0 +1,235 @@
+#include "node/command/dispatch.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* DEBUG, for tests of clients, and only where enable-debug-command allows it. What would break a
+ * node or show its inside is left out. */
+
+const struct command DEBUG_SUBCOMMANDS[] = {
+    {.name = "debug|digest",
+     .syntax = "",
+     .summary = "Returns a checksum of all data. Redis computes the same one for the same data."},
+    {.name = "debug|digest-value",
+     .syntax = "key:key...",
+     .summary = "Returns a checksum of each value."},
+    {.name = "debug|error",
+     .syntax = "message:string",
+     .summary = "Replies with the message as an error."},
+    {.name = "debug|help", .syntax = "", .summary = "Lists the subcommands."},
+    {.name = "debug|loadaof", .syntax = "", .summary = "Has no effect."},
+    {.name = "debug|log",
+     .syntax = "message:string",
+     .summary = "Writes the message to this node's log."},
+    {.name = "debug|object",
+     .syntax = "key:key",
+     .summary = "Returns a value's encoding, serialized size and idle time."},
+    {.name = "debug|protocol",
+     .syntax = "type:string",
+     .summary = "Replies with a sample of a RESP type, such as map, double or push."},
+    {.name = "debug|reload",
+     .syntax = "[=merge:MERGE] [=noflush:NOFLUSH] [=nosave:NOSAVE]",
+     .summary = "Has no effect."},
+    {.name = "debug|set-active-expire", .syntax = "enabled:integer", .summary = "Has no effect."},
+    {.name = "debug|sleep",
+     .syntax = "seconds:double",
+     .summary = "Delays this connection. Other connections are still served."},
+};
+const unsigned DEBUG_SUBCOMMANDS_COUNT = ARRAY_COUNT(DEBUG_SUBCOMMANDS);
+
+static bool is_allowed(const struct invocation *in)
+{
+    char host[128];
+    uint16_t port;
+
+    switch (in->clients->options->enable_debug_command) {
+    case DEBUG_COMMAND_NO:
+        return false;
+    case DEBUG_COMMAND_YES:
+        return true;
+    case DEBUG_COMMAND_LOCAL:
+        break;
+    }
+    return options_address(in->session->address, host, &port) && options_is_loopback(host);
+}
+
+/* Redis lets its whole server sleep; here the others of this node and its peers go on. */
+static enum run debug_sleep(struct invocation *in)
+{
+    enum { SECONDS_MAX = 24 * 3600 };
+    char text[64];
+
+    snprintf(text, sizeof(text), "%.*s", (int)MIN(in->argv[2].size, sizeof(text) - 1),
+             (const char *)in->argv[2].data);
+    double seconds = strtod(text, NULL);
+    if (!(seconds > 0)) {
+        reply_ok(&in->reply);
+        return RUN_REPLIED;
+    }
+    seconds = MIN(seconds, (double)SECONDS_MAX);
+    call_sleep(in->call, in->clients->now.ns + (uint64_t)(seconds * 1e9));
+    return RUN_STARTED;
+}
+
+/* DEBUG PROTOCOL type: one value of each type that a client may be sent. */
+static void debug_protocol(struct invocation *in, struct bytes type)
+{
+    struct reply *reply = &in->reply;
+
+    if (bytes_word_is(type, "string")) {
+        reply_bulk_text(reply, "Hello World");
+    } else if (bytes_word_is(type, "integer")) {
+        reply_integer(reply, 12345);
+    } else if (bytes_word_is(type, "double")) {
+        reply_double(reply, 3.141);
+    } else if (bytes_word_is(type, "null")) {
+        reply_null(reply);
+    } else if (bytes_word_is(type, "array") || bytes_word_is(type, "set")) {
+        (bytes_word_is(type, "set") ? reply_set : reply_array)(reply, 3);
+        for (int64_t i = 0; i < 3; i++) {
+            reply_integer(reply, i);
+        }
+    } else if (bytes_word_is(type, "map")) {
+        reply_map(reply, 3);
+        for (int64_t i = 0; i < 3; i++) {
+            reply_integer(reply, i);
+            reply_bool(reply, i == 1);
+        }
+    } else if (bytes_word_is(type, "bignum")) {
+        reply_big_number(reply, "1234567999999999999999999999999999999");
+    } else if (bytes_word_is(type, "attrib")) {
+        if (reply->resp >= 3) {
+            reply_attribute(reply, 1);
+            reply_bulk_text(reply, "key-popularity");
+            reply_array(reply, 2);
+            reply_bulk_text(reply, "key:123");
+            reply_integer(reply, 90);
+        }
+        reply_bulk_text(reply, "Some real reply following the attribute");
+    } else if (bytes_word_is(type, "push") && reply->resp < 3) {
+        reply_error(reply, "ERR RESP2 is not supported by this command");
+    } else if (bytes_word_is(type, "push")) {
+        reply_push(reply, 2);
+        reply_bulk_text(reply, "server-cpu-usage");
+        reply_integer(reply, 42);
+        reply_bulk_text(reply, "Some real reply following the push reply");
+    } else if (bytes_word_is(type, "verbatim")) {
+        reply_verbatim(reply, BYTES_LITERAL("This is a verbatim\nstring"));
+    } else if (bytes_word_is(type, "true") || bytes_word_is(type, "false")) {
+        reply_bool(reply, bytes_word_is(type, "true"));
+    } else {
+        reply_error(reply, "ERR Wrong protocol type name. Please use one of the following: "
+                           "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|"
+                           "true|false");
+    }
+}
+
+/* ---- DEBUG OBJECT ---- */
+
+bool debug_may_read(struct invocation *in)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (in->argv[i].size > KEY_USER_MAX) {
+            reply_error_printf(&in->reply, "ERR key is longer than %d bytes", KEY_USER_MAX);
+            return false;
+        }
+    }
+    if (!clients_view(in->clients)->serving) {
+        reply_error(&in->reply, "LOADING this node does not serve yet");
+        return false;
+    }
+    return terms_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
+}
+
+static void on_object(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    if (command_outcome(&reply, result, false)) {
+        if (!result->found) {
+            reply_error(&reply, "ERR no such key");
+        } else {
+            reply_object_details(&reply, call, result);
+        }
+    }
+    call_finish(call);
+}
+
+static enum run debug_object(struct invocation *in)
+{
+    struct bytes user = in->argv[2];
+
+    if (!debug_may_read(in)) {
+        return RUN_REPLIED;
+    }
+    struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
+    struct op op = command_op_on(in->call, OP_GET, key);
+    in->call->on_op = on_object;
+    in->call->position = key_position(key); /* It says since when nobody has used it. */
+    call_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+/* DEBUG RELOAD, LOADAOF: save, forget and load again. What is acknowledged is on disk already, and
+ * nothing else is shown, so there is nothing to do. */
+static void debug_reload(struct invocation *in)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        if (!bytes_word_is(in->argv[i], "MERGE") && !bytes_word_is(in->argv[i], "NOFLUSH") &&
+            !bytes_word_is(in->argv[i], "NOSAVE")) {
+            reply_error(&in->reply,
+                        "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.");
+            return;
+        }
+    }
+    reply_ok(&in->reply);
+}
+
+/* ---- DEBUG ---- */
+
+enum run run_debug(struct invocation *in)
+{
+    struct bytes sub = in->argv[1];
+    bool one = in->argc == 3;
+
+    if (!is_allowed(in)) {
+        reply_error(&in->reply,
+                    "ERR DEBUG command not allowed. If the enable-debug-command option is set to "
+                    "\"local\", you can run it from a local connection, otherwise you need to set "
+                    "this option in the configuration file, and then restart the server.");
+        return RUN_REPLIED;
+    }
+    if (in->argc == 2 && bytes_word_is(sub, "HELP")) {
+        return run_help(in);
+    }
+    if (one && bytes_word_is(sub, "SLEEP")) {
+        return debug_sleep(in);
+    }
+    if (one && bytes_word_is(sub, "OBJECT")) {
+        return debug_object(in);
+    }
+    if (bytes_word_is(sub, "DIGEST-VALUE") || (in->argc == 2 && bytes_word_is(sub, "DIGEST"))) {
+        return debug_digest(in);
+    }
+    if (one && bytes_word_is(sub, "PROTOCOL")) {
+        debug_protocol(in, in->argv[2]);
+    } else if (bytes_word_is(sub, "RELOAD")) {
+        debug_reload(in);
+    } else if ((one && bytes_word_is(sub, "SET-ACTIVE-EXPIRE")) || bytes_word_is(sub, "LOADAOF")) {
+        reply_ok(&in->reply);
+    } else if (one && bytes_word_is(sub, "ERROR")) {
+        reply_error_printf(&in->reply, "%.*s", (int)MIN(in->argv[2].size, (size_t)512),
+                           in->argv[2].size == 0 ? "" : (const char *)in->argv[2].data);
+    } else if (one && bytes_word_is(sub, "LOG")) {
+        char text[512];
+        snprintf(text, sizeof(text), "DEBUG LOG: %.*s", (int)MIN(in->argv[2].size, (size_t)400),
+                 in->argv[2].size == 0 ? "" : (const char *)in->argv[2].data);
+        in->clients->io.log(in->clients->io.context, LOG_WARNING, text);
+        reply_ok(&in->reply);
+    } else {
+        return command_subcommand_error(in);
+    }
+    return RUN_REPLIED;
+}

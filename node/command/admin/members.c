@@ -1,0 +1,293 @@
+#include "node/command/dispatch.h"
+#include "node/config/secret.h"
+
+#include <string.h>
+
+/* RF.JOIN, RF.LEAVE, RF.REMOVE, RF.REBALANCE, RF.SETN: change who the members are and what each
+ * has; RF.PAUSE, RF.RESUME, RF.CANCEL: and what becomes of such a change. What is wanted is agreed
+ * on and done behind the reply; whoever asked asks again until it is, as the verbs of `ringfort`
+ * do. */
+
+/* Copy a name, rack or address to `out`. Return false after replying with an error. */
+static bool text_fits(struct invocation *in, struct bytes text, char *out, size_t size,
+                      const char *what, const char *characters)
+{
+    if (text.size >= size) {
+        reply_error_printf(&in->reply, "ERR %s is too long", what);
+        return false;
+    }
+    if (!bytes_is_alphanumeric(text, characters)) {
+        reply_error_printf(&in->reply, "ERR %s may contain only letters, digits and any of %s",
+                           what, characters);
+        return false;
+    }
+    memcpy(out, text.data, text.size);
+    out[text.size] = '\0';
+    return true;
+}
+
+static bool refused(struct invocation *in, const struct change_wish *wish, const char *problem)
+{
+    const char *name = wish->member.ring.name;
+
+    if (problem != NULL) {
+        reply_error_printf(&in->reply, "ERR %s%s%s", name, name[0] == '\0' ? "" : ": ", problem);
+    }
+    return problem != NULL;
+}
+
+/* Ask for the change; behind the `words`, with PLAN only what it would come to, with FOLLOW how far
+ * it is. False: answered. */
+static bool change(struct invocation *in, struct change_wish *wish, unsigned words,
+                   struct change_result *result)
+{
+    const struct clients_io *io = &in->clients->io;
+    struct buf text;
+
+    wish->follows = in->argc > words && bytes_equal_nocase(in->argv[words], "follow");
+    bool plans = in->argc > words && bytes_equal_nocase(in->argv[words], "plan");
+    if (in->argc > words + 1 + (wish->room > 0) || (in->argc > words && !plans && !wish->follows)) {
+        (void)command_syntax_error(in);
+        return false;
+    }
+    if (!clients_view(in->clients)->serving) {
+        reply_error(&in->reply, "LOADING this node does not serve yet");
+        return false;
+    }
+    if (!plans) {
+        io->change(io->context, wish, result);
+        if (result->proposed) {
+            command_audit(in);
+        }
+        return !refused(in, wish, result->problem);
+    }
+    wish->force = true; /* The plan itself reports missing copies. */
+    buf_init(&text, SIZE_MAX);
+    if (!refused(in, wish, io->plan(io->context, wish, &text))) {
+        reply_verbatim(&in->reply, buf_bytes(&text));
+    }
+    buf_release(&text);
+    return false;
+}
+
+enum run run_rf_join(struct invocation *in)
+{
+    struct change_wish wish = {.kind = CHANGE_JOIN};
+    struct configured_member *member = &wish.member;
+    struct change_result result;
+    int64_t weight = 0;
+    char host[128];
+    uint16_t port;
+
+    if (!text_fits(in, in->argv[1], member->ring.name, sizeof(member->ring.name), "the name",
+                   CONFIGURATION_NAME_CHARACTERS) ||
+        !text_fits(in, in->argv[2], member->address, sizeof(member->address), "the address",
+                   CONFIGURATION_ADDRESS_CHARACTERS) ||
+        !text_fits(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
+                   CONFIGURATION_RACK_CHARACTERS) ||
+        !command_i64(in, in->argv[4], &weight)) {
+        return RUN_REPLIED;
+    }
+    if (member->ring.name[0] == '\0' || !options_address(member->address, host, &port) ||
+        weight < 1 || weight > RING_WEIGHT_MAX) {
+        reply_error(&in->reply, "ERR RF.JOIN needs a node-name, the host:port of its peer port, a "
+                                "rack and a weight from 1 to 1000");
+        return RUN_REPLIED;
+    }
+    member->ring.weight = (unsigned)weight;
+    bool replaces = in->argc > 6 && bytes_equal_nocase(in->argv[5], "replace");
+    if (replaces && !text_fits(in, in->argv[6], wish.replaces, sizeof(wish.replaces),
+                               "the other name", CONFIGURATION_NAME_CHARACTERS)) {
+        return RUN_REPLIED;
+    }
+    unsigned words = replaces ? 7 : 5;
+    struct bytes proof = {NULL, 0};
+    if (in->argc > words + 1 && bytes_equal_nocase(in->argv[words], "proof")) {
+        proof = in->argv[words + 1];
+        words += 2;
+    }
+    bool plans = in->argc > words && bytes_equal_nocase(in->argv[words], "plan");
+    if (!plans && !secret_verify_join(in->clients->options, &wish, proof)) {
+        reply_error(&in->reply, "ERR the joining node does not know the cluster's secret: start "
+                                "'ringfort join' with the same secret-file as the members");
+        return RUN_REPLIED;
+    }
+    int64_t room = 0;
+    if (in->argc == words + 2 && plans && !command_i64(in, in->argv[words + 1], &room)) {
+        return RUN_REPLIED;
+    }
+    wish.room = (uint64_t)MAX(room, (int64_t)0);
+    if (change(in, &wish, words, &result)) {
+        if (result.agreed) {
+            reply_bulk(&in->reply, result.configuration);
+        } else {
+            reply_null(&in->reply);
+        }
+    }
+    return RUN_REPLIED;
+}
+
+/* Carry it out, and say how far it is. */
+static enum run change_and_tell(struct invocation *in, struct change_wish *wish, unsigned words)
+{
+    struct change_result result;
+
+    if (!change(in, wish, words, &result)) {
+        return RUN_REPLIED;
+    }
+    if (result.done) {
+        reply_ok(&in->reply);
+    } else if (result.agreed && result.paused) {
+        reply_simple(&in->reply, "PAUSED");
+    } else if (result.agreed) {
+        reply_integer(&in->reply, result.left);
+    } else if (result.waits != NULL) {
+        reply_error_printf(&in->reply, "TRYAGAIN %s: this waits until that has ended",
+                           result.waits);
+    } else {
+        reply_null(&in->reply);
+    }
+    return RUN_REPLIED;
+}
+
+static enum run leave(struct invocation *in, enum change_kind kind)
+{
+    struct change_wish wish = {.kind = kind};
+
+    if (!text_fits(in, in->argv[1], wish.member.ring.name, sizeof(wish.member.ring.name),
+                   "the name", CONFIGURATION_NAME_CHARACTERS)) {
+        return RUN_REPLIED;
+    }
+    wish.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
+    return change_and_tell(in, &wish, wish.force ? 3 : 2);
+}
+
+enum run run_rf_leave(struct invocation *in)
+{
+    return leave(in, CHANGE_LEAVE);
+}
+
+enum run run_rf_remove(struct invocation *in)
+{
+    return leave(in, CHANGE_REMOVE);
+}
+
+enum run run_rf_pause(struct invocation *in)
+{
+    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_PAUSE}, 1);
+}
+
+enum run run_rf_resume(struct invocation *in)
+{
+    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_RESUME}, 1);
+}
+
+enum run run_rf_cancel(struct invocation *in)
+{
+    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_CANCEL}, 1);
+}
+
+/* One pair of name and weight. Return false when that is answered. */
+static bool take_weight(struct invocation *in, unsigned at, struct change_wish *wish)
+{
+    const struct configuration *agreed = clients_view(in->clients)->agreed;
+    char name[64];
+    int64_t weight;
+
+    if (!text_fits(in, in->argv[at], name, sizeof(name), "the name",
+                   CONFIGURATION_NAME_CHARACTERS) ||
+        !command_i64(in, in->argv[at + 1], &weight)) {
+        return false;
+    }
+    int index = configuration_find(agreed, name);
+    if (index < 0 || agreed->members[index].standing == STANDING_GONE) {
+        reply_error_printf(&in->reply, "ERR %s: no member has this name", name);
+        return false;
+    }
+    if (weight < 1 || weight > RING_WEIGHT_MAX) {
+        reply_error_printf(&in->reply, "ERR %s: a weight is from 1 to %d, not %lld", name,
+                           RING_WEIGHT_MAX, (long long)weight);
+        return false;
+    }
+    wish->weights[index] = (uint16_t)weight;
+    return true;
+}
+
+enum run run_rf_rebalance(struct invocation *in)
+{
+    struct change_wish wish = {.kind = CHANGE_WEIGHTS};
+    unsigned words = in->argc - (in->argc % 2 == 0); /* One more: PLAN. */
+
+    for (unsigned at = 1; at < words; at += 2) {
+        if (!take_weight(in, at, &wish)) {
+            return RUN_REPLIED;
+        }
+    }
+    return change_and_tell(in, &wish, words);
+}
+
+/* The rules that n, r and w keep to with this node's other options. Return false when answered. */
+static bool shape_fits(struct invocation *in, struct configured_shape shape)
+{
+    struct options *changed = mem_alloc(sizeof(*changed));
+    struct buf words;
+
+    buf_init(&words, 4096);
+    *changed = *in->clients->options;
+    changed->n = shape.n;
+    changed->r = shape.r;
+    changed->w = shape.w;
+    bool fits = options_check(changed, &words) == OK;
+    if (!fits) {
+        reply_error_printf(&in->reply, "ERR %.*s", (int)words.size, (const char *)words.data);
+    }
+    buf_release(&words);
+    mem_free(changed);
+    return fits;
+}
+
+/* R and W are majorities where they are not given. */
+enum run run_rf_setn(struct invocation *in)
+{
+    struct change_wish wish = {.kind = CHANGE_SHAPE};
+    bool all = in->argc > 3;
+    int64_t n, r, w;
+
+    if (!command_i64(in, in->argv[1], &n)) {
+        return RUN_REPLIED;
+    }
+    r = w = n / 2 + 1;
+    if (all && (!command_i64(in, in->argv[2], &r) || !command_i64(in, in->argv[3], &w))) {
+        return RUN_REPLIED;
+    }
+    if (n < 1 || n > CONFIGURATION_OWNERS_MAX || r < 1 || r > n || w < 1 || w > n) {
+        reply_error_printf(&in->reply, "ERR n is from 1 to %d, r and w from 1 to n",
+                           CONFIGURATION_OWNERS_MAX);
+        return RUN_REPLIED;
+    }
+    wish.shape = (struct configured_shape){(uint8_t)n, (uint8_t)r, (uint8_t)w};
+    return shape_fits(in, wish.shape) ? change_and_tell(in, &wish, all ? 4 : 2) : RUN_REPLIED;
+}
+
+/* A long word, so that nobody says it without having read it. */
+enum run run_rf_recover(struct invocation *in)
+{
+    bool accept = in->argc == 2 && bytes_equal_nocase(in->argv[1], "i-accept-data-loss");
+    struct buf text;
+
+    if (in->argc > 1 && !accept) {
+        return command_syntax_error(in);
+    }
+    buf_init(&text, SIZE_MAX);
+    const char *problem = in->clients->io.recover(in->clients->io.context, accept, &text);
+    if (problem != NULL) {
+        reply_error_printf(&in->reply, "ERR %s", problem);
+    } else {
+        reply_verbatim(&in->reply, buf_bytes(&text));
+    }
+    if (problem == NULL && accept) {
+        command_audit(in);
+    }
+    buf_release(&text);
+    return RUN_REPLIED;
+}

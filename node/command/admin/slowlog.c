@@ -1,0 +1,194 @@
+#include "node/command/dispatch.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* SLOWLOG: the calls that took longer than slowlog-log-slower-than, newest first, at most
+ * slowlog-max-len of them. The time is from the request to its reply, other nodes and the disk
+ * included. Shortened as Redis does: 32 arguments of 128 bytes. */
+
+enum { WORDS_MAX = 32, WORD_SIZE_MAX = 128 };
+
+static const uint32_t SLOW_NEVER = UINT32_MAX;
+
+struct slow {
+    struct list link;
+    uint64_t id, us;
+    int64_t unix_s;
+    uint32_t words_count;
+    struct buf words; /* Each a be32 size and its bytes. */
+    char address[64], name[SESSION_NAME_MAX];
+};
+
+struct slowlog {
+    struct list entries; /* Newest first. */
+    uint64_t id_next, count;
+};
+
+static struct slowlog *log_of(struct clients *clients)
+{
+    if (clients->slowlog == NULL) {
+        clients->slowlog = mem_alloc_zero(1, sizeof(*clients->slowlog));
+        list_init(&clients->slowlog->entries);
+    }
+    return clients->slowlog;
+}
+
+static void put_word(struct buf *words, struct bytes word)
+{
+    if (word.size <= WORD_SIZE_MAX) {
+        buf_put_be32(words, (uint32_t)word.size);
+        buf_put_bytes(words, word);
+        return;
+    }
+    char more[64];
+    snprintf(more, sizeof(more), "... (%zu more bytes)", word.size - WORD_SIZE_MAX);
+    buf_put_be32(words, (uint32_t)(WORD_SIZE_MAX + strlen(more)));
+    buf_put(words, word.data, WORD_SIZE_MAX);
+    buf_put(words, more, strlen(more));
+}
+
+void slowlog_note(struct invocation *in)
+{
+    const struct options *options = in->clients->options;
+    struct buf *words = &in->call->words;
+
+    if (options->slowlog_slower_than_us == SLOW_NEVER || options->slowlog_max_len == 0) {
+        return;
+    }
+    for (uint32_t i = 0; i < MIN(in->argc, (uint32_t)WORDS_MAX); i++) {
+        if (i == WORDS_MAX - 1 && in->argc > WORDS_MAX) {
+            char more[64];
+            snprintf(more, sizeof(more), "... (%u more arguments)", in->argc - WORDS_MAX + 1);
+            put_word(words, bytes_of(more));
+        } else {
+            put_word(words, argument_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+        }
+    }
+}
+
+static void drop_last(struct slowlog *log)
+{
+    struct slow *slow = CONTAINER_OF(log->entries.prev, struct slow, link);
+
+    ASSERT(log->count > 0);
+    list_remove(&slow->link);
+    log->count--;
+    buf_release(&slow->words);
+    mem_free(slow);
+}
+
+void slowlog_reset(struct clients *clients)
+{
+    while (clients->slowlog != NULL && clients->slowlog->count > 0) {
+        drop_last(clients->slowlog);
+    }
+}
+
+static void trim(struct clients *clients)
+{
+    while (clients->slowlog != NULL &&
+           clients->slowlog->count > clients->options->slowlog_max_len) {
+        drop_last(clients->slowlog);
+    }
+}
+
+/* An empty entry, with the memory of the oldest one when that has to go: under more load than a
+ * node can bear every call is slow. */
+static struct slow *slow_new(struct clients *clients, struct slowlog *log)
+{
+    struct slow *slow;
+
+    if (log->count > 0 && log->count == clients->options->slowlog_max_len) {
+        slow = CONTAINER_OF(log->entries.prev, struct slow, link);
+        list_remove(&slow->link);
+        log->count--;
+        buf_clear(&slow->words);
+        slow->words_count = 0;
+        slow->address[0] = slow->name[0] = '\0';
+    } else {
+        slow = mem_alloc_zero(1, sizeof(*slow));
+        buf_init(&slow->words, (size_t)WORDS_MAX * (4 + WORD_SIZE_MAX + 64));
+    }
+    return slow;
+}
+
+void slowlog_add(struct call *call, uint64_t us)
+{
+    struct clients *clients = call->clients;
+
+    if (call->words.size == 0 || us < clients->options->slowlog_slower_than_us) {
+        return;
+    }
+    struct slowlog *log = log_of(clients);
+    struct slow *slow = slow_new(clients, log);
+    slow->id = log->id_next++;
+    slow->us = us;
+    slow->unix_s = clients->now.wall_ms / 1000;
+    buf_put_bytes(&slow->words, buf_bytes(&call->words));
+    for (struct reader r = reader_of(buf_bytes(&slow->words)); reader_left(&r) > 0;) {
+        (void)reader_bytes(&r, reader_be32(&r));
+        slow->words_count++;
+    }
+    if (call->session != NULL) {
+        memcpy(slow->address, call->session->address, sizeof(slow->address));
+        memcpy(slow->name, call->session->name, sizeof(slow->name));
+    }
+    list_push_front(&log->entries, &slow->link);
+    log->count++;
+    trim(clients);
+}
+
+static void reply_slow(struct reply *reply, const struct slow *slow)
+{
+    reply_array(reply, 6);
+    reply_integer(reply, (int64_t)slow->id);
+    reply_integer(reply, slow->unix_s);
+    reply_integer(reply, (int64_t)slow->us);
+    reply_array(reply, slow->words_count);
+    for (struct reader r = reader_of(buf_bytes(&slow->words)); reader_left(&r) > 0;) {
+        uint32_t size = reader_be32(&r);
+        reply_bulk(reply, reader_bytes(&r, size));
+    }
+    reply_bulk_text(reply, slow->address);
+    reply_bulk_text(reply, slow->name);
+}
+
+enum run run_slowlog_get(struct invocation *in)
+{
+    struct slowlog *log = log_of(in->clients);
+    int64_t count = 10;
+
+    if (in->argc > 3) {
+        return command_subcommand_error(in);
+    }
+    if (in->argc == 3 && (!bytes_to_i64(in->argv[2], &count) || count < -1)) {
+        reply_error(&in->reply, "ERR count should be greater than or equal to -1");
+        return RUN_REPLIED;
+    }
+    trim(in->clients);
+    uint64_t shown = count == -1 ? log->count : MIN((uint64_t)count, log->count);
+    reply_array(&in->reply, shown);
+    LIST_FOR (item, &log->entries) {
+        if (shown == 0) {
+            break;
+        }
+        reply_slow(&in->reply, CONTAINER_OF(item, struct slow, link));
+        shown--;
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_slowlog_len(struct invocation *in)
+{
+    trim(in->clients);
+    reply_integer(&in->reply, (int64_t)log_of(in->clients)->count);
+    return RUN_REPLIED;
+}
+
+enum run run_slowlog_reset(struct invocation *in)
+{
+    slowlog_reset(in->clients);
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}

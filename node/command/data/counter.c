@@ -1,0 +1,53 @@
+#include "node/command/dispatch.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* INCR, DECR, INCRBY, DECRBY, INCRBYFLOAT: counters that lose nothing. What they mean where nodes
+ * count at the same time is in quorum/counter.h and PROTOCOL.md. */
+
+static void on_count(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+    int64_t number = 0;
+
+    ASSERT(part == 0);
+    command_note_write(call, result);
+    if (command_outcome(&reply, result, true)) {
+        if (call->variant == COUNT_INCRBYFLOAT) {
+            reply_bulk(&reply, result->value);
+        } else if (bytes_to_i64(result->value, &number)) {
+            reply_integer(&reply, number);
+        } else { /* A peer that counts otherwise. */
+            reply_error(&reply, "ERR the coordinator's answer is no integer");
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_count(struct invocation *in)
+{
+    struct op op = command_op(in, OP_INCREMENT);
+    uint8_t variant = (uint8_t)in->command->variant;
+    int64_t amount = variant == COUNT_DECR ? -1 : 1;
+    char text[24];
+
+    if ((variant == COUNT_INCRBY || variant == COUNT_DECRBY) &&
+        !command_i64(in, in->argv[2], &amount)) {
+        return RUN_REPLIED;
+    }
+    if (variant == COUNT_DECRBY) {
+        if (amount == INT64_MIN) {
+            reply_error(&in->reply, "ERR decrement would overflow");
+            return RUN_REPLIED;
+        }
+        amount = -amount;
+    }
+    (void)snprintf(text, sizeof(text), "%" PRId64, amount);
+    op.is_float = variant == COUNT_INCRBYFLOAT;
+    op.value = op.is_float ? in->argv[2] : bytes_of(text);
+    in->call->variant = variant;
+    in->call->on_op = on_count;
+    call_start(in->call, 0, &op);
+    return RUN_STARTED;
+}

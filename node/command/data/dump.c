@@ -1,0 +1,175 @@
+#include "node/command/dispatch.h"
+#include "node/resp/rdb.h"
+
+/* DUMP and RESTORE: values between Ringfort and Redis, and between clusters. */
+
+static void on_dump(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+    struct buf dump;
+
+    ASSERT(part == 0);
+    if (command_outcome(&reply, result, false)) {
+        if (result->found) {
+            buf_init(&dump, result->value.size + DUMP_FRAME_MAX);
+            dump_encode(result->value, &dump);
+            reply_bulk(&reply, buf_bytes(&dump));
+            buf_release(&dump);
+        } else {
+            reply_null(&reply);
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_dump(struct invocation *in)
+{
+    return command_get(in, on_dump);
+}
+
+/* ---- RESTORE ---- */
+
+/* Why nothing is written; in call->variant while the key is being looked for. */
+enum restore_error {
+    RESTORE_GOOD,
+    RESTORE_TTL_NO_NUMBER,
+    RESTORE_TTL_NEGATIVE,
+    RESTORE_DAMAGED,
+    RESTORE_MALFORMED,
+    RESTORE_OTHER_TYPE,
+    RESTORE_TOO_LARGE,
+};
+
+static void reply_restore_error(struct reply *reply, enum restore_error error)
+{
+    static const char *const WORDS[] = {
+        [RESTORE_GOOD] = "ERR RESTORE without REPLACE needs one winner among concurrent writers, "
+                         "which Ringfort " RINGFORT_VERSION " does not offer; nothing was written",
+        [RESTORE_TTL_NO_NUMBER] = "ERR value is not an integer or out of range",
+        [RESTORE_TTL_NEGATIVE] = "ERR Invalid TTL value, must be >= 0",
+        [RESTORE_DAMAGED] = "ERR DUMP payload version or checksum are wrong",
+        [RESTORE_MALFORMED] = "ERR Bad data format",
+        [RESTORE_OTHER_TYPE] =
+            "ERR RESTORE takes strings only: other types are not in Ringfort " RINGFORT_VERSION
+            " yet; nothing was written",
+        [RESTORE_TOO_LARGE] = "ERR string exceeds maximum allowed size (max-value-bytes)",
+    };
+
+    reply_error(reply, WORDS[error]);
+}
+
+struct restore_options {
+    bool replace, absolute, idle, frequency;
+};
+
+/* IDLETIME and FREQ are checked and forgotten: nothing is evicted here. False: answered. */
+static bool restore_options_parse(struct invocation *in, struct restore_options *out)
+{
+    for (uint32_t i = 4; i < in->argc; i++) {
+        struct bytes word = in->argv[i];
+        bool more = i + 1 < in->argc;
+        int64_t number;
+        if (bytes_word_is(word, "REPLACE")) {
+            out->replace = true;
+        } else if (bytes_word_is(word, "ABSTTL")) {
+            out->absolute = true;
+        } else if (bytes_word_is(word, "IDLETIME") && more && !out->frequency) {
+            if (!command_i64(in, in->argv[++i], &number)) {
+                return false;
+            }
+            if (number < 0) {
+                reply_error(&in->reply, "ERR Invalid IDLETIME value, must be >= 0");
+                return false;
+            }
+            out->idle = true;
+        } else if (bytes_word_is(word, "FREQ") && more && !out->idle) {
+            if (!command_i64(in, in->argv[++i], &number)) {
+                return false;
+            }
+            if (number < 0 || number > 255) {
+                reply_error(&in->reply, "ERR Invalid FREQ value, must be >= 0 and <= 255");
+                return false;
+            }
+            out->frequency = true;
+        } else {
+            command_syntax_error(in);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Read the time to live and the value. `text` as in dump_decode. */
+static enum restore_error restore_read(const struct invocation *in, bool absolute, struct buf *text,
+                                       int64_t *expiry_ms, struct bytes *value)
+{
+    static const enum restore_error ERRORS[] = {
+        [DUMP_STRING] = RESTORE_GOOD,         [DUMP_DAMAGED] = RESTORE_DAMAGED,
+        [DUMP_MALFORMED] = RESTORE_MALFORMED, [DUMP_OTHER] = RESTORE_OTHER_TYPE,
+        [DUMP_TOO_LARGE] = RESTORE_TOO_LARGE,
+    };
+    int64_t now_ms = in->clients->now.wall_ms;
+    int64_t ttl;
+
+    if (!bytes_to_i64(in->argv[2], &ttl)) {
+        return RESTORE_TTL_NO_NUMBER;
+    }
+    if (ttl < 0) {
+        return RESTORE_TTL_NEGATIVE;
+    }
+    if (ttl == 0 || absolute) {
+        *expiry_ms = ttl;
+    } else { /* A time past the end of all numbers has passed, says Redis. */
+        *expiry_ms = ttl > INT64_MAX - now_ms ? 1 : ttl + now_ms;
+    }
+    return ERRORS[dump_decode(in->argv[3], in->clients->options->max_value_bytes, text, value)];
+}
+
+/* Without REPLACE nothing is ever written, but a key that is there is told as in Redis. */
+static void on_looked(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    if (command_outcome(&reply, result, false)) {
+        if (result->found) {
+            reply_error(&reply, "BUSYKEY Target key name already exists.");
+        } else {
+            reply_restore_error(&reply, call->variant);
+        }
+    }
+    call_finish(call);
+}
+
+/* RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency] */
+enum run run_restore(struct invocation *in)
+{
+    struct restore_options options = {.replace = false};
+    struct op op = command_op(in, OP_SET);
+    struct buf text;
+
+    if (!restore_options_parse(in, &options)) {
+        return RUN_REPLIED;
+    }
+    buf_init(&text, in->clients->options->max_value_bytes + 64);
+    enum restore_error error = restore_read(in, options.absolute, &text, &op.expiry_ms, &op.value);
+    in->call->variant = (uint8_t)error;
+    if (!options.replace) {
+        buf_release(&text);
+        return command_get(in, on_looked);
+    }
+    if (error != RESTORE_GOOD) {
+        buf_release(&text);
+        reply_restore_error(&in->reply, error);
+        return RUN_REPLIED;
+    }
+    if (op.expiry_ms != 0 && op.expiry_ms <= in->clients->now.wall_ms) {
+        op.kind = OP_DEL; /* It is over before it begins. */
+        op.value = (struct bytes){NULL, 0};
+        op.expiry_ms = 0;
+    }
+    in->call->on_op = command_on_written;
+    call_start(in->call, 0, &op);
+    buf_release(&text);
+    return RUN_STARTED;
+}

@@ -1,0 +1,69 @@
+#include "node/command/data/fanout.h"
+
+#include "ring/slot.h"
+
+/* FLUSHALL, FLUSHDB [ASYNC | SYNC]: one write per partition, which deletes whatever keys there are
+ * (quorum/clear.c). Both answer when it is done. On the cluster face: the partitions whose primary
+ * this node is. */
+
+/* All done, all refused, or a mixture, in words. */
+static void on_end_flush(struct call *call)
+{
+    struct multi *multi = call->multi;
+    struct reply reply = call_reply(call);
+    uint32_t done = 0;
+    uint32_t unknown = 0;
+
+    for (uint32_t i = 0; i < multi->parts_count; i++) {
+        done += multi->parts[i].outcome == OUTCOME_DONE;
+        unknown += multi->parts[i].outcome == OUTCOME_UNCERTAIN;
+    }
+    if (done == multi->parts_count) {
+        reply_ok(&reply);
+    } else if (done + unknown == 0) {
+        command_outcome(&reply, &multi->first_bad, true);
+    } else {
+        reply_error_printf(&reply,
+                           "UNCERTAIN %s: done in %u of %u partitions, unknown in %u, nothing "
+                           "deleted in %u",
+                           call->command->variant == 1 ? "FLUSHALL" : "FLUSHDB", done,
+                           multi->parts_count, unknown, multi->parts_count - done - unknown);
+    }
+    call_finish(call);
+}
+
+enum run run_flush(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    bool known =
+        in->argc == 1 || bytes_word_is(in->argv[1], "ASYNC") || bytes_word_is(in->argv[1], "SYNC");
+    uint8_t database = in->command->variant == 1 ? KEY_DATABASE_ALL : in->session->database;
+
+    if (in->argc > 2 || !known) {
+        return command_syntax_error(in);
+    }
+    command_audit(in);
+    uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
+    struct multi *multi = multi_new(in->call, partitions);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < partitions; i++) {
+        if (in->session->face == FACE_PLAIN || partition_is_ours(view, i) ||
+            partition_was_ours(in->session, i)) {
+            uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
+            multi->parts[count++].key = key_encode_clear(&multi->arena, database, slot);
+        }
+    }
+    /* At least a majority, however little the database asks for: what one holds is not overlooked.
+     */
+    struct terms *terms = &in->call->terms;
+    unsigned majority = view->n / 2 + 1;
+    terms->one_round = terms->sloppy = false;
+    terms->r = (uint8_t)MAX(terms->r == 0 ? view->r : terms->r, majority);
+    terms->w = (uint8_t)MAX(terms->w == 0 ? view->w : terms->w, majority);
+    multi->parts_count = count;
+    multi->kind = OP_SET;
+    multi->try_all = true; /* Repeated, it would else never come to the last partitions. */
+    multi->on_end = on_end_flush;
+    multi_pump(in->call);
+    return RUN_STARTED;
+}

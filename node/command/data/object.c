@@ -1,0 +1,144 @@
+#include "node/command/dispatch.h"
+
+#include "base/hash.h"
+#include "node/resp/rdb.h"
+
+#include <stdio.h>
+
+/* What a value is like inside: OBJECT, DIGEST. Redis's answers for the same string, where it has
+ * them from how it keeps strings in memory. */
+
+enum object_question { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_IDLETIME, OBJECT_REFCOUNT };
+
+enum {
+    EMBEDDED_SIZE_MAX = 44, /* Longer strings are "raw". */
+    SHARED_INTEGERS = 10000 /* All keys with one of the first integers share it. */
+};
+
+const char *value_encoding(struct bytes value)
+{
+    int64_t number;
+
+    return bytes_to_i64(value, &number)      ? "int"
+           : value.size <= EMBEDDED_SIZE_MAX ? "embstr"
+                                             : "raw";
+}
+
+static int64_t value_references(struct bytes value)
+{
+    int64_t number;
+    bool shared = bytes_to_i64(value, &number) && number >= 0 && number < SHARED_INTEGERS;
+
+    return shared ? INT32_MAX : 1;
+}
+
+/* ---- Who has read a key ----
+ *
+ * Nothing is written for a reading. This node remembers the keys that it was asked for last, one
+ * for each place of a table. */
+
+static struct use *use_at(const struct clients *clients, uint8_t database, uint64_t position,
+                          uint32_t *tag)
+{
+    /* The bits of the hash that are not the place; and some of the slot, and the database. */
+    *tag = (uint32_t)(position / USES_COUNT) ^ (uint32_t)database << 28;
+    return clients->uses + position % USES_COUNT;
+}
+
+void use_note(struct clients *clients, uint8_t database, uint64_t position)
+{
+    uint32_t tag;
+    struct use *use = use_at(clients, database, position, &tag);
+
+    *use = (struct use){tag, (uint32_t)(clients->now.wall_ms / 1000)};
+}
+
+uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t position)
+{
+    uint32_t tag;
+    const struct use *use = use_at(clients, database, position, &tag);
+
+    return use->tag == tag ? use->at_s : 0;
+}
+
+static int64_t idle_s(const struct call *call, int64_t written_ms)
+{
+    int64_t used_ms = use_find(call->clients, call->database, call->position) * (int64_t)1000;
+
+    return MAX(call->clients->now.wall_ms - MAX(written_ms, used_ms), (int64_t)0) / 1000;
+}
+
+void reply_object_details(struct reply *reply, const struct call *call,
+                          const struct op_result *result)
+{
+    const int frame = 1 + 2 + 8; /* Of DUMP: type, version and checksum. */
+    int64_t idle = idle_s(call, (int64_t)(result->timestamp >> 16));
+    struct buf dump;
+    char text[200];
+
+    buf_init(&dump, result->value.size + DUMP_FRAME_MAX);
+    dump_encode(result->value, &dump);
+    ASSERT(dump.size > (size_t)frame);
+    snprintf(text, sizeof(text),
+             "Value at:0x0 refcount:%lld encoding:%s serializedlength:%zu lru:%lld "
+             "lru_seconds_idle:%lld",
+             (long long)value_references(result->value), value_encoding(result->value),
+             dump.size - (size_t)frame,
+             (long long)((call->clients->now.wall_ms / 1000 - idle) & 0xffffff), (long long)idle);
+    buf_release(&dump);
+    reply_simple(reply, text);
+}
+
+static void on_object(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+    int64_t written_ms = (int64_t)(result->timestamp >> 16);
+
+    ASSERT(part == 0);
+    if (!command_outcome(&reply, result, false)) {
+        call_finish(call);
+        return;
+    }
+    if (!result->found) {
+        reply_null(&reply);
+    } else if (call->command->variant == OBJECT_ENCODING) {
+        reply_bulk_text(&reply, value_encoding(result->value));
+    } else if (call->command->variant == OBJECT_REFCOUNT) {
+        reply_integer(&reply, value_references(result->value));
+    } else if (call->command->variant == OBJECT_IDLETIME) {
+        reply_integer(&reply, idle_s(call, written_ms));
+    } else {
+        reply_error(&reply, "ERR An LFU maxmemory policy is not selected, access frequency not "
+                            "tracked. Please note that when switching between policies at runtime "
+                            "LRU and LFU data will take some time to adjust.");
+    }
+    call_finish(call);
+}
+
+enum run run_object(struct invocation *in)
+{
+    return command_get(in, on_object);
+}
+
+static void on_digest(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+    char text[17];
+
+    ASSERT(part == 0);
+    if (command_outcome(&reply, result, false)) {
+        if (result->found) {
+            snprintf(text, sizeof(text), "%016llx", (unsigned long long)hash_xxh3(result->value));
+            reply_bulk_text(&reply, text);
+        } else {
+            reply_null(&reply);
+        }
+    }
+    call_finish(call);
+}
+
+/* DIGEST key: as Redis 8.4. */
+enum run run_digest(struct invocation *in)
+{
+    return command_get(in, on_digest);
+}

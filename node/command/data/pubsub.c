@@ -1,0 +1,241 @@
+#include "node/command/dispatch.h"
+#include "node/resp/glob.h"
+
+#include "base/share.h"
+
+/* SUBSCRIBE, PUBLISH, PUBSUB and their kin. What a connection has subscribed to lies in
+ * node/session/pubsub.c. */
+
+enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* Names in one question to other nodes. */
+
+/* One element of the reply, which is itself a push in RESP3. `name` NULL: there was none. */
+static void reply_change(struct reply *reply, const char *word, const struct bytes *name,
+                         uint32_t count)
+{
+    if (reply->resp >= 3) {
+        reply_push(reply, 3);
+    } else {
+        reply_array(reply, 3);
+    }
+    reply_bulk_text(reply, word);
+    if (name == NULL) {
+        reply_null(reply);
+    } else {
+        reply_bulk(reply, *name);
+    }
+    reply_integer(reply, count);
+}
+
+/* Channels and patterns are counted together, shard channels by themselves. */
+static uint32_t count_of(const struct session *session, enum channel_kind kind)
+{
+    const uint32_t *counts = session->subscriptions_count;
+
+    return kind == CHANNEL_SHARD ? counts[kind] : counts[CHANNEL_NAME] + counts[CHANNEL_PATTERN];
+}
+
+/* CLIENT REPLY OFF is about replies; these are none to Redis. */
+static void speak_up(struct invocation *in)
+{
+    in->call->silent = false;
+    in->reply = call_reply(in->call);
+}
+
+/* All names or none: their sizes, and the room that is left. False: answered. */
+static bool may_join(struct invocation *in)
+{
+    const struct clients *clients = in->clients;
+    uint64_t cost = 0;
+
+    for (uint32_t i = 1; i < in->argc; i++) {
+        cost += pubsub_cost(in->argv[i]);
+        if (in->argv[i].size > KEY_USER_MAX) {
+            reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
+            return false;
+        }
+    }
+    if (in->command->variant == CHANNEL_PATTERN &&
+        clients->pubsub.counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
+        reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns",
+                           PUBSUB_PATTERNS_MAX);
+        return false;
+    }
+    if (clients->pubsub.bytes + cost > clients->options->pubsub_max_bytes) {
+        reply_error(&in->reply, "ERR the subscriptions of this node would need more than "
+                                "pubsub-max-bytes of memory");
+        return false;
+    }
+    return true;
+}
+
+/* Who subscribes to this channel has another connection that is to ask for CLIENT TRACKING, which
+ * is refused. Without a word here it would wait for ever. */
+static bool wants_invalidations(struct invocation *in)
+{
+    for (uint32_t i = 1; i < in->argc; i++) {
+        if (bytes_equal(in->argv[i], BYTES_LITERAL("__redis__:invalidate"))) {
+            reply_error_printf(&in->reply,
+                               "ERR __redis__:invalidate tells nothing: CLIENT TRACKING is not in "
+                               "Ringfort %s",
+                               RINGFORT_VERSION);
+            return true;
+        }
+    }
+    return false;
+}
+
+enum run run_subscribe(struct invocation *in)
+{
+    enum channel_kind kind = in->command->variant;
+
+    if ((kind == CHANNEL_NAME && wants_invalidations(in)) || !may_join(in)) {
+        return RUN_REPLIED;
+    }
+    speak_up(in);
+    for (uint32_t i = 1; i < in->argc; i++) {
+        pubsub_join(in->session, kind, in->argv[i]);
+        reply_change(&in->reply, in->command->name, &in->argv[i], count_of(in->session, kind));
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_unsubscribe(struct invocation *in)
+{
+    enum channel_kind kind = in->command->variant;
+    const struct topic *topic;
+
+    speak_up(in);
+    for (uint32_t i = 1; i < in->argc; i++) {
+        pubsub_leave(in->session, kind, in->argv[i]);
+        reply_change(&in->reply, in->command->name, &in->argv[i], count_of(in->session, kind));
+    }
+    if (in->argc > 1) {
+        return RUN_REPLIED;
+    }
+    if (pubsub_first(in->session, kind) == NULL) {
+        reply_change(&in->reply, in->command->name, NULL, count_of(in->session, kind));
+    }
+    while ((topic = pubsub_first(in->session, kind)) != NULL) {
+        struct bytes name =
+            arena_copy_bytes(&in->clients->arena, (struct bytes){topic->name, topic->size});
+        pubsub_leave(in->session, kind, name);
+        reply_change(&in->reply, in->command->name, &name, count_of(in->session, kind));
+    }
+    return RUN_REPLIED;
+}
+
+bool publish_waits(const struct invocation *in)
+{
+    const struct clients_io *io = &in->clients->io;
+
+    return in->command->run == run_publish &&
+           !io->may_publish(io->context, in->argv[1].size + in->argv[2].size,
+                            in->session->published);
+}
+
+/* The reply counts the receivers of this node, as a node of a Redis Cluster does. */
+enum run run_publish(struct invocation *in)
+{
+    if (in->argv[1].size > KEY_USER_MAX) {
+        reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
+        return RUN_REPLIED;
+    }
+    struct letter letter = {
+        .kind = in->command->variant, .channel = in->argv[1], .message = in->argv[2]};
+    if (letter.channel.size + letter.message.size > LETTER_LARGE) {
+        letter.share = session_share(in->session, &letter.message);
+    }
+    uint32_t receivers = pubsub_publish(in->clients, in->session, &letter);
+    share_drop(letter.share);
+    in->reply = call_reply(in->call); /* Whoever listens to itself has been told before. */
+    reply_integer(&in->reply, receivers);
+    return RUN_REPLIED;
+}
+
+/* ---- PUBSUB ---- */
+
+enum run run_pubsub_channels(struct invocation *in)
+{
+    const struct list *topics = &in->clients->pubsub.kinds[in->command->variant];
+    uint64_t budget = GLOB_STEPS;
+    size_t count = 0;
+
+    if (in->argc > 3) {
+        return command_subcommand_error(in);
+    }
+    struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes,
+                                      in->clients->pubsub.counts[in->command->variant]);
+    LIST_FOR (item, topics) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        struct bytes name = {topic->name, topic->size};
+        enum glob_result result =
+            in->argc == 3 ? glob_match(in->argv[2], name, &budget) : GLOB_MATCH;
+        if (result == GLOB_OVER_BUDGET) {
+            reply_error(&in->reply, ERROR_PATTERN_COST);
+            return RUN_REPLIED;
+        }
+        if (result == GLOB_MATCH) {
+            names[count++] = name;
+        }
+    }
+    reply_array(&in->reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_bulk(&in->reply, names[i]);
+    }
+    return RUN_REPLIED;
+}
+
+static void on_listeners(struct call *call, const uint64_t *others)
+{
+    struct clients *clients = call->clients;
+    struct reply reply = call_reply(call);
+    uint32_t count;
+    const struct bytes *names = command_words(clients, buf_bytes(&call->request), &count);
+
+    if (others == NULL) {
+        reply_error(&reply, "BUSY too many operations in flight");
+        call_finish(call);
+        return;
+    }
+    reply_array(&reply, 2 * (size_t)count);
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t own = pubsub_count(&clients->pubsub, call->variant, names[i]);
+        reply_bulk(&reply, names[i]);
+        reply_integer(&reply, (int64_t)(own + others[i]));
+    }
+    call_finish(call);
+}
+
+/* A cluster client asks every node, and adds up. */
+enum run run_pubsub_numsub(struct invocation *in)
+{
+    struct call *call = in->call;
+    struct listeners_query query = {
+        .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
+
+    call->variant = in->command->variant;
+    for (uint32_t i = 0; i < query.names_count; i++) {
+        buf_put_be32(&call->request, (uint32_t)query.names[i].size);
+        buf_put_bytes(&call->request, query.names[i]);
+    }
+    if (call->request.size > NUMSUB_SIZE_MAX) {
+        reply_error(&in->reply, "ERR the names of these channels are too long together; ask for "
+                                "fewer at a time");
+        return RUN_REPLIED;
+    }
+    call->on_listeners = on_listeners;
+    if (query.names_count == 0 || in->session->face == FACE_CLUSTER ||
+        clients_view(in->clients)->members_count < 2) {
+        on_listeners(call, arena_alloc_zero(&in->clients->arena,
+                                            (query.names_count + 1) * sizeof(uint64_t)));
+    } else {
+        call_ask_listeners(call, &query);
+    }
+    return RUN_STARTED;
+}
+
+enum run run_pubsub_numpat(struct invocation *in)
+{
+    reply_integer(&in->reply, in->clients->pubsub.counts[CHANNEL_PATTERN]);
+    return RUN_REPLIED;
+}

@@ -1,0 +1,263 @@
+#include "node/info/alerts.h"
+
+#include "node/info/info.h"
+
+#include <string.h>
+
+typedef unsigned long long ull;
+
+static const struct {
+    const char *name, *label;
+} KINDS[ALERT_KINDS_COUNT] = {
+    [ALERT_NO_QUORUM] = {"no_quorum", "quorum"},
+    [ALERT_NEEDS_RECOVERY] = {"needs_recovery", "recover"},
+    [ALERT_DUPLICATE_NODE] = {"duplicate_node", "duplicate"},
+    [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
+    [ALERT_MEMBER_DOWN] = {"member_down", "down"},
+    [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "wanted"},
+    [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
+    [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "waits"},
+    [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "lacks"},
+    [ALERT_HANDOFF_STUCK] = {"handoff_stuck", "stuck"},
+    [ALERT_DISK_FULL] = {"disk_full", "disk"},
+    [ALERT_CORRUPTION] = {"corruption", "corrupt"},
+    [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
+};
+
+struct collector {
+    struct clients *clients;
+    const struct view *view;
+    struct arena *arena;
+    struct alert **tail;
+};
+
+static void add(struct collector *to, enum alert_kind kind, const char *text)
+{
+    struct alert *alert = arena_alloc(to->arena, sizeof(*alert));
+
+    *alert = (struct alert){.kind = kind, .text = text};
+    *to->tail = alert;
+    to->tail = &alert->next;
+}
+
+static void check_quorum(struct collector *to)
+{
+    enum { NAMED_MAX = 8 };
+    const struct view *view = to->view;
+    unsigned named = 0, all = (unsigned)strlen(view->map);
+    const char *numbers = "";
+
+    if (view->lost == 0) {
+        return;
+    }
+    for (unsigned p = 0; p < all && named < NAMED_MAX; p++) {
+        if (view->map[p] == VIEW_LOST) {
+            numbers = arena_printf(to->arena, "%s %u", numbers, p);
+            named++;
+        }
+    }
+    add(to, ALERT_NO_QUORUM,
+        arena_printf(to->arena, "missing for %u of the cluster's %u partitions:%s%s", view->lost,
+                     all, numbers, view->lost > named ? " ..." : ""));
+}
+
+static void check_membership(struct collector *to)
+{
+    const struct view *view = to->view;
+    const struct configuration *agreed = view->agreed;
+
+    if (view->ready && !view->can_agree) {
+        add(to, ALERT_CHANGES_BLOCKED,
+            info_count_live(view) < view->present_count
+                ? "membership changes are blocked because too few members can vote: start the "
+                  "members that are down, or see `ringfort help recover`"
+                : "membership changes are blocked because too many members have lost their votes, "
+                  "as after a restore: run `ringfort recover -p PORT --i-accept-data-loss` once");
+    }
+    if (agreed->n > view->n) {
+        add(to, ALERT_TOO_FEW_MEMBERS,
+            arena_printf(to->arena,
+                         "n %u, r %u, w %u: more members have to join, until then every key has "
+                         "%u copies; `ringfort set-n` changes it",
+                         agreed->n, agreed->r, agreed->w, view->n));
+    }
+    if (agreed->paused) {
+        add(to, ALERT_HANDOFF_PAUSED,
+            arena_printf(to->arena, "%u copies wait for `ringfort resume`", view->copies_left));
+    }
+    if (view->stuck > 0) {
+        add(to, ALERT_HANDOFF_STUCK,
+            arena_printf(to->arena,
+                         "%u partitions have too few owners left to be copied from: start those "
+                         "that are down, or see `ringfort help recover`",
+                         view->stuck));
+    }
+}
+
+static void check_local_data(struct collector *to)
+{
+    const struct view *view = to->view;
+    struct quorum_stats stats;
+
+    if (view->twin || view->needs_recovery) {
+        add(to, view->twin ? ALERT_DUPLICATE_NODE : ALERT_NEEDS_RECOVERY,
+            arena_printf(to->arena, "this node is %s", view->waiting));
+    }
+    to->clients->io.quorum_stats(to->clients->io.context, &stats);
+    if (stats.scrub_waiting + stats.records_quarantined > 0) {
+        add(to, ALERT_CORRUPTION,
+            arena_printf(to->arena,
+                         "%llu partitions of this node wait for a rebuild, and %llu records cannot "
+                         "be read: check the disk, and see `ringfort help repair`",
+                         (ull)stats.scrub_waiting, (ull)stats.records_quarantined));
+    }
+    if (stats.scrub_undecided > 0) {
+        add(to, ALERT_CORRUPTION,
+            arena_printf(to->arena,
+                         "the two replicas of %llu partitions differ: run `ringfort repair --anew` "
+                         "on the node that you distrust",
+                         (ull)stats.scrub_undecided));
+    }
+    if (stats.doubts > 0 && view->n == 1) {
+        add(to, ALERT_CORRUPTION,
+            "records were missing at startup, and no other replica exists: restore a backup");
+    }
+}
+
+static void check_down(struct collector *to, uint16_t index, bool awaited)
+{
+    const struct view_member *member = &to->view->members[index];
+    const char *advice = "start it, or if it is dead for good run";
+
+    if (member->twins || member->refuses) {
+        add(to, ALERT_DUPLICATE_NODE,
+            arena_printf(to->arena, "two processes run as %s: stop the copy",
+                         to->view->members[member->twins ? index : to->view->self].name));
+        return;
+    }
+    add(to, ALERT_MEMBER_DOWN,
+        arena_printf(to->arena, "%s is not reachable: %s `ringfort remove %s`", member->name,
+                     advice, member->name));
+    if (awaited) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena, "for %s, which is down: %s `ringfort remove %s`", member->name,
+                         advice, member->name));
+    }
+}
+
+/* The sizes are extrapolated from this node's own partitions. */
+static void check_space(struct collector *to, const struct view_member *member, bool awaited)
+{
+    const struct shell_stats *shell = to->clients->io.shell_stats(to->clients->io.context);
+    ull missing_mb = (ull)(member->missing >> 20) + 1;
+
+    if (member->missing > 0 && member->takes_none) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena,
+                         "for %s, whose disk has no room for the %u partitions that it is still to "
+                         "get: make room for about %llu MB on it, or `ringfort cancel`",
+                         member->name, member->incoming, missing_mb));
+    } else if (member->missing > 0) {
+        add(to, ALERT_HANDOFF_LACKS_SPACE,
+            arena_printf(to->arena,
+                         "%s has no room for all of the %u partitions that it is still to get: "
+                         "about %llu MB are missing",
+                         member->name, member->incoming, missing_mb));
+    } else if (member->room != ROOM_ENOUGH && awaited) {
+        add(to, ALERT_HANDOFF_BLOCKED,
+            arena_printf(to->arena, "for %s, whose disk is nearly full: %s", member->name,
+                         member->standing == STANDING_ACTIVE
+                             ? "make room on it, or have it leave the cluster"
+                             : "it hands over what it has"));
+    }
+    if (member->room != ROOM_ENOUGH && member->self && shell != NULL) {
+        add(to, ALERT_DISK_FULL,
+            arena_printf(to->arena, "%llu MB free, disk-reserve is %llu MB: %s written here",
+                         (ull)shell->disk_free_bytes >> 20,
+                         (ull)to->clients->options->disk_reserve_bytes >> 20,
+                         member->room == ROOM_SHORT ? "no values are" : "nothing is"));
+    } else if (member->room != ROOM_ENOUGH) {
+        add(to, ALERT_DISK_FULL,
+            arena_printf(to->arena, "%s has less than its disk-reserve free: make room on it",
+                         member->name));
+    }
+}
+
+static void check_member(struct collector *to, uint16_t index)
+{
+    const struct view *view = to->view;
+    const struct view_member *member = &view->members[index];
+    bool awaited = (!member->live || member->room != ROOM_ENOUGH) &&
+                   index < view->agreed->members_count && change_awaits(view->agreed, index);
+
+    if (member->live) {
+        check_space(to, member, awaited);
+    } else {
+        check_down(to, index, awaited);
+    }
+    if (member->wall_far) {
+        bool ahead = member->wall_ahead_ms > 0;
+        char age[24];
+        info_age_text((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);
+        add(to, ALERT_CLOCK_SKEW,
+            arena_printf(to->arena, "that of %s is %s %s most others; set that clock", member->name,
+                         age, ahead ? "ahead of" : "behind"));
+    }
+}
+
+const struct alert *alerts_list(struct clients *clients)
+{
+    struct alert *first = NULL;
+    struct collector to = {clients, clients_view(clients), &clients->arena, &first};
+
+    check_quorum(&to);
+    check_local_data(&to);
+    check_membership(&to);
+    for (uint16_t i = 0; i < to.view->members_count; i++) {
+        if (to.view->members[i].standing < STANDING_REMOVED) {
+            check_member(&to, i);
+        }
+    }
+    return first;
+}
+
+unsigned alerts_count(const struct alert *list, enum alert_kind kind)
+{
+    unsigned count = 0;
+
+    for (; list != NULL; list = list->next) {
+        count += kind == ALERT_KINDS_COUNT || list->kind == kind;
+    }
+    return count;
+}
+
+const char *alert_name(enum alert_kind kind)
+{
+    ASSERT(kind < ALERT_KINDS_COUNT);
+    return KINDS[kind].name;
+}
+
+const char *alert_label(enum alert_kind kind)
+{
+    ASSERT(kind < ALERT_KINDS_COUNT);
+    return KINDS[kind].label;
+}
+
+const char *alerts_why_not_ready(struct clients *clients)
+{
+    const struct view *view = clients_view(clients);
+
+    if (!view->ready) {
+        return view->waiting != NULL ? view->waiting : "starting";
+    }
+    if (view->partitions_reachable < view->partitions_count) {
+        return arena_printf(&clients->arena, "%u of %u partitions have a quorum",
+                            view->partitions_reachable, view->partitions_count);
+    }
+    if (view->partitions_behind > 0) {
+        return arena_printf(&clients->arena,
+                            "%u partitions have not caught up with the other replicas",
+                            view->partitions_behind);
+    }
+    return NULL;
+}

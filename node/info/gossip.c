@@ -1,0 +1,83 @@
+/* node/info/gossip.c - what the members agree on about each other: who is up, suspected or dead,
+ * since when, and on whose word. */
+#include "node/info/info.h"
+
+#include <stdio.h>
+#include <string.h>
+
+typedef unsigned long long ull;
+
+static const char *state_word(const struct verdict *verdict)
+{
+    static const char *const WORDS[] = {
+        [RUMOR_ALIVE] = "alive",
+        [RUMOR_SUSPECT] = "suspect",
+        [RUMOR_DEAD] = "dead",
+        [RUMOR_LEFT] = "stopped",
+    };
+
+    return verdict->is_known ? WORDS[verdict->state] : "unknown";
+}
+
+void info_put_verdict(const struct verdict *verdict, struct buf *out)
+{
+    char age[24];
+
+    buf_printf(out, "%s", state_word(verdict));
+    if (verdict->state != RUMOR_ALIVE) {
+        info_age_text(verdict->since_ms, age);
+        buf_printf(out, " %s", age);
+    }
+    if (verdict->accusers[0] != '\0') {
+        buf_printf(out, ", says %s", verdict->accusers);
+    }
+}
+
+void info_put_verdict_json(const struct verdict *verdict, struct buf *out)
+{
+    buf_printf(out, "\"gossip\":\"%s\",\"gossip_since_ms\":%llu,\"accusers\":[",
+               state_word(verdict), (ull)verdict->since_ms);
+    for (const char *at = verdict->accusers; *at != '\0';) {
+        size_t size = strcspn(at, " ");
+        buf_printf(out, "%s\"%.*s\"", at == verdict->accusers ? "" : ",", (int)size, at);
+        at += size + (at[size] == ' ');
+    }
+    buf_printf(out, "]");
+}
+
+void info_put_gossip(struct clients *clients, enum face face, struct buf *out)
+{
+    const struct view *view = clients_view(clients);
+    const struct gossip_stats *stats = &view->gossip;
+    const struct {
+        const char *name;
+        uint64_t value;
+    } FIELDS[] = {
+        {"gossip_probe_ms", clients->options->gossip.probe_ms},
+        {"gossip_health", stats->health},
+        {"gossip_probes", stats->probes},
+        {"gossip_probes_failed", stats->probes_failed},
+        {"gossip_refutations", stats->refutations},
+        {"gossip_slept", stats->slept},
+        {"gossip_sent", stats->sent},
+        {"gossip_sent_bytes", stats->bytes_sent},
+        {"gossip_received", stats->received},
+        {"gossip_received_bytes", stats->bytes_received},
+        {"gossip_refused", stats->refused},
+        {"gossip_replayed", stats->replayed},
+    };
+
+    MAYBE(face == FACE_PLAIN);
+    for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
+        buf_printf(out, "%s:%llu\r\n", FIELDS[i].name, (ull)FIELDS[i].value);
+    }
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct verdict *verdict = &view->members[i].verdict;
+        buf_printf(out, "gossip_member%u:name=%s,state=%s,since_ms=%llu,accusers=", i,
+                   view->members[i].name, state_word(verdict), (ull)verdict->since_ms);
+        for (const char *at = verdict->accusers; *at != '\0'; at++) {
+            buf_put_u8(out, *at == ' ' ? '+' : (uint8_t)*at);
+        }
+        buf_printf(out, "\r\n");
+    }
+}

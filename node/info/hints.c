@@ -1,0 +1,35 @@
+/* node/info/hints.c - INFO's section of hints: what this node keeps for owners that are down, and
+ * how many of the writes that it coordinated fallbacks helped to finish. */
+#include "node/info/info.h"
+
+void info_put_hints(struct clients *clients, enum face face, struct buf *out)
+{
+    struct quorum_stats s;
+    int64_t age_ms = 0;
+
+    MAYBE(face == FACE_PLAIN);
+    clients->io.quorum_stats(clients->io.context, &s);
+    if (s.hints_oldest_ms != 0 && s.hints_oldest_ms < clients->now.wall_ms) {
+        age_ms = clients->now.wall_ms - s.hints_oldest_ms;
+    }
+    const struct {
+        const char *name;
+        uint64_t value;
+    } FIELDS[] = {
+        {"sloppy_writes", s.sloppy_writes},
+        {"hints_recovered", s.hints_recovered},
+        {"hints_stored", s.hints_stored},
+        {"hints_delivered", s.hints_delivered},
+        {"hints_joined", s.hints_joined},
+        {"hints_damaged", s.hints_damaged},
+        {"hints_refused", s.hints_refused},
+        {"hints_pending", s.hints_pending},
+        {"hints_pending_bytes", s.hints_pending_bytes},
+        {"hints_bytes_max", clients->options->hint_bytes_max},
+        {"hints_oldest_age_ms", (uint64_t)age_ms},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
+        buf_printf(out, "%s:%llu\r\n", FIELDS[i].name, (unsigned long long)FIELDS[i].value);
+    }
+}

@@ -1,0 +1,59 @@
+/* node/info/info.h - what INFO and RF.STATUS say of this node: text from counters, without side
+ * effects.
+ *
+ * INFO has Redis's sections with the fields that tools read (what has no meaning here is left
+ * out, or 0 where its absence breaks a tool), and a section of our own. Only for the command
+ * files. */
+#pragma once
+
+#include "node/command/dispatch.h"
+
+enum info_section {
+    INFO_SERVER = 1 << 0,
+    INFO_CLIENTS = 1 << 1,
+    INFO_MEMORY = 1 << 2,
+    INFO_PERSISTENCE = 1 << 3,
+    INFO_STATS = 1 << 4,
+    INFO_REPLICATION = 1 << 5,
+    INFO_CPU = 1 << 6,
+    INFO_MODULES = 1 << 7,
+    INFO_COMMANDSTATS = 1 << 8,
+    INFO_ERRORSTATS = 1 << 9,
+    INFO_LATENCYSTATS = 1 << 10,
+    INFO_CLUSTER = 1 << 11,
+    INFO_KEYSPACE = 1 << 12,
+    INFO_RINGFORT = 1 << 13,
+    INFO_REPAIR = 1 << 14,
+    INFO_HINTS = 1 << 15,
+    INFO_GOSSIP = 1 << 16,
+};
+
+/* The sections that words name ("default", "all", "everything" included); unknown ones are none. */
+unsigned info_sections(const struct bytes *words, uint32_t count);
+/* Append the sections. `counts` may be NULL: the keys are not known just now. */
+void info_put(struct clients *clients, enum face face, unsigned sections,
+              const struct count_result *counts, struct buf *out);
+/* # Memory, # Persistence, # Stats (node/info/process.c) */
+void info_put_memory(struct clients *clients, enum face face, struct buf *out);
+void info_put_persistence(struct clients *clients, enum face face, struct buf *out);
+void info_put_stats(struct clients *clients, enum face face, struct buf *out);
+/* The section # Repair. */
+void info_put_repair(struct clients *clients, enum face face, struct buf *out);
+/* # Hints (node/info/hints.c) */
+void info_put_hints(struct clients *clients, enum face face, struct buf *out);
+/* # Gossip (node/info/gossip.c); and its verdict on one member, for people and as fields of JSON.
+ */
+void info_put_gossip(struct clients *clients, enum face face, struct buf *out);
+void info_put_verdict(const struct verdict *verdict, struct buf *out);
+void info_put_verdict_json(const struct verdict *verdict, struct buf *out);
+/* "12s", "5m", "3h", "2d" */
+void info_age_text(uint64_t ms, char text[24]);
+/* Who has left may still answer: it is no member any more. */
+unsigned info_count_live(const struct view *view);
+/* One word for how a member is. */
+const char *info_member_state(const struct view_member *member);
+/* "name":"text", escaped. */
+void info_put_json_text(struct buf *out, const char *name, const char *text);
+/* The cluster as this node sees it, for people and as JSON. */
+void info_put_status(struct clients *clients, struct buf *out);
+void info_put_status_json(struct clients *clients, struct buf *out);

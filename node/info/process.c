@@ -1,0 +1,166 @@
+/* node/info/process.c - INFO's sections of Redis that are about this process: memory, persistence,
+ * statistics. What a node does not do is 0, as in a Redis that does not do it either. */
+#include "node/info/info.h"
+
+typedef unsigned long long ull;
+
+static const char PERSISTENCE[] =
+    "current_cow_peak:0 current_cow_size:0 current_cow_size_age:0 current_fork_perc:0.00 "
+    "current_save_keys_processed:0 current_save_keys_total:0 rdb_last_bgsave_time_sec:0 "
+    "rdb_current_bgsave_time_sec:-1 rdb_saves:0 rdb_last_cow_size:0 rdb_last_load_keys_expired:0 "
+    "rdb_last_load_keys_loaded:0 aof_last_rewrite_time_sec:-1 aof_current_rewrite_time_sec:-1 "
+    "aof_rewrites:0 aof_rewrites_consecutive_failures:0 aof_last_cow_size:0 "
+    "aof_current_size:0 aof_base_size:0 aof_pending_rewrite:0 aof_buffer_length:0 "
+    "aof_pending_bio_fsync:0 aof_delayed_fsync:0 "
+    "module_fork_in_progress:0 module_fork_last_cow_size:0";
+
+static const char STATS[] =
+    "total_net_repl_input_bytes:0 total_net_repl_output_bytes:0 instantaneous_input_repl_kbps:0.00 "
+    "instantaneous_output_repl_kbps:0.00 sync_partial_err:0 expired_stale_perc:0.00 "
+    "expired_time_cap_reached_count:0 expire_cycle_cpu_milliseconds:0 "
+    "total_eviction_exceeded_time:0 current_eviction_exceeded_time:0 "
+    "migrate_cached_sockets:0 slave_expires_tracked_keys:0 active_defrag_hits:0 "
+    "active_defrag_misses:0 active_defrag_key_hits:0 active_defrag_key_misses:0 "
+    "total_active_defrag_time:0 current_active_defrag_time:0 tracking_total_keys:0 "
+    "tracking_total_items:0 tracking_total_prefixes:0 dump_payload_sanitizations:0 "
+    "io_threaded_reads_processed:0 io_threaded_writes_processed:0 reply_buffer_shrinks:0 "
+    "reply_buffer_expands:0";
+
+static const char MEMORY[] =
+    "used_memory_lua:0 used_memory_vm_eval:0 used_memory_lua_human:0B used_memory_scripts_eval:0 "
+    "number_of_cached_scripts:0 number_of_functions:0 number_of_libraries:0 "
+    "used_memory_vm_functions:0 used_memory_vm_total:0 used_memory_vm_total_human:0B "
+    "used_memory_functions:0 used_memory_scripts:0 used_memory_scripts_human:0B maxmemory:0 "
+    "maxmemory_human:0B maxmemory_policy:noeviction allocator_frag_ratio:1.00 "
+    "allocator_frag_bytes:0 rss_overhead_ratio:1.00 rss_overhead_bytes:0 "
+    "mem_not_counted_for_evict:0 mem_replication_backlog:0 mem_total_replication_buffers:0 "
+    "mem_clients_slaves:0 mem_cluster_links:0 mem_aof_buffer:0 mem_allocator:libc "
+    "active_defrag_running:0 lazyfree_pending_objects:0 lazyfreed_objects:0";
+
+/* Fields with a space between, as lines. */
+static void put_constants(struct buf *out, const char *fields)
+{
+    for (; *fields != '\0'; fields++) {
+        if (*fields == ' ') {
+            buf_put(out, "\r\n", 2);
+        } else {
+            buf_put_u8(out, (uint8_t)*fields);
+        }
+    }
+    buf_put(out, "\r\n", 2);
+}
+
+/* "1.02M", as Redis writes sizes for people. */
+static void put_human(struct buf *out, const char *name, uint64_t bytes)
+{
+    static const char UNITS[] = "KMGTPE";
+    double value = (double)bytes;
+    int unit = -1;
+
+    while (value >= 1024 && unit < 5) {
+        value /= 1024;
+        unit++;
+    }
+    if (unit < 0) {
+        buf_printf(out, "%s:%lluB\r\n", name, (ull)bytes);
+    } else {
+        buf_printf(out, "%s:%.2f%c\r\n", name, value, UNITS[unit]);
+    }
+}
+
+static double ratio(uint64_t a, uint64_t b)
+{
+    return b == 0 ? 0 : (double)a / (double)b;
+}
+
+void info_put_memory(struct clients *clients, enum face face, struct buf *out)
+{
+    const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
+    uint64_t used = mem_used();
+    uint64_t peak = MAX(used, clients->stats.memory_peak);
+    uint64_t resident = shell == NULL ? 0 : shell->resident_bytes;
+    uint64_t above = resident > used ? resident - used : 0;
+    uint64_t total = shell == NULL ? 0 : shell->machine_bytes;
+    uint64_t of_clients = 0;
+    struct quorum_stats quorum;
+
+    MAYBE(face == FACE_PLAIN);
+    clients->io.quorum_stats(clients->io.context, &quorum);
+    LIST_FOR (item, &clients->all) {
+        of_clients += session_memory(CONTAINER_OF(item, struct session, link));
+    }
+    uint64_t dataset = MIN(quorum.cache_bytes, used);
+    buf_printf(out, "used_memory:%llu\r\n", (ull)used);
+    put_human(out, "used_memory_human", used);
+    buf_printf(out, "used_memory_rss:%llu\r\n", (ull)resident);
+    put_human(out, "used_memory_rss_human", resident);
+    buf_printf(out, "used_memory_peak:%llu\r\n", (ull)peak);
+    put_human(out, "used_memory_peak_human", peak);
+    buf_printf(out, "used_memory_peak_perc:%.2f%%\r\n", 100 * ratio(used, peak));
+    buf_printf(out, "used_memory_overhead:%llu\r\nused_memory_startup:0\r\n",
+               (ull)(used - dataset));
+    buf_printf(out, "used_memory_dataset:%llu\r\nused_memory_dataset_perc:%.2f%%\r\n", (ull)dataset,
+               100 * ratio(dataset, used));
+    buf_printf(out, "used_memory_storage:%llu\r\n",
+               (ull)(shell == NULL ? 0 : shell->storage.memory_bytes));
+    buf_printf(out,
+               "allocator_allocated:%llu\r\nallocator_active:%llu\r\nallocator_resident:%llu\r\n",
+               (ull)used, (ull)used, (ull)resident);
+    buf_printf(out, "allocator_rss_ratio:%.2f\r\nallocator_rss_bytes:%llu\r\n",
+               ratio(resident, used), (ull)above);
+    buf_printf(out, "total_system_memory:%llu\r\n", (ull)total);
+    put_human(out, "total_system_memory_human", total);
+    buf_printf(out, "mem_fragmentation_ratio:%.2f\r\nmem_fragmentation_bytes:%llu\r\n",
+               ratio(resident, used), (ull)above);
+    buf_printf(out, "mem_clients_normal:%llu\r\n", (ull)of_clients);
+    put_constants(out, MEMORY);
+}
+
+void info_put_persistence(struct clients *clients, enum face face, struct buf *out)
+{
+    const struct view *view = clients_view(clients);
+
+    MAYBE(face == FACE_PLAIN);
+    /* ioredis sends nothing for a second where it reads loading:1. */
+    bool loading = !view->ready && !hold_is_start(clients, view);
+    buf_printf(out, "loading:%d\r\n", loading);
+    if (loading) {
+        buf_printf(out, "loading_eta_seconds:1\r\n");
+    }
+    buf_printf(out, "async_loading:0\r\nrdb_changes_since_last_save:0\r\n"
+                    "rdb_bgsave_in_progress:0\r\nrdb_last_save_time:0\r\n"
+                    "rdb_last_bgsave_status:ok\r\n");
+    buf_printf(out, "aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0\r\n"
+                    "aof_last_bgrewrite_status:ok\r\naof_last_write_status:ok\r\n");
+    put_constants(out, PERSISTENCE);
+}
+
+void info_put_stats(struct clients *clients, enum face face, struct buf *out)
+{
+    const struct clients_stats *stats = &clients->stats;
+    struct quorum_stats quorum;
+
+    MAYBE(face == FACE_PLAIN);
+    clients->io.quorum_stats(clients->io.context, &quorum);
+    buf_printf(out, "total_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n",
+               (ull)stats->connections, (ull)stats->commands);
+    buf_printf(out, "instantaneous_ops_per_sec:%.0f\r\n", stats->commands_per_second);
+    buf_printf(out, "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\n",
+               (ull)stats->in_bytes, (ull)stats->out_bytes);
+    buf_printf(out, "instantaneous_input_kbps:%.2f\r\ninstantaneous_output_kbps:%.2f\r\n",
+               stats->in_kbps, stats->out_kbps);
+    buf_printf(out, "rejected_connections:%llu\r\nsync_full:0\r\nsync_partial_ok:0\r\n",
+               (ull)stats->connections_rejected);
+    buf_printf(out, "expired_keys:%llu\r\nevicted_keys:0\r\nevicted_clients:%llu\r\n",
+               (ull)(quorum.versions_expired - stats->expired_before), (ull)stats->evicted);
+    buf_printf(out, "keyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n", (ull)stats->hits,
+               (ull)stats->misses);
+    buf_printf(out, "total_reads_processed:%llu\r\ntotal_writes_processed:%llu\r\n",
+               (ull)stats->reads, (ull)stats->writes);
+    buf_printf(out, "pubsub_channels:%u\r\npubsub_patterns:%u\r\npubsubshard_channels:%u\r\n",
+               clients->pubsub.counts[CHANNEL_NAME], clients->pubsub.counts[CHANNEL_PATTERN],
+               clients->pubsub.counts[CHANNEL_SHARD]);
+    buf_printf(out, "latest_fork_usec:0\r\ntotal_forks:0\r\nunexpected_error_replies:0\r\n");
+    buf_printf(out, "total_error_replies:%llu\r\n", (ull)clients->errors.total);
+    put_constants(out, STATS);
+}

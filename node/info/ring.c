@@ -1,0 +1,175 @@
+#include "node/info/ring.h"
+
+#include "node/info/info.h"
+#include "ring/slot.h"
+
+#include <math.h>
+#include <string.h>
+
+enum {
+    RADIUS = 10, /* Rows from the middle to the first owners. */
+    BAR_SIZE = 32,
+};
+
+static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+
+/* Who serves the partition: new owners are shown once they have joined. */
+const struct configured_set *info_ring_owners(const struct view *view, uint32_t partition)
+{
+    const struct configured_partition *of = &view->agreed->partitions[partition];
+
+    return of->old.count > 0 ? &of->old : &of->new;
+}
+
+void info_ring_loads(const struct view *view, struct ring_load *loads)
+{
+    memset(loads, 0, view->agreed->members_count * sizeof(loads[0]));
+    for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
+        const struct configured_set *owners = info_ring_owners(view, p);
+        for (unsigned i = 0; i < owners->count; i++) {
+            loads[owners->members[i]].owned++;
+        }
+        loads[owners->members[0]].first++;
+    }
+}
+
+bool info_ring_shows(const struct view *view, unsigned member)
+{
+    return member < view->members_count && view->agreed->members[member].standing != STANDING_GONE;
+}
+
+/* -- For people. */
+
+/* By their place among those that are there; who comes after the last letter shares it. */
+static char letter_of(const struct view *view, unsigned member)
+{
+    unsigned before = 0;
+
+    for (unsigned i = 0; i < member; i++) {
+        before += info_ring_shows(view, i);
+    }
+    return LETTERS[MIN(before, (unsigned)sizeof(LETTERS) - 2)];
+}
+
+/* What stands `right` of the middle and `down` from it; the ring begins on top and runs clockwise,
+ * as slots do. */
+static char cell_of(const struct view *view, int right, int down)
+{
+    const double turn = 2 * acos(-1);
+    int depth = RADIUS - (int)lround(hypot(right, down));
+
+    if (depth < 0 || depth >= CONFIGURATION_OWNERS_MAX) {
+        return ' ';
+    }
+    double angle = atan2(right, -down);
+    double place = (angle < 0 ? angle + turn : angle) / turn * view->agreed->partitions_count;
+    const struct configured_set *owners =
+        info_ring_owners(view, (uint32_t)place % view->agreed->partitions_count);
+    return depth < owners->count ? letter_of(view, owners->members[depth]) : ' ';
+}
+
+static void put_circle(const struct view *view, struct buf *out)
+{
+    for (int down = -RADIUS; down <= RADIUS; down++) {
+        char line[4 * RADIUS + 2];
+        unsigned size = 0;
+        for (int right = -RADIUS; right <= RADIUS; right++) {
+            line[size++] = cell_of(view, right, down);
+            line[size++] = ' ';
+        }
+        while (size > 0 && line[size - 1] == ' ') {
+            size--;
+        }
+        buf_printf(out, "    %.*s\n", (int)size, line);
+    }
+}
+
+void info_put_ring(const struct view *view, struct buf *out)
+{
+    const struct configuration *agreed = view->agreed;
+    struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
+    uint32_t most = 1, moving = change_moving(agreed);
+
+    info_ring_loads(view, loads);
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        most = MAX(most, loads[i].owned);
+    }
+    buf_printf(out, "%s: %u partitions, clockwise from the top; outermost is the first owner\n\n",
+               view->cluster_name, agreed->partitions_count);
+    put_circle(view, out);
+    buf_printf(out, "\n   %-16s %-8s %-*s %10s %8s\n", "member", "state", BAR_SIZE, "load",
+               "partitions", "first of");
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (info_ring_shows(view, i)) {
+            char bar[BAR_SIZE + 1] = "";
+            memset(bar, '#', (size_t)loads[i].owned * BAR_SIZE / most);
+            buf_printf(out, " %c %-16s %-8s %-*s %10u %8u\n", letter_of(view, i),
+                       agreed->members[i].ring.name, info_member_state(&view->members[i]), BAR_SIZE,
+                       bar, loads[i].owned, loads[i].first);
+        }
+    }
+    if (moving > 0) {
+        buf_printf(out, "\n%u partitions are on their way to other owners\n", moving);
+    }
+}
+
+/* -- For tools. */
+
+static void put_names(const struct view *view, const char *name, const uint16_t *members,
+                      unsigned count, struct buf *out)
+{
+    buf_printf(out, ",\"%s\":[", name);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(out, "%s\"%s\"", i == 0 ? "" : ",", view->agreed->members[members[i]].ring.name);
+    }
+    buf_printf(out, "]");
+}
+
+static void put_json_partition(const struct view *view, uint32_t p, struct buf *out)
+{
+    const struct configured_partition *partition = &view->agreed->partitions[p];
+    const struct configured_set *owners = info_ring_owners(view, p);
+    uint32_t count = view->agreed->partitions_count;
+
+    buf_printf(out, "%s\n{\"slots\":[%u,%u]", p == 0 ? "" : ",", slot_partition_first(p, count),
+               slot_partition_first(p + 1, count) - 1U);
+    put_names(view, "owners", owners->members, owners->count, out);
+    if (partition->old.count > 0) {
+        put_names(view, "next", partition->new.members, partition->new.count, out);
+    }
+    if (partition->leaving_count > 0) {
+        put_names(view, "leaving", partition->leaving, partition->leaving_count, out);
+    }
+    buf_printf(out, "}");
+}
+
+void info_put_ring_json(const struct view *view, struct buf *out)
+{
+    const struct configuration *agreed = view->agreed;
+    struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
+    const char *comma = "";
+
+    info_ring_loads(view, loads);
+    buf_printf(out, "{");
+    info_put_json_text(out, "cluster", view->cluster_name);
+    buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"partitions_moving\":%u,\"members\":[",
+               (unsigned long long)agreed->number, agreed->n, change_moving(agreed));
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (info_ring_shows(view, i)) {
+            buf_printf(out, "%s\n{", comma);
+            info_put_json_text(out, "name", agreed->members[i].ring.name);
+            buf_printf(out, ",");
+            info_put_json_text(out, "rack", agreed->members[i].ring.rack);
+            buf_printf(out, ",");
+            info_put_json_text(out, "state", info_member_state(&view->members[i]));
+            buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_first\":%u}",
+                       agreed->members[i].ring.weight, loads[i].owned, loads[i].first);
+            comma = ",";
+        }
+    }
+    buf_printf(out, "],\"partitions\":[");
+    for (uint32_t p = 0; p < agreed->partitions_count; p++) {
+        put_json_partition(view, p, out);
+    }
+    buf_printf(out, "]}\n");
+}

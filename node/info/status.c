@@ -1,0 +1,340 @@
+#include "node/info/info.h"
+
+#include "node/info/alerts.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* RF.STATUS: one line per fact, then a table of members; the same facts as JSON. */
+
+typedef unsigned long long ull;
+
+const char *info_member_state(const struct view_member *member)
+{
+    if (member->amnesiac && (member->live || member->self)) {
+        return "amnesiac";
+    }
+    if (member->standing != STANDING_ACTIVE) {
+        return member->standing == STANDING_JOINING   ? "joining"
+               : member->standing == STANDING_LEAVING ? "leaving"
+                                                      : "removed";
+    }
+    if (member->twins || member->refuses) {
+        return member->twins ? "twins" : "refuses";
+    }
+    return member->self                                  ? "self"
+           : member->live && member->room != ROOM_ENOUGH ? "full"
+           : member->live                                ? "live"
+           : member->forming                             ? "forming"
+           : member->connected                           ? "silent"
+                                                         : "down";
+}
+
+static const char *self_name(const struct view *view)
+{
+    return view->members_count > 0 ? view->members[view->self].name : "";
+}
+
+unsigned info_count_live(const struct view *view)
+{
+    unsigned live = 0;
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        live += view->members[i].live && view->members[i].standing != STANDING_GONE;
+    }
+    return live;
+}
+
+static const char *mode_of(const struct options *options)
+{
+    return options->consistency == CONSISTENCY_LINEARIZABLE ? "linearizable" : "quorum";
+}
+
+static const char *sync_of(const struct options *options)
+{
+    static const char *const NAMES[] = {
+        [SYNC_ALWAYS] = "always",
+        [SYNC_INTERVAL] = "interval (safe against kill -9, not against power loss)",
+        [SYNC_OS] = "os (safe against kill -9, not against power loss)",
+    };
+
+    return NAMES[options->sync];
+}
+
+void info_age_text(uint64_t ms, char text[24])
+{
+    uint64_t s = ms / 1000;
+
+    if (s < 120) {
+        snprintf(text, 24, "%llus", (ull)s);
+    } else if (s < 2 * 3600) {
+        snprintf(text, 24, "%llum", (ull)(s / 60));
+    } else if (s < 2 * 86400) {
+        snprintf(text, 24, "%lluh", (ull)(s / 3600));
+    } else {
+        snprintf(text, 24, "%llud", (ull)(s / 86400));
+    }
+}
+
+static void address_text(const char *host, unsigned port, char text[160])
+{
+    bool v6 = strchr(host, ':') != NULL;
+
+    if (port == 0) {
+        snprintf(text, 160, "-");
+    } else {
+        snprintf(text, 160, "%s%s%s:%u", v6 ? "[" : "", host, v6 ? "]" : "", port);
+    }
+}
+
+/* How long a member has been in its state; this node since its start. */
+static uint64_t since_ms(const struct clients *clients, const struct view_member *member)
+{
+    return member->self ? (clients->now.ns - clients->started_ns) / 1000000 : member->since_ms;
+}
+
+static void put_member_row(struct clients *clients, struct buf *out,
+                           const struct view_member *member, uint32_t owned, uint32_t first)
+{
+    char age[24];
+    char client[160];
+    char cluster[160];
+    char peer[160];
+
+    info_age_text(since_ms(clients, member), age);
+    address_text(member->client_host, member->client_port, client);
+    address_text(member->cluster_host, member->cluster_port, cluster);
+    address_text(member->peer_host, member->peer_port, peer);
+    buf_printf(out, "%-16s %-8s %-5s %-21s %-21s %-21s %-10s %6u %9u %8u  ", member->name,
+               info_member_state(member), age, client, cluster, peer,
+               member->rack[0] == '\0' ? "-" : member->rack, member->weight, owned, first);
+    info_put_verdict(&member->verdict, out);
+    buf_put_u8(out, '\n');
+}
+
+/* Vnodes and first owners per member; zero before the cluster has formed. */
+static void member_loads(struct clients *clients, const struct view *view, uint32_t **owned,
+                         uint32_t **first)
+{
+    size_t size = sizeof(uint32_t) * (view->members_count + 1);
+
+    *owned = arena_alloc_zero(&clients->arena, size);
+    *first = arena_alloc_zero(&clients->arena, size);
+    if (view->place != NULL) {
+        ASSERT(view->place->members_count <= view->members_count);
+        place_loads(view->place, *owned, *first);
+    }
+}
+
+/* A blocked handoff has no estimate. */
+static uint32_t copies_eta_s(const struct view *view, const struct alert *alerts)
+{
+    unsigned blocked =
+        alerts_count(alerts, ALERT_HANDOFF_BLOCKED) + alerts_count(alerts, ALERT_HANDOFF_STUCK);
+
+    return blocked > 0 ? ETA_UNKNOWN : view->copies_eta_s;
+}
+
+static void put_eta(uint32_t eta_s, struct buf *out)
+{
+    if (eta_s == ETA_UNKNOWN) {
+        buf_printf(out, ", time left unknown\n");
+    } else {
+        buf_printf(out, ", about %u s\n", eta_s);
+    }
+}
+
+/* A line only while vnodes count in no quorum. */
+static void put_syncing(struct clients *clients, struct buf *out)
+{
+    struct quorum_stats s;
+
+    clients->io.quorum_stats(clients->io.context, &s);
+    uint64_t syncing =
+        s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED];
+    if (syncing > 0) {
+        buf_printf(out,
+                   "syncing:%llu partitions here (%llu amnesiac) count in no quorum; %llu keys "
+                   "joined",
+                   (ull)syncing, (ull)s.syncing[SYNC_AMNESIAC], (ull)s.sync_keys);
+        put_eta(s.sync_eta_s, out);
+    }
+}
+
+/* Readiness, work in progress, and one line per alert. */
+static void put_health(struct clients *clients, const struct view *view, struct buf *out)
+{
+    const struct alert *alerts = alerts_list(clients);
+    const char *not_ready = alerts_why_not_ready(clients);
+
+    buf_printf(out, "ready:%s%s\n", not_ready == NULL ? "yes" : "no, ",
+               not_ready == NULL ? "" : not_ready);
+    if (view->lost == 0) {
+        buf_printf(out, "quorum:every one of the cluster's %zu partitions has it\n",
+                   strlen(view->map));
+    }
+    for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
+        buf_printf(out, "%s:%s\n", alert_label(alert->kind), alert->text);
+    }
+    if (view->moving + view->copies_left > 0) {
+        buf_printf(out, "moving:%u partitions are on their way to other owners; %u copies left",
+                   view->moving, view->copies_left);
+        put_eta(copies_eta_s(view, alerts), out);
+    }
+    put_syncing(clients, out);
+}
+
+void info_put_status(struct clients *clients, struct buf *out)
+{
+    const struct view *view = clients_view(clients);
+    const struct options *options = clients->options;
+    uint32_t *owned;
+    uint32_t *first;
+    char age[24];
+
+    info_age_text((clients->now.ns - clients->started_ns) / 1000000, age);
+    buf_printf(out, "version:%s\ncluster:%s\nnode:%s\nuptime:%s\n", RINGFORT_VERSION,
+               view->cluster_name, self_name(view), age);
+    buf_printf(out, "state:%s\n",
+               view->ready             ? "serving"
+               : view->waiting == NULL ? "starting"
+                                       : view->waiting);
+    buf_printf(out, "configuration:%llu\nn:%u\nr:%u\nw:%u\nconsistency:%s\nsync:%s\n",
+               (ull)view->configuration, view->n, view->r, view->w, mode_of(options),
+               sync_of(options));
+    buf_printf(out, "members:%u, %u live\n", view->present_count, info_count_live(view));
+    buf_printf(out, "partitions:%u here, %u with a quorum\n", view->partitions_count,
+               view->partitions_reachable);
+    put_health(clients, view, out);
+    member_loads(clients, view, &owned, &first);
+    buf_printf(out, "\n%-16s %-8s %-5s %-21s %-21s %-21s %-10s %6s %9s %8s  %s\n", "member",
+               "state", "since", "clients", "cluster clients", "peers", "rack", "weight",
+               "partitions", "first of", "gossip");
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].standing != STANDING_GONE) {
+            put_member_row(clients, out, view->members + i, owned[i], first[i]);
+        }
+    }
+}
+
+/* ---- JSON ---- */
+
+void info_put_json_text(struct buf *out, const char *name, const char *text)
+{
+    buf_printf(out, "\"%s\":\"", name);
+    for (; *text != '\0'; text++) {
+        if (*text == '"' || *text == '\\') {
+            buf_printf(out, "\\%c", *text);
+        } else if ((unsigned char)*text < ' ') {
+            buf_printf(out, "\\u%04x", (unsigned)(unsigned char)*text);
+        } else {
+            buf_put_u8(out, (uint8_t)*text);
+        }
+    }
+    buf_printf(out, "\"");
+}
+
+static const char *json_bool(bool value)
+{
+    return value ? "true" : "false";
+}
+
+static void put_json_member(struct clients *clients, struct buf *out,
+                            const struct view_member *member, uint32_t owned, uint32_t first)
+{
+    char client[160];
+    char cluster[160];
+    char peer[160];
+
+    address_text(member->client_host, member->client_port, client);
+    address_text(member->cluster_host, member->cluster_port, cluster);
+    address_text(member->peer_host, member->peer_port, peer);
+    buf_printf(out, "{");
+    info_put_json_text(out, "name", member->name);
+    buf_printf(out, ",");
+    info_put_json_text(out, "id", member->id);
+    buf_printf(out, ",");
+    info_put_json_text(out, "rack", member->rack);
+    buf_printf(out, ",\"weight\":%u,", member->weight);
+    info_put_json_text(out, "state", info_member_state(member));
+    buf_printf(out, ",\"self\":%s,\"live\":%s,\"connected\":%s,\"since_ms\":%llu,",
+               json_bool(member->self), json_bool(member->live), json_bool(member->connected),
+               (ull)since_ms(clients, member));
+    info_put_verdict_json(&member->verdict, out);
+    buf_printf(out, ",");
+    info_put_json_text(out, "client", client);
+    buf_printf(out, ",");
+    info_put_json_text(out, "cluster_client", cluster);
+    buf_printf(out, ",");
+    info_put_json_text(out, "peer", peer);
+    buf_printf(out,
+               ",\"clock_ahead_ms\":%lld,\"partitions\":%u,\"partitions_first\":%u,"
+               "\"partitions_incoming\":%u,\"disk_missing_bytes\":%llu}",
+               (long long)member->wall_ahead_ms, owned, first, member->incoming,
+               (ull)member->missing);
+}
+
+static void put_json_health(struct clients *clients, const struct view *view, struct buf *out)
+{
+    const struct alert *alerts = alerts_list(clients);
+    const char *not_ready = alerts_why_not_ready(clients);
+    uint32_t eta_s = copies_eta_s(view, alerts);
+
+    buf_printf(out, ",\"copies_eta_s\":%s,\"partitions_behind\":%u,\"ready\":%s,",
+               eta_s == ETA_UNKNOWN ? "null" : arena_printf(&clients->arena, "%u", eta_s),
+               view->partitions_behind, json_bool(not_ready == NULL));
+    info_put_json_text(out, "not_ready", not_ready == NULL ? "" : not_ready);
+    buf_printf(out, ",\"needs_operator\":%s,\"alerts\":[", json_bool(alerts != NULL));
+    for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
+        buf_printf(out, "{\"kind\":\"%s\",", alert_name(alert->kind));
+        info_put_json_text(out, "text", alert->text);
+        buf_printf(out, alert->next != NULL ? "}," : "}");
+    }
+    buf_printf(out, "]");
+}
+
+void info_put_status_json(struct clients *clients, struct buf *out)
+{
+    const struct view *view = clients_view(clients);
+    const struct options *options = clients->options;
+    uint32_t *owned;
+    uint32_t *first;
+
+    buf_printf(out, "{");
+    info_put_json_text(out, "version", RINGFORT_VERSION);
+    buf_printf(out, ",");
+    info_put_json_text(out, "cluster", view->cluster_name);
+    buf_printf(out, ",");
+    info_put_json_text(out, "node", self_name(view));
+    buf_printf(out, ",\"uptime_ms\":%llu,\"serving\":%s,",
+               (ull)((clients->now.ns - clients->started_ns) / 1000000), json_bool(view->ready));
+    info_put_json_text(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
+    buf_printf(out, ",\"amnesiac\":%s,\"store_epoch\":%u", json_bool(view->amnesiac),
+               view->store_epoch);
+    buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
+               view->n, view->r, view->w);
+    buf_printf(out, "\"n_wanted\":%u,", MAX((unsigned)view->agreed->n, view->n));
+    info_put_json_text(out, "consistency", mode_of(options));
+    struct quorum_stats s;
+    clients->io.quorum_stats(clients->io.context, &s);
+    buf_printf(out, ",\"partitions\":%u,\"partitions_reachable\":%u", view->partitions_count,
+               view->partitions_reachable);
+    buf_printf(
+        out,
+        ",\"paused\":%s,\"copies_left\":%u,\"partitions_moving\":%u,"
+        "\"partitions_syncing\":%llu",
+        json_bool(view->agreed->paused), view->copies_left, view->moving,
+        (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED]));
+    put_json_health(clients, view, out);
+    buf_printf(out, ",\"partitions_lost\":%u,\"map\":\"%s\",\"members\":[", view->lost, view->map);
+    member_loads(clients, view, &owned, &first);
+    const char *comma = "";
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].standing != STANDING_GONE) {
+            buf_printf(out, "%s", comma);
+            put_json_member(clients, out, view->members + i, owned[i], first[i]);
+            comma = ",";
+        }
+    }
+    buf_printf(out, "]}\n");
+}

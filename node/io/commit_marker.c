@@ -1,0 +1,155 @@
+#include "node/io/commit_marker.h"
+
+#include "base/hash.h"
+#include "storage/directory.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* magic 8 | format u8 | flags u8 | name size u8 | serial u64 | node id 16 | cluster id 16 | epoch
+ * u64 | boot u64 | commit u64 | hash u64 | machine 16 | name 64 | zeros | XXH3-64 of all before */
+static const char MAGIC[] = "RFANCHOR";
+
+enum {
+    FORMAT = 1,
+    FLAG_FORMED = 1,
+    FLAG_ACCEPTED = 2,
+    CHECKSUM_AT = ANCHOR_SLOT_SIZE - 8,
+    FILE_MODE = 0600,
+};
+
+void anchor_encode(const struct anchor *anchor, uint64_t serial, uint8_t out[ANCHOR_SLOT_SIZE])
+{
+    struct buf slot;
+    size_t name_size = strlen(anchor->name);
+
+    buf_init(&slot, ANCHOR_SLOT_SIZE);
+    buf_put(&slot, MAGIC, 8);
+    buf_put_u8(&slot, FORMAT);
+    buf_put_u8(&slot, (uint8_t)((anchor->formed ? FLAG_FORMED : 0) |
+                                (anchor->accepted ? FLAG_ACCEPTED : 0)));
+    buf_put_u8(&slot, (uint8_t)name_size);
+    buf_put_be64(&slot, serial);
+    buf_put(&slot, anchor->node_id, sizeof(anchor->node_id));
+    buf_put(&slot, anchor->cluster_id, sizeof(anchor->cluster_id));
+    buf_put_be64(&slot, anchor->epoch);
+    buf_put_be64(&slot, anchor->boot);
+    buf_put_be64(&slot, anchor->commit);
+    buf_put_be64(&slot, anchor->hash);
+    buf_put(&slot, anchor->machine, sizeof(anchor->machine));
+    buf_put(&slot, anchor->name, name_size);
+    memset(out, 0, ANCHOR_SLOT_SIZE);
+    memcpy(out, slot.data, slot.size);
+    buf_release(&slot);
+    be64_set(out + CHECKSUM_AT, hash_xxh3((struct bytes){out, CHECKSUM_AT}));
+}
+
+enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct anchor *anchor,
+                       uint64_t *serial)
+{
+    struct reader in = reader_of((struct bytes){slot, CHECKSUM_AT});
+
+    if (be64_at(slot + CHECKSUM_AT) != hash_xxh3((struct bytes){slot, CHECKSUM_AT}) ||
+        memcmp(reader_bytes(&in, 8).data, MAGIC, 8) != 0) {
+        return ERR_CORRUPT;
+    }
+    if (reader_u8(&in) != FORMAT) {
+        return ERR_UNSUPPORTED;
+    }
+    struct anchor out = {0};
+    uint8_t flags = reader_u8(&in);
+    size_t name_size = reader_u8(&in);
+    uint64_t number = reader_be64(&in);
+    memcpy(out.node_id, reader_bytes(&in, 16).data, 16);
+    memcpy(out.cluster_id, reader_bytes(&in, 16).data, 16);
+    out.epoch = (uint32_t)reader_be64(&in);
+    out.boot = reader_be64(&in);
+    out.commit = reader_be64(&in);
+    out.hash = reader_be64(&in);
+    memcpy(out.machine, reader_bytes(&in, 16).data, 16);
+    if (name_size >= sizeof(out.name)) {
+        return ERR_CORRUPT;
+    }
+    memcpy(out.name, reader_bytes(&in, name_size).data, name_size);
+    out.formed = (flags & FLAG_FORMED) != 0;
+    out.accepted = (flags & FLAG_ACCEPTED) != 0;
+    *anchor = out;
+    *serial = number;
+    return in.failed ? ERR_CORRUPT : OK;
+}
+
+int anchor_open(struct anchor_file *file, const char *directory, struct anchor *found,
+                bool *is_found)
+{
+    uint8_t slot[ANCHOR_SLOT_SIZE];
+
+    /* Also when it is there: who made it may have had no time to sync its name. */
+    *file = (struct anchor_file){.fd = -1, .is_new = true};
+    *is_found = false;
+    if (snprintf(file->path, sizeof(file->path), "%s/anchor", directory) >=
+        (int)sizeof(file->path)) {
+        return ENAMETOOLONG;
+    }
+    file->fd = open(file->path, O_RDWR | O_CLOEXEC);
+    if (file->fd < 0 && errno == ENOENT) {
+        file->fd = open(file->path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, FILE_MODE);
+    }
+    if (file->fd < 0) {
+        return errno;
+    }
+    for (unsigned i = 0; i < ANCHOR_SLOTS; i++) {
+        struct anchor anchor;
+        uint64_t serial;
+        ssize_t size = pread(file->fd, slot, sizeof(slot), (off_t)i * ANCHOR_SLOT_SIZE);
+        if (size == ANCHOR_SLOT_SIZE && anchor_decode(slot, &anchor, &serial) == OK &&
+            (!*is_found || serial > file->serial)) {
+            *is_found = true;
+            *found = anchor;
+            file->serial = serial;
+            file->slot = 1 - i;
+        }
+    }
+    return 0;
+}
+
+int anchor_write(struct anchor_file *file, const struct anchor *anchor)
+{
+    uint8_t slot[ANCHOR_SLOT_SIZE];
+    off_t at = (off_t)file->slot * ANCHOR_SLOT_SIZE;
+
+    anchor_encode(anchor, ++file->serial, slot);
+    ssize_t size = pwrite(file->fd, slot, sizeof(slot), at);
+    if (size != ANCHOR_SLOT_SIZE) {
+        return size < 0 ? errno : ENOSPC;
+    }
+    file->is_dirty = true;
+    return 0;
+}
+
+int anchor_sync(struct anchor_file *file, uint64_t now_ns)
+{
+    if (!file->is_dirty) {
+        return 0;
+    }
+    int error = fdatasync(file->fd) != 0 ? errno : 0;
+    if (error == 0 && file->is_new) {
+        error = directory_sync_above(file->path);
+    }
+    if (error == 0) {
+        file->is_dirty = file->is_new = false;
+        file->slot = 1 - file->slot;
+        file->synced_ns = now_ns;
+    }
+    return error;
+}
+
+void anchor_close(struct anchor_file *file)
+{
+    if (file->fd >= 0) {
+        close(file->fd);
+        file->fd = -1;
+    }
+}

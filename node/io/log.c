@@ -1,0 +1,237 @@
+/* node/io/log.c - each line is one write(2), so that lines of several processes do not mix. */
+#include "node/io/log.h"
+
+#include <poll.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/hash.h"
+
+_Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "options name the levels of node.h");
+_Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "options name the levels of node.h");
+
+static const char *const LEVELS[] = {"debug", "info", "warning", "error"};
+
+void log_init(struct log *log, const struct options *options)
+{
+    memset(log, 0, sizeof(*log));
+    log->fd = STDERR_FILENO;
+    log->level = (enum log_level)options->log_level;
+    log->format = options->log_format;
+    snprintf(log->name, sizeof(log->name), "%s", options->node_name);
+}
+
+/* Append `text` as the inside of a JSON string. */
+static size_t put_json(char *out, size_t size, const char *text)
+{
+    size_t used = 0;
+    for (size_t i = 0; text[i] != '\0' && used + 3 < size; i++) {
+        if (text[i] == '"' || text[i] == '\\') {
+            out[used++] = '\\';
+        }
+        out[used++] = text[i];
+    }
+    out[used] = '\0';
+    return used;
+}
+
+/* A pipe or terminal that nobody reads from any more: a write would wait for ever, and the whole
+ * node with it. */
+static bool would_wait(const struct log *log)
+{
+    struct pollfd out = {.fd = log->fd, .events = POLLOUT};
+
+    return poll(&out, 1, 0) == 0;
+}
+
+/* Return false when the line is lost, since nobody reads. */
+static bool write_line(const struct log *log, enum log_level level, const char *text)
+{
+    if (would_wait(log)) {
+        return false;
+    }
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    struct tm parts;
+    gmtime_r(&now.tv_sec, &parts);
+    char when[32];
+    size_t when_size = strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%S", &parts);
+    snprintf(when + when_size, sizeof(when) - when_size, ".%03dZ",
+             (int)(now.tv_nsec / 1000000) % 1000);
+    char line[2 * LOG_LINE_MAX + 256];
+    int size;
+    if (log->format == LOG_FORMAT_JSON) {
+        char escaped[2 * LOG_LINE_MAX + 8];
+        put_json(escaped, sizeof(escaped), text);
+        size = snprintf(line, sizeof(line),
+                        "{\"time\":\"%s\",\"level\":\"%s\",\"node\":\"%s\",\"text\":\"%s\"}\n",
+                        when, LEVELS[level], log->name, escaped);
+    } else {
+        size = snprintf(line, sizeof(line), "%s %s %s %s\n", when, LEVELS[level], log->name, text);
+    }
+    /* A log that cannot be written has nobody to be reported to. */
+    ssize_t written = write(log->fd, line, (size_t)size);
+    (void)written;
+    return true;
+}
+
+static void write_or_count(struct log *log, enum log_level level, const char *text)
+{
+    char words[64];
+
+    snprintf(words, sizeof(words), "%llu lines are missing here: nobody read the log",
+             (unsigned long long)log->lost);
+    if (log->lost > 0 && write_line(log, LOG_WARNING, words)) {
+        log->lost = 0;
+    }
+    log->lost += !write_line(log, level, text);
+}
+
+static uint64_t now_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static void recent_end(struct log *log, struct log_recent *recent)
+{
+    if (recent->suppressed > 0) {
+        char text[LOG_LINE_MAX + 64];
+        snprintf(text, sizeof(text), "%s (and %llu more)", recent->text,
+                 (unsigned long long)recent->suppressed);
+        write_or_count(log, recent->level, text);
+    }
+    recent->hash = 0;
+    recent->suppressed = 0;
+}
+
+/* Return true when the line was written less than a second ago, and count it. */
+static bool is_repeated(struct log *log, enum log_level level, const char *text)
+{
+    uint64_t hash = hash_xxh3(bytes_of(text)) + level + 1;
+    uint64_t now = now_ms();
+    struct log_recent *oldest = &log->recent[0];
+    for (size_t i = 0; i < LOG_RECENT_COUNT; i++) {
+        struct log_recent *recent = &log->recent[i];
+        if (recent->hash == hash && now - recent->since_ms < 1000) {
+            recent->suppressed++;
+            return true;
+        }
+        if (recent->hash == hash || (oldest->hash != hash && recent->since_ms < oldest->since_ms)) {
+            oldest = recent;
+        }
+    }
+    recent_end(log, oldest);
+    oldest->hash = hash;
+    oldest->since_ms = now;
+    oldest->level = level;
+    snprintf(oldest->text, sizeof(oldest->text), "%s", text);
+    return false;
+}
+
+/* Return the size of the printable UTF-8 character at `at`, or 0 for a control character, a line
+ * separator, a change of text direction, or a byte that is not valid UTF-8 (RFC 3629). */
+static size_t printable_size(const unsigned char *at)
+{
+    static const uint32_t CODE_MIN[] = {[2] = 0xa0, [3] = 0x800, [4] = 0x10000};
+
+    if (at[0] < 0xc0 || at[0] > 0xf4) {
+        return at[0] >= ' ' && at[0] <= '~' ? 1 : 0;
+    }
+    size_t size = at[0] < 0xe0 ? 2 : at[0] < 0xf0 ? 3 : 4;
+    uint32_t code = at[0] & (0x7fU >> size);
+    for (size_t i = 1; i < size; i++) {
+        if ((at[i] & 0xc0) != 0x80) {
+            return 0;
+        }
+        code = code << 6 | (at[i] & 0x3fU);
+    }
+    bool is_valid = code >= CODE_MIN[size] && code <= 0x10ffff && (code < 0xd800 || code > 0xdfff);
+    bool is_layout = (code >= 0x2028 && code <= 0x202e) || (code >= 0x2066 && code <= 0x2069);
+    return is_valid && !is_layout ? size : 0;
+}
+
+PRINTF_LIKE(2, 0)
+static void format_text(char text[LOG_LINE_MAX], const char *format, va_list arguments)
+{
+    vsnprintf(text, LOG_LINE_MAX, format, arguments);
+    for (size_t i = 0; text[i] != '\0';) {
+        size_t size = printable_size((const unsigned char *)text + i);
+        if (size == 0) {
+            text[i] = '?';
+        }
+        i += MAX(size, (size_t)1);
+    }
+}
+
+void log_line(struct log *log, enum log_level level, const char *format, ...)
+{
+    if (level < log->level) {
+        return;
+    }
+    char text[LOG_LINE_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    format_text(text, format, arguments);
+    va_end(arguments);
+    if (!is_repeated(log, level, text)) {
+        write_or_count(log, level, text);
+    }
+}
+
+void log_change(struct log *log, enum log_level level, const char *format, ...)
+{
+    if (level < log->level) {
+        return;
+    }
+    char text[LOG_LINE_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    format_text(text, format, arguments);
+    va_end(arguments);
+    write_or_count(log, level, text);
+}
+
+void log_tick(struct log *log, bool all)
+{
+    uint64_t now = now_ms();
+    for (size_t i = 0; i < LOG_RECENT_COUNT; i++) {
+        struct log_recent *recent = &log->recent[i];
+        if (recent->hash != 0 && (all || now - recent->since_ms >= 1000)) {
+            recent_end(log, recent);
+        }
+    }
+}
+
+static void last_line(const struct log *log, const char *format, va_list arguments)
+{
+    static atomic_flag is_ending = ATOMIC_FLAG_INIT;
+    char text[LOG_LINE_MAX];
+    while (atomic_flag_test_and_set(&is_ending)) {
+        pause(); /* Another thread says why, and ends the process. */
+    }
+    format_text(text, format, arguments);
+    (void)write_line(log, LOG_ERROR, text);
+}
+
+void log_last(const struct log *log, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    last_line(log, format, arguments);
+    va_end(arguments);
+}
+
+void log_fatal(const struct log *log, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    last_line(log, format, arguments);
+    va_end(arguments);
+    _exit(1);
+}

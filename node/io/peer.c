@@ -1,0 +1,399 @@
+/* node/io/peer.c - a dial is a struct of its own: it ends as a peer or as EVENT_PEER_FAILED. */
+#include "node/io/peer.h"
+
+#include <fcntl.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Of peer-alive-ms: after so many a connection ends whose bytes nobody has received. */
+enum { SILENCES_MAX = 4 };
+
+/* Ended connections that may stay open while new ones are accepted. */
+enum { ENDING_MAX = 16 };
+
+struct peer {
+    struct stream stream;
+    struct peer_set *set;
+    uint64_t id;
+    bool is_blocked, is_ending;
+    struct list ending_link;
+    char address[128];
+};
+
+/*   resolving --> connecting --> done        (`done` once the event is sent)
+ *                   ^     |
+ *                   +-----+ next address     (the lookup and each address have PEER_CONNECT_MS)
+ *
+ * The struct is freed when no callback of libuv can refer to it any more. */
+struct dial {
+    struct peer_set *set;
+    struct peer *peer; /* The stream that connects; NULL between attempts. */
+    struct list link;
+    uint16_t member;
+    char address[128];
+    struct resolved found;
+    unsigned tried, refused; /* Addresses of `found`. */
+    uv_connect_t connect;
+    uv_timer_t deadline;
+    unsigned users; /* Callbacks to come: connect, close of the timer. */
+    bool is_done;
+};
+
+static struct peer *peer_of(struct stream *stream)
+{
+    return CONTAINER_OF(stream, struct peer, stream);
+}
+
+static void on_bytes(struct stream *stream, struct bytes bytes)
+{
+    struct event event = {.type = EVENT_PEER_BYTES, .id = peer_of(stream)->id, .bytes = bytes};
+    loop_event(stream->loop, &event);
+}
+
+static void on_broken(struct stream *stream, const char *reason)
+{
+    struct peer *peer = peer_of(stream);
+    log_line(peer->set->log, LOG_DEBUG, "peer connection %s: %s", peer->address, reason);
+    (void)map_remove(&peer->set->peers, peer->id);
+    struct event event = {.type = EVENT_PEER_CLOSED, .id = peer->id};
+    loop_event(stream->loop, &event);
+    stream_close(stream);
+}
+
+static void on_drained(struct stream *stream)
+{
+    struct peer *peer = peer_of(stream);
+    if (peer->is_blocked && stream_pending(stream) < peer->set->options->peer_queue_max_bytes / 2) {
+        peer->is_blocked = false;
+        struct event event = {.type = EVENT_PEER_BLOCKED, .id = peer->id, .on = false};
+        loop_event(stream->loop, &event);
+    }
+}
+
+static void unlink_ending(struct peer *peer)
+{
+    if (peer->is_ending) {
+        peer->is_ending = false;
+        list_remove(&peer->ending_link);
+        peer->set->ending_count--;
+    }
+}
+
+static void on_released(struct stream *stream)
+{
+    struct peer *peer = peer_of(stream);
+    unlink_ending(peer);
+    ASSERT(peer->set->open_count > 0);
+    peer->set->open_count--;
+    mem_free(peer);
+}
+
+static const struct stream_owner STREAM_OWNER = {on_bytes, on_broken, NULL, on_drained,
+                                                 on_released};
+
+static struct peer *peer_new(struct peer_set *set)
+{
+    struct peer *peer = mem_alloc_zero(1, sizeof(*peer));
+    peer->set = set;
+    peer->id = set->id_next++;
+    stream_init(&peer->stream, set->loop, &STREAM_OWNER, 2 * set->options->peer_queue_max_bytes);
+    set->open_count++;
+    return peer;
+}
+
+/* While a network is cut TCP tries again less and less often: a minute's cut would last almost
+ * another one. A new connection is tried every two seconds at most. */
+static void end_when_cut(struct peer *peer)
+{
+    unsigned limit_ms = SILENCES_MAX * peer->set->options->peer_alive_ms;
+    uv_os_fd_t fd;
+
+    if (uv_fileno((const uv_handle_t *)&peer->stream.tcp, &fd) == 0) {
+        int result = setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, sizeof(limit_ms));
+        MAYBE(result != 0); /* Then TCP's own patience counts. */
+    }
+}
+
+static void peer_opened(struct peer *peer, uint16_t member)
+{
+    (void)map_set(&peer->set->peers, peer->id, peer);
+    stream_start(&peer->stream);
+    end_when_cut(peer);
+    char own[64];
+    stream_own_address(&peer->stream, own);
+    struct event event = {.type = EVENT_PEER_OPEN,
+                          .id = peer->id,
+                          .member = member,
+                          .address = peer->address,
+                          .own = own};
+    loop_event(peer->set->loop, &event);
+}
+
+static void on_accept(uv_stream_t *handle, int status)
+{
+    struct peer_set *set = handle->data;
+    if (status != 0) {
+        log_line(set->log, LOG_ERROR, "a peer could not be accepted: %s", uv_strerror(status));
+        return;
+    }
+    while (set->ending_count > ENDING_MAX) { /* A refused peer need not close its side. */
+        struct peer *oldest = CONTAINER_OF(set->ending.next, struct peer, ending_link);
+        unlink_ending(oldest);
+        stream_close(&oldest->stream);
+    }
+    struct peer *peer = peer_new(set);
+    int result = uv_accept(handle, (uv_stream_t *)&peer->stream.tcp);
+    if (result != 0 || set->peers.count + set->ending_count >= set->open_max) {
+        log_line(set->log, LOG_ERROR, "a peer was turned away: %s",
+                 result != 0 ? uv_strerror(result) : "too many connections of peers");
+        stream_close(&peer->stream);
+        return;
+    }
+    char address[64];
+    stream_address(&peer->stream, address);
+    snprintf(peer->address, sizeof(peer->address), "%s", address);
+    peer_opened(peer, MEMBER_NONE);
+    /* libuv accepts the whole backlog before it reads: a member's HELLO must not wait for that. */
+    stream_look(&peer->stream);
+}
+
+/* --- dialing ---------------------------------------------------------------------------------- */
+
+static void dial_unuse(struct dial *dial)
+{
+    ASSERT(dial->users > 0);
+    if (--dial->users == 0) {
+        mem_free(dial);
+    }
+}
+
+static void on_deadline_closed(uv_handle_t *handle)
+{
+    dial_unuse(handle->data);
+}
+
+static void dial_drop_stream(struct dial *dial)
+{
+    if (dial->peer != NULL) {
+        stream_close(&dial->peer->stream);
+        dial->peer = NULL;
+    }
+}
+
+/* Report the outcome once. A connect in flight is cancelled; its callback comes later. */
+static void dial_end(struct dial *dial, const char *failure)
+{
+    ASSERT(!dial->is_done);
+    dial->is_done = true;
+    list_remove(&dial->link);
+    uv_close((uv_handle_t *)&dial->deadline, on_deadline_closed);
+    if (failure == NULL) {
+        peer_opened(dial->peer, dial->member);
+        return;
+    }
+    log_line(dial->set->log, LOG_DEBUG, "peer %s cannot be reached: %s", dial->address, failure);
+    dial_drop_stream(dial);
+    /* Perhaps still inside the step that asked for the dial. */
+    struct event *event = &loop_event_later(dial->set->loop, EVENT_PEER_FAILED, 1)->event;
+    event->member = dial->member;
+    event->words = failure;
+    event->on = dial->refused > 0 && dial->refused == dial->found.count;
+}
+
+static void on_deadline(uv_timer_t *handle)
+{
+    struct dial *dial = handle->data;
+
+    if (dial->found.count == 0) {
+        dial_end(dial, "the name lookup is still in flight"); /* A later dial uses its answer. */
+    } else {
+        dial_drop_stream(dial); /* on_connect follows with UV_ECANCELED. */
+    }
+}
+
+static void on_connect(uv_connect_t *request, int status);
+
+/* Connect to the next address, or end the dial with the last attempt's `status`. */
+static void dial_next(struct dial *dial, int status)
+{
+    while (dial->tried < dial->found.count) {
+        const struct sockaddr *to = (const struct sockaddr *)&dial->found.addresses[dial->tried++];
+        dial_drop_stream(dial);
+        dial->peer = peer_new(dial->set);
+        memcpy(dial->peer->address, dial->address, sizeof(dial->address));
+        status = uv_tcp_connect(&dial->connect, &dial->peer->stream.tcp, to, on_connect);
+        if (status == 0) {
+            dial->users++;
+            uv_timer_start(&dial->deadline, on_deadline, PEER_CONNECT_MS, 0);
+            return;
+        }
+    }
+    dial_end(dial, status == UV_ECANCELED ? "no answer in time" : uv_strerror(status));
+}
+
+static void on_connect(uv_connect_t *request, int status)
+{
+    struct dial *dial = request->data;
+
+    dial->refused += status == UV_ECONNREFUSED;
+    if (!dial->is_done && status == 0) {
+        dial_end(dial, NULL);
+    } else if (!dial->is_done) {
+        dial_next(dial, status);
+    }
+    dial_unuse(dial);
+}
+
+static void dial_resolve(struct dial *dial)
+{
+    resolver_find(&dial->set->resolver, dial->address, RESOLVER_CONNECT, &dial->found);
+    if (dial->found.count > 0) {
+        dial_next(dial, 0);
+    } else if (dial->found.failure != NULL) {
+        dial_end(dial, dial->found.failure);
+    }
+}
+
+static void on_resolved(void *context)
+{
+    struct peer_set *set = context;
+
+    LIST_FOR_SAFE (item, after, &set->dials) {
+        struct dial *dial = CONTAINER_OF(item, struct dial, link);
+        if (dial->found.count == 0) {
+            dial_resolve(dial);
+        }
+    }
+}
+
+void peer_set_dial(struct peer_set *set, uint16_t member, const char *address)
+{
+    struct dial *dial = mem_alloc_zero(1, sizeof(*dial));
+    dial->set = set;
+    dial->member = member;
+    snprintf(dial->address, sizeof(dial->address), "%s", address);
+    list_push_back(&set->dials, &dial->link);
+    uv_timer_init(&set->loop->uv, &dial->deadline);
+    dial->deadline.data = dial->connect.data = dial;
+    dial->users = 1;
+    uv_timer_start(&dial->deadline, on_deadline, PEER_CONNECT_MS, 0);
+    dial_resolve(dial);
+}
+
+/* --- the set ---------------------------------------------------------------------------------- */
+
+void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
+                   const struct options *options, unsigned open_max)
+{
+    memset(set, 0, sizeof(*set));
+    set->loop = loop;
+    set->log = log;
+    set->options = options;
+    set->open_max = open_max;
+    set->id_next = 1;
+    map_init(&set->peers);
+    list_init(&set->dials);
+    resolver_init(&set->resolver, loop, on_resolved, set);
+    list_init(&set->ending);
+}
+
+enum err peer_set_listen(struct peer_set *set)
+{
+    const char *address = set->options->peer_listen;
+    if (address[0] == '\0') {
+        return OK;
+    }
+    uv_tcp_init(&set->loop->uv, &set->listener);
+    set->listener.data = set;
+    set->is_listening = true;
+    int result = loop_listen(set->loop, &set->listener, address, on_accept);
+    if (result != 0) {
+        log_line(set->log, LOG_ERROR, "peer-listen %s cannot be opened: %s", address,
+                 uv_strerror(result));
+        return ERR_IO;
+    }
+    return OK;
+}
+
+void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
+{
+    struct peer *peer = map_get(&set->peers, id);
+    if (peer == NULL) {
+        return;
+    }
+    if (stream_send(&peer->stream, bytes) != OK) {
+        log_line(set->log, LOG_WARNING,
+                 "peer connection %s closed: more than twice peer-queue-max-bytes unsent",
+                 peer->address);
+        (void)map_remove(&set->peers, id);
+        stream_close(&peer->stream);
+        loop_event_later(set->loop, EVENT_PEER_CLOSED, 1)->event.id = id;
+        return;
+    }
+    if (!peer->is_blocked && stream_pending(&peer->stream) > set->options->peer_queue_max_bytes) {
+        peer->is_blocked = true;
+        struct loop_later *later = loop_event_later(set->loop, EVENT_PEER_BLOCKED, 1);
+        later->event.id = id;
+        later->event.on = true;
+    }
+}
+
+void peer_set_look(struct peer_set *set)
+{
+    uint64_t *ids = mem_alloc((set->peers.count + 1) * sizeof(*ids));
+    size_t count = 0;
+
+    MAP_FOR (i, &set->peers) {
+        ids[count++] = set->peers.slots[i].key;
+    }
+    for (size_t i = 0; i < count; i++) { /* What one says may close another. */
+        struct peer *peer = map_get(&set->peers, ids[i]);
+        if (peer != NULL) {
+            stream_look(&peer->stream);
+        }
+    }
+    mem_free(ids);
+}
+
+void peer_set_end(struct peer_set *set, uint64_t id)
+{
+    struct peer *peer = map_remove(&set->peers, id);
+    if (peer != NULL) {
+        peer->is_ending = true;
+        list_push_back(&set->ending, &peer->ending_link);
+        set->ending_count++;
+        stream_end(&peer->stream);
+    }
+}
+
+void peer_set_drop(struct peer_set *set, uint64_t id)
+{
+    struct peer *peer = map_remove(&set->peers, id);
+    if (peer != NULL) {
+        stream_close(&peer->stream);
+    }
+}
+
+void peer_set_close(struct peer_set *set)
+{
+    if (set->is_listening) {
+        set->is_listening = false;
+        uv_close((uv_handle_t *)&set->listener, NULL);
+    }
+    while (!list_empty(&set->dials)) {
+        dial_end(CONTAINER_OF(set->dials.next, struct dial, link), "this node stops");
+    }
+    resolver_close(&set->resolver);
+    MAP_FOR (i, &set->peers) {
+        struct peer *peer = set->peers.slots[i].value;
+        stream_close(&peer->stream);
+    }
+}
+
+void peer_set_release(struct peer_set *set)
+{
+    ASSERT(set->open_count == 0);
+    map_release(&set->peers);
+}

@@ -1,0 +1,111 @@
+/* node/io/process.c - what the system says of this process, and what it allows. */
+#include "node/io/process.h"
+
+#include "node/io/blob_files.h"
+#include "node/io/http.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+enum {
+    FILES_OWN = 64,        /* Listeners, the store's log and manifest, name lookups, libraries. */
+    FILES_PEERS_MORE = 16, /* Peer connections that are being closed. */
+    MEMBERS_MORE = 16U,    /* So many may join before files can become scarce. */
+    /* Connections beyond max-clients: subcommands, unauthenticated ones, those being closed. */
+    FILES_CLIENTS_MORE = 64,
+    TABLES_MIN =
+        32, /* The store's open table files: an eighth of the limit, within these bounds. */
+    TABLES_MAX = 512,
+    TABLES_PART = 8,
+};
+
+void process_machine(uint8_t out[16])
+{
+    char text[64] = "";
+    unsigned digits = 0;
+    FILE *file = fopen("/proc/sys/kernel/random/boot_id", "re");
+    memset(out, 0, 16);
+    if (file != NULL) {
+        if (fgets(text, sizeof(text), file) == NULL) {
+            text[0] = '\0';
+        }
+        fclose(file);
+    }
+    for (const char *at = text; *at != '\0' && digits < 32; at++) {
+        const char *digit = strchr("0123456789abcdef", *at);
+        if (digit != NULL) {
+            unsigned value = (unsigned)(digit - &"0123456789abcdef"[0]);
+            out[digits / 2] |= (uint8_t)(digits % 2 == 0 ? value << 4 : value);
+            digits++;
+        }
+    }
+}
+
+static uint64_t resident_bytes(void)
+{
+    unsigned long long size;
+    unsigned long long resident = 0;
+    FILE *file = fopen("/proc/self/statm", "re");
+    if (file != NULL) {
+        if (fscanf(file, "%llu %llu", &size, &resident) != 2) {
+            resident = 0;
+        }
+        fclose(file);
+    }
+    return resident * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+static uint64_t timeval_us(struct timeval time)
+{
+    return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
+}
+
+void process_stats(struct shell_stats *stats)
+{
+    uint64_t pages = (uint64_t)MAX(sysconf(_SC_PHYS_PAGES), 0L);
+    struct rusage usage;
+    getrusage(RUSAGE_SELF, &usage);
+    stats->resident_bytes = resident_bytes();
+    stats->machine_bytes = pages * (uint64_t)sysconf(_SC_PAGESIZE);
+    stats->process_id = (uint32_t)getpid();
+    stats->cpu_user_us = timeval_us(usage.ru_utime);
+    stats->cpu_system_us = timeval_us(usage.ru_stime);
+}
+
+unsigned process_fit_files(struct log *log, struct options *options)
+{
+    rlim_t reserved = FILES_OWN + PIECE_FILES_OPEN + HTTP_FILES_MAX + PEER_STRANGERS_MAX +
+                      FILES_PEERS_MORE + FILES_CLIENTS_MORE +
+                      4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
+    rlim_t needed =
+        MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_PART);
+    struct rlimit limit;
+
+    getrlimit(RLIMIT_NOFILE, &limit);
+    if (limit.rlim_cur < needed) {
+        limit.rlim_cur = MIN(needed, limit.rlim_max);
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+        getrlimit(RLIMIT_NOFILE, &limit);
+    }
+    rlim_t tables = MAX(MIN(limit.rlim_cur / TABLES_PART, (rlim_t)TABLES_MAX), (rlim_t)TABLES_MIN);
+    if (limit.rlim_cur <= reserved + tables) {
+        log_line(log, LOG_ERROR,
+                 "only %llu files may be open, at least %llu are needed: raise ulimit -n",
+                 (unsigned long long)limit.rlim_cur,
+                 (unsigned long long)reserved * TABLES_PART / (TABLES_PART - 1) + 2);
+        return 0;
+    }
+    options->table_files_max = (uint32_t)tables;
+    rlim_t clients_max = limit.rlim_cur - reserved - tables;
+    if (clients_max < options->max_clients) {
+        log_line(log, LOG_WARNING,
+                 "max-clients is lowered from %u to %llu, because only %llu files may be open: "
+                 "raise ulimit -n to %llu",
+                 options->max_clients, (unsigned long long)clients_max,
+                 (unsigned long long)limit.rlim_cur, (unsigned long long)needed);
+        options->max_clients = (uint32_t)clients_max;
+    }
+    return options->max_clients + FILES_CLIENTS_MORE;
+}

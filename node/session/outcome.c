@@ -1,0 +1,216 @@
+#include "node/command/dispatch.h"
+
+#include "base/mutant.h"
+
+/* Helpers of handlers: arguments, operations, and the words for outcomes. */
+
+enum run command_syntax_error(struct invocation *in)
+{
+    reply_error(&in->reply, "ERR syntax error");
+    return RUN_REPLIED;
+}
+
+bool command_i64(struct invocation *in, struct bytes text, int64_t *out)
+{
+    if (!bytes_to_i64(text, out)) {
+        reply_error(&in->reply, "ERR value is not an integer or out of range");
+        return false;
+    }
+    return true;
+}
+
+bool command_timeout(struct invocation *in, struct bytes text, int64_t *ms)
+{
+    if (!bytes_to_i64(text, ms)) {
+        reply_error(&in->reply, "ERR timeout is not an integer or out of range");
+        return false;
+    }
+    if (*ms < 0) {
+        reply_error(&in->reply, "ERR timeout is negative");
+        return false;
+    }
+    return true;
+}
+
+struct bytes command_word(const struct invocation *in, uint32_t index)
+{
+    return index < in->argc ? in->argv[index] : (struct bytes){NULL, 0};
+}
+
+const struct view *clients_view(struct clients *clients)
+{
+    return clients->io.view(clients->io.context);
+}
+
+struct op command_op_on(const struct call *call, enum op_kind kind, struct bytes key)
+{
+    return (struct op){
+        .kind = kind,
+        .one_round = call->terms.one_round,
+        .sloppy = call->terms.sloppy,
+        .r = call->terms.r,
+        .w = call->terms.w,
+        .timeout_ms = call->terms.timeout_ms,
+        .waited_ms = call->terms.waited_ms,
+        .key = key,
+    };
+}
+
+struct op command_op(struct invocation *in, enum op_kind kind)
+{
+    ASSERT(in->keyed);
+    return command_op_on(in->call, kind, in->key);
+}
+
+enum run command_get(struct invocation *in,
+                     void (*on_op)(struct call *, uint32_t, const struct op_result *))
+{
+    struct op op = command_op(in, OP_GET);
+
+    in->call->on_op = on_op;
+    call_start(in->call, 0, &op);
+    return RUN_STARTED;
+}
+
+static void reply_siblings_error(struct reply *reply)
+{
+    reply_error(reply, "ERR too many siblings: this key holds as many concurrent versions as "
+                       "siblings-max allows; read them with RF.GET and write with that context; "
+                       "nothing was written");
+}
+
+/* For somebody who has to find out at night: how many it takes, and how many there are. What is
+ * refused at once is known from closed connections. */
+static void reply_no_quorum(struct reply *reply, const struct op_result *result, bool write)
+{
+    const char *end = write ? "; nothing was applied" : "";
+
+    if (result->waited_ms == 0) {
+        reply_error_printf(reply,
+                           "TRYAGAIN no quorum: slot %u needs %u of its nodes, %u can be reached%s",
+                           result->slot, result->needed, result->got, end);
+    } else if (result->got >= result->needed) {
+        reply_error_printf(reply,
+                           "TRYAGAIN slot %u: enough of its nodes are there, but they or this one "
+                           "have too much to do: not done in %u ms%s",
+                           result->slot, result->waited_ms, end);
+    } else {
+        reply_error_printf(
+            reply, "TRYAGAIN no quorum: slot %u needs %u of its nodes, %u answered in %u ms%s",
+            result->slot, result->needed, result->got, result->waited_ms, end);
+    }
+}
+
+bool command_outcome(struct reply *reply, const struct op_result *result, bool write)
+{
+    switch (result->outcome) {
+    case OUTCOME_DONE:
+        return true;
+    case OUTCOME_NO_QUORUM:
+        reply_no_quorum(reply, result, write);
+        return false;
+    case OUTCOME_UNCERTAIN:
+        if (write && !MUTANT(timeout_means_failed)) {
+            reply_error_printf(reply,
+                               "UNCERTAIN slot %u needs %u of its nodes, %u acknowledged in %u ms; "
+                               "the write may still take effect",
+                               result->slot, result->needed, result->got, result->waited_ms);
+        } else { /* A read changes nothing: asking again is safe. */
+            reply_no_quorum(reply, result, false);
+        }
+        return false;
+    case OUTCOME_BUSY:
+        reply_error(reply, "BUSY too many operations in flight; nothing was applied");
+        return false;
+    case OUTCOME_UNREADABLE:
+        if (result->needed == 0) {
+            reply_error(reply, "TRYAGAIN unreadable: this node cannot get all pieces of the large "
+                               "value now; another may have them");
+            return false;
+        }
+        reply_error_printf(
+            reply, "TRYAGAIN unreadable: slot %u needs %u of its nodes, %u can read its copy",
+            result->slot, result->needed, result->got);
+        return false;
+    case OUTCOME_NO_ROOM:
+        if (result->needed == 0) {
+            reply_error(reply, "MISCONF writes are refused: less than disk-reserve is free on this "
+                               "node; nothing was applied");
+            return false;
+        }
+        reply_error_printf(reply,
+                           write ? "MISCONF writes are refused: slot %u needs %u of its nodes, %u "
+                                   "with free space above disk-reserve; nothing was applied"
+                                 : "MISCONF too few nodes have the newest value, and others no "
+                                   "space for it: slot %u needs %u of its nodes, %u with free "
+                                   "space above disk-reserve",
+                           result->slot, result->needed, result->got);
+        return false;
+    case OUTCOME_TOO_MANY_SIBLINGS:
+        reply_siblings_error(reply);
+        return false;
+    case OUTCOME_SIBLINGS:
+        reply_error(reply, "ERR this key holds several concurrent versions; read them with RF.GET "
+                           "and write one with that context first; nothing was written");
+        return false;
+    case OUTCOME_NOT_INTEGER:
+        reply_error(reply, "ERR value is not an integer or out of range");
+        return false;
+    case OUTCOME_OVERFLOW:
+        reply_error(reply, "ERR increment or decrement would overflow");
+        return false;
+    case OUTCOME_NOT_FLOAT:
+        reply_error(reply, "ERR value is not a valid float");
+        return false;
+    case OUTCOME_NOT_FINITE:
+        reply_error(reply, "ERR increment would produce NaN or Infinity");
+        return false;
+    }
+    return false;
+}
+
+void command_note_write(struct call *call, const struct op_result *result)
+{
+    struct session *session = call->session;
+
+    if (session == NULL) {
+        return;
+    }
+    const struct view *view = clients_view(call->clients);
+    /* While there are fewer members than n, w follows them and not the request. */
+    bool shrunk = view->n < call->clients->options->n;
+    unsigned acks = shrunk || call->terms.w == 0 ? view->w : MIN((unsigned)call->terms.w, view->n);
+    bool done = result->outcome == OUTCOME_DONE;
+    if (done && result->fallbacks > call->fallbacks) {
+        call->fallbacks = result->fallbacks;
+    }
+    unsigned others = acks > call->fallbacks ? acks - 1U - call->fallbacks : 0; /* Owners. */
+    session->wrote = true;
+    session->wrote_done = done;
+    session->acked_others = done ? (uint8_t)others : 0;
+    session->fallbacks = call->fallbacks;
+}
+
+void command_on_written(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    command_note_write(call, result);
+    if (command_outcome(&reply, result, true)) {
+        reply_ok(&reply);
+    }
+    call_finish(call);
+}
+
+void command_on_removed(struct call *call, uint32_t part, const struct op_result *result)
+{
+    struct reply reply = call_reply(call);
+
+    ASSERT(part == 0);
+    command_note_write(call, result);
+    if (command_outcome(&reply, result, true)) {
+        reply_integer(&reply, result->removed);
+    }
+    call_finish(call);
+}

@@ -1,0 +1,325 @@
+#include "node/session/pubsub.h"
+
+#include "base/hash.h"
+#include "node/resp/glob.h"
+#include "node/session/session.h"
+
+#include <string.h>
+
+enum { MESSAGE_SLACK = 256 }; /* Of a message, around channel, pattern and content. */
+
+/* Budgets for patterns, in steps of glob_match. */
+enum {
+    MESSAGE_STEPS = GLOB_STEPS / 2,
+    BURST_STEPS = 4 * GLOB_STEPS,   /* A leaky bucket over all messages: its size, */
+    LEAK_NS_PER_STEP = 4,           /* and its rate. */
+    RESERVE_STEPS_MIN = 128 * 1024, /* What a message may take while the bucket is full. */
+    COPY_BYTES_PER_STEP = 8,
+    VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
+};
+
+void pubsub_init(struct pubsub *pubsub, uint64_t seed)
+{
+    *pubsub = (struct pubsub){.seed = seed};
+    map_init(&pubsub->topics);
+    map_init(&pubsub->subscriptions);
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        list_init(&pubsub->kinds[i]);
+    }
+}
+
+void pubsub_release(struct pubsub *pubsub)
+{
+    ASSERT(pubsub->bytes == 0);
+    ASSERT(pubsub->subscriptions.count == 0);
+    map_release(&pubsub->topics);
+    map_release(&pubsub->subscriptions);
+}
+
+/* ---- Finding ---- */
+
+static uint64_t hash_topic(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
+{
+    return hash_seeded(name, pubsub->seed + (uint64_t)kind);
+}
+
+static struct topic *topic_find(const struct pubsub *pubsub, enum channel_kind kind,
+                                struct bytes name)
+{
+    struct topic *topic = map_get(&pubsub->topics, hash_topic(pubsub, kind, name));
+
+    while (topic != NULL &&
+           (topic->kind != kind || !bytes_equal((struct bytes){topic->name, topic->size}, name))) {
+        topic = topic->next;
+    }
+    return topic;
+}
+
+/* By session and topic: both have a number that nobody chooses. */
+static uint64_t hash_subscription(const struct session *session, const struct topic *topic)
+{
+    return topic->hash ^ session->number * 0x9e3779b97f4a7c15U;
+}
+
+static struct subscription *subscription_find(const struct session *session,
+                                              const struct topic *topic)
+{
+    struct subscription *it =
+        map_get(&session->clients->pubsub.subscriptions, hash_subscription(session, topic));
+
+    while (it != NULL && (it->topic != topic || it->session != session)) {
+        it = it->next;
+    }
+    return it;
+}
+
+uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
+{
+    const struct topic *topic = topic_find(pubsub, kind, name);
+
+    return topic == NULL ? 0 : topic->count;
+}
+
+const struct topic *pubsub_first(const struct session *session, enum channel_kind kind)
+{
+    const struct list *head = &session->subscriptions[kind];
+
+    return list_empty(head) ? NULL
+                            : CONTAINER_OF(head->next, struct subscription, of_session)->topic;
+}
+
+/* ---- Coming and going ---- */
+
+size_t pubsub_cost(struct bytes name)
+{
+    return sizeof(struct topic) + name.size + sizeof(struct subscription);
+}
+
+static struct topic *topic_new(struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
+{
+    struct topic *topic = mem_alloc_zero(1, sizeof(*topic) + name.size);
+
+    topic->kind = kind;
+    topic->hash = hash_topic(pubsub, kind, name);
+    topic->size = name.size;
+    if (name.size > 0) {
+        memcpy(topic->name, name.data, name.size);
+    }
+    list_init(&topic->subscriptions);
+    list_push_back(&pubsub->kinds[kind], &topic->link);
+    topic->next = map_set(&pubsub->topics, topic->hash, topic);
+    pubsub->counts[kind]++;
+    pubsub->bytes += sizeof(*topic) + name.size;
+    return topic;
+}
+
+/* Both chains: whoever is first stands in the map. */
+static void topic_free(struct pubsub *pubsub, struct topic *topic)
+{
+    struct topic *first = map_get(&pubsub->topics, topic->hash);
+
+    ASSERT(topic->count == 0);
+    if (first != topic) {
+        while (first->next != topic) {
+            first = first->next;
+        }
+        first->next = topic->next;
+    } else if (topic->next != NULL) {
+        map_set(&pubsub->topics, topic->hash, topic->next);
+    } else {
+        map_remove(&pubsub->topics, topic->hash);
+    }
+    list_remove(&topic->link);
+    pubsub->counts[topic->kind]--;
+    pubsub->bytes -= sizeof(*topic) + topic->size;
+    mem_free(topic);
+}
+
+void pubsub_join(struct session *session, enum channel_kind kind, struct bytes name)
+{
+    struct pubsub *pubsub = &session->clients->pubsub;
+    struct topic *topic = topic_find(pubsub, kind, name);
+
+    if (topic != NULL && subscription_find(session, topic) != NULL) {
+        return;
+    }
+    if (topic == NULL) {
+        topic = topic_new(pubsub, kind, name);
+    }
+    struct subscription *it = mem_alloc_zero(1, sizeof(*it));
+    it->topic = topic;
+    it->session = session;
+    it->hash = hash_subscription(session, topic);
+    it->next = map_set(&pubsub->subscriptions, it->hash, it);
+    list_push_back(&topic->subscriptions, &it->of_topic);
+    list_push_back(&session->subscriptions[kind], &it->of_session);
+    topic->count++;
+    session->subscriptions_count[kind]++;
+    session->subscriptions_bytes += pubsub_cost(name);
+    pubsub->bytes += sizeof(*it);
+}
+
+static void subscription_free(struct subscription *it)
+{
+    struct pubsub *pubsub = &it->session->clients->pubsub;
+    struct subscription *first = map_get(&pubsub->subscriptions, it->hash);
+    struct topic *topic = it->topic;
+
+    if (first != it) {
+        while (first->next != it) {
+            first = first->next;
+        }
+        first->next = it->next;
+    } else if (it->next != NULL) {
+        map_set(&pubsub->subscriptions, it->hash, it->next);
+    } else {
+        map_remove(&pubsub->subscriptions, it->hash);
+    }
+    list_remove(&it->of_topic);
+    list_remove(&it->of_session);
+    it->session->subscriptions_count[topic->kind]--;
+    it->session->subscriptions_bytes -= pubsub_cost((struct bytes){topic->name, topic->size});
+    pubsub->bytes -= sizeof(*it);
+    mem_free(it);
+    if (--topic->count == 0) {
+        topic_free(pubsub, topic);
+    }
+}
+
+void pubsub_leave(struct session *session, enum channel_kind kind, struct bytes name)
+{
+    struct topic *topic = topic_find(&session->clients->pubsub, kind, name);
+    struct subscription *it = topic == NULL ? NULL : subscription_find(session, topic);
+
+    if (it != NULL) {
+        subscription_free(it);
+    }
+}
+
+void pubsub_leave_all(struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        LIST_FOR_SAFE (item, after, &session->subscriptions[i]) {
+            subscription_free(CONTAINER_OF(item, struct subscription, of_session));
+        }
+    }
+}
+
+/* ---- Messages ---- */
+
+/* One message as its receivers read it. RESP2 and RESP3 differ in the first byte only. */
+struct parcel {
+    struct clients *clients;
+    struct buf buf;
+    struct bytes as[2]; /* RESP2, RESP3; from io.keep, empty until somebody wants it. */
+};
+
+static struct bytes parcel_for(struct parcel *parcel, const struct session *session)
+{
+    const struct clients_io *io = &parcel->clients->io;
+    bool pushes = session->resp >= 3;
+
+    if (parcel->as[pushes].size == 0) {
+        parcel->buf.data[0] = pushes ? '>' : '*';
+        parcel->as[pushes] = io->keep(io->context, buf_bytes(&parcel->buf));
+    }
+    return parcel->as[pushes];
+}
+
+static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
+                           const struct letter *letter)
+{
+    size_t size = letter->message.size;
+    bool matched = topic->kind == CHANNEL_PATTERN;
+    struct parcel parcel = {.clients = clients};
+    struct reply reply = {.buf = &parcel.buf, .resp = 2};
+
+    buf_init(&parcel.buf, topic->size + letter->channel.size + size + MESSAGE_SLACK);
+    reply_array(&reply, matched ? 4 : 3);
+    reply_bulk_text(&reply, matched                        ? "pmessage"
+                            : topic->kind == CHANNEL_SHARD ? "smessage"
+                                                           : "message");
+    if (matched) {
+        reply_bulk(&reply, (struct bytes){topic->name, topic->size});
+    }
+    reply_bulk(&reply, letter->channel);
+    if (letter->share == NULL) {
+        reply_bulk(&reply, letter->message);
+        size = 0;
+    } else {
+        buf_printf(&parcel.buf, "$%zu\r\n", size);
+    }
+    LIST_FOR (item, &topic->subscriptions) {
+        struct session *session = CONTAINER_OF(item, struct subscription, of_topic)->session;
+        if (session_takes(session, parcel.buf.size + size)) {
+            session_publish(session, parcel_for(&parcel, session), letter);
+        }
+    }
+    buf_release(&parcel.buf);
+    clients->pubsub.delivered += topic->count;
+    return topic->count;
+}
+
+/* Each pattern may use what is left of the message's budget, and at least an equal part of a
+ * reserve, so that an expensive pattern does not starve the cheap ones after it. */
+static uint32_t deliver_to_patterns(struct clients *clients, const struct letter *letter)
+{
+    struct pubsub *pubsub = &clients->pubsub;
+    uint32_t receivers = 0;
+
+    uint64_t leaked = (clients->now.ns - pubsub->spent_at_ns) / LEAK_NS_PER_STEP;
+    pubsub->spent_steps -= MIN(pubsub->spent_steps, leaked);
+    pubsub->spent_steps = MIN(pubsub->spent_steps, (uint64_t)BURST_STEPS);
+    pubsub->spent_at_ns = clients->now.ns;
+    uint64_t steps = pubsub->spent_steps + MESSAGE_STEPS <= BURST_STEPS ? MESSAGE_STEPS : 0;
+    uint64_t end = pubsub->spent_steps + steps;
+    uint64_t reserve =
+        MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) / pubsub->counts[CHANNEL_PATTERN];
+    size_t size = letter->channel.size + (letter->share == NULL ? letter->message.size : 0);
+    LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
+        uint64_t budget = granted - MIN(granted, (uint64_t)VISIT_STEPS);
+        uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
+        enum glob_result result =
+            glob_match((struct bytes){topic->name, topic->size}, letter->channel, &budget);
+        if (result == GLOB_MATCH && copy_steps <= budget) {
+            budget -= copy_steps;
+            receivers += deliver_to(clients, topic, letter);
+        } else if (result != GLOB_MISMATCH) {
+            LIST_FOR (link, &topic->subscriptions) {
+                session_evict_subscriber(
+                    CONTAINER_OF(link, struct subscription, of_topic)->session);
+            }
+        }
+        pubsub->spent_steps += granted - budget;
+    }
+    return receivers;
+}
+
+uint32_t pubsub_deliver(struct clients *clients, const struct letter *letter)
+{
+    struct pubsub *pubsub = &clients->pubsub;
+    const struct topic *topic = topic_find(pubsub, letter->kind, letter->channel);
+    uint32_t receivers = 0;
+
+    ASSERT(letter->kind != CHANNEL_PATTERN);
+    if (topic != NULL) {
+        receivers += deliver_to(clients, topic, letter);
+    }
+    if (letter->kind == CHANNEL_NAME && pubsub->counts[CHANNEL_PATTERN] > 0) {
+        receivers += deliver_to_patterns(clients, letter);
+    }
+    return receivers;
+}
+
+uint32_t pubsub_publish(struct clients *clients, struct session *session,
+                        const struct letter *letter)
+{
+    clients->pubsub.published++;
+    uint64_t large = clients->io.publish(clients->io.context, letter);
+    if (session != NULL && large != 0) {
+        session->published = large;
+    }
+    return pubsub_deliver(clients, letter);
+}

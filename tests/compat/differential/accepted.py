@@ -1,0 +1,151 @@
+#!/usr/bin/python3 -B
+"""What may differ from Redis: the lines of accepted.txt, which PROTOCOL.md shows as a table.
+
+    accepted.py [--write]      does it? --write: it shall
+
+A line is `COMMAND, COMMAND [... WORD] | HOW | REASON`. HOW is one of
+
+    not sent      the tester leaves this command out
+    alone         sent on connections of their own only: see alone.py
+    says TEXT     where Redis does something else, we answer TEXT (`*`: anything)
+    any order     the same elements
+    other prose   the same elements, apart from fields for people, such as "summary"
+    within N      numbers that are at most N apart
+    same type     both replies are errors, or both are of one type
+"""
+
+import fnmatch
+import os
+import re
+import sys
+
+from resp import parse, split
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+PATH = os.path.join(HERE, "accepted.txt")
+PAGE = os.path.join(HERE, "..", "..", "..", "PROTOCOL.md")
+PROSE = (b"summary", b"complexity", b"history", b"doc_flags", b"deprecated_since", b"replaced_by", b"notes")
+HEAD = "| command | what may differ | why |\n| --- | --- | --- |\n"
+
+
+def in_order(value):
+    """The same for every order in which elements came, at any depth."""
+    if isinstance(value, tuple):
+        return (value[0], in_order(value[1]))
+    return sorted(map(in_order, value), key=repr) if isinstance(value, list) else value
+
+
+def without_prose(value):
+    """A parsed reply without the fields in PROSE, at any depth."""
+    kind, items = value
+    if not isinstance(items, list):
+        return value
+    names = [i for i in range(0, len(items), 2) if items[i][0] == b"$" and items[i][1] in PROSE]
+    return kind, [without_prose(item) for i, item in enumerate(items) if i - i % 2 not in names]
+
+
+def all_in_order(data):
+    """The same for a reply and the pushes beside it."""
+    return sorted((in_order(parse(one)[0]) for one in split(data)), key=repr)
+
+
+class Line:
+    """One accepted difference."""
+
+    def __init__(self, text):
+        self.command, self.how, self.reason = (part.strip() for part in text.split(" | ", 2))
+        name, _, self.word = self.command.partition(" ... ")
+        self.names = {one.strip().lower().replace(" ", "|") for one in name.split(",")}
+        self.word = self.word.encode()
+        self.says = re.compile(fnmatch.translate(self.how[5:]).encode(), re.DOTALL) \
+            if self.how.startswith("says ") else None
+        self.within = int(self.how[7:]) if self.how.startswith("within ") else None
+        if not (self.says or self.within or self.how in ("not sent", "alone", "any order", "other prose", "same type")):
+            raise ValueError(f"accepted.txt: what is '{self.how}'?")
+        self.used = 0
+
+    def is_sent(self):
+        """Among commands that are sent in batches."""
+        return self.how not in ("not sent", "alone")
+
+    def is_about(self, name, words):
+        return self.names & {name, "*"} and (not self.word or self.word in (w.upper() for w in words))
+
+    def accepts(self, theirs, ours):
+        """Whether these replies, in bytes, may stand beside each other."""
+        if self.says:
+            return self.says.match(ours.rstrip(b"\r\n")) is not None
+        if self.how == "same type":
+            return theirs[:1] == ours[:1] != b"-"
+        (their_type, their), (our_type, our) = parse(theirs)[0], parse(ours)[0]
+        if their_type != our_type:
+            return False
+        if self.within:
+            return their_type == b":" and abs(int(their) - int(our)) <= self.within \
+                and (int(their) < 0) == (int(our) < 0)
+        if self.how == "other prose":
+            return in_order(without_prose((our_type, our))) == in_order(without_prose((their_type, their)))
+        return self.how == "any order" and all_in_order(ours) == all_in_order(theirs)
+
+
+def read(path=PATH):
+    with open(path, encoding="utf-8") as file:
+        return [Line(text) for text in file if text.strip() and text[0] != "#"]
+
+
+class Accepted:
+    """The lines by the command they are about."""
+
+    def __init__(self, lines):
+        self.lines = lines
+        self.by_name = {}
+
+    def about(self, name):
+        if name not in self.by_name:
+            self.by_name[name] = [line for line in self.lines if line.names & {name, "*"}]
+        return self.by_name[name]
+
+    def sends(self, name, alone=False):
+        """Whether a command is sent: in a batch, or on a connection of its own."""
+        lines = self.about(name) + self.about(name.split("|")[0])
+        return all(line.is_sent() or alone and line.how == "alone" for line in lines)
+
+    def may_be_refused(self, name, words):
+        """Whether Redis may do what we answer with words: the two hold different data then."""
+        return any(line.says and "*" not in line.names and line.is_about(name, words)
+                   for line in self.about(name))
+
+    def find(self, name, words, theirs, ours):
+        """The line that accepts this difference, or None."""
+        for line in self.about(name):
+            if line.is_about(name, words) and line.accepts(theirs, ours):
+                line.used += 1
+                return line
+        return None
+
+
+def table(lines):
+    """The lines as PROTOCOL.md has them."""
+    def cell(line):
+        return f"answers `{line.how[5:]}`" if line.says else line.how
+    return HEAD + "".join(f"| `{line.command}` | {cell(line)} | {line.reason} |\n"
+                          for line in lines if line.is_sent())
+
+
+def main():
+    with open(PAGE, encoding="utf-8") as file:
+        page = file.read()
+    before, head, rest = page.partition(HEAD)
+    _, blank, after = rest.partition("\n\n")
+    fresh = before + table(read()) + blank[1:] + after
+    if "--write" in sys.argv:
+        with open(PAGE, "w", encoding="utf-8") as file:
+            file.write(fresh)
+    elif not head or fresh != page:
+        print("PROTOCOL.md does not show what accepted.txt has: tests/compat/differential/accepted.py --write")
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

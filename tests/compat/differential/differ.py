@@ -1,0 +1,437 @@
+#!/usr/bin/python3 -B
+"""Random commands to redis-server and to Ringfort: every reply must be the same, byte for byte.
+
+differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode one|three|spread|alone|face]: on one node,
+on three through one of them, with each command sent to another node, what is not about data, and the cluster face beside a
+Redis Cluster of one. What differs and is not in accepted.txt is made small and printed as a few commands; the exit status
+is 1 then.
+"""
+
+import argparse
+import json
+import os
+import random
+import select
+import socket
+import sys
+import tempfile
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
+
+import alone  # pylint: disable=wrong-import-position
+from accepted import Accepted, read  # pylint: disable=wrong-import-position
+from cluster import (Cluster, Failed, check, count, main, run,  # pylint: disable=wrong-import-position
+                     start_redis, stop, wait_until)
+from grammar import KEYS, VALUES, Grammar, as_sent  # pylint: disable=wrong-import-position
+from resp import encode, quoted, split  # pylint: disable=wrong-import-position
+
+LANES = 16            # Databases, each with connections of its own: nobody waits for one reply.
+BATCH_MAX = 500       # Commands of one pipeline.
+REFUSED = 0.1         # Of what Redis does and we refuse: it ends a pipeline.
+LIFE = 4000           # Commands until a lane begins anew with an empty database.
+TOLD = 100000         # Commands between two words about how far it is.
+DIFFERENCES_MAX = 15  # Then the run ends.
+ENOUGH = 20000        # Commands after which each has been there.
+ANSWER_S = 300        # So long a reply may take, also where the machine stands still meanwhile.
+STILL_S = 5           # The tester has not run for as long: nor have the servers, and time has passed for them.
+SHOWN_MAX = 40        # Of the commands that lead to a difference.
+REPLAYS_MAX = 400     # To make one difference small.
+# Commands of these groups come often; of the others now and then.
+OF_DATA = {"string", "generic", "bitmap", "hash", "set", "sorted-set", "list", "hyperloglog", "geo", "stream"}
+# They ask every partition, and hold up what follows: they come as seldom as what is not about data.
+WALKS = {"keys", "scan", "randomkey"}
+# A busy machine is no difference; and KEYS asks every partition.
+OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32}
+IN_MEMORY = "/dev/shm"
+ALONE_MOST = 100000   # Of the commands of TALKS, in a run of all modes: connections of their own take time.
+MODES = {"one": 1, "three": 3, "spread": 3, "alone": 1, "face": 1}
+TALKS = {"alone", "face"}  # See alone.py.
+
+
+BEGUN = b"$5\r\nbegun\r\n"
+
+
+class Side:
+    """The connections of one lane to one server, or to the nodes of one cluster."""
+
+    def __init__(self, ports, database, protocol, lies=False):
+        self.sockets = [socket.create_connection(("127.0.0.1", port), ANSWER_S) for port in ports]
+        self.lies = lies
+        self.fresh = set(self.sockets)
+        for one in self.sockets:
+            one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            first = [[b"FLUSHDB"]] if one is self.sockets[1 % len(ports)] else []  # The next commands go there.
+            one.sendall(b"".join(map(encode, [[b"HELLO", b"%d" % protocol], [b"SELECT", b"%d" % database], *first,
+                                              [b"PING", b"begun"]])))
+        self.turn = 0
+        self.marks = 0
+        self.mark = self.part = self.reply = b""  # What ends the part that is awaited; empty: nothing is.
+        self.rest = []
+
+    def send(self, commands):
+        """Send commands: all at once to a server, or each to another node when the last has answered."""
+        if self.lies:  # The alarm of this tester: see --alarm.
+            commands = [data.replace(b"$6\r\nSTRLEN\r\n", b"$6\r\nEXISTS\r\n") for data in commands]
+        self.rest = commands[::-1] if len(self.sockets) > 1 else [b"".join(commands)]
+        self.reply = b""
+        self.send_next()
+
+    def send_next(self):
+        """A PING ends the replies."""
+        self.turn = (self.turn + 1) % len(self.sockets)
+        self.marks += 1
+        mark = b"the end of part %d" % self.marks
+        self.mark = b"$%d\r\n%s\r\n" % (len(mark), mark)
+        self.part = b""
+        self.sockets[self.turn].sendall(self.rest.pop() + encode([b"PING", mark]))
+
+    def take(self):
+        """Wait for some bytes."""
+        data = self.sockets[self.turn].recv(1 << 18)
+        self.part += data or b"-the connection was closed\r\n" + self.mark
+        if self.part.endswith(self.mark):
+            if self.sockets[self.turn] in self.fresh:
+                self.fresh.remove(self.sockets[self.turn])
+                self.part = self.part.partition(BEGUN)[2]
+            self.reply += self.part[:-len(self.mark)]
+            self.mark = b""
+            if self.rest and data:
+                self.send_next()
+
+    def receive(self):
+        """All that the last send is answered with."""
+        while self.mark:
+            self.take()
+        return self.reply
+
+    def close(self):
+        for one in self.sockets:
+            one.close()
+
+
+class Difference:
+    """Two replies to the last of some commands."""
+
+    def __init__(self, command, theirs, ours):
+        self.command, self.theirs, self.ours = command, theirs, ours
+
+    def kind(self):
+        """Differences of one kind are reported once."""
+        return self.command[0], self.theirs[:12].rstrip(b"0123456789\r\n"), self.ours[:12].rstrip(b"0123456789\r\n")
+
+
+class Lane:
+    """One database of both servers, and what was done there since it was empty."""
+
+    def __init__(self, world, database):
+        self.world, self.database = world, database
+        self.sides = []
+        self.batch, self.history = [], []
+        self.batches = 0
+        self.void = False
+        self.begin(2)
+
+    def draw(self):
+        """Its next batch, which is the same for a seed however fast the other lanes are."""
+        self.batches += 1
+        random.seed((self.world.seed * LANES + self.database) * 10**9 + self.batches)
+        return self.world.draw()
+
+    def begin(self, protocol=None):
+        """New connections, now and then of the other protocol, and an empty database."""
+        protocol = protocol or random.choice([2, 3])
+        for side in self.sides:
+            side.close()
+        self.sides = [Side(ports, self.database, protocol, lies)
+                      for ports, lies in ((self.world.theirs, False), (self.world.ours, self.world.lies))]
+        for side in self.sides:
+            for one in side.sockets:
+                self.world.poll.register(one, select.EPOLLIN)  # Until it is closed.
+                self.world.waiting[one.fileno()] = self, side
+        self.protocol = protocol
+        self.history = []
+        self.void = False
+
+    def send(self, batch):
+        """A batch: commands as (name, words, bytes)."""
+        self.batch = batch
+        for side in self.sides:
+            side.send([command[2] for command in batch])
+
+    def receive(self):
+        """Compare the replies to what was sent. Return the first difference that nothing accepts."""
+        theirs, ours = (side.receive() for side in self.sides)
+        if self.void:
+            return None
+        if self.world.not_done:
+            self.world.note_done(self.batch, theirs)
+        if theirs == ours:
+            self.history += self.batch
+            return None
+        pairs = list(zip(split(theirs), split(ours)))
+        for i, (name, words, _) in enumerate(self.batch):
+            if i >= len(pairs):
+                return Difference(self.batch[i], theirs[-100:], ours[-100:])
+            if pairs[i][0] == pairs[i][1]:
+                continue
+            line = self.world.accepted.find(name, words, *pairs[i])
+            if line is None:
+                self.history += self.batch[:i + 1]
+                return Difference(self.batch[i], *pairs[i])
+            if line.says:
+                self.history += self.batch[:i]
+                return self.level(self.batch[i:])
+        self.history += self.batch
+        return None
+
+    def level(self, rest):
+        """Redis did what we refused: delete all that the rest of the batch may have touched."""
+        keys = sorted({word for _, words, _ in rest for word in words[1:]})
+        words = [b"DEL"] + (keys or [b"x"])
+        both = [("del", words, encode(words))]
+        for side in self.sides:
+            side.send([both[0][2]])
+        for side in self.sides:
+            side.receive()
+        self.history += both
+        return None
+
+    def ask(self, batch):
+        self.send(batch)
+        return self.receive()
+
+
+class World:
+    """A redis-server, a cluster, and what they are asked."""
+
+    def __init__(self, given, accepted, redis, cluster):
+        self.theirs = [redis]
+        self.ours = [node.port for node in cluster][:None if given.mode == "spread" else 1]
+        if given.mode == "face":
+            self.ours = [cluster[0].cluster_port]
+        self.accepted = accepted
+        self.seed = given.seed
+        self.lies = given.alarm
+        self.spread = given.mode == "spread"
+        self.mode = given.mode
+        self.only = given.only
+        self.poll = select.epoll()
+        self.waiting = {}  # Whose answer comes through which socket.
+        self.grammar = self.read_grammar(redis)
+        # No reply yet but errors.
+        self.not_done = {name for name in self.grammar.names if self.group[name] in OF_DATA}
+
+    def read_grammar(self, redis):
+        def ask(port, *words):
+            return json.loads(run(["redis-cli", "-p", str(port), "--json", *words]))
+        docs = ask(redis, "command", "docs")
+        known = set(ask(self.ours[0], "command", "list"))
+        weights, inner = {}, {}
+        self.group = {}
+        for name, doc in docs.items():
+            if name not in known:
+                continue
+            each = doc.get("subcommands", {name: doc})
+            docs = {**docs, **each}
+            for part in each:
+                if part in known:
+                    inner[part] = 1
+                if self.only and part not in self.only:
+                    continue
+                if self.accepted.sends(part, self.mode in TALKS) and not (self.spread and doc["group"] == "connection"):
+                    self.group[part] = doc["group"]
+                    often = (doc["group"] in OF_DATA and part not in WALKS) != (self.mode == "alone")
+                    weights[part] = (1 if often else 0.1) / len(each) ** 0.5
+        found = dumps(redis)
+        return Grammar(docs, weights, found, Grammar(docs, inner, found))
+
+    def is_of_data(self, name):
+        return self.group[name] in OF_DATA
+
+    def note_done(self, batch, replies):
+        for (name, _, _), reply in zip(batch, split(replies)):
+            if reply[:1] != b"-":
+                self.not_done.discard(name)
+
+    def draw(self):
+        """A batch of commands; none follows one that may leave the two servers different."""
+        batch = []
+        size = random.randint(1, BATCH_MAX)
+        while len(batch) < size:
+            name, words = self.grammar.draw()
+            refused = self.accepted.may_be_refused(name, words)
+            if refused and random.random() > REFUSED:
+                continue
+            batch.append((name, words, as_sent(words)))
+            if refused:
+                break
+        return batch
+
+
+def dumps(redis):
+    """Some values as DUMP writes them, and what is none."""
+    with socket.create_connection(("127.0.0.1", redis), 60) as one:
+        out = [b"", b"damaged"]
+        for value in VALUES:
+            one.sendall(encode([b"SET", b"dump", value]) + encode([b"DUMP", b"dump"]))
+            data = b""
+            while len(data) < 5 or not data.endswith(b"\r\n") or len(split(data)) < 2:
+                data += one.recv(1 << 16)
+            out.append(split(data)[1].split(b"\r\n", 1)[1][:-2])
+        return out
+
+
+def shrunk(lane, commands, difference):
+    """The fewest of these commands that end in this kind of difference."""
+    replays = 0
+
+    def still(some):
+        nonlocal replays
+        replays += 1
+        lane.begin(lane.protocol)
+        for command in some:
+            found = lane.ask([command])
+            if found is not None:
+                return found if found.kind() == difference.kind() else None
+        return None
+    if still(commands) is None:
+        print("--- One command at a time there is no difference; these were sent at once, after others:")
+        return commands[-BATCH_MAX:], difference
+    last = commands[-1]
+    near = [c for c in commands[:-1] if set(c[1][1:]) & set(last[1][1:])] + [last]
+    if still(near) is not None:
+        commands = near
+    size = len(commands) // 2
+    while size > 0 and replays < REPLAYS_MAX:
+        at = 0
+        while at < len(commands) - 1:
+            fewer = commands[:at] + commands[at + size:]
+            if fewer and fewer[-1] is last and still(fewer) is not None:
+                commands = fewer
+            else:
+                at += size
+        size //= 2
+    return commands, still(commands) or difference
+
+
+def show(lane, difference):
+    commands, difference = shrunk(lane, list(lane.history), difference)
+    print(f"--- RESP{lane.protocol}, after FLUSHDB:")
+    if len(commands) > SHOWN_MAX:
+        print(f"  (... {len(commands) - SHOWN_MAX} more)")
+    for _, words, _ in commands[-SHOWN_MAX:]:
+        text = " ".join(map(quoted, words))
+        print("  " + (text if len(text) < 400 else text[:400] + "..."))
+    print(f"  redis: {difference.theirs[:300]!r}\n  ours:  {difference.ours[:300]!r}", flush=True)
+    return commands
+
+
+def compare(world, commands, seconds):
+    """Send that many commands, or as many as that time allows. Return (how many were compared, the differences,
+    made small)."""
+    lanes = [Lane(world, database) for database in range(LANES)]
+    done, seen, found = 0, set(), []
+    end = time.monotonic() + seconds
+    told = void = 0
+    for lane in lanes:
+        lane.send(lane.draw())
+    seen_at = time.monotonic()
+    while done < commands and len(found) < DIFFERENCES_MAX and time.monotonic() < end:
+        if done >= told + TOLD:
+            told = done
+            print(f"  {done} commands, {len(found)} differences", flush=True)
+        ready = answered(world)
+        if time.monotonic() - seen_at > STILL_S:  # Nodes may have given up waiting for each other.
+            for lane in lanes:
+                lane.void = True
+        seen_at = time.monotonic()
+        for lane in ready:
+            difference = lane.receive()
+            if lane.void:
+                void += len(lane.batch)
+            else:
+                done += len(lane.batch)
+            if difference is not None and difference.kind() not in seen:
+                seen.add(difference.kind())
+                found.append(show(lane, difference))
+                seen_at = time.monotonic()
+            if lane.void or difference is not None or len(lane.history) >= LIFE:
+                lane.begin()
+            lane.send(lane.draw())
+    if void > 0:
+        print(f"  {void} more were on their way while this machine stood still, and do not count", flush=True)
+    return done, found
+
+
+def answered(world):
+    """Wait until both servers have answered a lane, and return such lanes: none waits for another."""
+    lanes = []
+    for number, _ in world.poll.poll(1):
+        lane, side = world.waiting[number]
+        if side.mark:
+            side.take()
+            if not any(each.mark for each in lane.sides):
+                lanes.append(lane)
+    return lanes
+
+
+def body():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("ringfort", type=os.path.abspath)
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
+    parser.add_argument("--commands", type=int, default=100000)
+    parser.add_argument("--seconds", type=float, default=float("inf"), help="at most, in each mode")
+    parser.add_argument("--mode", choices=MODES)
+    parser.add_argument("--only", nargs="+", help="these commands alone, as in: del mset object|freq")
+    parser.add_argument("--alarm", action="store_true", help="one command lies: it must be found")
+    given = parser.parse_args()
+    failed = total = 0
+    everything = given.mode is None and given.only is None
+    accepted = Accepted(read())
+    if os.access(IN_MEMORY, os.W_OK):
+        tempfile.tempdir = IN_MEMORY
+    for mode in [given.mode] if given.mode else MODES:
+        given.mode = mode
+        commands = min(given.commands // len(TALKS), ALONE_MOST) if everything and mode in TALKS else given.commands
+        random.seed(given.seed)
+        with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
+                Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
+            face = ["--cluster-enabled", "yes"] if mode == "face" else []
+            process, port = start_redis(directory, "--rdbcompression", "no", *face)
+            try:
+                if face:
+                    run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
+                    wait_until(lambda: "cluster_state:ok" in run(["redis-cli", "-p", str(port), "cluster", "info"]),
+                               "the Redis Cluster serves")
+                begin = time.monotonic()
+                world = World(given, accepted, port, cluster)
+                how = alone.compare if mode in TALKS else compare
+                done, found = how(world, commands, given.seconds)
+            finally:
+                stop(process)
+        failed += len(found)
+        total += done
+        print(f"{mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
+              f"--seed {given.seed} --commands {commands} --mode {mode}", flush=True)
+        count("commands_compared_with_redis", done)
+        check(done < ENOUGH or mode in TALKS or not world.not_done,
+              f"each command has worked at least once in Redis, but not {sorted(world.not_done)}")
+    if everything:
+        print(f"{total:,} random commands, {failed} differences from redis-server; --seed {given.seed} "
+              f"--commands {given.commands}", flush=True)
+    if given.alarm:
+        check(any(len(commands) == (1 if mode in TALKS else 2) for commands in found),
+              "the lie was found and made small")
+    elif failed:
+        raise Failed(f"{failed} differences from redis-server")
+    elif everything and given.commands >= 10 * ENOUGH:
+        unused = [line.command for line in accepted.lines if not line.used and line.is_sent()
+                  and any(accepted.sends(name) for name in line.names)]
+        if unused:  # Some are rare: no failure by chance.
+            print(f"not met in this run, perhaps gone from accepted.txt soon: {unused}")
+
+
+if __name__ == "__main__":
+    main(body)

@@ -1,0 +1,171 @@
+#!/usr/bin/python3 -B
+"""Redis's own test suite against Ringfort, as the README of its tests says for external servers.
+
+suite.py RINGFORT DIRECTORY [--again] [--cluster-mode] [UNIT ...]
+
+The suite comes with Redis's source from Debian, into DIRECTORY; a cluster of three nodes is started for it. Units
+that start servers of their own, as those about passwords and users, get a node of one each time (server.py).
+What is not run, and why, is in skipped.txt. --again runs that too, and names each test that passes by now.
+--cluster-mode runs the suite as for a Redis Cluster, on the cluster face of a single node: its tests expect that
+one node has all slots.
+The exit status is 1 when a test fails that is not on the list.
+"""
+
+import argparse
+import collections
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tarfile
+import tempfile
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
+
+from cluster import Cluster, Failed, check, main, run  # pylint: disable=wrong-import-position
+
+VERSION = "7.0.15"  # Whose tests skipped.txt names, and whose replies ours are.
+SKIPPED = os.path.join(HERE, "skipped.txt")
+UNIT_S = 900
+KINDS = ("unit/", "integration/redis-")  # What an external server can be asked: the others start servers.
+# A busy machine is no failure, and the suite begins each test with DEBUG LOG.
+OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os"}
+# These start servers of their own: server.py makes Ringfort one.
+OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
+# Waits for ever for a second line where FUNCTION LOAD is refused: for redis-server, too, when its ACL refuses that.
+ENDLESS = "Script return recursive object"
+RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
+
+
+# --- the source -----------------------------------------------------------------------------------
+
+
+def apt(directory, *words):
+    """apt-get with a list of its own: the machine's are neither read from nor changed."""
+    own = [f"Dir::Etc::SourceList={directory}/sources.list", "Dir::Etc::SourceParts=/dev/null",
+           f"Dir::State::Lists={directory}/lists", f"Dir::Cache={directory}/cache"]
+    return run(["apt-get", "-q", *[word for option in own for word in ("-o", option)], *words], 600,
+               cwd=directory)
+
+
+def fetch(directory):
+    """Redis's source, unpacked; from Debian's mirror that this machine uses. Return its directory."""
+    source = os.path.join(directory, f"redis-{VERSION}")
+    if os.path.isdir(source):
+        return source
+    mirrors = run(["apt-get", "indextargets", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT)",
+                   "Created-By: Packages", "Component: main", "Release: bookworm"]).split("\n")
+    mirror = next(iter(filter(None, mirrors)), "http://deb.debian.org/debian bookworm main")
+    for name in ("lists/partial", "cache/archives/partial"):
+        os.makedirs(os.path.join(directory, name), exist_ok=True)
+    with open(os.path.join(directory, "sources.list"), "w", encoding="utf-8") as file:
+        file.write(f"deb-src {mirror}\n")
+    apt(directory, "update")
+    apt(directory, "source", "--download-only", "redis")
+    archive = os.path.join(directory, f"redis_{VERSION}.orig.tar.gz")
+    check(os.path.exists(archive), f"Debian has another Redis than {VERSION}: see {directory}")
+    with tempfile.TemporaryDirectory(dir=directory) as fresh:
+        with tarfile.open(archive) as packed:
+            packed.extractall(fresh)
+        os.rename(os.path.join(fresh, os.listdir(fresh)[0]), source)
+    for name in ("redis-cli", "redis-benchmark"):  # It calls them where they would be built.
+        os.symlink(shutil.which(name), os.path.join(source, "src", name))
+    return source
+
+
+# --- what is not run ------------------------------------------------------------------------------
+
+
+def read_skipped():
+    """The names of tests and units that are not run."""
+    with open(SKIPPED, encoding="utf-8") as file:
+        return {line for line in map(str.rstrip, file) if line and line[0] != "#"}
+
+
+# --- one unit -------------------------------------------------------------------------------------
+
+
+def run_unit(source, port, unit, *more):
+    """Run a unit. Return [result, name, words] for each of its tests."""
+    where = ["--clients", "1"] if unit in OWN else ["--host", "127.0.0.1", "--port", str(port)]
+    # --durable: a test that ends in an error is a failure like others, and the next one follows.
+    # --skipfile, among `more`, forgets every --skiptest before it.
+    command = ["./runtest", *where, "--durable", "--dont-clean", "--single", unit, *more, "--skiptest", ENDLESS]
+    try:
+        said = run(command, UNIT_S, check_status=False, cwd=source)
+    except subprocess.TimeoutExpired as expired:
+        said = (expired.output or b"").decode(errors="replace") + f"\n[exception]: no end after {UNIT_S} s\n"
+    said = re.sub(r"\x1b\[[0-9;]*m", "", said).partition("\n                   The End\n")[0]
+    results = []
+    for line in said.split("\n"):
+        found = RESULT.fullmatch(line)
+        if found:
+            name = re.sub(r" \(\d+ ms\)$| in tests/\S+\.tcl$", "", found[2])
+            results.append([found[1], name, ""])
+        elif results and results[-1][0] in ("err", "exception") and not line.startswith("["):
+            results[-1][2] += f"    {line}\n"
+    return results
+
+
+def report(unit, results, skipped):
+    """Print what became of a unit's tests. Return the names of those that failed and should not."""
+    found = collections.Counter(result for result, _, _ in results)
+    failed = [name for result, name, _ in results
+              if result in ("err", "exception") and name not in skipped and unit not in skipped]
+    if found["ok"] + found["skip"] + len(failed) > 0:
+        print(f"{unit}: {found['ok']} passed, {found['skip']} skipped, {len(failed)} failed", flush=True)
+    for result, name, words in results:
+        if result == "ok" and name in skipped:
+            print(f"  passes, though it is in skipped.txt: {name}", flush=True)
+        elif name in failed:
+            print(f"  FAILED: {name}\n{words}", flush=True)
+    return [f"{unit}: {name}" for name in failed]
+
+
+def run_suite():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("ringfort", type=os.path.abspath)
+    parser.add_argument("directory", type=os.path.abspath)
+    parser.add_argument("--again", action="store_true")
+    parser.add_argument("--cluster-mode", action="store_true")
+    parser.add_argument("units", nargs="*")
+    given = parser.parse_intermixed_args()  # --again may stand before units.
+    os.makedirs(given.directory, exist_ok=True)
+    source = fetch(given.directory)
+    skipped = read_skipped()
+    known = [name for name in run(["./runtest", "--list-tests"], cwd=source).split()
+             if name.startswith(KINDS)]
+    units = [name if name.startswith(KINDS) else f"unit/{name}" for name in given.units]
+    for unit in set(units) - set(known):
+        raise Failed(f"Redis's suite has no {unit}; it has {' '.join(known)}")
+    whole = 0
+    totals = collections.Counter()
+    failed = []
+    mode = ["--cluster-mode", "--singledb"] if given.cluster_mode else []
+    os.environ["RINGFORT"] = given.ringfort
+    server = os.path.join(source, "src", "redis-server")
+    if os.path.lexists(server):
+        os.unlink(server)
+    os.symlink(os.path.join(HERE, "server.py"), server)
+    with Cluster(given.ringfort, 1 if mode else 3, OPTIONS) as cluster:
+        port = cluster[0].cluster_port if mode else cluster[0].port
+        for unit in units or known:
+            if unit in OWN and mode:
+                continue
+            if unit in skipped and not units and not given.again:
+                whole += 1
+                continue
+            more = [] if given.again else ["--skipfile", SKIPPED]
+            results = run_unit(source, port, unit, *mode, *more)
+            totals.update(result for result, _, _ in results)
+            failed += report(unit, results, skipped)
+    print(f"\nnot for external servers: {totals['ignore']} tests; units that are skipped as a whole: {whole}")
+    print("".join(f"FAILED {name}\n" for name in failed), end="")
+    print(f"{totals['ok']} passed, {totals['skip']} skipped, {len(failed)} failed")
+    sys.exit(0 if totals["ok"] > 0 and not failed else 1)
+
+
+if __name__ == "__main__":
+    main(run_suite)

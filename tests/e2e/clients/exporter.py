@@ -1,0 +1,35 @@
+"""Debian's prometheus-redis-exporter, unmodified, beside one server."""
+
+import os
+import sys
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import reserve_ports, spawn, stop, wait_until
+
+
+class Exporter:
+    """A running exporter; a context manager that ends it."""
+
+    def __init__(self, directory, port):
+        self.web = reserve_ports()
+        self.process = spawn(["prometheus-redis-exporter", "-web.listen-address", f"127.0.0.1:{self.web}",
+                              "-redis.addr", f"redis://127.0.0.1:{port}", "-export-client-list",
+                              "-include-config-metrics", "-include-system-metrics", "-redis-only-metrics"],
+                             os.path.join(directory, "exporter.log"))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        stop(self.process)
+
+    def scrape(self):
+        """What it says now, as text."""
+        def ask():
+            try:
+                with urllib.request.urlopen(f"http://127.0.0.1:{self.web}/metrics", timeout=20) as answer:
+                    return answer.read().decode()
+            except OSError:
+                return None
+        return wait_until(ask, "the exporter answers")

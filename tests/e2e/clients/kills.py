@@ -1,0 +1,128 @@
+#!/usr/bin/python3 -B
+"""Nodes are killed one after the other under clients in cluster mode: kills.py RINGFORT NPM_DIR [--rounds N] [--redis]
+[--orderly].
+
+What the clients lose is counted by kind: see kills_client.mjs. With --redis the same is done to a Redis Cluster of
+three masters with a replica each: what is lost there, too, is the client's doing. --orderly: SIGTERM instead.
+"""
+
+import argparse
+import os
+import random
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import END_WITH_PARENT, Cluster, Connection, main, run, spawn, start_redis, stop, wait_until
+from npm_client import converse, prepare
+
+OPTIONS = ["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"]
+MASTERS = 3
+
+
+def masters_seen(port):
+    """The ports that a cluster client would be sent to, or nothing."""
+    try:
+        with Connection(port) as connection:
+            slots = connection.call("CLUSTER", "SLOTS")
+            return sorted({entry[2][1] for entry in slots}) if isinstance(slots, list) else []
+    except OSError:
+        return []
+
+
+class Ours:
+    """A cluster of three nodes: each is killed in turn, as soon as the last one is back."""
+
+    def __init__(self, cluster, orderly):
+        self.cluster, self.orderly = cluster, orderly
+        self.ports = [node.cluster_port for node in cluster]
+        self.turn = -1
+
+    def kill(self):
+        self.turn = (self.turn + 1) % len(self.ports)
+        node = self.cluster[self.turn]
+        (node.terminate if self.orderly else node.kill)()
+
+    def start(self):
+        self.cluster[self.turn].start()
+        self.cluster.wait_all_live()
+
+
+class Redis:
+    """A Redis Cluster: one of its masters is killed, and comes back as a replica."""
+
+    def __init__(self, directory, orderly):
+        self.directory, self.orderly = directory, orderly
+        self.processes = {}
+        for i in range(2 * MASTERS):
+            process, port = start_redis(os.path.join(directory, str(i)), *OPTIONS)
+            self.processes[port] = process
+        self.ports = sorted(self.processes)
+        run(["redis-cli", "--cluster", "create", *[f"127.0.0.1:{port}" for port in self.ports],
+             "--cluster-replicas", "1", "--cluster-yes"])
+        self.killed = None
+        self.wait_whole()
+
+    def wait_whole(self):
+        """Until all agree on the masters, and each of these has a replica that follows it."""
+        def whole():
+            masters = [masters_seen(port) for port in self.ports]
+            return len(masters[0]) == MASTERS and all(each == masters[0] for each in masters) \
+                and all(followers(port) == 1 for port in masters[0])
+        wait_until(whole, "the Redis Cluster is whole", 60)
+
+    def kill(self):
+        self.killed = random.choice(masters_seen(self.ports[0]))
+        process = self.processes[self.killed]
+        (process.terminate if self.orderly else process.kill)()
+        process.wait()
+
+    def start(self):
+        command = self.processes[self.killed].args[len(END_WITH_PARENT):]
+        self.processes[self.killed] = spawn(command, os.path.join(self.directory, "again.log"))
+        self.wait_whole()
+
+    def stop(self):
+        for process in self.processes.values():
+            stop(process)
+
+
+def followers(port):
+    try:
+        with Connection(port) as connection:
+            return int(connection.info("replication").get("connected_slaves", 0))
+    except OSError:
+        return 0
+
+
+def kill_under_clients(servers, given):
+    command = prepare(given.directory, "kills_client.mjs")
+
+    def obey(_, words):
+        getattr(servers, words)()
+    converse(None, [*command, ",".join(map(str, servers.ports)), str(given.rounds)], given.directory, obey,
+             60 + 30 * given.rounds)
+
+
+def body():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("ringfort", type=os.path.abspath)
+    parser.add_argument("directory", type=os.path.abspath)
+    parser.add_argument("--rounds", type=int, default=20)
+    parser.add_argument("--redis", action="store_true")
+    parser.add_argument("--orderly", action="store_true")
+    given = parser.parse_args()
+    if given.redis:
+        with tempfile.TemporaryDirectory(prefix="ringfort-kills-") as directory:
+            servers = Redis(directory, given.orderly)
+            try:
+                kill_under_clients(servers, given)
+            finally:
+                servers.stop()
+    else:
+        with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
+            kill_under_clients(Ours(cluster, given.orderly), given)
+
+
+if __name__ == "__main__":
+    main(body)

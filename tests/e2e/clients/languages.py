@@ -1,0 +1,63 @@
+#!/usr/bin/python3 -B
+"""Clients of other languages, unmodified, as Debian has them: languages.py RINGFORT.
+
+PHP (phpredis, Predis), Ruby (redis-rb) and Perl (Redis.pm); JavaScript, Python and C have tests of their own. Each
+program in languages/ checks what an application does first, on both faces, says READY, and waits for a line. Then all
+set keys for some seconds, while a node is killed, and tell how that went.
+"""
+
+import json
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import END_WITH_PARENT, Cluster, arguments, check, count, main, wait_until
+
+HERE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "languages")
+PROGRAMS = [["php", "client.php"], ["ruby", "client.rb"], ["perl", "client.pl"]]
+CLIENT_S = "120"
+KNOWN_S = 2  # By then every client has been told that the node is gone: no command fails any more.
+
+
+def begin(program, script, ports):
+    return subprocess.Popen([*END_WITH_PARENT, "timeout", CLIENT_S, program, os.path.join(HERE, script), *ports],
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def until_ready(client):
+    said = ""
+    for line in client.stdout:
+        said += line
+        if line.startswith("READY "):
+            print("ok", line[6:], end="", flush=True)
+            return
+    check(False, f"the client ended: {said[-2000:]}")
+
+
+def body():
+    with Cluster(arguments().ringfort) as cluster:
+        ports = [",".join(str(port) for port in face) for face in (
+            [node.port for node in cluster], [node.cluster_port for node in cluster])]
+        clients = [begin(*program, ports) for program in PROGRAMS]
+        for client in clients:
+            until_ready(client)
+        for client in clients:
+            client.stdin.write("go\n")
+            client.stdin.flush()
+        with cluster[0].connect() as connection:
+            wait_until(lambda: connection.call("EXISTS", "load:20"), "the clients set keys")
+        cluster[2].kill()
+        for client in clients:
+            said = client.communicate(timeout=60)[0]
+            check(client.returncode == 0, said[-2000:])
+            load = json.loads(said.splitlines()[-1])
+            print(f"killed under {load['client']}: {len(load['errors'])} errors in {load['count']} SETs, the longest "
+                  f"took {load['worst'] * 1000:.0f} ms", flush=True)
+            check(load["count"] > len(load["errors"]) and load["last"] < KNOWN_S,
+                  f"errors until {load['last']:.1f} s: {load['errors'][:3]}")
+            count("client_sets_while_a_node_died", load["count"])
+
+
+if __name__ == "__main__":
+    main(body)

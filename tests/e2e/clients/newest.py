@@ -1,0 +1,32 @@
+#!/usr/bin/python3 -B
+"""The newest clients from npm, fetched anew each time: newest.py RINGFORT DIRECTORY.
+
+Nothing of the everyday tests: those are pinned, and fail when the registry is out of reach.
+"""
+
+import os
+import shutil
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, main, run
+from npm_client import HERE, INSTALL_S, converse, node_program, with_ports
+
+PACKAGES = ["@valkey/valkey-glide", "iovalkey", "ioredis", "redis"]
+
+
+def body():
+    given = arguments("directory")
+    node = node_program()
+    check(shutil.which("npm"), "npm is missing: ./dev deps installs it")
+    os.makedirs(given.directory, exist_ok=True)
+    run(["npm", "install", "--prefix", given.directory, "--ignore-scripts", "--no-audit", "--no-fund",
+         *[f"{name}@latest" for name in PACKAGES]], INSTALL_S)
+    for name in ("newest_client.mjs", "npm_claims.mjs"):  # Beside node_modules, where imports are looked for.
+        shutil.copy(os.path.join(HERE, name), given.directory)
+    with Cluster(given.ringfort, options={"sync": "os", "request-timeout-ms": 10000}) as cluster:
+        converse(cluster, with_ports([node, "newest_client.mjs"], cluster), given.directory)
+
+
+if __name__ == "__main__":
+    main(body)

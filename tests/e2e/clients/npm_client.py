@@ -1,0 +1,113 @@
+#!/usr/bin/python3 -B
+"""Clients from npm, pinned by package-lock.json, unmodified: npm_client.py RINGFORT INSTALL_DIR CLIENT.
+
+They are installed once per version of the lock file. A registry out of reach fails the test.
+"""
+
+import fcntl
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (END_WITH_PARENT, Cluster, Failed, arguments, check, count, main, read_text,
+                     run)
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+NODE_VERSION_MIN = 18  # Debian 12 has 18.20, and every client here works with it.
+INSTALL_S = 240
+CLIENT_S = 120
+
+
+def install(directory):
+    """`npm ci` of the lock file into directory, unless that very lock file is installed there."""
+    os.makedirs(directory, exist_ok=True)
+    lock_text = read_text(os.path.join(HERE, "package-lock.json"))
+    installed = os.path.join(directory, "installed-lock.json")
+    with open(os.path.join(directory, "lock"), "w", encoding="utf-8") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # The two tests share the directory.
+        if read_text(installed) == lock_text:
+            return
+        for name in ("package.json", "package-lock.json"):
+            shutil.copy(os.path.join(HERE, name), directory)
+        check(shutil.which("npm"), "npm is missing: ./dev deps installs it")
+        try:
+            run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], INSTALL_S, cwd=directory)
+        except (Failed, subprocess.TimeoutExpired) as problem:
+            raise Failed("the clients could not be fetched from the npm registry; this test needs it "
+                         f"once for each package-lock.json: {problem}") from None
+        with open(installed, "w", encoding="utf-8") as file:
+            file.write(lock_text)
+
+
+def node_program():
+    """The machine's Node.js."""
+    program = shutil.which("node")
+    check(program, "Node.js is missing: ./dev deps installs it")
+    version = run([program, "--version"]).strip()
+    number = re.match(r"v(\d+)", version)
+    check(number and int(number[1]) >= NODE_VERSION_MIN,
+          f"{program} is {version}; the clients need {NODE_VERSION_MIN} or later")
+    return program
+
+
+def carry_out(cluster, words):
+    verb, number = words.split()
+    node = cluster[int(number) - 1]
+    if verb == "kill":
+        node.kill()
+    else:
+        node.start()
+        cluster.wait_all_live()
+
+
+def converse(cluster, command, directory, obey=carry_out, seconds=CLIENT_S):
+    """Run the client; do what it asks for."""
+    with subprocess.Popen(END_WITH_PARENT + ["timeout", str(seconds)] + command, cwd=directory,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True) as client:
+        claims = 0
+        for line in client.stdout:
+            if line.startswith("ASK "):
+                obey(cluster, line[4:].strip())
+                try:
+                    os.write(client.stdin.fileno(), b"done\n")
+                except BrokenPipeError:
+                    pass  # It has failed meanwhile, and says why.
+            else:
+                claims += line.startswith("ok ")
+                print(line, end="", flush=True)
+    check(client.returncode == 0, f"the client's exit status is {client.returncode}")
+    check(claims > 0, "the client has checked something")
+    count("npm_client_claims", claims)
+
+
+def prepare(directory, client):
+    """Install what the client script needs. Return how it is started there."""
+    node = node_program()
+    install(directory)
+    name = os.path.basename(client)
+    for script in (name, "npm_claims.mjs"):  # Beside node_modules, where imports are looked for.
+        target = os.path.join(directory, script)
+        shutil.copy(os.path.join(HERE, script), f"{target}.{os.getpid()}")
+        os.replace(f"{target}.{os.getpid()}", target)
+    return [node, name]
+
+
+def with_ports(command, cluster):
+    """The command with the ports of both faces of all nodes."""
+    return command + [",".join(str(port) for port in ports) for ports in (
+        [node.port for node in cluster], [node.cluster_port for node in cluster])]
+
+
+def body():
+    given = arguments("directory", "client")
+    command = prepare(given.directory, given.client)
+    with Cluster(given.ringfort) as cluster:
+        converse(cluster, with_ports(command, cluster), given.directory)
+
+
+if __name__ == "__main__":
+    main(body)

@@ -1,0 +1,104 @@
+#!/usr/bin/python3 -B
+"""A node whose wall clock is wrong: everybody names it, itself included, and nobody else."""
+
+import json
+import os
+import re
+import struct
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, main, run_claims, spawn, wait_until
+
+YEAR_S = 366 * 24 * 3600
+KEYS, TURNS_MAX = 400, 1000000
+
+
+def set_clock(path, seconds):
+    """The clock of who has this file is ahead by so much, at once: see tests/chaos/skew.c."""
+    with open(path, "r+b" if os.path.exists(path) else "wb") as file:
+        file.write(struct.pack("q", int(seconds * 10**9)))
+
+
+def start_skewed(cluster, node, skew, path):
+    linked = subprocess.run(["ldd", cluster.binary], check=True, stdout=subprocess.PIPE, text=True).stdout
+    first = re.findall(r"=> (\S*libasan\.so\S*)", linked)  # A sanitizer wants to be the first.
+    node.command = node.start_command()
+    node.process = spawn(["env", f"RINGFORT_SKEW_FILE={path}", f"LD_PRELOAD={' '.join([*first, skew])}",
+                          *node.command], node.log)
+    node.pid = node.process.pid
+
+
+def named(node):
+    """Who has a wrong clock, as this node says, and how."""
+    with node.connect() as connection:
+        return re.findall(r"^clock:that of (\w+) is (\S+ \S+)", connection.call("RF.STATUS").decode(), re.M)
+
+
+def clock_ahead_ms(cluster):
+    with cluster[0].connect() as connection:
+        return json.loads(connection.call("RF.STATUS", "JSON"))["members"][2]["clock_ahead_ms"]
+
+
+def nobody_is_named_where_clocks_agree(cluster, _skew):
+    for node in cluster:
+        check_equal(named(node), [], f"who has a wrong clock, says {node.name}")
+
+
+def a_clock_that_is_wrong_is_named_until_it_is_set(cluster, skew):
+    path = os.path.join(cluster.directory, "skew")
+    victim = cluster[2]
+    set_clock(path, 0)
+    victim.terminate()
+    start_skewed(cluster, victim, skew, path)
+    victim.wait_serving()
+    cluster.wait_all_live()
+    for seconds, words in ((YEAR_S, "366d ahead"), (-YEAR_S, "366d behind"), (0, None)):
+        set_clock(path, seconds)
+        expected = [(victim.name, words)] if words else []
+        for node in cluster:
+            wait_until(lambda node=node, expected=expected: named(node) == expected,
+                       f"{node.name} says of clocks {expected}", 20)
+        with cluster[0].connect() as connection:
+            members = json.loads(connection.call("RF.STATUS", "JSON"))["members"]
+            connection.call("SET", "key", words or "right")
+            connection.call("SET", "an hour", "there", "EX", 3600)
+        check(abs(members[2]["clock_ahead_ms"] - seconds * 1000) < 1000, f"ahead are {members}")
+        with victim.connect() as connection:
+            check_equal(connection.call("GET", "key").decode(), words or "right", "key at the victim")
+            check_equal(connection.call("GET", "an hour"), b"there", "what has an hour to live, at the victim")
+            connection.call("SET", "a minute", "there", "EX", 60)
+        with cluster[0].connect() as connection:
+            check_equal(connection.call("GET", "a minute"), b"there", "what the victim gave a minute, at n1")
+
+
+def what_has_expired_for_one_is_gone_for_all(cluster, _skew):
+    """One clock is 0.4 s ahead, which is not wrong. Every node is asked in turn while values end."""
+    set_clock(os.path.join(cluster.directory, "skew"), 0.4)
+    wait_until(lambda: 300 < clock_ahead_ms(cluster) < 500, "n1 knows that n3 is 0.4 s ahead")
+    connections = [node.connect() for node in cluster]
+    seen = {f"soon{i}": "there" for i in range(KEYS)}
+    for i, key in enumerate(seen):
+        check_equal(connections[i % 3].call("SET", key, "there", "PX", 600 + i), "OK", "SET")
+    turns = 0
+    while set(seen.values()) != {None}:
+        check(turns < TURNS_MAX, f"values of a second are still there after {turns} turns")
+        for key in seen:
+            turns += 1
+            found = connections[turns % 3].call("GET", key)
+            check(found is None or seen[key] is not None, f"{key} had expired, and is there at {cluster[turns % 3].name}")
+            seen[key] = found
+    for connection in connections:
+        connection.close()
+
+
+def body():
+    given = arguments("skew")
+    with Cluster(given.ringfort) as cluster:
+        run_claims([nobody_is_named_where_clocks_agree, a_clock_that_is_wrong_is_named_until_it_is_set,
+                    what_has_expired_for_one_is_gone_for_all],
+                   cluster, given.skew)
+
+
+main(body)

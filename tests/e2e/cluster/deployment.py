@@ -1,0 +1,83 @@
+#!/usr/bin/python3 -B
+"""A node under the conditions of a deployment: few open files, password files, crowded ports, memory limits."""
+
+import contextlib
+import os
+import resource
+import socket
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, arguments, check, check_equal, main, read_text, remove_data, reserve_ports,
+                     run, run_claims, spawn, stop, wait_until)
+
+FILES = 600
+FULL = "ERR max number of clients reached"
+
+
+@contextlib.contextmanager
+def node(binary, *options):
+    """One node with a limit of FILES open files; yields its process, its port and the path of its log."""
+    with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root:
+        port, log, data = reserve_ports(), os.path.join(root, "log"), os.path.join(root, "data")
+        process = spawn([binary, "server", "--data-dir", data, "--client-listen", f"127.0.0.1:{port}",
+                         "--peer-listen", "off", "--http-listen", f"127.0.0.1:{port + 2000}", *options], log,
+                        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (FILES, FILES)))
+        try:
+            wait_until(lambda: "serving" in read_text(log), lambda: f"the node serves:\n{read_text(log)}")
+            yield process, port, log
+        finally:
+            status = stop(process)
+            remove_data(data)
+        check_equal(status, 0, "exit status")
+
+
+def the_true_client_limit_is_shown_and_enforced(binary):
+    with node(binary) as (_, port, _), Connection(port) as first:
+        limit = int(first.call("CONFIG", "GET", "maxclients")[1])
+        check(50 < limit < FILES, f"maxclients is {limit}")
+        taken = [Connection(port) for _ in range(limit - 1)]
+        check(all(client.call("PING") == "PONG" for client in taken), "every slot can be used")
+        refused = [Connection(port) for _ in range(300)]
+        check(all(client.read() == FULL for client in refused), "every further client is told why")
+        check_equal(first.info("stats")["rejected_connections"], "300", "rejected_connections")
+        run([binary, "ring", "-p", str(port)])
+
+
+def strangers_keep_out_neither_clients_nor_the_health_probe(binary):
+    with node(binary, "--requirepass", "hunter2") as (process, port, log):
+        check("hunter2" not in read_text(f"/proc/{process.pid}/cmdline"), "ps does not show the password")
+        held = [socket.create_connection(("127.0.0.1", port + offset)) for offset in (0, 2000) for _ in range(300)]
+        for unfinished in held[300::2]:
+            with contextlib.suppress(OSError):
+                unfinished.sendall(b"GET /healthz HTTP/1.1\r\nHost: ")
+        with Connection(port) as client:
+            check_equal(client.call("AUTH", "hunter2"), "OK", "AUTH beside idle connections")
+        with socket.create_connection(("127.0.0.1", port + 2000), 8) as probe:  # Idle ones time out after 10 s.
+            probe.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
+            check_equal(probe.recv(12)[9:], b"200", "/healthz beside idle connections")
+        check("client " not in read_text(log), f"the log names no client:\n{read_text(log)}")
+
+
+def a_demo_shares_the_cache_and_reads_a_password_file(binary):
+    with node(binary) as (_, port, _), Connection(port) as client:
+        alone = client.call("CONFIG", "GET", "cache-bytes")[1].decode()
+    with tempfile.NamedTemporaryFile("w") as file:
+        print("a ;b", file=file, flush=True)
+        with Cluster(binary, 2, {"requirepass-file": file.name}) as cluster, cluster[0].connect() as client:
+            check_equal(client.call("AUTH", "a ;b"), "OK", "AUTH")
+            shared = client.call("CONFIG", "GET", "cache-bytes")[1].decode()
+            run([binary, "ring", "--password-file", file.name, "-p", str(cluster[0].port)])
+    alone_mb, shared_mb = (int(text[:-2]) * (1024 if text.endswith("gb") else 1) for text in (alone, shared))
+    check_equal(shared_mb, alone_mb // 2, "megabytes of cache for each of two nodes")
+
+
+def body():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    run_claims([the_true_client_limit_is_shown_and_enforced, strangers_keep_out_neither_clients_nor_the_health_probe,
+                a_demo_shares_the_cache_and_reads_a_password_file], arguments().ringfort)
+
+
+if __name__ == "__main__":
+    main(body)

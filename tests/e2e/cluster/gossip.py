@@ -1,0 +1,146 @@
+#!/usr/bin/python3 -B
+"""Who is dead, and on whose word: five real nodes, one of which is stopped, goes on, leaves, moves; and
+what tools read of it by HTTP."""
+
+import json
+import os
+import re
+import signal
+import sys
+import urllib.error
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, count, main, run_claims, wait_until
+
+DEAD_S = 60  # Seconds are usual; a sanitized binary on a busy machine takes itself for slow.
+
+
+def verdicts(node):
+    """What a node says of each member: the state and its accusers."""
+    with node.connect() as connection:
+        status = json.loads(connection.call("RF.STATUS", "JSON"))
+    return {member["name"]: (member["gossip"], member["accusers"]) for member in status["members"]}
+
+
+def all_say(observers, name, state):
+    return all(verdicts(node)[name][0] == state for node in observers)
+
+
+def all_are_alive(cluster):
+    return all(all_say(cluster.nodes, node.name, "alive") for node in cluster.nodes)
+
+
+def all_know_each_other(cluster):
+    wait_until(lambda: all_are_alive(cluster), "all say that all are alive", DEAD_S)
+
+
+def a_stopped_process_dies_on_more_than_one_word(cluster):
+    stopped, others = cluster[2], [node for node in cluster.nodes if node.number != 3]
+    os.kill(stopped.pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: all_say(others, "n3", "dead"), "all others say that n3 is dead", DEAD_S)
+        for node in others:
+            accusers = verdicts(node)["n3"][1]
+            check(len(accusers) >= 2, f"{node.name} says n3 is dead on the word of {accusers}")
+            check("n3" not in accusers, f"n3 accuses itself: {accusers}")
+            with node.connect() as connection:
+                line = connection.info("gossip")["gossip_member2"]
+                check(line.startswith("name=n3,state=dead,"), line)
+                check(b", says n" in connection.call("RF.STATUS"), "RF.STATUS names the accusers")
+                check_equal(connection.call("SET", f"by {node.name}", "1"), "OK", "a write")
+        count("gossip_accusers", min(len(verdicts(node)["n3"][1]) for node in others))
+    finally:
+        os.kill(stopped.pid, signal.SIGCONT)
+
+
+def it_refutes_when_it_goes_on(cluster):
+    all_know_each_other(cluster)
+    with cluster[2].connect() as connection:
+        refutations = int(connection.info("gossip")["gossip_refutations"])
+        check(refutations > 0, "n3 says that it has refuted its death")
+
+
+def who_stops_in_good_order_is_not_dead(cluster):
+    cluster[4].terminate()
+    wait_until(lambda: all_say(cluster.nodes[:4], "n5", "stopped"), "all others say that n5 has stopped")
+    cluster[4].start()
+    cluster[4].wait_serving()
+    all_know_each_other(cluster)
+
+
+def comes_back_elsewhere(cluster, moved):
+    moved.terminate()
+    port = moved.peer_port + 5  # Of the block that this test has reserved, which has room for ten.
+    moved.start("--peer-listen", f"127.0.0.1:{port}")
+    moved.wait_serving()
+    cluster.wait_all_live()
+    all_know_each_other(cluster)
+
+
+def a_node_that_comes_back_elsewhere_is_found(cluster):
+    """Its own configuration names the new address; nobody else's does."""
+    comes_back_elsewhere(cluster, cluster[3])
+
+
+def so_is_the_next_one_by_the_first(cluster):
+    """Neither's configuration names where the other one is now: those who reach both tell them."""
+    comes_back_elsewhere(cluster, cluster[4])
+
+
+def page(node, path):
+    """Status and text of a page of a node."""
+    try:
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.port + 2000}{path}", timeout=10) as answer:
+            return answer.status, answer.read().decode()
+    except urllib.error.HTTPError as refusal:
+        return refusal.code, refusal.read().decode()
+
+
+def metrics(node):
+    """Every sample by its name and labels; none may come twice."""
+    status, text = page(node, "/metrics")
+    check_equal(status, 200, "status of /metrics")
+    samples = {}
+    for line in text.splitlines():
+        if line.startswith("#"):
+            continue
+        found = re.fullmatch(r"([a-z_][a-z0-9_]*(?:\{[a-z]+=\"[^\"]*\"(?:,[a-z]+=\"[^\"]*\")?\})?) (-?[0-9.]+)", line)
+        check(found, f"no sample: {line}")
+        check(found[1] not in samples, f"a sample comes twice: {line}")
+        samples[found[1]] = float(found[2])
+    return samples
+
+
+def tools_read_it_by_http(cluster):
+    check("<title>Ringfort</title>" in page(cluster[0], "/")[1], "/ is for people")
+    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_lost"], 0, "partitions without a quorum")
+    check_equal(page(cluster[0], "/healthz"), (200, "ok\n"), "/healthz")
+    wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "n1 is ready")
+    check_equal(page(cluster[0], "/nothing")[0], 404, "status of another path")
+    samples = metrics(cluster[0])
+    check(len(samples) > 100, f"only {len(samples)} samples")
+    check_equal(samples['ringfort_member_gossip{member="n3"}'], 0, "n3 is alive")
+    for node in cluster.nodes[3:]:
+        node.kill()
+    wait_until(lambda: page(cluster[0], "/readyz")[0] == 503, "n1 lacks quorums without two of five")
+    check("!" in json.loads(page(cluster[0], "/status.json")[1])["map"], "the dashboard shows it")
+    check_equal(page(cluster[0], "/healthz")[0], 200, "status of /healthz")
+    wait_until(lambda: metrics(cluster[0])['ringfort_member_gossip{member="n5"}'] == 2, "n5 is dead",
+               DEAD_S)
+    for node in cluster.nodes[3:]:
+        node.start()
+    wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "all quorums are back")
+
+
+def body():
+    given = arguments()
+    with Cluster(given.ringfort, nodes=5) as cluster:
+        cluster.wait_all_live()
+        run_claims([all_know_each_other, a_stopped_process_dies_on_more_than_one_word,
+                    it_refutes_when_it_goes_on, who_stops_in_good_order_is_not_dead,
+                    a_node_that_comes_back_elsewhere_is_found, so_is_the_next_one_by_the_first,
+                    tools_read_it_by_http], cluster)
+
+
+main(body)

@@ -1,0 +1,217 @@
+#!/usr/bin/python3 -B
+"""Sloppy quorum: two of a key's three owners are down and fallbacks keep what they miss.
+
+A strict write is refused where a sloppy one succeeds and says how many fallbacks it counted; what a
+fallback keeps survives kill -9; when the owners return all of it is delivered and dropped, deletes too;
+a fallback whose budget is used up refuses, and the write that needed it is not counted.
+"""
+
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Error, arguments, check, check_equal, count, exit_of, main, read_text,
+                     run_claims, wait_until)
+
+KEYS = 40
+DRAIN_S = 60
+SLOPPY = ("RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes", "TIMEOUT", "1500")
+STRICT = ("RF.WITH", "CONSISTENCY", "quorum", "TIMEOUT", "2000")
+
+
+def hints(node):
+    """INFO's section of hints, as numbers."""
+    with node.connect() as connection:
+        return {name: int(value) for name, value in connection.info("hints").items()}
+
+
+def check_conserved(node):
+    """What came is pending, delivered, joined to a later one, or was damaged."""
+    said = hints(node)
+    came = said["hints_recovered"] + said["hints_stored"]
+    went = said["hints_delivered"] + said["hints_joined"] + said["hints_damaged"]
+    check_equal(went + said["hints_pending"], came, f"hints of {node.name} that are accounted for: {said}")
+
+
+def pending(nodes):
+    return sum(hints(node)["hints_pending"] for node in nodes)
+
+
+def wait_drained(nodes):
+    wait_until(lambda: pending(nodes) == 0, lambda: f"hints are delivered, pending {pending(nodes)}",
+               DRAIN_S)
+    for node in nodes:
+        check_conserved(node)
+
+
+def keys_of(connection, owners, some, prefix):
+    """Keys that exactly these nodes own."""
+    found, number = [], 0
+    while len(found) < some:
+        key = f"{prefix}:{number:06d}"
+        number += 1
+        if set(connection.explain(key)) == set(owners):
+            found.append(key)
+    return found
+
+
+def take_down(nodes, of):
+    for node in nodes:
+        node.kill()
+    left = [node for node in of if node not in nodes]
+    for node in left:
+        wait_until(lambda node=node: node.live_count() == len(left), f"{node.name} sees who is gone")
+    return left
+
+
+def bring_back(cluster, nodes):
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        node.wait_serving()
+    cluster.wait_all_live()
+
+
+def write_sloppily(cluster, new, old):
+    """With n4 and n5 down."""
+    with cluster[0].connect() as connection:
+        for key in new:
+            refused = connection.call(*STRICT, "SET", key, "strict")
+            check(isinstance(refused, Error) and refused.word() == "TRYAGAIN", f"strict SET: {refused}")
+            check_equal(connection.call(*SLOPPY, "SET", key, "first"),
+                        "OK 2 of 2 durable, 1 on fallbacks", f"sloppy SET of {key}")
+            check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last write")
+            check_equal(connection.call("WAIT", "1", "0"), 0, "other owners that hold it")
+            check_equal(connection.call(*SLOPPY, "SET", key, key), "OK 2 of 2 durable, 1 on fallbacks",
+                        f"sloppy SET of {key}, again")
+        for key in old:
+            check_equal(connection.call(*SLOPPY, "DEL", key), 1, f"sloppy DEL of {key}")
+            check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last delete")
+        check_equal(connection.call("RF.CONSISTENCY", "SET", "SLOPPY", "yes"),
+                    "ERR SLOPPY yes needs CONSISTENCY quorum: a write that fallbacks acknowledged is "
+                    "not seen by the next read", "SLOPPY in a linearizable database")
+        check_equal(connection.call("RF.CONSISTENCY", "SET", "sloppy"), "OK", "sloppy by connection")
+        check_equal(connection.call("SET", new[0], new[0]), "OK", "plain SET stays +OK")
+        check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of a plain SET")
+
+
+def check_values(node, new, old):
+    with node.connect() as connection:
+        for key in new:
+            wait_until(lambda key=key: connection.call("GET", key) == key.encode(),
+                       f"{key} through {node.name}", DRAIN_S)
+        for key in old:
+            wait_until(lambda key=key: connection.call("GET", key) is None,
+                       f"deleted {key} through {node.name}", DRAIN_S)
+
+
+def fallbacks_stand_in_and_hand_over(cluster):
+    with cluster[0].connect() as connection:
+        ours = keys_of(connection, ("n1", "n4", "n5"), KEYS, "key")
+        new, old = ours[:KEYS // 2], ours[KEYS // 2:]
+        for key in old:
+            check_equal(connection.call("SET", key, "old"), "OK", f"SET of {key}")
+    down = [cluster[3], cluster[4]]
+    up = take_down(down, cluster)
+    write_sloppily(cluster, new, old)
+    check(pending(up) >= 2 * KEYS, f"a hint per key and owner that is down, not {pending(up)}")
+    check(sum(hints(node)["hints_joined"] for node in up) > 0, "later hints took over earlier ones")
+    check(hints(cluster[0])["sloppy_writes"] >= 3 * KEYS // 2, "n1 counts its sloppy writes")
+    for holder in up[1:]:
+        before = hints(holder)["hints_pending"]
+        check(before > 0, f"{holder.name} keeps hints")
+        holder.kill()
+        holder.start()
+        holder.wait_serving()
+        after = hints(holder)
+        check_equal(after["hints_pending"], before, f"hints of {holder.name} after kill -9")
+        check_equal(after["hints_recovered"], before, f"hints that {holder.name} found again")
+    bring_back(cluster, down)
+    wait_drained(cluster)
+    count("hints_delivered", sum(hints(node)["hints_delivered"] for node in cluster))
+    take_down([cluster[0]], cluster)
+    for node in down:
+        check_values(node, new, old)
+    bring_back(cluster, [cluster[0]])
+
+
+def a_full_fallback_refuses(cluster):
+    """Four nodes: a key has exactly one fallback."""
+    holder, owners = cluster[3], ("n1", "n2", "n3")
+    down = [cluster[1], cluster[2]]
+    with cluster[0].connect() as connection:
+        keys = keys_of(connection, owners, 12, "budget")
+    take_down(down, cluster)
+    with cluster[0].connect() as connection:
+        check_equal(connection.call(*SLOPPY, "SET", keys[0], "x" * 2000),
+                    "OK 2 of 2 durable, 1 on fallbacks", "the first hint")
+    size = hints(holder)["hints_pending_bytes"]
+    check(size > 2000, f"a hint of {size} bytes")
+    bring_back(cluster, down)
+    wait_drained(cluster)
+    left = keys[1:]
+    for limit, fit in ((2 * size - 1, 1), (2 * size, 2), (2 * size + 1, 2)):
+        take_down(down, cluster)
+        holder.kill()
+        holder.start("--hint-bytes-max", str(limit))
+        holder.wait_serving()
+        wait_until(lambda: cluster[0].live_count() == 2, "n1 sees the fallback again")
+        for number in range(3):
+            key, left = left[0], left[1:]
+            with cluster[0].connect() as connection:
+                said = connection.call(*SLOPPY, "SET", key, "x" * 2000)
+            if number < fit:
+                check_equal(said, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
+            else:
+                check(isinstance(said, Error) and "needs 2 of its nodes, 1 acknowledged" in said,
+                      f"hint {number} of {limit} bytes: {said}")
+        told = hints(holder)
+        check_equal(told["hints_pending"], fit, f"hints within {limit} bytes")
+        check_equal(told["hints_refused"], 3 - fit, f"hints refused at {limit} bytes")
+        check("hints are full" in read_text(holder.log), "the log says so")
+        bring_back(cluster, down)
+        wait_drained(cluster)
+    with cluster[2].connect() as connection:  # What was refused comes by the owners' logs.
+        for key in keys[:10]:
+            wait_until(lambda key=key: connection.call("GET", key) == b"x" * 2000, f"{key} at last", DRAIN_S)
+
+
+def a_database_may_be_sloppy(cluster):
+    """As configured: db.3 is quorum and sloppy, the others linearizable."""
+    with cluster[0].connect() as connection:
+        check_equal(connection.call("SELECT", "3"), "OK", "SELECT")
+        key = keys_of(connection, ("n1", "n2", "n3"), 1, "database")[0]
+        down = [cluster[1], cluster[2]]
+        take_down(down, cluster)
+        check_equal(connection.call("SET", key, "v"), "OK", "SET in a sloppy database")
+        check_equal(connection.call("RF.FALLBACKS"), 1, "its fallbacks")
+        check_equal(connection.call("RF.CONSISTENCY", "SET", "SLOPPY", "no"), "OK", "strict again")
+        refused = connection.call("SET", key, "v")
+        check(isinstance(refused, Error) and refused.word() == "TRYAGAIN", f"a strict SET: {refused}")
+    bring_back(cluster, down)
+    wait_drained(cluster)
+
+
+def it_needs_consistency_quorum(binary):
+    for options, words in (
+            (("--sloppy-quorum", "yes"), "sloppy-quorum yes needs consistency quorum"),
+            (("--db.3.sloppy-quorum", "yes"), "db.3.sloppy-quorum yes needs consistency quorum"),
+            (("--hint-bytes-max", "1023"), "hint-bytes-max must be a size from 1kb to 1024gb"),
+            (("--hint-bytes-per-second", "65535"), "hint-bytes-per-second must be a size from 64kb")):
+        status, said = exit_of([binary, "server", *options])
+        check_equal(status, 2, f"exit status; it said: {said}")
+        check(words in said, f"words: {said}")
+
+
+def body():
+    binary = arguments().ringfort
+    it_needs_consistency_quorum(binary)
+    with Cluster(binary, nodes=5, options={"partitions": 64}) as cluster:
+        run_claims([fallbacks_stand_in_and_hand_over], cluster)
+    with Cluster(binary, nodes=4, options={"partitions": 64, "db.3.consistency": "quorum",
+                                           "db.3.sloppy-quorum": "yes"}) as cluster:
+        run_claims([a_full_fallback_refuses, a_database_may_be_sloppy], cluster)
+
+
+if __name__ == "__main__":
+    main(body)

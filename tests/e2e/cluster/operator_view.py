@@ -1,0 +1,136 @@
+#!/usr/bin/python3 -B
+"""What an operator is told: readiness, alerts, refusals to drop a replica, and the log of changes."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import urllib.error
+import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, arguments, check, check_equal, exit_of, main, read_text, remove_data, run, run_claims,
+                     wait_until)
+
+KEYS = 600
+
+
+def verb(node, name, *words):
+    return [node.cluster.binary, name, "-p", str(node.port), *words]
+
+
+def page(node, path):
+    try:
+        with urllib.request.urlopen(f"http://127.0.0.1:{node.port + 2000}{path}", timeout=10) as reply:
+            return reply.status, reply.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+
+
+def alerts(node):
+    return {alert["kind"]: alert["text"] for alert in json.loads(page(node, "/status.json")[1])["alerts"]}
+
+
+def write_keys(node):
+    with node.connect() as connection:
+        replies = connection.pipeline([("SET", f"{{tag}}{key}", "v" * 100) for key in range(KEYS)])
+    check_equal(set(replies), {"OK"}, "replies to SET")
+
+
+def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
+    """The restarted node has missed more writes than the log keeps, so it needs a partition transfer."""
+    cluster[2].terminate()
+    write_keys(cluster[0])
+    waiting = subprocess.Popen(verb(cluster[2], "status", "--wait", "60"), stdout=subprocess.PIPE, text=True)
+    cluster[2].start()
+    check("\nready:yes\n" in waiting.communicate()[0] and waiting.returncode == 0, "status --wait ends with success")
+    check_equal(page(cluster[2], "/readyz")[0], 200, "status of /readyz")
+    with cluster[2].connect() as connection:
+        repair = connection.info("repair")
+    check_equal((repair["syncs_ended"], repair["sync_eta_s"]), ("1", "0"), "finished transfers, and seconds left")
+    cluster[1].terminate()
+    write_keys(cluster[0])
+    cluster[1].start()
+    run(verb(cluster[1], "status", "--wait", "60"), 90)
+
+
+def a_paused_node_is_not_ready_before_it_has_compared_itself(cluster):
+    os.kill(cluster[2].pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3", 60)
+        write_keys(cluster[0])
+    finally:
+        os.kill(cluster[2].pid, signal.SIGCONT)
+    run(verb(cluster[2], "status", "--wait", "60"), 90)
+    with cluster[2].connect() as connection:
+        check_equal(connection.info("repair")["syncs_ended"], "2", "finished transfers")
+
+
+def a_lost_quorum_shows_everywhere(cluster):
+    check_equal(alerts(cluster[0]), {}, "alerts of a healthy cluster")
+    for node in cluster.nodes[1:]:
+        os.kill(node.pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: {"no_quorum", "member_down", "changes_blocked"} <= set(alerts(cluster[0])), "three alerts")
+        check_equal(page(cluster[0], "/readyz")[0], 503, "status of /readyz")
+        check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1], "the metric counts members")
+        for words in ([], ["--json"], ["--wait", "1"]):
+            status, said = exit_of(verb(cluster[0], "status", *words))
+            check(status == 3 and "missing for 16 of" in said, f"status {words} ends with {status}: {said}")
+    finally:
+        for node in cluster.nodes[1:]:
+            os.kill(node.pid, signal.SIGCONT)
+    for node in cluster:
+        run(verb(node, "status", "--wait", "60"), 90)
+
+
+def changes_are_logged_without_passwords(cluster):
+    with cluster[0].connect() as connection:
+        for command in (("ACL", "SETUSER", "eve", "on", ">hush1", "<hush1", "+get"), ("ACL", "DELUSER", "eve"),
+                        ("CONFIG", "SET", "timeout", "0", "MasterAuth", "hush2"), ("FLUSHDB",),
+                        ("CONFIG", "SET", "requirepass", "hush3"), ("CONFIG", "SET", "requirepass", ""),
+                        ("ACL", "SETUSER", "eve", "hush4"), ("ACL", "DELUSER", "a\nb")):
+            connection.call(*command)
+    wait_until(lambda: "ACL DELUSER a\\x0ab" in read_text(cluster[0].log), "the last command is logged")
+    log = read_text(cluster[0].log)
+    for line in ("audit: user default at 127.0.0.1:", "ACL SETUSER eve on (redacted) (redacted) +get", "ACL DELUSER eve",
+                 "CONFIG SET timeout 0 MasterAuth (redacted)", "db 0: FLUSHDB"):
+        check(line in log, f"the log has '{line}':\n{log}")
+    check("hush" not in log, f"the log has no password:\n{log}")
+
+
+def a_replica_is_dropped_only_by_force(cluster):
+    status, said = exit_of(verb(cluster[0], "leave", "n3"))
+    check(status == 1 and "--force" in said, f"leave is refused: {said}")
+    check("violates:n" in run(verb(cluster[0], "leave", "--plan", "n3")), "a plan needs no --force")
+    cluster[2].kill()
+    wait_until(lambda: cluster[0].live_count() == 2, "n3 is down")
+    with cluster[0].connect() as connection:
+        check("--force" in connection.call("RF.REMOVE", "n3"), "RF.REMOVE is refused")
+        wait_until(lambda: isinstance(connection.call("RF.LEAVE", "n3", "FORCE"), int), "the leave is agreed")
+    check("RF.LEAVE n3 FORCE" in read_text(cluster[0].log), "the request is logged")
+    wait_until(lambda: "n3 is leaving" in read_text(cluster[1].log), "every member logs the change")
+
+
+def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
+    remove_data(cluster[2].directory)
+    advice = alerts(cluster[0])["member_down"]
+    check("start it" in advice, f"the advice of status: {advice}")
+    status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n3", "--data-dir",
+                            cluster[2].directory, "--client-listen", "off", "--peer-listen",
+                            f"127.0.0.1:{cluster[2].peer_port}"], 90)
+    check(status == 0 and "has left the cluster" in said, f"n3 joins, finishes its handoff and stops: {said}")
+    wait_until(lambda: set(alerts(cluster[0])) == {"too_few_members"}, lambda: f"one alert: {alerts(cluster[0])}")
+
+
+def run_all():
+    with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-partition-max-bytes": 4096}) as cluster:
+        cluster.wait_all_live()
+        return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
+                           a_paused_node_is_not_ready_before_it_has_compared_itself, a_lost_quorum_shows_everywhere,
+                           changes_are_logged_without_passwords, a_replica_is_dropped_only_by_force,
+                           a_wiped_node_that_was_leaving_can_start_as_advised], cluster)
+
+
+main(run_all)

@@ -1,0 +1,167 @@
+"""Far more than three nodes can do: 2000 connections with deep pipelines, small and large values.
+
+Nobody is called silent for it, memory stays bounded, what is refused says so and may be repeated, PING
+and GET of others are answered all the while, and once the load is gone all is as before.
+"""
+
+import multiprocessing
+import os
+import random
+import re
+import selectors
+import socket
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, Error, arguments, check, encode, main, read_text,
+                     wait_until)
+
+CONNECTIONS = 2000
+PIPELINE = 64        # Commands that a connection sends at a time, before it has read any reply.
+SECONDS = 6
+KEYS = 20000
+VALUE_SIZES = [20] * 12 + [1000] * 3 + [20000]
+RETRYABLE = {"BUSY", "TRYAGAIN", "UNCERTAIN"}
+MEMORY_MB_MAX = 400
+PROBE_S = 20         # So long a PING or GET of somebody else may take, on a machine with much else to do.
+
+
+def batch(chance):
+    """Some commands that one connection sends at once."""
+    parts = []
+    for _ in range(PIPELINE):
+        key = f"key:{chance.randrange(KEYS)}"
+        size = chance.choice(VALUE_SIZES)
+        parts.append(encode("SET", key, b"x" * size) if chance.random() < 0.7 else encode("GET", key))
+    return b"".join(parts)
+
+
+class Flood(threading.Thread):
+    """Sends batches on all connections for as long as nodes take them, and reads what comes."""
+
+    ERROR = re.compile(rb"(?:^|\r\n)-([A-Z]+)([^\r]*)")
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        chance = random.Random(1)
+        self.batches = [batch(chance) for _ in range(50)]
+        self.selector = selectors.DefaultSelector()
+        self.errors = {}
+        self.oks = self.closed = 0
+        self.is_stopping = False
+        for i in range(CONNECTIONS):
+            node = cluster[i % len(cluster.nodes)]
+            link = socket.create_connection(("127.0.0.1", node.port), 30)
+            link.setblocking(False)
+            self.selector.register(link, selectors.EVENT_READ | selectors.EVENT_WRITE,
+                                   [self.batches[i % 50], 0])
+
+    def run(self):
+        while not self.is_stopping:
+            for key, events in self.selector.select(0.1):
+                try:
+                    self.serve(key, events)
+                except OSError:
+                    self.closed += 1
+                    self.selector.unregister(key.fileobj)
+        for key in list(self.selector.get_map().values()):
+            key.fileobj.close()
+
+    def serve(self, key, events):
+        if events & selectors.EVENT_READ:
+            got = key.fileobj.recv(1 << 20)
+            if not got:
+                raise ConnectionError("closed")
+            self.oks += got.count(b"+OK\r\n")
+            for word, rest in self.ERROR.findall(got):
+                self.errors.setdefault(word.decode(), [0, rest.decode()])[0] += 1
+        if events & selectors.EVENT_WRITE:
+            data, sent = key.data
+            sent += key.fileobj.send(data[sent:])
+            key.data[1] = sent % len(data)
+
+
+def probe(port, pipe):
+    """A process of somebody else with one connection: how long do PING, GET and SET take?"""
+    took = {"PING": [], "GET": [], "SET": []}
+    errors = 0
+    end = time.monotonic() + SECONDS
+    with Connection(port, 30) as connection:
+        while time.monotonic() < end:
+            for command in (["PING"], ["GET", "probe"], ["SET", "probe", "1"]):
+                begin = time.monotonic()
+                errors += isinstance(connection.call(*command), Error)
+                took[command[0]].append(time.monotonic() - begin)
+            time.sleep(0.02)  # Its own load must not count.
+    pipe.send((took, errors))
+
+
+def memory_mb(node):
+    with open(f"/proc/{node.pid}/status", encoding="ascii") as file:
+        return int(re.search(r"VmHWM:\s+(\d+)", file.read())[1]) / 1024
+
+
+def shown(took):
+    return ", ".join(f"{name} p50 {sorted(times)[len(times) // 2] * 1000:.0f} max {max(times) * 1000:.0f} ms"
+                     for name, times in took.items())
+
+
+def flooded(cluster):
+    """What each node's probe has seen while the flood was there; and the flood."""
+    pipes = []
+    flood = Flood(cluster)
+    flood.start()
+    for node in cluster:
+        here, there = multiprocessing.Pipe()
+        process = multiprocessing.Process(target=probe, args=(node.port, there), daemon=True)
+        process.start()
+        pipes.append(here)
+    seen = []
+    for pipe in pipes:
+        check(pipe.poll(60), "a probe ends")
+        seen.append(pipe.recv())
+    flood.is_stopping = True
+    flood.join(60)
+    check(not flood.is_alive(), "the flood ends")
+    return seen, flood
+
+
+def is_well(cluster):
+    begin = time.monotonic()
+    for node in cluster:
+        with node.connect(30) as connection:
+            if connection.call("SET", "probe", "2") != "OK":
+                return False
+    return time.monotonic() - begin < 0.2
+
+
+def body():
+    given = arguments()
+    # AddressSanitizer keeps 256 MB of what was freed, else.
+    os.environ["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=16"
+    with Cluster(given.ringfort) as cluster:
+        cluster.wait_all_live()
+        seen, flood = flooded(cluster)
+        begin = time.monotonic()
+        wait_until(lambda: is_well(cluster), "SETs take as long as before")
+        refused = sum(count for count, _ in flood.errors.values())
+        print(f"{flood.oks} SETs done, {refused} commands refused {flood.errors}; well after "
+              f"{time.monotonic() - begin:.1f} s")
+        for node, (took, errors) in zip(cluster, seen):
+            with node.connect(30) as connection:
+                info = connection.info()
+            print(f"{node.name}: {memory_mb(node):.0f} MB at most, slices of {info['loop_slice_ms_max']} ms at "
+                  f"most, {info['operations_max_now']} operations; {shown(took)}; {errors} errors")
+        for node, (took, _) in zip(cluster, seen):
+            said = re.findall(r".*(?: is silent| is slow| is down).*", read_text(node.log))
+            check(not said, f"{node.name} says: {said}")
+            check(memory_mb(node) < MEMORY_MB_MAX, f"memory of {node.name}")
+            check(max(took["PING"] + took["GET"]) < PROBE_S, f"{node.name} answers meanwhile")
+        check(set(flood.errors) <= RETRYABLE, f"errors: {flood.errors}")
+        check(flood.closed == 0, f"{flood.closed} connections were closed")
+
+
+if __name__ == "__main__":
+    main(body)

@@ -1,0 +1,183 @@
+#!/usr/bin/python3 -B
+"""Members with one secret form a cluster; who has another, or none, is refused with words."""
+
+import os
+import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Error, arguments, check, check_equal, exit_of, main, read_text,
+                     remove_data, reserve_ports, run_claims, spawn, stop, tail, wait_until)
+
+REFUSES_S = 30
+KEYS = 200
+TOKENS = []  # Session tokens that every node must accept from then on.
+
+
+def write_file(cluster, name, text):
+    path = os.path.join(cluster.root, name)
+    with open(os.open(path, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600), "w",
+              encoding="utf-8") as file:
+        file.write(text)
+    return path
+
+
+def nodes_with_one_secret_serve(cluster):
+    check("secret-file" in read_text(cluster[0].configuration), "the nodes were given the secret")
+    with cluster[0].connect() as connection:
+        replies = connection.pipeline([("SET", f"key:{i}", f"value {i}") for i in range(KEYS)])
+        check_equal(set(replies), {"OK"}, "replies to SET")
+        TOKENS.append(connection.call("RF.SESSION"))
+    check_keys(cluster.nodes)
+
+
+def check_keys(nodes):
+    for node in nodes:
+        with node.connect() as connection:
+            check_equal(connection.pipeline([("GET", f"key:{i}") for i in range(KEYS)]),
+                        [f"value {i}".encode() for i in range(KEYS)], f"keys of {node.name}")
+            for token in TOKENS:
+                check_equal(connection.call("RF.SESSION", token), "OK", f"a session token at {node.name}")
+
+
+def is_refused(cluster, node, server_options, label):
+    """It starts with another secret: the others do not take it, say so, and go on; nor does it serve."""
+    others = [other for other in cluster if other is not node]
+    node.terminate()
+    marks = [len(read_text(other.log)) for other in others]
+    log = os.path.join(cluster.root, f"{label}.log")
+    process = spawn([cluster.binary, "server", *server_options], log)
+    try:
+        for other, mark in zip(others, marks):
+            # Whoever of the two dials is the first to see that the proofs differ.
+            wait_until(lambda other=other, mark=mark: "secret" in read_text(other.log)[mark:] or
+                       "secret" in read_text(log),
+                       lambda other=other: f"one of the two says that secrets differ:\n"
+                       f"{tail(other.log)}\n{tail(log)}", REFUSES_S)
+            check_equal(other.live_count(), 2, f"members that {other.name} sees alive")
+        check(process.poll() is None, f"it goes on trying:\n{tail(log)}")
+        with node.connect() as connection:
+            reply = connection.call("GET", "key:1")
+            check(isinstance(reply, Error) and reply.word() in ("LOADING", "TRYAGAIN", "CLUSTERDOWN"),
+                  f"it answers nothing without a quorum: {reply}")
+            reply = connection.call("SET", "key:1", "changed")
+            check(isinstance(reply, Error), f"it takes nothing: {reply}")
+        check_keys(others)
+    finally:
+        stop(process)
+    node.start()
+    cluster.wait_all_live()
+    check_keys(cluster.nodes)
+
+
+def another_secret_is_refused(cluster):
+    other = write_file(cluster, "other-secret", "not what the others have\n")
+    for node in (cluster[2], cluster[0]):
+        is_refused(cluster, node, ["-c", node.configuration, "--secret-file", other],
+                   f"another-secret-{node.name}")
+
+
+def a_secret_that_only_begins_alike_is_refused(cluster):
+    other = write_file(cluster, "longer-secret", read_text(cluster.secret).strip() + "x\n")
+    node = cluster[1]
+    is_refused(cluster, node, ["-c", node.configuration, "--secret-file", other], "longer-secret")
+
+
+def no_secret_is_refused(cluster):
+    """The configuration file names one; without that line there is none."""
+    node = cluster[2]
+    text = read_text(node.configuration)
+    lines = [line for line in text.splitlines() if not line.startswith("secret-file")]
+    path = write_file(cluster, "no-secret.conf", "\n".join(lines) + "\n")
+    is_refused(cluster, node, ["-c", path], "no-secret")
+
+
+def a_secret_file_that_cannot_be_used_stops_the_start(cluster):
+    for path in (os.path.join(cluster.root, "no such file"), write_file(cluster, "empty-secret", "")):
+        status, said = exit_of([cluster.binary, "server", "-c", cluster[2].configuration,
+                                "--secret-file", path], REFUSES_S)
+        check(status in (1, 2), f"exit status {status}; it said: {said}")
+        check("secret-file" in said and os.path.basename(path) in said, f"words: {said}")
+
+
+def the_secret_is_changed_without_a_gap(cluster):
+    """As CONFIGURATION.md says: first all accept the new one, then all use it, then none accepts the old one."""
+    old, new = cluster.secret, write_file(cluster, "new-secret", "what members will know 0123456789\n")
+    for used, accepted in ((old, new), (new, old), (new, None)):
+        for node in cluster:
+            lines = [line for line in read_text(node.configuration).splitlines() if "secret-file" not in line]
+            lines += [f"secret-file = {used}"] + ([f"accept-secret-file = {accepted}"] if accepted else [])
+            node.terminate()
+            with open(node.configuration, "w", encoding="utf-8") as file:
+                file.write("\n".join(lines) + "\n")
+            node.start()
+            node.wait_serving()
+            cluster.wait_all_live()  # Those with the line and those without it.
+            check_keys([node])
+    cluster.secret = new
+    is_refused(cluster, cluster[1], ["-c", cluster[1].configuration, "--secret-file", old], "the-old-secret")
+
+
+def a_wiped_node_gets_the_token_key_during_a_rotation(cluster):
+    """The wiped node signs with another secret than the members that send it the key."""
+    node, next_secret = cluster[1], write_file(cluster, "next-secret", "what comes after that 0123456789\n")
+    for other in (cluster[0], cluster[2]):
+        other.terminate()
+        other.start("--accept-secret-file", next_secret)
+        other.wait_serving()
+    cluster.wait_all_live()
+    configuration = read_text(node.configuration)
+    node.terminate()
+    remove_data(re.search(r"^data-dir *= *(.*)$", configuration, re.M).group(1))
+    os.makedirs(node.directory, exist_ok=True)
+    with open(node.configuration, "w", encoding="utf-8") as file:
+        file.write(configuration)
+    node.start("--secret-file", next_secret, "--accept-secret-file", cluster.secret)
+    node.wait_serving()
+    cluster.wait_all_live()
+    check_keys([node])
+
+
+def a_node_without_the_secret_is_not_voted_in(cluster):
+    base = reserve_ports()
+    wrong = write_file(cluster, "wrong-secret", "not what the members have\n")
+    for secret in (["--secret-file", wrong], []):
+        status, said = exit_of([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", "n4",
+                                "--data-dir", os.path.join(cluster.root, "n4"), "--client-listen",
+                                f"127.0.0.1:{base}", "--peer-listen", f"127.0.0.1:{base + 1000}", *secret], REFUSES_S)
+        check(status != 0 and "secret-file" in said, f"exit status {status}; it said: {said}")
+    with cluster[0].connect() as connection:
+        reply = connection.call("RF.JOIN", "n4", f"127.0.0.1:{base + 1000}", "", "1")
+        check(isinstance(reply, Error) and "secret-file" in reply, f"RF.JOIN without a proof: {reply}")
+        check(b"n4" not in connection.call("RF.STATUS"), "n4 is not a member")
+
+
+def the_secret_is_shown_nowhere(cluster):
+    secret = read_text(cluster.secret).strip()
+    for node in cluster:
+        check(secret not in read_text(node.log), f"the secret is in {node.name}'s log")
+        with node.connect() as connection:
+            shown = b"".join(part or b"" for part in connection.call("CONFIG", "GET", "*"))
+            check(secret.encode() not in shown, "CONFIG GET shows the secret")
+
+
+def body():
+    given = arguments()
+    cluster = Cluster(given.ringfort)
+    cluster.secret = write_file(cluster, "secret", "what only members know 0123456789\n")
+    cluster.options["secret-file"] = cluster.secret
+    with cluster:
+        run_claims([
+            nodes_with_one_secret_serve,
+            another_secret_is_refused,
+            a_secret_that_only_begins_alike_is_refused,
+            no_secret_is_refused,
+            a_secret_file_that_cannot_be_used_stops_the_start,
+            the_secret_is_changed_without_a_gap,
+            a_wiped_node_gets_the_token_key_during_a_rotation,
+            a_node_without_the_secret_is_not_voted_in,
+            the_secret_is_shown_nowhere,
+        ], cluster)
+
+
+main(body)

@@ -1,0 +1,160 @@
+#!/usr/bin/python3 -B
+"""A node joins whose disk is too small for its share, and another one is to leave.
+
+The new node takes what fits, serves that and goes on taking writes; the others keep the rest. Who asks is
+told which disk is in the way and how many bytes are missing. The change goes on by itself when there is
+room, or is cancelled.
+"""
+
+import os
+import re
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "disk"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, Node, arguments, check, check_equal, count, exit_of, main, read_text, run, run_claims, \
+    wait_until
+from disk_full import OPTIONS, RESERVE_MB, SmallDisk, value_of
+from topology import join_command, status
+
+PARTITIONS = 16
+KEYS = 300            # Of 64 KB: what each of three nodes holds.
+DISK_MB = 100
+BALLAST_MB = 51       # Given back later.
+CHANGE_S = 120        # Who has much else to do joins slowly.
+
+
+class SmallJoinerCluster(Cluster):
+    """Three nodes, and a small disk for the fourth."""
+
+    def __init__(self, binary):
+        super().__init__(binary, options={"partitions": PARTITIONS, **OPTIONS})
+        self.disk = SmallDisk(self.root, "n4", DISK_MB)
+        self.joiner = None
+
+    def __enter__(self):
+        self.disk.__enter__()
+        self.disk.put_ballast(BALLAST_MB)
+        super().__enter__()
+        self.joiner = Node(self, 4, None)
+        self.joiner.log = os.path.join(self.root, "n4.log")
+        self.joiner.directory = self.disk.data
+        self.joiner.command = join_command(self, self.joiner) + [f"--{key}={value}" for key, value in OPTIONS.items()]
+        return self
+
+    def clean_up(self):
+        try:
+            self.end_processes()
+            if self.joiner is not None and self.joiner.is_running():
+                self.joiner.kill()
+            self.disk.__exit__()
+        finally:
+            super().clean_up()
+
+
+def words(cluster):
+    """RF.STATUS of the first node."""
+    with cluster[0].connect() as connection:
+        return connection.call("RF.STATUS").decode()
+
+
+def fill(cluster):
+    with cluster[0].connect(60) as connection:
+        for first in range(0, KEYS, 20):
+            keys = [f"key:{i}" for i in range(first, first + 20)]
+            check_equal(connection.pipeline([("SET", key, value_of(key)) for key in keys]), ["OK"] * 20, "SET")
+
+
+def audit(node):
+    with node.connect(60) as connection:
+        for i in range(KEYS):
+            check(connection.call("GET", f"key:{i}") == value_of(f"key:{i}"), f"key:{i} through {node.name}")
+
+
+def owned_by_joiner(cluster):
+    return next((member["partitions"] for member in status(cluster[0])["members"] if member["name"] == "n4"), None)
+
+
+def waits_for_room(cluster):
+    """Nothing is on its way, though something is left to be copied."""
+    said = status(cluster[0])
+    return (said["partitions_moving"] == 0 and said["copies_left"] > 0 and
+            "waits:for n4, whose disk has no room for the " in words(cluster))
+
+
+def the_plan_names_the_disk(cluster):
+    fill(cluster)
+    plan = []
+
+    def names_it():  # How much there is nodes tell each other every second.
+        plan[:] = [run([*cluster.joiner.command, "--plan"])]
+        return re.search(r"^violates:disk: n4 would get about \d+ MB, and \d+ MB above disk-reserve are free there: it "
+                         "takes what fits", plan[0], re.MULTILINE)
+    wait_until(names_it, lambda: f"the plan names the disk:\n{plan[0]}")
+
+
+def it_takes_what_fits_and_serves_that(cluster):
+    node = cluster.joiner
+    node.start()
+    node.wait_serving()
+    wait_until(lambda: waits_for_room(cluster),
+               lambda: f"status says that n4 has no room:\n{words(cluster)}\n{read_text(node.log)}", CHANGE_S)
+    has = owned_by_joiner(cluster)
+    check(0 < has < PARTITIONS * 3 // 4, f"n4 has a part of its share: {has}")
+    count("partitions_that_fit", has)
+    check("this node takes no further partitions: " in read_text(node.log), "its log says so")
+    with node.connect() as connection:
+        info = connection.info()
+        check_equal(info["disk_room"], "enough", "what it owns is written to as before")
+        check(int(info["disk_missing_bytes"]) > 0, "INFO says how much is missing")
+        check_equal(connection.call("SET", "through", "n4"), "OK", "SET through n4")
+    audit(node)
+
+
+def is_done(cluster):
+    said = status(cluster[0])
+    return said["partitions_moving"] == 0 and said["copies_left"] == 0
+
+
+def with_room_it_goes_on_by_itself(cluster):
+    cluster.disk.drop_ballast()
+    wait_until(lambda: owned_by_joiner(cluster) == PARTITIONS * 3 // 4 and is_done(cluster),
+               lambda: f"n4 has its share:\n{words(cluster)}", CHANGE_S)
+
+
+def who_waits_for_it_is_told_and_can_cancel(cluster):
+    """Of four nodes one is to leave, and n4 has no room for what it would get."""
+    cluster.disk.put_ballast(cluster.disk.free_mb() - RESERVE_MB * 9 // 8)
+    verb = [cluster.binary, "leave", "-p", str(cluster[0].port), "n3"]
+    wait_until(lambda: "violates:disk: n4 would get" in run([*verb, "--plan"]), "the plan of a leave names n4's disk")
+    said = []
+
+    def leave():
+        said.append(exit_of(verb, CHANGE_S))
+    asks = threading.Thread(target=leave)
+    asks.start()
+    wait_until(lambda: waits_for_room(cluster),
+               lambda: f"n3 waits for n4:\n{words(cluster)}", CHANGE_S)
+    run([cluster.binary, "cancel", "-p", str(cluster[0].port)])
+    asks.join()
+    code, text = said[0]
+    check_equal(code, 1, "exit status of leave")
+    check(re.search(r"^waits for n4, whose disk has no room for the \d+ partitions that it is still to get: make room "
+                    r"for about \d+ MB on it, or `ringfort cancel`$", text, re.MULTILINE), f"words of leave:\n{text}")
+    check_equal(owned_by_joiner(cluster), PARTITIONS * 3 // 4, "n4 has what it had")
+    audit(cluster[2])
+
+
+def body():
+    given = arguments()
+    with SmallJoinerCluster(given.ringfort) as cluster:
+        cluster.wait_all_live()
+        run_claims([the_plan_names_the_disk,
+                    it_takes_what_fits_and_serves_that,
+                    with_room_it_goes_on_by_itself,
+                    who_waits_for_it_is_told_and_can_cancel], cluster)
+
+
+if __name__ == "__main__":
+    main(body)

@@ -1,0 +1,424 @@
+#!/usr/bin/python3 -B
+"""Disks that forget, under load: every damage is noticed, told in words and healed, and no acknowledged
+write is lost.
+
+One node of three is killed (kill -9), its directory is damaged, and it is started again, while clients
+of all nodes go on. It must say what is missing, serve nothing until it has caught up, and then hold
+what the others hold.
+"""
+
+import glob
+import os
+import re
+import shutil
+import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, exit_of, main, read_text,
+                     reserve_ports, run_claims, spawn, stop, tail, wait_until)
+from load import Load, audit
+
+HEALED_S = 40
+LOAD_WRITES = 30  # Acknowledged by every client of the living nodes between two damages.
+LOAD_REST_S = 0.1
+SECTOR = 512
+BLOCK = 32768      # Of RocksDB's log.
+HEADER = 7         # checksum u32, size u16, type u8
+
+
+def store(node):
+    return os.path.join(node.directory, "store")
+
+
+def wal(node):
+    """The log file that the node wrote to."""
+    return max(glob.glob(os.path.join(store(node), "*.log")), key=os.path.getsize)
+
+
+def patch(path, offset, data):
+    with open(path, "r+b") as file:
+        file.seek(offset)
+        file.write(data)
+
+
+def record_starts(path):
+    """Where whole writes begin in a log file: records of type FULL or FIRST."""
+    with open(path, "rb") as file:
+        data = file.read()
+    at, starts = 0, []
+    while at + HEADER <= len(data):
+        if BLOCK - at % BLOCK < HEADER:
+            at += BLOCK - at % BLOCK
+            continue
+        _, size, kind = struct.unpack_from("<IHB", data, at)
+        if kind == 0:
+            break
+        if kind in (1, 2):
+            starts.append(at)
+        at += HEADER + size
+    return starts
+
+
+# --- the damages: each returns what the node must say ---------------------------------------------
+
+BEHIND = r"amnesiac: the store ends at commit \d+, the last \d+ synced ones are missing"
+ASIDE = r"it was put aside as \S+store\.damaged-\d+.*\n(.*\n)*.*amnesiac: the store is empty"
+
+
+def log_cut_inside_a_record(node):
+    starts = record_starts(wal(node))
+    os.truncate(wal(node), starts[len(starts) // 2] + HEADER + 3)
+    return BEHIND
+
+
+def log_cut_between_records(node):
+    starts = record_starts(wal(node))
+    os.truncate(wal(node), starts[len(starts) // 2])
+    return BEHIND
+
+
+def one_sector_of_zeros(node):
+    middle = os.path.getsize(wal(node)) // 2 // SECTOR * SECTOR
+    patch(wal(node), middle, bytes(SECTOR))
+    return BEHIND
+
+
+def one_byte_flipped(node):
+    middle = os.path.getsize(wal(node)) // 2
+    with open(wal(node), "rb") as file:
+        file.seek(middle)
+        byte = file.read(1)[0]
+    patch(wal(node), middle, bytes([byte ^ 0x10]))
+    return BEHIND
+
+
+def log_file_missing(node):
+    os.unlink(wal(node))
+    return r"amnesiac: the store (ends at commit|is empty)|" + ASIDE
+
+
+def table(node):
+    """The largest table file. A start writes what it finds in the log into one."""
+    paths = glob.glob(os.path.join(store(node), "*.sst"))
+    if not paths:
+        node.start()
+        node.wait_serving()
+        node.kill()
+        paths = glob.glob(os.path.join(store(node), "*.sst"))
+    return max(paths, key=os.path.getsize)
+
+
+def table_file_missing(node):
+    os.unlink(table(node))
+    return ASIDE
+
+
+def table_file_cut(node):
+    path = table(node)
+    os.truncate(path, os.path.getsize(path) // 2)
+    return ASIDE
+
+
+def manifest_missing(node):
+    for path in glob.glob(os.path.join(store(node), "MANIFEST-*")):
+        os.unlink(path)
+    return ASIDE
+
+
+def manifest_damaged(node):
+    for path in glob.glob(os.path.join(store(node), "MANIFEST-*")):
+        patch(path, HEADER + 4, b"damage")
+    return ASIDE
+
+
+def current_missing(node):
+    os.unlink(os.path.join(store(node), "CURRENT"))
+    return ASIDE
+
+
+def anchor_missing(node):
+    os.unlink(os.path.join(node.directory, "anchor"))
+    return r"amnesiac: the file anchor is missing or damaged"
+
+
+def store_missing(node):
+    shutil.rmtree(store(node))
+    return r"amnesiac: the store is empty, \d+ commits are missing"
+
+
+def emptied(node):
+    shutil.rmtree(store(node))
+    os.unlink(os.path.join(node.directory, "anchor"))
+    return r"amnesiac: the data directory is empty, and n\d knows this node as a member"
+
+
+DAMAGES = [log_cut_inside_a_record, table_file_missing, log_cut_between_records, one_sector_of_zeros,
+           manifest_missing, one_byte_flipped, log_file_missing, anchor_missing, table_file_cut,
+           store_missing, manifest_damaged, current_missing, emptied]
+
+
+# --- what must come of it -------------------------------------------------------------------------
+
+def goes_on(load, others):
+    """Wait until every client of these nodes has written more."""
+    before = [client.writes for client in others]
+
+    def wrote():
+        load.check()
+        return all(client.writes - writes >= LOAD_WRITES for client, writes in zip(others, before))
+    wait_until(wrote, "clients of the living nodes go on", 30)
+
+
+def heal(cluster, load, node, words, log_from):
+    """Start the node, and wait until it has said so and takes part again."""
+    node.start()
+
+    def said():
+        load.check()
+        check(node.is_running(), f"{node.name} has ended; its log:\n{tail(node.log)}")
+        return re.search(words, read_text(node.log)[log_from:])
+    wait_until(said, lambda: f"{node.name} says {words!r}; its log:\n{tail(node.log)}", 20)
+
+    def healed():
+        load.check()
+        return "healed: all partitions have caught up" in read_text(node.log)[log_from:]
+    wait_until(healed, lambda: f"{node.name} has caught up; its log:\n{tail(node.log)}", HEALED_S)
+    node.wait_serving()
+    cluster.wait_all_live()
+
+
+def damage_one(cluster, load, node, damage):
+    goes_on(load, load.of_others(None))
+    node.kill()
+    words = damage(node)
+    log_from = len(read_text(node.log))
+    goes_on(load, load.of_others(node))
+    heal(cluster, load, node, words, log_from)
+    with node.connect() as connection:
+        info = connection.info()
+    check_equal(info["amnesiac"], "0", f"amnesiac of {node.name} after it has healed")
+    return int(info["store_epoch"])
+
+
+def every_damage_is_noticed_told_and_healed(cluster, load):
+    for number, damage in enumerate(DAMAGES):
+        node = cluster[number % len(cluster.nodes)]
+        epoch = damage_one(cluster, load, node, damage)
+        check(epoch >= 1, f"store epoch of {node.name} after {damage.__name__}: {epoch}")
+        left = glob.glob(os.path.join(node.directory, "store.damaged-*"))
+        check(len(left) <= 1, f"at most one damaged store is kept: {left}")
+    count("amnesia_damages", len(DAMAGES))
+
+
+def an_older_copy_is_noticed_by_the_peers(cluster, load):
+    """Store and anchor agree with each other; only the others remember more."""
+    node = cluster[1]
+    copy = os.path.join(cluster.root, "copy")
+    node.kill()
+    os.mkdir(copy)
+    shutil.copytree(store(node), os.path.join(copy, "store"))
+    shutil.copy(os.path.join(node.directory, "anchor"), copy)
+    node.start()
+    node.wait_serving()
+    cluster.wait_all_live()
+
+    def older(victim):
+        shutil.rmtree(store(victim))
+        shutil.copytree(os.path.join(copy, "store"), store(victim))
+        shutil.copy(os.path.join(copy, "anchor"), victim.directory)
+        return r"amnesiac: n\d remembers boot \d+ and commit \d+.*it is an older copy"
+    damage_one(cluster, load, node, older)
+    count("amnesia_damages", 1)
+
+
+def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, load):
+    first, second = cluster[0], cluster[2]
+    first.kill()
+    second.kill()
+
+    def swap():
+        for name in ("store", "anchor"):
+            a, b = (os.path.join(node.directory, name) for node in (first, second))
+            os.rename(a, a + ".swap")
+            os.rename(b, a)
+            os.rename(a + ".swap", b)
+    swap()
+    for node, other in ((first, second), (second, first)):
+        status, text = exit_of(node.start_command() or node.command)
+        check_equal(status, 1, f"exit status of {node.name} with the directory of {other.name}")
+        check(f"belongs to node '{other.name}', this is '{node.name}'" in text, text)
+    swap()
+    log_from = {node.name: len(read_text(node.log)) for node in (first, second)}
+    for node in (first, second):
+        node.start()
+    for node in (first, second):
+        node.wait_serving()
+        check("amnesiac:" not in read_text(node.log)[log_from[node.name]:],
+              f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
+    cluster.wait_all_live()
+    goes_on(load, load.of_others(None))
+    count("amnesia_damages", 1)
+
+
+def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
+    """It was taken while the original ran, under load. That one goes on as it was once the copy is gone."""
+    node = cluster[0]
+    copy = os.path.join(cluster.root, "clone")
+    log = os.path.join(cluster.root, "clone.log")
+    os.mkdir(copy)
+    shutil.copytree(store(node), os.path.join(copy, "store"))
+    shutil.copy(os.path.join(node.directory, "anchor"), copy)
+    port = reserve_ports()
+    command = (node.start_command() or node.command) + [
+        "--data-dir", copy, "--client-listen", f"127.0.0.1:{port}", "--cluster-listen", "off",
+        "--http-listen", "off", "--peer-listen", f"127.0.0.1:{port + 1}"]
+    log_from = len(read_text(node.log))
+    clone = spawn(command, log)
+    try:
+        for name, where, words in (("the copy", port, log), ("the original", node.port, node.log)):
+            def refuses(where=where, words=words):
+                reply = Alone(where, copy, words).call("GET", "fresh:0:1")
+                return "one of two processes with the name" in str(reply)
+            wait_until(refuses, lambda name=name, words=words: f"{name} serves nothing; its log:\n{tail(words)}", 20)
+        for other in cluster.nodes[1:]:
+            wait_until(lambda other=other: "two processes run with this name and node id" in read_text(other.log),
+                       f"{other.name} says so", 10)
+        goes_on(load, load.of_others(node))
+    finally:
+        stop(clone)
+    goes_on(load, load.of_others(None))
+    check("amnesiac:" not in read_text(node.log)[log_from:],
+          f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
+    count("amnesia_damages", 1)
+
+
+def no_acknowledged_write_is_lost(cluster, load):
+    load.stop()
+    audited, late = audit(cluster, load)
+    count("amnesia_writes_audited", audited)
+    count("amnesia_unknown_writes_seen", late)
+
+
+def all_owners_hold_the_same(cluster, load):
+    keys = [key for client in load.clients for key in list(client.truths)[-40:]]
+
+    def equal(key):
+        with cluster[0].connect() as connection:
+            owners = connection.explain(key)
+        return len(owners) == 3 and len({str(kinds) for kinds in owners.values()}) == 1 and \
+            None not in owners.values()
+    for key in keys:
+        wait_until(lambda key=key: equal(key), f"all owners of {key} hold the same", 20)
+    count("amnesia_owners_compared", len(keys))
+
+
+def two_copies_at_once_need_an_operator(cluster, load):
+    """Of three: the third alone cannot know all that the two had acknowledged."""
+    load.stop()
+    for node in cluster.nodes[:2]:
+        node.kill()
+    for node in cluster.nodes[:2]:
+        os.remove(os.path.join(node.directory, "anchor"))
+        node.start()
+    with_words = "too many members are amnesiac at once"
+    for node in cluster.nodes[:2]:
+        wait_until(lambda node=node: with_words in read_text(node.log), f"{node.name}'s log says what to do", HEALED_S)
+    with cluster[0].connect() as connection:
+        check(f"{with_words}: see `ringfort help recover`" in connection.call("RF.STATUS").decode(), "so does status")
+    cluster[2].terminate()
+    cluster[2].start()
+
+    def says():
+        try:
+            with cluster[2].connect() as connection:
+                return connection.call("RF.STATUS").decode()
+        except OSError:
+            return ""
+    wait_until(lambda: "waiting for members n1 (amnesiac) n2 (amnesiac)" in says(), says, HEALED_S)
+    cluster[0].kill()
+    status, text = exit_of([cluster.binary, "recover", "--data-dir", cluster[0].directory, "--i-accept-data-loss"])
+    check(status == 0 and "Marked" in text, text)
+    cluster[0].start()
+    for node in cluster:
+        node.wait_serving(HEALED_S)
+
+
+def the_only_copy_needs_an_operator(cluster, _):
+    """One node alone: it serves nothing, changes nothing, and goes on after `ringfort recover`."""
+    directory = os.path.join(cluster.root, "alone")
+    log = os.path.join(cluster.root, "alone.log")
+    port = reserve_ports()
+    command = [cluster.binary, "server", "--data-dir", directory, "--node-name", "alone",
+               "--client-listen", f"127.0.0.1:{port}", "--peer-listen", "off"]
+    recover = [cluster.binary, "recover", "--data-dir", directory]
+    node = Alone(port, directory, log)
+    process = spawn(command, log)
+    wait_until(lambda: node.call("SET", "k", "v") == "OK", "the node serves", 20)
+    for i in range(100):
+        check_equal(node.call("SET", f"k{i}", "v"), "OK", "SET")
+    status, text = exit_of(recover + ["--i-accept-data-loss"])
+    check(status == 1 and "another process holds its lock" in text, text)
+    process.kill()
+    process.wait()
+    log_cut_between_records(node)
+    for _ in range(2):  # The second start must know no better.
+        process = spawn(command, log)
+        wait_until(lambda: str(node.call("GET", "k")).startswith("LOADING Ringfort is amnesiac: the "),
+                   lambda: f"it refuses: {node.call('GET', 'k')}; its log:\n{tail(log)}", 20)
+        check_equal(stop(process), 0, "exit status")
+    status, text = exit_of(recover)
+    check(status == 1 and "Nothing was changed" in text, text)
+    status, text = exit_of(recover + ["--i-accept-data-loss"])
+    check(status == 0 and "Marked" in text, text)
+    process = spawn(command, log)
+    wait_until(lambda: node.call("GET", "k") == b"v", "it serves what is left", 20)
+    check_equal(node.call("SET", "k", "w"), "OK", "SET after recover")
+    check_equal(stop(process), 0, "exit status")
+    process = spawn(command, log)
+    wait_until(lambda: node.call("GET", "k") == b"w", "and again after a restart", 20)
+    check_equal(stop(process), 0, "exit status")
+    aside = []
+    for _ in range(2):  # What the first start puts aside is all there is: the second must not delete it.
+        manifest_missing(node)
+        process = spawn(command, log)
+        wait_until(lambda: "amnesiac" in str(node.call("GET", "k")), lambda: tail(log), 20)
+        check_equal(stop(process), 0, "exit status")
+        aside = aside or glob.glob(os.path.join(directory, "store.damaged-*"))
+    check(aside and os.path.isdir(aside[0]), f"{aside} is still there; the log:\n{tail(log)}")
+    count("amnesia_damages", 1)
+
+
+class Alone:
+    """A node of no cluster, for the damages above."""
+
+    def __init__(self, port, directory, log):
+        self.port, self.directory, self.log, self.name = port, directory, log, "alone"
+
+    def call(self, *arguments_):
+        try:
+            with Connection(self.port, 5) as connection:
+                return connection.call(*arguments_)
+        except OSError as error:
+            return Error(str(error))
+
+
+def body():
+    given = arguments()
+    sys.setswitchinterval(0.001)
+    with Cluster(given.ringfort, options={"partitions": 64}) as cluster:
+        load = Load(cluster, rest_s=LOAD_REST_S)
+        run_claims([
+            every_damage_is_noticed_told_and_healed,
+            an_older_copy_is_noticed_by_the_peers,
+            swapped_directories_are_refused_and_work_again_once_swapped_back,
+            a_copy_that_runs_beside_the_original_stops_both,
+            no_acknowledged_write_is_lost,
+            all_owners_hold_the_same,
+            two_copies_at_once_need_an_operator,
+            the_only_copy_needs_an_operator,
+        ], cluster, load)
+
+
+if __name__ == "__main__":
+    main(body)

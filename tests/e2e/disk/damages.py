@@ -1,0 +1,349 @@
+#!/usr/bin/python3 -B
+"""./dev damage [--seed S] [--seconds T] [--nodes N]: one disk at a time is damaged, whatever else happens.
+
+No part of `./dev test`: it runs as long as one likes. In each round one of three nodes loses something that
+was synced: the end of its log, a file, a byte or a sector of one, all, single records, or it gets an older copy of
+store or anchor back.
+Before, meanwhile and while it heals, it and the others are killed, stopped (SIGSTOP) and started again, or
+stay away for longer than the logs reach. Clients set, delete, count and let expire keys of their own all the
+time. After each round every key is read through every node and held against what its writer was told.
+"""
+
+import argparse
+import os
+import random
+import shutil
+import signal
+import sys
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import amnesia
+from cluster import Cluster, Connection, Error, Failed, check, count, fields, main, run, tail, wait_until
+
+KEYS = 60          # Per client.
+PACE_S = 0.03      # Between its commands: what is tested is damage, not load.
+CLOCK_S = 1.0      # Expiry is this exact, at most.
+EVER = 1e18
+ROUND_S = 150      # Within this a round's damage is healed.
+COPIES_MAX = 3
+OPTIONS = {"log-partition-max-bytes": "4kb", "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
+           "cache-bytes": "1mb", "large-value-bytes": "4kb"}
+LARGE = " and so on" * 10000  # Behind the name of some values.
+
+
+def name_of(reply):
+    """A value without what is the same behind all large ones."""
+    name, space, rest = (reply or b"").decode().partition(" ")
+    check(space + rest in ("", LARGE), f"what is behind {name} is not what was written")
+    return name or None
+
+
+class Truth:
+    """What a key may show. Each value comes with the time from which, and after which, it must have expired."""
+
+    def __init__(self):
+        self.acknowledged = (None, EVER, EVER)
+        self.unknown = {}
+
+    def check(self, value, asked, what):
+        may = [self.acknowledged, *((value_, *ends) for value_, ends in self.unknown.items())]
+        now = time.monotonic()
+        if value is None:
+            good = any(held is None or now >= first - CLOCK_S for held, first, _ in may)
+        else:
+            good = any(held == value and asked <= last + CLOCK_S for held, _, last in may)
+        check(good, f"{what} is {value}; it may be {may}")
+
+
+class Client(threading.Thread):
+    """One connection to one node, and keys that only it writes."""
+
+    def __init__(self, node, number, seed):
+        super().__init__(daemon=True)
+        self.node, self.number, self.random = node, number, random.Random(f"{seed}:{number}")
+        self.truths, self.counts = {}, {}
+        self.sequence = 0
+        self.is_stopping, self.failure = False, None
+
+    def run(self):
+        try:
+            while not self.is_stopping:
+                try:
+                    with Connection(self.node.port, 5) as connection:
+                        while not self.is_stopping:
+                            self.step(connection)
+                            time.sleep(PACE_S)
+                except OSError:
+                    time.sleep(PACE_S)
+        except Failed as failure:
+            self.failure = failure
+
+    def step(self, connection):
+        key = f"{self.number}:{self.random.randrange(KEYS)}:"
+        kind = self.random.choice(["get", "get", "set", "set", "expire", "delete", "count"])
+        if kind == "get":
+            asked = time.monotonic()
+            self.look(key, connection.call("GET", key), asked)
+        elif kind == "count":
+            self.count(connection, f"count:{self.number}:{self.random.randrange(4)}")
+        else:
+            self.write(connection, key, kind)
+
+    def look(self, key, reply, asked):
+        if not isinstance(reply, Error):
+            self.truths.get(key, Truth()).check(name_of(reply), asked, f"GET {key} through {self.node.name}")
+
+    def write(self, connection, key, kind):
+        self.sequence += 1
+        truth, value = self.truths.setdefault(key, Truth()), f"{self.number}-{self.sequence}"
+        command, life = ["SET", key, value + LARGE * (self.random.random() < 0.1)], EVER
+        if kind == "delete":
+            command, value = ["DEL", key], None
+        elif kind == "expire":
+            life = self.random.choice([0.3, 1.5, 4])
+            command += ["PX", int(life * 1000)]
+        before = dict(truth.unknown)
+        truth.unknown[value] = (time.monotonic() + life, EVER)
+        reply = connection.call(*command)  # If the connection breaks it stays unknown.
+        if isinstance(reply, Error) and reply.word() == "UNCERTAIN":
+            return
+        first, truth.unknown = truth.unknown[value][0], before
+        if not isinstance(reply, Error):
+            truth.acknowledged = (value, first, time.monotonic() + life)
+
+    def count(self, connection, key):
+        counted = self.counts.setdefault(key, [0, 0])  # For sure, and perhaps more.
+        counted[1] += 1
+        reply = connection.call("INCR", key)
+        if isinstance(reply, Error) and reply.word() == "UNCERTAIN":
+            return
+        counted[1] -= 1
+        if not isinstance(reply, Error):
+            counted[0] += 1
+            check(counted[0] <= reply <= sum(counted), f"INCR {key} answers {reply}, not {counted}")
+
+
+class Clients:
+    """One for each node."""
+
+    def __init__(self, cluster, seed):
+        self.all = [Client(node, number, seed) for number, node in enumerate(cluster)]
+        for client in self.all:
+            client.start()
+
+    def check(self):
+        for client in self.all:
+            if client.failure is not None:
+                raise client.failure
+
+    def pause(self):
+        for client in self.all:
+            client.is_stopping = True
+        for client in self.all:
+            client.join(15)
+        self.check()
+
+    def resume(self):
+        """A thread runs once: others go on with what these know."""
+        for number, client in enumerate(self.all):
+            follower = Client(client.node, client.number, client.sequence)
+            follower.truths, follower.counts, follower.sequence = client.truths, client.counts, client.sequence
+            self.all[number] = follower
+            follower.start()
+
+    def audit(self, cluster):
+        """Read all that was ever written through every node. Return how many answers that were."""
+        answers = 0
+        for node in cluster:
+            with node.connect(30) as connection:
+                for client in self.all:
+                    for key, truth in client.truths.items():
+                        asked, reply = time.monotonic(), connection.call("GET", key)
+                        check(not isinstance(reply, Error), f"GET {key} through {node.name}: {reply}")
+                        truth.check(name_of(reply), asked, f"{key} through {node.name}")
+                    for key, counted in client.counts.items():
+                        reply = int(connection.call("GET", key) or 0)
+                        check(counted[0] <= reply <= sum(counted),
+                              f"{key} through {node.name} is {reply}, not {counted}")
+                    answers += len(client.truths) + len(client.counts)
+        return answers
+
+
+def is_healed(cluster):
+    """Everybody serves all its partitions, and has compared them with the others."""
+    for node in cluster:
+        check(node.is_running(), f"{node.name} has ended; its log:\n{tail(node.log)}")
+        try:
+            with node.connect(5) as connection:
+                info, repair = connection.info(), connection.info("repair")
+                found = fields(connection.call("RF.VERIFY"))
+        except (OSError, AttributeError, Failed):
+            return False
+        if info["serving"] != "1" or info["amnesiac"] != "0" or info["members_live"] != str(len(cluster.nodes)) or \
+                any(value != "0" for name, value in repair.items() if name.startswith("vnodes_syncing")) or \
+                found["differing"] + found["unknown"] + found["damaged"] > 0:
+            return False
+    return True
+
+
+class Trouble:
+    """What happens to nodes, by the seed."""
+
+    def __init__(self, cluster, clients, given):
+        self.cluster, self.clients, self.harm = cluster, clients, given.store_harm
+        self.random, self.copies = random.Random(given.seed), []
+
+    def wait(self, least, most):
+        end = time.monotonic() + self.random.uniform(least, most)
+        while time.monotonic() < end:
+            self.clients.check()
+            time.sleep(0.05)
+
+    def disturb(self, node):
+        """Nothing that it had synced is lost."""
+        if self.random.random() < 0.3 and node.is_running():
+            print(f"   {node.name} is stopped for a while", flush=True)
+            os.kill(node.pid, signal.SIGSTOP)
+            try:
+                self.wait(0.2, 6)
+            finally:
+                os.kill(node.pid, signal.SIGCONT)
+            return
+        print(f"   {node.name} is killed", flush=True)
+        node.kill()
+        self.wait(0, 4)
+        node.start()
+
+    def keep_copy(self, node):
+        copy = os.path.join(self.cluster.root, f"copy-{len(self.copies)}")
+        shutil.copytree(amnesia.store(node), os.path.join(copy, "store"))
+        shutil.copy(os.path.join(node.directory, "anchor"), copy)
+        self.copies.append((node, copy))
+
+    def damage_bytes(self, node):
+        """Of any file of the store: its kind is drawn first, since most are of one."""
+        files = {}
+        for name in sorted(os.listdir(amnesia.store(node))):
+            path = os.path.join(amnesia.store(node), name)
+            if os.path.getsize(path) > 0 and not name.startswith("LOG"):
+                files.setdefault(name.split("-")[0].lstrip("0123456789"), []).append(path)
+        path = self.random.choice(files[self.random.choice(sorted(files))])
+        at, sector = self.random.randrange(os.path.getsize(path)), self.random.random() < 0.3
+        with open(path, "r+b") as file:
+            file.seek(at - at % 512 if sector else at)
+            harmed = bytes(len(file.read(512))) if sector else bytes([file.read(1)[0] ^ 1 << self.random.randrange(8)])
+            file.seek(at - at % 512 if sector else at)
+            file.write(harmed)
+        return f"{len(harmed)} bytes of {os.path.basename(path)} at {at}"
+
+    def damage(self, node):
+        """Of a node that does not run."""
+        copies = [copy for owner, copy in self.copies if owner is node]
+        kind = self.random.choice(["vanish", "vanish", "flip", "file", "file", "file", "bytes", "bytes", "bytes"] +
+                                  3 * ["copy"] * bool(copies))
+        if kind == "copy":
+            copy, part = self.random.choice(copies), self.random.choice(["store", "anchor", "store and anchor"])
+            if "store" in part:
+                shutil.rmtree(amnesia.store(node))
+                shutil.copytree(os.path.join(copy, "store"), amnesia.store(node))
+            if "anchor" in part:
+                shutil.copy(os.path.join(copy, "anchor"), node.directory)
+            kind = f"an older {part}"
+        elif kind == "bytes":
+            kind = self.damage_bytes(node)
+        elif kind == "file":
+            damage = self.random.choice(amnesia.DAMAGES)
+            kind = damage.__name__
+            try:
+                damage(node)
+            except (IndexError, ValueError):  # Its log is empty: no record can be cut.
+                kind = "nothing"
+        else:
+            text = self.random.choice(["count:", f":{self.random.randrange(10)}", f"{self.random.randrange(3)}:"])
+            kind += f" {run([self.harm, amnesia.store(node), kind, text]).split()[-1]} records"
+        print(f"   {node.name} is damaged: {kind}", flush=True)
+
+    def round(self):
+        victim = self.random.choice(self.cluster.nodes)
+        others = [node for node in self.cluster if node is not victim]
+        if self.random.random() < 0.5:
+            self.disturb(self.random.choice(others))
+        victim.kill()
+        if len(self.copies) < COPIES_MAX:
+            self.keep_copy(victim)
+        self.wait(0, self.random.choice([1, 10, 25]))
+        self.damage(victim)
+        victim.start()
+        for _ in range(self.random.randrange(4)):
+            self.wait(0, 2)
+            self.disturb(self.random.choice(self.cluster.nodes))
+
+
+def refuses(clients, cluster, lie, truth):
+    """Answers are changed behind the clients' backs: the audit must notice. Then all is as it was."""
+    with cluster[0].connect(30) as connection:
+        connection.call(*lie)
+        try:
+            clients.audit(cluster)
+        except Failed as noticed:
+            print(f"ok noticed: {noticed}", flush=True)
+        else:
+            raise Failed(f"{lie}: the audit has not noticed it")
+        connection.call(*truth)
+    clients.audit(cluster)
+
+
+def alarm(cluster, clients):
+    """Is the audit able to fail?"""
+    client = clients.all[0]
+
+    def sure():  # Of the first client: a value that stays, and a count.
+        values = [(key, truth.acknowledged[0]) for key, truth in list(client.truths.items())
+                  if truth.acknowledged[0] is not None and truth.acknowledged[1] > 1e17 and not truth.unknown]
+        return len(values) >= 5 and client.counts and values[0]
+    wait_until(sure, "there is something to lose")
+    clients.pause()
+    wait_until(sure, "it is still there")
+    key, value = sure()
+    number, counted = next(iter(client.counts.items()))
+    for lie, truth in ((("DEL", key), ("SET", key, value)), (("SET", key, "0-0"), ("SET", key, value)),
+                       (("INCRBY", number, counted[1] + 1), ("DECRBY", number, counted[1] + 1)),
+                       (("DECRBY", number, counted[1] + 1), ("INCRBY", number, counted[1] + 1))):
+        refuses(clients, cluster, lie, truth)
+    count("damage_lies_noticed", 4)
+
+
+def body():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--alarm", action="store_true", help="show that the audit can fail, and end")
+    parser.add_argument("ringfort", type=os.path.abspath)
+    parser.add_argument("store_harm", type=os.path.abspath)
+    parser.add_argument("--seed", type=int, default=random.randrange(1 << 31))
+    parser.add_argument("--seconds", type=int, default=120)
+    parser.add_argument("--nodes", type=int, default=3, help="of which three own each key")
+    given = parser.parse_args()
+    end, rounds = time.monotonic() + given.seconds, 0
+    partitions = random.Random(given.seed).choice([2, 4, 16])
+    print(f"--seed {given.seed}", flush=True)
+    with Cluster(given.ringfort, given.nodes, options={**OPTIONS, "partitions": partitions}) as cluster:
+        clients = Clients(cluster, given.seed)
+        if given.alarm:
+            alarm(cluster, clients)
+            return
+        trouble = Trouble(cluster, clients, given)
+        while rounds == 0 or time.monotonic() < end:
+            trouble.round()
+            clients.pause()  # Only what stands still can be compared.
+            wait_until(lambda: is_healed(cluster), "all is healed and the same", ROUND_S)
+            answers = clients.audit(cluster)
+            rounds += 1
+            print(f"ok round {rounds}: {answers} answers audited", flush=True)
+            clients.resume()
+        clients.pause()
+    count("damage_rounds", rounds)
+
+
+if __name__ == "__main__":
+    main(body)

@@ -1,0 +1,349 @@
+#!/usr/bin/python3 -B
+"""A disk that gets full: its node has the others write, and it ends without a restart.
+
+The third of three nodes has its data on a file system of its own, in an image of a few dozen megabytes.
+"""
+
+import os
+import random
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, Error, Failed, arguments, check, check_equal, count, main, read_text,
+                     reserve_ports, run_claims, spawn, stop, wait_until)
+
+IMAGE_MB = 112
+RESERVE_MB = 24
+OPTIONS = {"disk-reserve": f"{RESERVE_MB}mb", "write-buffer-bytes": "256kb", "cache-bytes": "16mb"}
+BALLAST_MB = 32       # Given back later.
+VALUE_SIZE = 64 * 1024
+INODES = 1024
+INODES_LEFT = 60      # Fewer than a node wants to have.
+LATE_MAX = 20
+LARGE_MB = 48
+BEYOND = 200          # So many writes in a row go through the node whose disk is full.
+TRIES_AGAIN_S = 10
+KEYS_MAX = 2000       # More than fit.
+FULL = "MISCONF"
+
+
+def tool(*command):
+    """A step of making the disk. It cannot be left out: without it nothing is tested."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    if done.returncode != 0:
+        raise Failed(f"{' '.join(command)} failed, so that no disk can be filled here (root and loop "
+                     f"devices are needed): {done.stdout.strip()}")
+
+
+class SmallDisk:
+    """An ext4 image, mounted; a context manager."""
+
+    def __init__(self, root, node, megabytes):
+        self.megabytes = megabytes
+        self.image, self.mount = os.path.join(root, f"{node}.img"), os.path.join(root, f"{node}.disk")
+        self.data = os.path.join(self.mount, node)
+
+    def __enter__(self):
+        with open(self.image, "wb") as image:
+            image.truncate(self.megabytes << 20)
+        tool("mkfs.ext4", "-q", "-F", "-m", "0", "-N", str(INODES), self.image)
+        os.mkdir(self.mount)
+        tool("mount", "-o", "loop", self.image, self.mount)
+        os.mkdir(self.data)
+        return self
+
+    def __exit__(self, *_):
+        tool("umount", self.mount)
+
+    def free_bytes(self):
+        found = os.statvfs(self.mount)
+        return found.f_bavail * found.f_frsize
+
+    def free_mb(self):
+        return self.free_bytes() >> 20
+
+    def put_ballast(self, megabytes, name="ballast"):
+        with open(os.path.join(self.mount, name), "wb") as ballast:
+            if megabytes > 0:
+                os.posix_fallocate(ballast.fileno(), 0, megabytes << 20)
+
+    def drop_ballast(self, name="ballast"):
+        os.unlink(os.path.join(self.mount, name))
+
+
+class SmallDiskCluster(Cluster):
+    """Three nodes, of which n3 is on the small disk."""
+
+    def __init__(self, binary):
+        super().__init__(binary, options=OPTIONS)
+        self.disk = SmallDisk(self.root, "n3", IMAGE_MB)
+        self.acked = set()
+        self.gone = set()
+
+    def __enter__(self):
+        self.disk.__enter__()
+        os.mkdir(self.directory)
+        os.symlink(self.disk.data, os.path.join(self.directory, "n3"))
+        self.disk.put_ballast(BALLAST_MB)
+        return super().__enter__()
+
+    def clean_up(self):
+        """Nothing may hold the disk when it goes, and nothing of it may be removed before."""
+        try:
+            self.end_processes()
+            self.disk.__exit__()
+        finally:
+            super().clean_up()
+
+
+def value_of(key):
+    """Noise, which no store can make smaller; it begins with its key."""
+    return (key + ":").encode() + random.Random(key).randbytes(VALUE_SIZE)
+
+
+def set_key(cluster, connection, key):
+    """SET; what was acknowledged is remembered. Return the reply. On a busy machine an owner may answer too
+    late: then once more."""
+    for _ in range(LATE_MAX):
+        reply = connection.call("SET", key, value_of(key))
+        if not (isinstance(reply, Error) and reply.word() == "UNCERTAIN"):
+            break
+    if reply == "OK":
+        cluster.acked.add(key)
+    return reply
+
+
+def room_of(node):
+    with node.connect() as connection:
+        return connection.info()["disk_room"]
+
+
+def starts(node):
+    """How often it has begun, by itself too, as its log tells."""
+    return read_text(node.log).count(", pid ")
+
+
+def audit(cluster, nodes, step=4):
+    """Acknowledged writes are there, whole, and every acknowledged delete as well. The last audit has step 1."""
+    for first, node in enumerate(nodes):
+        with node.connect(30) as connection:
+            for key in sorted(cluster.acked)[first::step]:
+                check_equal(connection.call("GET", key), value_of(key), f"{key} through {node.name}")
+            for key in cluster.gone:
+                check_equal(connection.call("GET", key), None, f"deleted {key} through {node.name}")
+
+
+def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
+    """There is room when it begins to come. What came of it goes again. First of all, since a store with much in it may
+    merge its files at any time."""
+    before, started, replies = cluster.disk.free_mb(), starts(cluster[2]), []
+    cluster.disk.put_ballast(before - RESERVE_MB - LARGE_MB // 4, "beside")
+    with cluster[2].connect(60) as connection:
+        check_equal(connection.info()["disk_room"], "enough", "room when it begins")
+        sends = threading.Thread(target=lambda: replies.append(connection.call("SET", "large", bytes(LARGE_MB << 20))))
+        sends.start()
+        least = before
+        while sends.is_alive():
+            least = min(least, cluster.disk.free_mb())
+            sends.join(0.02)
+        check(replies and isinstance(replies[0], Error) and replies[0].startswith(FULL), f"the refusal: {replies}")
+        check(least > RESERVE_MB // 2, f"the reserve is kept: {least} MB were free at least")
+        check_equal(connection.call("GET", "large"), None, "GET of what was refused")
+    cluster.disk.drop_ballast("beside")
+    wait_until(lambda: room_of(cluster[2]) == "enough" and cluster.disk.free_mb() >= before - 4, "its pieces are gone")
+    check_equal(starts(cluster[2]), started, "starts of n3")
+
+
+def a_full_disk_has_the_others_write(cluster):
+    """Its clients notice nothing: reads and writes through n3 go on while its disk takes no more."""
+    check_equal(room_of(cluster[2]), "enough", "room at the start")
+    with cluster[2].connect(30) as connection:
+        beyond, number = 0, 0
+        while beyond < BEYOND:
+            check(number < KEYS_MAX, f"{KEYS_MAX} values of 64 KB find no end of the disk")
+            check_equal(set_key(cluster, connection, f"fill:{number}"), "OK", f"SET number {number} through n3")
+            number, beyond = number + 1, beyond + 1 if connection.info()["disk_room"] == "short" else 0
+        print(f"   {len(cluster.acked)} values of 64 KB, {cluster.disk.free_mb()} MB left", flush=True)
+        check(cluster.disk.free_mb() > RESERVE_MB // 2, "the reserve is kept")
+        status = connection.call("RF.STATUS").decode()
+        check(f"disk-reserve is {RESERVE_MB} MB: no values are written here" in status, f"status:\n{status}")
+    count("values_until_full", len(cluster.acked))
+    said = read_text(cluster[2].log)
+    changes = said.count("no values are written here; reads and deletes go on")
+    check_equal(changes, 1 + said.count("writes are taken again"), "one line in n3's log for each change")
+
+
+def reads_go_on_and_others_write(cluster):
+    audit(cluster, [cluster[2], cluster[0]])
+    wait_until(lambda: "n3 takes no writes" in read_text(cluster[0].log), "n1 has heard of n3's disk")
+    with cluster[0].connect(30) as connection:
+        wait_until(lambda: b" full " in connection.call("RF.STATUS"), "n1's status shows n3 as full")
+        for i in range(50):  # n1 and n2 are W = 2 owners.
+            check_equal(set_key(cluster, connection, f"beside:{i}"), "OK", "SET through n1")
+    free = cluster.disk.free_mb()
+    with cluster[2].connect(30) as connection:
+        for i in range(50):
+            check_equal(connection.call("GET", f"beside:{i}"), value_of(f"beside:{i}"), "what n3 has not got")
+    wait_until(lambda: cluster.disk.free_mb() >= free - 8,  # The store may be merging its files.
+               "reading through n3 fills its disk slowly at most")
+
+
+def wait_for_merges(cluster):
+    """While n3's store merges its files some space goes, and comes back."""
+    steady = [0, 0]
+
+    def is_at_rest():
+        free, now = cluster.disk.free_mb(), time.monotonic()
+        if free != steady[0]:
+            steady[:] = [free, now]
+        return now - steady[1] > 2
+    wait_until(is_at_rest, "n3's store has merged its files")
+
+
+def deletes_go_on_when_only_a_rest_is_free(cluster):
+    with cluster[2].connect(30) as connection:
+        for i in range(10):
+            check_equal(connection.call("DEL", f"fill:{i}"), 1, "DEL on a disk that is short")
+            cluster.acked.remove(f"fill:{i}")
+            cluster.gone.add(f"fill:{i}")
+        more = []
+        wait_for_merges(cluster)  # They fill the last 5 MB themselves, and then the node ends.
+
+        def sees_the_rest():  # The node gives back room meanwhile: log files that it needs no more.
+            if cluster.disk.free_mb() > 5:
+                more.append(f"more{len(more)}")
+                cluster.disk.put_ballast(cluster.disk.free_mb() - 5, more[-1])
+            return room_of(cluster[2]) == "none"
+        wait_until(sees_the_rest, "n3 sees the last quarter of its reserve")
+        for i in range(10, 20):
+            check_equal(connection.call("DEL", f"fill:{i}"), 1, "DEL, which others carry out")
+            cluster.acked.remove(f"fill:{i}")
+            cluster.gone.add(f"fill:{i}")
+    audit(cluster, cluster)
+    for name in more:
+        cluster.disk.drop_ballast(name)
+
+    def is_short():  # It may have given back more by itself, or have written more: the ballast follows.
+        if room_of(cluster[2]) != "short":
+            size = os.path.getsize(os.path.join(cluster.disk.mount, "ballast")) >> 20
+            cluster.disk.put_ballast(size + cluster.disk.free_mb() - RESERVE_MB * 3 // 4)
+        return room_of(cluster[2]) == "short"
+    wait_until(is_short, "n3 sees that some is free again")
+
+
+def two_full_owners_refuse_through_the_third(cluster):
+    """disk-reserve can be changed while the node runs: n2 is short of room now as well."""
+    with cluster[1].connect() as second, cluster[0].connect(30) as first:
+        check_equal(second.call("CONFIG", "SET", "disk-reserve", "1000gb"), "OK", "CONFIG SET")
+        wait_until(lambda: room_of(cluster[1]) != "enough", "n2 is short of room")
+
+        def refused():
+            reply = set_key(cluster, first, "nobody")
+            return isinstance(reply, Error) and "needs 2 of its nodes, 1 with free space above disk-reserve" in reply
+        wait_until(refused, "n1 finds no second owner with room")
+        check_equal(second.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
+        wait_until(lambda: set_key(cluster, first, "somebody") == "OK", "n2 takes writes again")
+
+
+def with_space_writes_go_on_without_a_restart(cluster):
+    cluster.disk.drop_ballast()
+    wait_until(lambda: room_of(cluster[2]) == "enough", "n3 sees the space")
+    with cluster[2].connect(30) as connection:
+        for i in range(20):
+            check_equal(set_key(cluster, connection, f"after:{i}"), "OK", "SET through n3")
+    said = read_text(cluster[2].log)
+    check("writes are taken again" in said, "n3's log says so")
+    audit(cluster, cluster)
+
+
+def a_disk_without_inodes_is_full_too(cluster):
+    """Writes go elsewhere before the store needs a file that it cannot have."""
+    files = []
+    wait_for_merges(cluster)
+
+    def sees_it():  # The node deletes files that it needs no more, meanwhile.
+        while os.statvfs(cluster.disk.mount).f_favail > INODES_LEFT:
+            files.append(f"file{len(files)}")
+            cluster.disk.put_ballast(0, files[-1])
+        return room_of(cluster[2]) == "none"
+    wait_until(sees_it, "n3 sees that no file can be made")
+    check("0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log says so")
+    with cluster[2].connect() as connection:
+        check_equal(set_key(cluster, connection, "no inodes"), "OK", "SET through n3")
+    audit(cluster, [cluster[2]])
+    for name in files:
+        cluster.disk.drop_ballast(name)
+    wait_until(lambda: room_of(cluster[2]) == "enough", "n3 sees that files can be made again")
+
+
+def what_was_acknowledged_is_there_after_a_restart(cluster):
+    cluster[2].kill()
+    cluster[2].start()
+    cluster.wait_all_live()
+    audit(cluster, cluster, step=1)
+    count("audited_keys", len(cluster.acked) + len(cluster.gone))
+
+
+def is_open(port):
+    try:
+        Connection(port).close()
+    except ConnectionRefusedError:
+        return False
+    return True
+
+
+def closes(port, log, tries):
+    """After so many tries to start: is the port closed long before the next? This machine may be busy."""
+    wait_until(lambda: read_text(log).count("trying again every") > tries, "the start finds no room")
+    begin = time.monotonic()
+    wait_until(lambda: not is_open(port), "the port is closed")
+    return time.monotonic() - begin < TRIES_AGAIN_S / 2
+
+
+def a_start_that_finds_too_little_room_keeps_nobody_waiting(binary):
+    """Its store's log is larger than what is free. No port is open until the start is tried again."""
+    with tempfile.TemporaryDirectory(prefix="ringfort-") as root, SmallDisk(root, "n1", 64) as disk:
+        port, log = reserve_ports(), os.path.join(root, "log")
+        command = [binary, "server", "--data-dir", disk.data, "--client-listen", f"127.0.0.1:{port}",
+                   "--peer-listen", "off", "--disk-reserve", "4mb", "--write-buffer-bytes", "31mb"]
+        process = spawn(command, log)
+        try:
+            wait_until(lambda: "serving" in read_text(log), "the node serves")
+            with Connection(port) as connection:
+                for i in range(200):
+                    check_equal(connection.call("SET", f"key{i}", value_of(f"key{i}")), "OK", "SET")
+            process.kill()
+            process.wait()
+            disk.put_ballast(disk.free_mb() - 3)
+            process = spawn(command, log)
+            check(any(closes(port, log, tries) for tries in range(3)), "the port is closed while the node waits")
+            disk.drop_ballast()
+            wait_until(lambda: read_text(log).count("serving") == 2, "it serves once there is room")
+            with Connection(port) as connection:
+                check_equal(connection.call("GET", "key199"), value_of("key199"), "GET")
+        finally:
+            stop(process)
+
+
+def body():
+    given = arguments()
+    run_claims([a_start_that_finds_too_little_room_keeps_nobody_waiting], given.ringfort)
+    with SmallDiskCluster(given.ringfort) as cluster:
+        run_claims([
+            a_large_value_that_does_not_fit_leaves_the_reserve_alone,
+            a_full_disk_has_the_others_write,
+            reads_go_on_and_others_write,
+            deletes_go_on_when_only_a_rest_is_free,
+            two_full_owners_refuse_through_the_third,
+            with_space_writes_go_on_without_a_restart,
+            a_disk_without_inodes_is_full_too,
+            what_was_acknowledged_is_there_after_a_restart,
+        ], cluster)
+
+
+if __name__ == "__main__":
+    main(body)

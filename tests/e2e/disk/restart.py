@@ -1,0 +1,439 @@
+#!/usr/bin/python3 -B
+"""Stop and start: what is kept, what a node refuses to start with, and the words it says."""
+
+import os
+import re
+import shutil
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, arguments, check, check_equal, count, encode, exit_of, main, note_of,
+                     read_text, remove_data, run, run_claims, spawn, stop, tail, wait_until)
+from load import Load, audit
+
+KEYS = 500
+REFUSES_S = 30
+
+
+def write_keys(cluster):
+    for node in cluster:
+        with node.connect() as connection:
+            replies = connection.pipeline([("SET", f"{node.name}:{i}", f"value {i}")
+                                           for i in range(KEYS)])
+            check_equal(set(replies), {"OK"}, "replies to SET")
+
+
+def has_keys(node):
+    with node.connect() as connection:
+        return all(connection.pipeline([("GET", f"{name}:{i}") for i in range(KEYS)]) ==
+                   [f"value {i}".encode() for i in range(KEYS)] for name in ("n1", "n2", "n3"))
+
+
+def check_keys(cluster):
+    for node in cluster:
+        with node.connect() as connection:
+            for name in ("n1", "n2", "n3"):
+                replies = connection.pipeline([("GET", f"{name}:{i}") for i in range(KEYS)])
+                check_equal(replies, [f"value {i}".encode() for i in range(KEYS)],
+                            f"keys of {name} through {node.name}")
+
+
+def identities(cluster):
+    found = {}
+    for node in cluster:
+        with node.connect() as connection:
+            info = connection.info()
+            found[node.name] = {name: info[name] for name in ("node_id", "actor", "boot")}
+    return found
+
+
+def an_orderly_restart_keeps_data_and_actor(cluster):
+    write_keys(cluster)
+
+    def keeps_actors():
+        before = identities(cluster)
+        cluster.stop()
+        cluster.start()
+        after = identities(cluster)
+        for name, identity in before.items():
+            check_equal(after[name]["node_id"], identity["node_id"], f"node id of {name}")
+            check_equal(int(after[name]["boot"]), int(identity["boot"]) + 1, f"boot of {name}")
+        check_keys(cluster)
+        return all(after[name]["actor"] == before[name]["actor"] for name in before)
+    # Who finds nobody listening yet, on a busy machine, draws a new actor: no other is there to vouch for it.
+    wait_until(keeps_actors, "all nodes keep their actors", REFUSES_S)
+
+
+def a_node_alone_says_that_it_waits(cluster):
+    for node in cluster:
+        node.terminate()
+    cluster[2].start()
+    wait_until(lambda: "waiting for members n1 n2 to connect to 127.0.0.1:" in
+               run([cluster.binary, "status", "-p", str(cluster[2].port)], check_status=False),
+               "n3 says where it is to be found")
+    cluster[2].terminate()
+    cluster[0].start()
+
+    def says():
+        try:
+            with cluster[0].connect() as connection:
+                info = connection.info()
+                return info["serving"], connection.info("persistence")["loading"]
+        except OSError:
+            return None
+
+    wait_until(lambda: says() == ("0", "1"), "n1 alone says that it is loading")
+    with cluster[0].connect() as connection:
+        wait_until(lambda: b"waiting for members n2 n3" in connection.call("RF.STATUS"),
+                   "n1 says what it waits for")
+    cluster[1].start()
+    wait_until(lambda: says() == ("1", "0"), "n1 serves once it has met n2")
+    cluster[2].start()
+    cluster.wait_all_live()
+    check_keys(cluster)
+
+
+def one_node_restarts_while_the_others_serve(cluster):
+    before = identities(cluster)["n2"]
+    os.kill(cluster[1].pid, signal.SIGSTOP)
+    status, said = exit_of([cluster.binary, "status", "-p", str(cluster[1].port)])
+    check(status == 1 and "is it stopped?" in said, f"status of a stopped node: {said}")
+    # Ctrl-C and whoever passes it on ask twice at once: that is one orderly stop. SIGHUP ends nobody.
+    for number in (signal.SIGSTOP, signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
+        os.kill(cluster[1].pid, number)
+    check_equal(cluster[1].process.wait(30), 0, "exit status of n2")
+    check(tail(cluster[1].log, 1).endswith("stopped"), f"an orderly stop:\n{tail(cluster[1].log)}")
+    with cluster[0].connect() as connection:
+        wait_until(lambda: connection.call("SET", "meanwhile", "v") == "OK", "SET without n2", 10)
+    cluster[1].start()
+    cluster.wait_all_live()
+    check_equal(identities(cluster)["n2"]["actor"], before["actor"], "actor after an orderly stop")
+    cluster[1].kill()
+    cluster[1].start()
+    cluster.wait_all_live()
+    check_equal(identities(cluster)["n2"]["actor"], before["actor"], "actor after a kill")
+    cluster[1].kill()
+    os.unlink(note_of(cluster[1].directory))  # As a machine that fails would.
+    cluster[1].start()
+    cluster.wait_all_live()
+    after = identities(cluster)["n2"]
+    check(after["actor"] != before["actor"], "a node that may have forgotten dots is a new actor")
+    check_equal(after["node_id"], before["node_id"], "node id after a kill")
+    with cluster[1].connect() as connection:
+        check_equal(connection.call("GET", "meanwhile"), b"v", "what n2 has missed")
+    check_keys(cluster)
+
+
+def what_clients_gave_up_on_a_stopped_node_is_not_done(cluster):
+    """They have gone to another node, and written anew there: the old write must not replace that."""
+    stopped, other = cluster[0], cluster[1]
+    clients = [stopped.connect() for _ in range(5)]
+    check_equal(clients[0].call("SET", "before", "v"), "OK", "SET before")
+    os.kill(stopped.pid, signal.SIGSTOP)
+    clients += [stopped.connect() for _ in range(5)]  # The kernel takes these.
+    for number, client in enumerate(clients):
+        client.send(encode("SET", f"given-up:{number}", "old"))
+    waits = stopped.connect()
+    waits.send(encode("SET", "waited-for", "v"))
+    wait_until(lambda: other.live_count() == 2, "the others see that it stands still")
+    with other.connect() as connection:
+        for number, client in enumerate(clients):
+            client.close()
+            wait_until(lambda number=number: connection.call("SET", f"given-up:{number}", "new") == "OK",
+                       "SET through another node", 10)
+        os.kill(stopped.pid, signal.SIGCONT)
+        check_equal(waits.read(), "OK", "SET of a client that has waited")
+        waits.close()
+        cluster.wait_all_live()
+        check_equal(connection.pipeline([("GET", f"given-up:{number}") for number in range(len(clients))]),
+                    [b"new"] * len(clients), "what was written last")
+
+
+def a_second_process_with_the_same_directory_is_refused(cluster):
+    status, said = exit_of([cluster.binary, "server", "-c", cluster[0].configuration], REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    check(f"client-listen 127.0.0.1:{cluster[0].port} cannot be opened: address already in use"
+          in said, f"words about the port: {said}")
+    others = ["--client-listen", "off", "--cluster-listen", "off", "--http-listen", "off", "--peer-listen",
+              f"127.0.0.1:{cluster.base + 9}"]
+    status, said = exit_of([cluster.binary, "server", "-c", cluster[0].configuration, *others],
+                           REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    check("another process holds its lock" in said, f"words about the lock: {said}")
+    check(f"pid {cluster[0].pid}" in said, f"it names the process: {said}")
+    check_keys(cluster)
+
+
+def a_file_system_that_tells_no_size_is_not_full(cluster):
+    """/proc, for one: nothing can be made there, and that is what the node has to say."""
+    status, said = exit_of([cluster.binary, "server", "--data-dir", "/proc/ringfort", "--client-listen", "off",
+                            "--peer-listen", f"127.0.0.1:{cluster.base + 9}"], REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    check("data-dir /proc/ringfort cannot be used" in said, f"words about the directory: {said}")
+
+
+def a_taken_port_stops_the_demo(cluster):
+    command = cluster.command()
+    command[command.index("--dir") + 1] = os.path.join(cluster.root, "other")
+    status, said = exit_of(command, REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    check(f"port {cluster.base} is taken" in said and "--port" in said, f"words: {said}")
+    check(not os.path.exists(os.path.join(cluster.root, "other")), "nothing was made")
+
+
+def a_demo_keeps_its_number_of_nodes(cluster):
+    command = cluster.command()
+    command[command.index("--nodes") + 1] = "2"
+    command[command.index("--port") + 1] = str(cluster.base + 5)
+    status, said = exit_of(command, REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    check("holds a demo of 3 nodes: start it with --nodes 3" in said, f"words: {said}")
+
+
+def bad_usage_is_answered_with_words(cluster):
+    """Exit status 2, and words that name the value and what is allowed."""
+    binary = cluster.binary
+    for command, words in (
+            ([binary, "server", "--n", "9"], "n must be a number from 1 to 7, not '9'"),
+            ([binary, "server", "--chache-bytes", "1gb"], "cache-bytes"),
+            ([binary, "server", "-c", os.path.join(cluster.root, "no.conf")], "no.conf"),
+            ([binary, "demo", "--nodes", "0"], "--nodes must be a number from 1 to 64"),
+            ([binary, "demo", "--port"], "needs a value"),
+            ([binary, "sever"], "did you mean server?"),
+            ([binary, "server", "--r", "1", "--w", "1"], "linearizable needs r + w above n"),
+            ([binary, "server", "--client-listen", "0.0.0.0:1"], "wildcard")):
+        status, said = exit_of(command, REFUSES_S)
+        check_equal(status, 2, f"exit status of {command[1:]}; it said: {said}")
+        check(words in said, f"{command[1:]}: expected {words!r} in: {said}")
+
+
+def a_bad_line_is_named(cluster):
+    path = os.path.join(cluster.root, "bad.conf")
+    with open(path, "w", encoding="utf-8") as file:
+        file.write("# a comment\nnode-name = x\nsync = sometimes\n")
+    status, said = exit_of([cluster.binary, "server", "-c", path], REFUSES_S)
+    check_equal(status, 2, f"exit status; it said: {said}")
+    check("bad.conf:3" in said or ("bad.conf" in said and "line 3" in said), f"file and line: {said}")
+    check("sometimes" in said and "always" in said, f"value and what is allowed: {said}")
+
+
+def refuses(cluster, changes, words):
+    """n3 is stopped; with these changes its process ends with words. It is left stopped."""
+    node = cluster[2]
+    options = [text for key, value in changes.items() for text in (f"--{key}", value)]
+    status, said = exit_of([cluster.binary, "server", "-c", node.configuration, *options], REFUSES_S)
+    check_equal(status, 1, f"exit status with {changes}; it said:\n{said}")
+    check(re.search(words, said), f"{changes}: expected {words!r} in:\n{said}")
+
+
+def what_does_not_fit_the_data_is_refused(cluster):
+    """Another node's directory, other members, another n: all would be a quiet loss of data."""
+    node = cluster[2]
+    with node.connect() as connection:  # Its note comes before those that tell whose the store is.
+        check_equal(connection.call("SET", "large", "x" * 300000), "OK", "SET of a large value")
+    node.terminate()
+    members = re.search(r"^initial-members = (.*)$", read_text(node.configuration), re.MULTILINE)[1]
+    copy = os.path.join(cluster.root, "n1-copy")
+    cluster[0].terminate()
+    shutil.copytree(cluster[0].directory, copy)
+    refuses(cluster, {"data-dir": copy}, r"belongs to node 'n1', this is 'n3'")
+    changed = members.replace(str(cluster[1].peer_port), str(cluster[1].peer_port + 5))
+    check(changed != members, "an address was changed")
+    for value in (members + f", n4@127.0.0.1:{cluster.base + 1008}",
+                  members.replace("n2@", "m2@"), members.replace(", ", " weight=2, ", 1)):
+        refuses(cluster, {"initial-members": value}, r"formed with other members")
+    refuses(cluster, {"n": "2", "r": "2", "w": "2"}, r"other members, racks, weights, partitions, n")
+    for partitions in ("64", "2048"):
+        refuses(cluster, {"partitions": partitions}, r"other members, racks, weights, partitions")
+    refuses(cluster, {"cluster-name": "elsewhere"}, r"cluster-name")
+    cluster[0].start()
+    node.start()
+    cluster.wait_all_live()
+    check_keys(cluster)
+
+
+def a_lost_directory_is_filled_again_and_the_old_one_is_not_believed(cluster):
+    """A known name with an empty disk takes its identity back; its old disk knows less from then on."""
+    node = cluster[2]
+    node.terminate()
+    empty = os.path.join(cluster.root, "empty")
+    log = os.path.join(cluster.root, "empty.log")
+    process = spawn([cluster.binary, "server", "-c", node.configuration, "--data-dir", empty], log)
+    try:
+        wait_until(lambda: "healed: all partitions have caught up" in read_text(log),
+                   lambda: f"n3 is filled again:\n{tail(log)}", REFUSES_S)
+        cluster.wait_all_live()
+        check_keys(cluster)
+    finally:
+        stop(process)
+    node.start()
+    wait_until(lambda: "it is an older copy" in read_text(node.log) and
+               "healed: all partitions have caught up" in read_text(node.log),
+               lambda: f"n3 with its old directory catches up:\n{tail(node.log)}", REFUSES_S)
+    cluster.wait_all_live()
+    check_keys(cluster)
+
+
+def a_store_deleted_under_a_running_node_ends_it(cluster):
+    """What it acknowledged from then on would be gone with the process."""
+    node = cluster[2]
+    shutil.rmtree(os.path.join(node.directory, "store"))
+    os.remove(os.path.join(node.directory, "anchor"))
+    wait_until(lambda: not node.is_running(), "n3 ends")
+    check("was deleted or moved away while this node ran" in tail(node.log, 1), f"last words:\n{tail(node.log)}")
+    ended = len(read_text(node.log))
+    node.start()
+    wait_until(lambda: "healed: all partitions have caught up" in read_text(node.log)[ended:],
+               lambda: f"n3 is filled again:\n{tail(node.log)}", REFUSES_S)
+    cluster.wait_all_live()
+    check_keys(cluster)
+
+
+def an_unusable_directory_is_refused(cluster):
+    path = os.path.join(cluster.root, "a-file")
+    with open(path, "w", encoding="utf-8"):
+        pass
+    status, said = exit_of([cluster.binary, "server", "--client-listen",
+                            f"127.0.0.1:{cluster.base + 9}", "--data-dir", path], REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    check(path in said and "Not a directory" in said, f"words: {said}")
+
+
+def a_start_without_standard_files_opens_none_in_their_place(cluster):
+    """What is printed would go into them: into the store, or into a pipe of the event loop."""
+    directory = os.path.join(cluster.root, "bare")
+    port = cluster.base + 9
+    process = spawn(["sh", "-c", 'exec "$0" "$@" <&- >&- 2>&-', cluster.binary, "server", "--client-listen",
+                     f"127.0.0.1:{port}", "--data-dir", directory], os.path.join(cluster.root, "bare.log"))
+
+    def writes():
+        check(process.poll() is None, "the node runs")
+        try:
+            with Connection(port) as connection:
+                return connection.call("SET", "key", "value") == "OK"
+        except OSError:
+            return False
+    wait_until(writes, "the node takes a write")
+    files = [os.readlink(f"/proc/{process.pid}/fd/{number}") for number in range(3)]
+    check_equal(stop(process), 0, f"exit status, with {files} as standard files")
+    check_equal(files, ["/dev/null"] * 3, "standard files")
+    remove_data(directory)
+
+
+def a_rolling_restart_fails_no_client_of_the_others(binary):
+    """Four nodes and three owners, so that requests are on their way to a node that stops, or has just started."""
+    with Cluster(binary, 4, {"partitions": 64}) as cluster:
+        cluster.wait_all_live()
+        write_keys(cluster)
+        load = Load(cluster, rest_s=0.02)
+        for node in cluster:
+            others = load.of_others(node)
+            before = [client.errors() for client in others]
+            done = sum(client.writes for client in others) + 200
+            node.terminate()
+            shutil.copytree(node.directory, backup_of(node), ignore=shutil.ignore_patterns("spare"))
+            wait_until(lambda others=others, done=done: sum(client.writes for client in others) >= done,
+                       "the others' clients go on")
+            node.start()
+            node.wait_serving()
+            cluster.wait_all_live()
+            check_equal([client.errors() for client in others], before, f"errors of others while {node.name} restarts")
+        load.stop()
+        answers, _ = audit(cluster, load)
+        count("restart_answers", answers)
+        copies_made_meanwhile_are_a_backup(cluster)
+
+
+def backup_of(node):
+    return f"{node.directory}.backup"
+
+
+def copies_made_meanwhile_are_a_backup(cluster):
+    """Each is of another moment, so that members remember more of each other than is there: an operator accepts that.
+    What was there before the first copy is there again. Members may have forgotten what they agreed on: they say so,
+    and agree on changes once they are told to go on."""
+    with cluster[0].connect() as connection:
+        check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL")
+    cluster.stop()
+    for node in cluster:
+        remove_data(node.directory)
+        os.rename(backup_of(node), node.directory)
+        status, text = exit_of([cluster.binary, "recover", "--data-dir", node.directory, "--i-accept-data-loss"])
+        check_equal(status, 0, text)
+    cluster.start()
+    for node in cluster:
+        wait_until(lambda node=node: has_keys(node), f"all keys of the backup through {node.name}", REFUSES_S)
+    cluster.wait_all_live()
+    member = ["-p", str(cluster[0].port)]
+    check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]), "a restored cluster says that it cannot agree")
+    check('"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]), "so does its JSON")
+    check("give up nobody" in run([cluster.binary, "recover", *member]), "recover says that none is lost")
+    run([cluster.binary, "recover", *member, "--i-accept-data-loss"])
+    run([cluster.binary, "rebalance", *member, "n1=2"])
+    check("\nchanges:" not in run([cluster.binary, "status", "--wait", *member]), "it can again")
+    check(has_keys(cluster[0]), "all keys are there after it")
+
+
+def pending(pid):
+    """Signals that a process has not taken yet, as bits."""
+    return int(re.search(r"^ShdPnd:\s*(\w+)", read_text(f"/proc/{pid}/status"), re.M)[1], 16)
+
+
+def a_signal_to_the_demo_ends_all(cluster):
+    cluster.stop()
+    cluster.start()  # All nodes are the demo's own again.
+    pids = [node.pid for node in cluster]
+    os.kill(pids[0], signal.SIGSTOP)  # It would have ended before the second signal comes.
+    stops = read_text(cluster[1].log).count("SIGTERM: stopping")
+    cluster.process.send_signal(signal.SIGINT)
+    wait_until(lambda: read_text(cluster[1].log).count("SIGTERM: stopping") > stops, "the demo stops its nodes")
+    cluster.process.send_signal(signal.SIGTERM)  # As timeout(1) does: that is no second Ctrl-C.
+    wait_until(lambda: pending(cluster.process.pid) == 0, "the demo has taken it")
+    os.kill(pids[0], signal.SIGCONT)
+    cluster.process.wait(30)
+    check("killed" not in read_text(cluster.output), "they have ended in good order")
+    check(not any(os.path.exists(f"/proc/{pid}") for pid in pids), "all of the demo's nodes have ended")
+
+
+def a_demo_that_cannot_go_on_says_how_to_begin_anew(cluster):
+    """As after `leave`, or here with a number of partitions that its data does not have."""
+    directory, log = (os.path.join(cluster.root, name) for name in ("small", "small.log"))
+    command = [cluster.binary, "demo", "--nodes", "1", "--dir", directory, "--port", str(cluster.base)]
+    cluster.stop()
+    first = spawn(command, log)
+    wait_until(lambda: "Ctrl-C ends all nodes" in read_text(log), "a small demo serves")
+    stop(first)
+    status, said = exit_of([*command, "--partitions", "8"], REFUSES_S)
+    check_equal(status, 1, f"exit status; it said: {said}")
+    for part in ("n1 ended before it served", "was formed with other", f"to begin anew without the data of earlier starts, "
+                 f"delete {directory} "):
+        check(part in said, f"it says '{part}':\n{said}")
+
+
+def body():
+    given = arguments()
+    run_claims([a_rolling_restart_fails_no_client_of_the_others], given.ringfort)
+    with Cluster(given.ringfort) as cluster:
+        run_claims([
+            an_orderly_restart_keeps_data_and_actor,
+            a_node_alone_says_that_it_waits,
+            one_node_restarts_while_the_others_serve,
+            what_clients_gave_up_on_a_stopped_node_is_not_done,
+            a_second_process_with_the_same_directory_is_refused,
+            a_taken_port_stops_the_demo,
+            a_demo_keeps_its_number_of_nodes,
+            bad_usage_is_answered_with_words,
+            a_bad_line_is_named,
+            what_does_not_fit_the_data_is_refused,
+            a_lost_directory_is_filled_again_and_the_old_one_is_not_believed,
+            a_store_deleted_under_a_running_node_ends_it,
+            an_unusable_directory_is_refused,
+            a_start_without_standard_files_opens_none_in_their_place,
+            a_file_system_that_tells_no_size_is_not_full,
+            a_signal_to_the_demo_ends_all,
+            a_demo_that_cannot_go_on_says_how_to_begin_anew,
+        ], cluster)
+
+
+main(body)

@@ -1,0 +1,92 @@
+#!/usr/bin/python3 -B
+"""A node in a container with little memory: it keeps within it, however much clients ask for at once.
+
+What the container allows is told by files over which this test mounts its own: version 1 and 2 of the
+control groups, and a limit of a group above. So nothing is killed, and what counts is what INFO tells.
+"""
+
+import os
+import re
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Connection, arguments, check, check_equal, encode, main, read_text, remove_data,
+                     reserve_ports, spawn, stop, wait_until)
+
+MB = 1 << 20
+VALUE_SIZE = 100_000
+KEYS = 300  # More than a cache holds.
+CONNECTIONS = 80
+GETS = 40   # Of each connection, before it reads anything: 320 MB together.
+PEAK_MB_MAX = 56
+GROUPS = {  # /proc/self/cgroup, and the limits below /sys/fs/cgroup.
+    "version 1": ("4:memory:/docker/abc\n0::/\n", {"memory/memory.limit_in_bytes": 128 * MB}),
+    "version 2": ("0::/a.slice/b.service\n", {"a.slice/memory.max": 128 * MB, "a.slice/b.service/memory.max": "max"}),
+}
+
+
+class Contained:
+    """One node that sees these limits; a context manager."""
+
+    def __init__(self, binary, root, groups, limits):
+        with open(os.path.join(root, "groups"), "w", encoding="ascii") as file:
+            file.write(groups)
+        for name, limit in limits.items():
+            path = os.path.join(root, "limits", name)
+            os.makedirs(os.path.dirname(path), exist_ok=True)
+            with open(path, "w", encoding="ascii") as file:
+                file.write(f"{limit}\n")
+        self.port = reserve_ports()
+        self.log = os.path.join(root, "log")
+        self.data = os.path.join(root, "data")
+        mounts = f"mount --bind {root}/limits /sys/fs/cgroup && mount --bind {root}/groups /proc/$$/cgroup"
+        self.process = spawn(["unshare", "--mount", "sh", "-ec", f'{mounts}; exec "$0" "$@"', binary, "server",
+                              "--data-dir", self.data, "--client-listen", f"127.0.0.1:{self.port}",
+                              "--peer-listen", f"127.0.0.1:{self.port + 1000}",
+                              "--request-timeout-ms", "10000"], self.log)  # This machine may be busy.
+
+    def __enter__(self):
+        def serves():
+            check(self.process.poll() is None, f"the node runs:\n{read_text(self.log)}")
+            return "serving" in read_text(self.log)
+        wait_until(serves, "the node serves")
+        return self
+
+    def __exit__(self, kind, *_):
+        status = stop(self.process)
+        remove_data(self.data)
+        if kind is None:
+            check_equal(status, 0, "exit status")
+
+
+def ask_for_much(port):
+    """Far more than the memory that there is, at once. All of it is answered."""
+    value = os.urandom(VALUE_SIZE)
+    with Connection(port) as connection:
+        connection.pipeline([("SET", f"key:{i}", value) for i in range(KEYS)])
+    many = [Connection(port, 60) for _ in range(CONNECTIONS)]
+    for i, connection in enumerate(many):
+        connection.send(b"".join(encode("GET", f"key:{(7 * i + j) % KEYS}") for j in range(GETS)))
+    for connection in many:
+        check(all(connection.read() == value for _ in range(GETS)), "every GET has its value")
+        connection.close()
+
+
+def body():
+    binary = arguments().ringfort
+    for name, (groups, limits) in GROUPS.items():
+        with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as root, Contained(binary, root, groups, limits) as node:
+            told = re.search(r"there are (\d+) MB of memory: cache-bytes (\d+) MB", read_text(node.log))
+            check(told is not None, f"{name}: the log tells how much memory there is:\n{read_text(node.log)}")
+            check_equal(told.groups(), ("128", "16"), name)
+            if name == "version 1":
+                ask_for_much(node.port)
+                with Connection(node.port) as connection:
+                    peak = int(connection.info("memory")["used_memory_peak"]) // MB
+                check(peak < PEAK_MB_MAX, f"a node with 128 MB has used {peak} MB of them itself")
+                print(f"used at most {peak} MB")
+
+
+if __name__ == "__main__":
+    main(body)

@@ -1,0 +1,25 @@
+/* tests/e2e/lib/store_open.h - opens the store of a node that is not running, for the tools beside
+ * it.
+ */
+#pragma once
+
+#include "base/bytes.h"
+#include "storage/rocks.h"
+
+#include <stdio.h>
+
+/* NULL: it cannot be opened, which has been printed. */
+static inline struct storage *store_open(const char *directory)
+{
+    const struct rocks_options options = {
+        .directory = directory, .cache_bytes = 8 << 20, .sync = true};
+    struct storage *storage = NULL;
+    struct buf words;
+
+    buf_init(&words, ROCKS_WORDS_SIZE_MIN);
+    if (rocks_open(&options, &storage, &words) != OK) {
+        printf("%.*s\n", (int)words.size, (const char *)words.data);
+    }
+    buf_release(&words);
+    return storage;
+}

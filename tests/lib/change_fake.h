@@ -1,0 +1,53 @@
+/* tests/lib/change_fake.h - configurations to begin with, and what is asked of their members. */
+#pragma once
+
+#include "ring/change.h"
+#include "ring/place.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { PARTITIONS = 128, STEPS_MAX = 400 };
+
+/* Members n1, n2 ... share all partitions, and nothing was ever changed. */
+static inline void first(struct configuration *made, unsigned members_count, uint8_t n)
+{
+    struct ring_member ring[CONFIGURATION_MEMBERS_MAX];
+    struct place place;
+
+    configuration_init(made, members_count, PARTITIONS);
+    made->number = 1;
+    made->n = n;
+    made->r = made->w = (uint8_t)(n / 2 + 1);
+    for (unsigned i = 0; i < members_count; i++) {
+        struct configured_member *member = &made->members[i];
+        *member = (struct configured_member){
+            .ring = {.weight = 1}, .standing = STANDING_ACTIVE, .replaces = CONFIGURATION_NOBODY};
+        snprintf(member->ring.name, sizeof(member->ring.name), "n%u", i + 1);
+        ring[i] = member->ring;
+    }
+    place_init(&place, ring, members_count, PARTITIONS, n, NULL);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        struct configured_partition *partition = &made->partitions[p];
+        partition->epoch = 1;
+        partition->new.count = (uint8_t)place_owners_count(&place);
+        memcpy(partition->new.members, place_owners(&place, p),
+               partition->new.count * sizeof(uint16_t));
+    }
+    place_release(&place);
+    configuration_settle(made);
+}
+
+struct members {
+    bool live[CONFIGURATION_MEMBERS_MAX];
+    uint32_t epochs[CONFIGURATION_MEMBERS_MAX];
+};
+
+/* About member n`number`. */
+static inline struct change_wish wish_of(enum change_kind kind, unsigned number)
+{
+    struct change_wish wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
+
+    snprintf(wish.member.ring.name, sizeof(wish.member.ring.name), "n%u", number);
+    return wish;
+}

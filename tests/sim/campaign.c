@@ -1,0 +1,207 @@
+#include "tests/sim/campaign.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tests/sim/check/totals.h"
+#include "tests/sim/minimise.h"
+#include "tests/sim/trial.h"
+
+enum { FAILURES_MAX = 5, PROGRESS_S = 10, POLL_MS = 200 };
+
+/* One process; what is told across is in shared memory, each word written by one side only. */
+struct worker {
+    pid_t child;
+    uint64_t seed; /* Under way. */
+    uint64_t next; /* To go on with. */
+    bool stop;     /* The campaign ends early. */
+    bool failed;   /* `failure` is of `seed`; the child has ended. */
+    struct sim_result failure;
+    struct sim_totals totals;
+};
+
+struct campaign {
+    const char *program;
+    const struct sim_arguments *arguments;
+    struct worker *workers;
+    time_t begun, until, told;
+    unsigned failures;
+};
+
+static struct sim_run_options options_of(const struct campaign *campaign, uint64_t seed)
+{
+    struct sim_run_options options = campaign->arguments->run;
+    options.swarm.seed = seed;
+    return options;
+}
+
+/* The child: run seeds until the time is over or one fails. */
+static void work(const struct campaign *campaign, struct worker *worker)
+{
+    double cpu_before = worker->totals.cpu_s;
+    trial_quiet();
+    do { /* One at least. */
+        struct sim_result result;
+        struct sim_run_options options = options_of(campaign, worker->next);
+        worker->seed = worker->next;
+        worker->next += campaign->arguments->jobs;
+        trial_watch();
+        sim_run(&options, &worker->totals.marks, &result);
+        totals_add(&worker->totals, &result);
+        worker->totals.cpu_s = cpu_before + totals_cpu_seconds();
+        if (result.failed != CHECK_NONE) {
+            worker->failure = result;
+            worker->failed = true;
+            _exit(0);
+        }
+    } while (time(NULL) < campaign->until && !worker->stop);
+    _exit(0);
+}
+
+static void start(struct campaign *campaign, struct worker *worker)
+{
+    worker->failed = false;
+    (void)fflush(stdout);
+    pid_t child = fork();
+    ASSERT(child >= 0);
+    if (child == 0) {
+        work(campaign, worker);
+    }
+    worker->child = child;
+}
+
+static struct sim_totals totals_of(const struct campaign *campaign)
+{
+    struct sim_totals totals = {0};
+    for (unsigned i = 0; i < campaign->arguments->jobs; i++) {
+        totals_join(&totals, &campaign->workers[i].totals);
+    }
+    totals.failed = campaign->failures;
+    return totals;
+}
+
+static void tell_progress(struct campaign *campaign)
+{
+    time_t now = time(NULL);
+    if (now < campaign->told + PROGRESS_S) {
+        return;
+    }
+    campaign->told = now;
+    struct sim_totals totals = totals_of(campaign);
+    (void)printf("%5ld s, %ld s left: %" PRIu64 " seeds, %" PRIu64
+                 " failed, %.0f seeds per CPU hour, %.0f x real time\n",
+                 (long)(now - campaign->begun), (long)(MAX(campaign->until, now) - now),
+                 totals.runs, totals.failed, totals_seeds_per_hour(&totals),
+                 totals_times_real(&totals));
+    (void)fflush(stdout);
+}
+
+static void append(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "a");
+    if (file == NULL) {
+        perror(path);
+        return;
+    }
+    (void)fputs(text, file);
+    if (fclose(file) != 0) {
+        perror(path);
+    }
+}
+
+/* Say it twice: to whoever looks on, and to the file. */
+static void tell_failure(const struct campaign *campaign, const char *text)
+{
+    (void)printf("%s", text);
+    (void)fflush(stdout);
+    append(campaign->arguments->failures, text);
+}
+
+static void on_failure(struct campaign *campaign, uint64_t seed, const struct sim_result *failure)
+{
+    char command[REPLAY_SIZE], text[2 * REPLAY_SIZE + sizeof(failure->words)];
+    struct swarm swarm;
+    struct sim_run_options options = options_of(campaign, seed);
+    swarm_draw(&swarm, &options.swarm);
+    sim_replay_command(&options, campaign->program, command);
+    (void)snprintf(text, sizeof(text),
+                   "SEED=%" PRIu64 " nodes %u shape %u,%u,%u FAILED %s: %s\n  replay: %s\n", seed,
+                   swarm.shape.nodes, swarm.shape.n, swarm.shape.r, swarm.shape.w,
+                   check_words(failure->failed), failure->words, command);
+    tell_failure(campaign, text);
+    unsigned trials = minimise(&options, failure->failed);
+    sim_replay_command(&options, campaign->program, command);
+    (void)snprintf(text, sizeof(text), "  small, after %u runs: %s\n", trials, command);
+    tell_failure(campaign, text);
+}
+
+/* A worker has ended. Return true when it has begun anew. */
+static bool on_end(struct campaign *campaign, struct worker *worker, int status)
+{
+    struct sim_result failure = worker->failure;
+    worker->child = 0;
+    if (!worker->failed) {
+        enum check check = trial_check_of_status(status);
+        if (check == CHECK_NONE) {
+            return false; /* Its time was over. */
+        }
+        failure = (struct sim_result){.failed = check};
+    }
+    campaign->failures++;
+    bool more = campaign->failures < FAILURES_MAX && time(NULL) < campaign->until;
+    uint64_t seed = worker->seed;
+    if (more) {
+        start(campaign, worker);
+    }
+    for (unsigned i = 0; i < campaign->arguments->jobs; i++) {
+        campaign->workers[i].stop = campaign->failures >= FAILURES_MAX;
+    }
+    on_failure(campaign, seed, &failure);
+    return more;
+}
+
+static struct worker *worker_of(struct campaign *campaign, pid_t child)
+{
+    for (unsigned i = 0; i < campaign->arguments->jobs; i++) {
+        if (campaign->workers[i].child == child) {
+            return &campaign->workers[i];
+        }
+    }
+    return NULL; /* Not ours to know about. */
+}
+
+int campaign_run(const char *program, const struct sim_arguments *arguments)
+{
+    unsigned active = arguments->jobs;
+    struct campaign campaign = {
+        .program = program,
+        .arguments = arguments,
+        .workers = trial_shared(arguments->jobs * sizeof(struct worker)),
+        .begun = time(NULL),
+    };
+    campaign.told = campaign.begun;
+    campaign.until = campaign.begun + (time_t)(arguments->minutes * 60);
+    (void)printf("seeds from %" PRIu64 " on\n", arguments->run.swarm.seed);
+    for (unsigned i = 0; i < arguments->jobs; i++) {
+        campaign.workers[i].next = arguments->run.swarm.seed + i;
+        start(&campaign, &campaign.workers[i]);
+    }
+    while (active > 0) {
+        int status = 0;
+        pid_t child = waitpid(-1, &status, WNOHANG);
+        struct worker *worker = child > 0 ? worker_of(&campaign, child) : NULL;
+        if (worker != NULL) {
+            active -= !on_end(&campaign, worker, status);
+        } else {
+            (void)poll(NULL, 0, POLL_MS);
+        }
+        tell_progress(&campaign);
+    }
+    struct sim_totals totals = totals_of(&campaign);
+    return totals_print(&totals, arguments->marks) ? 0 : 1;
+}

@@ -1,0 +1,175 @@
+#include "tests/sim/check/blobs.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "quorum/blob.h"
+#include "quorum/quorum.h"
+#include "storage/memory.h"
+#include "tests/sim/sim.h"
+
+enum {
+    PAGE_BYTES = 256 << 20,
+    PAGE_ENTRIES = 1 << 20,
+    PIECE_KEY_SIZE = BLOB_ID_SIZE + 4,
+    PIECE_HASH_SIZE = 8,
+    NAME_SIZE_MAX = 32, /* Of a key and the number of its write. */
+};
+
+static uint32_t pieces_of(const struct blob_ref *ref)
+{
+    return (uint32_t)((ref->size - 1) / ref->piece_size) + 1;
+}
+
+/* The first piece that a node does not have, or their number. */
+static uint32_t missing_piece(struct sim *sim, unsigned node, const struct blob_ref *ref)
+{
+    uint8_t key[PIECE_KEY_SIZE];
+    uint32_t index = 0;
+    struct buf piece;
+
+    buf_init(&piece, SIZE_MAX);
+    memcpy(key, ref->id, BLOB_ID_SIZE);
+    for (; index < pieces_of(ref); index++) {
+        be32_set(key + BLOB_ID_SIZE, index);
+        buf_clear(&piece);
+        if (storage_get(sim->nodes[node].storage, STORAGE_BLOB, (struct bytes){key, sizeof(key)},
+                        STORAGE_TIER_ALL, &piece) != OK) {
+            break;
+        }
+    }
+    buf_release(&piece);
+    return index;
+}
+
+/* Append what a piece holds. Return false when it is not there. */
+static bool read_piece(struct sim *sim, unsigned node, const struct blob_ref *ref, uint32_t index,
+                       struct buf *out)
+{
+    uint8_t key[PIECE_KEY_SIZE];
+    struct buf piece;
+
+    memcpy(key, ref->id, BLOB_ID_SIZE);
+    be32_set(key + BLOB_ID_SIZE, index);
+    buf_init(&piece, SIZE_MAX);
+    bool there = storage_get(sim->nodes[node].storage, STORAGE_BLOB,
+                             (struct bytes){key, sizeof(key)}, STORAGE_TIER_ALL, &piece) == OK;
+    if (there) {
+        ASSERT(piece.size > PIECE_HASH_SIZE);
+        buf_put_bytes(out,
+                      (struct bytes){piece.data + PIECE_HASH_SIZE, piece.size - PIECE_HASH_SIZE});
+    }
+    buf_release(&piece);
+    return there;
+}
+
+uint64_t blobs_value_id(struct sim *sim, unsigned node, const struct version *version)
+{
+    struct blob_ref ref;
+    struct buf text;
+
+    if (!version_blob(version, &ref)) {
+        return workload_value_id(sim, version->payload);
+    }
+    buf_init(&text, SIZE_MAX);
+    uint32_t index = 0;
+    while (text.size < NAME_SIZE_MAX && index < pieces_of(&ref) &&
+           read_piece(sim, node, &ref, index, &text)) {
+        index++;
+    }
+    uint64_t value = workload_value_id(sim, buf_bytes(&text));
+    buf_release(&text);
+    return value;
+}
+
+void blobs_on_version(struct sim *sim, unsigned node, const struct version *version)
+{
+    struct blob_ref ref;
+
+    if (!version_blob(version, &ref)) {
+        return;
+    }
+    sim_mark(sim, MARK_LARGE_VALUE);
+    uint32_t missing = missing_piece(sim, node, &ref);
+    if (missing < pieces_of(&ref)) {
+        sim_fail(sim, CHECK_DOT, "n%u stores a large value without piece %u of %u", node + 1,
+                 missing, pieces_of(&ref));
+    }
+}
+
+struct unknown {
+    struct storage *storage;
+    struct buf record;
+};
+
+static void delete_unknown(void *context, struct bytes key, struct bytes value)
+{
+    struct unknown *unknown = context;
+    uint8_t name[BLOB_NAME_SIZE] = {'b'};
+
+    (void)value;
+    memcpy(name + 1, key.data, BLOB_ID_SIZE);
+    buf_clear(&unknown->record);
+    enum err err = storage_get(unknown->storage, STORAGE_META, (struct bytes){name, sizeof(name)},
+                               STORAGE_TIER_ALL, &unknown->record);
+    ASSERT(err == OK || err == ERR_NOT_FOUND);
+    if (err == ERR_NOT_FOUND) {
+        storage_delete(unknown->storage, STORAGE_BLOB, key);
+    }
+}
+
+void blobs_on_start(struct sim *sim, unsigned node)
+{
+    struct unknown unknown = {.storage = sim->nodes[node].storage};
+
+    buf_init(&unknown.record, 1024);
+    memory_for_each(unknown.storage, STORAGE_BLOB, delete_unknown, &unknown);
+    buf_release(&unknown.record);
+    enum err err = storage_commit(unknown.storage);
+    ASSERT(err == OK);
+    err = storage_sync(unknown.storage);
+    ASSERT(err == OK);
+}
+
+bool blobs_are_named(struct sim *sim, char *words, size_t words_size)
+{
+    struct arena *scratch = &sim->invariants.scratch;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        struct storage_range range = {
+            .family = STORAGE_DATA, .entries_max = PAGE_ENTRIES, .bytes_max = PAGE_BYTES};
+        struct storage_entry *entries = NULL;
+        size_t count = 0, named = 0;
+        bool more = false;
+        if (!node_is_up(sim, i)) {
+            continue; /* It has left. */
+        }
+        arena_reset(scratch);
+        enum err err =
+            storage_scan(sim->nodes[i].storage, &range, scratch, &entries, &count, &more);
+        ASSERT(err == OK);
+        for (size_t j = 0; j < count; j++) {
+            struct object object;
+            struct blob_ref ref;
+            uint64_t last = 0;
+            if (object_decode(entries[j].value, entries[j].key, scratch, &object) != OK) {
+                continue;
+            }
+            for (uint32_t k = 0; k < object.versions_count; k++) {
+                bool large = version_blob(&object.versions[k], &ref);
+                /* A touched version stands beside nothing that has the same value. */
+                named += large && be64_at(ref.id) != last ? pieces_of(&ref) : 0;
+                last = large ? be64_at(ref.id) : last;
+            }
+        }
+        size_t kept = memory_keys(sim->nodes[i].storage, STORAGE_BLOB);
+        /* A record that vanished leaves its pieces until the next start. */
+        if (kept != named && (kept < named || !sim->nodes[i].vanished)) {
+            (void)snprintf(words, words_size, "n%u keeps %zu pieces of large values, %zu are named",
+                           i + 1, kept, named);
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,166 @@
+#include "tests/sim/check/check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/sim/check/counter.h"
+#include "tests/sim/sim.h"
+
+enum { WORDS_MAX = 1 << 20, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
+
+static struct history_clocks clocks_of(const struct sim *sim)
+{
+    return (struct history_clocks){
+        .spread_ms = (uint64_t)(sim->wall_high_ms - sim->wall_low_ms),
+        .drift_max_ms = DRIFT_MAX_MS,
+        .unknown_ms =
+            3 * (uint64_t)sim->swarm.request_timeout_ms + sim->swarm.outage_ns / 1000000 * 8,
+    };
+}
+
+static void check_register(struct sim *sim, const struct sim_key *key,
+                           const struct history *history, const char *of)
+{
+    struct arena arena;
+    struct lin_report report;
+    struct history_clocks clocks = clocks_of(sim);
+    arena_init(&arena, 64 * 1024);
+    enum lin_verdict verdict = history_check(history, &clocks, &arena, &report);
+    if (verdict != LIN_OK) {
+        struct buf text;
+        buf_init(&text, WORDS_MAX);
+        history_print(history, report.failed, &text);
+        sim_fail(sim, verdict == LIN_NOT ? CHECK_LINEARIZABLE : CHECK_GAVE_UP,
+                 "%s %s is not linearizable at operation %zu of %zu", of, key->name, report.failed,
+                 history->count);
+        sim_explain(sim, (const char *)text.data, text.size);
+        buf_release(&text);
+    }
+    arena_release(&arena);
+}
+
+/* A key of one-round writes. Which of several writes wins is a matter of clocks; but a key that was
+ * written once shows just that. */
+static void check_quorum(struct sim *sim, const struct sim_key *key)
+{
+    const struct history *history = &key->history;
+    const struct history_op *write = NULL;
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *op = &history->ops[i];
+        if (op->kind == LIN_GET || op->status == HISTORY_REFUSED) {
+            continue;
+        }
+        if (write != NULL) {
+            return;
+        }
+        write = op;
+    }
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *op = &history->ops[i];
+        if (op->kind != LIN_GET || op->status != HISTORY_DONE || op->result == LIN_ANY) {
+            continue;
+        }
+        if (write == NULL || write->kind == LIN_DEL) {
+            if (op->result != 0) {
+                sim_fail(sim, CHECK_QUORUM, "key %s shows a value though every write was refused",
+                         key->name);
+            }
+        } else if (op->result == 0 && write->status == HISTORY_DONE && write->ret < op->invoke) {
+            sim_fail(sim, CHECK_QUORUM,
+                     "key %s: value %" PRIu64 " was acknowledged at %" PRIu64
+                     " and not found by the reading at %" PRIu64,
+                     key->name, write->value, write->ret, op->invoke);
+        }
+    }
+}
+
+/* As many disks have forgotten since the write as it was on, one after the other. An owner heals
+ * from other owners, and a fallback is none: what only a hint has is not back when it serves again.
+ */
+static bool may_be_lost(const struct sim *sim, const struct sim_key *key)
+{
+    return key->on_fallbacks && sim->forgotten - key->forgotten >= sim->swarm.shape.w;
+}
+
+/* A key that was written once, with fallbacks counted: nothing is promised of what reads see on the
+ * way, but in the end an acknowledged value is there, and a refused one is not. */
+static void check_sloppy(struct sim *sim, const struct sim_key *key)
+{
+    const struct history_op *write = NULL;
+    for (size_t i = 0; i < key->history.count; i++) {
+        const struct history_op *op = &key->history.ops[i];
+        if (op->kind == LIN_GET || op->status == HISTORY_REFUSED) {
+            continue;
+        }
+        if (write != NULL) {
+            return;
+        }
+        write = op;
+    }
+    bool must = write != NULL && write->kind == LIN_SET && write->status == HISTORY_DONE &&
+                !may_be_lost(sim, key);
+    bool may = write != NULL && write->kind == LIN_SET;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->converged; i++) {
+        uint64_t shown = key->audit_value[member_has_left(sim, i) ? 0 : i];
+        if ((shown == 0 && must) || (shown != 0 && !may)) {
+            sim_fail(sim, CHECK_HINT, "key %s: n%u shows value %" PRIu64 " in the end, %s",
+                     key->name, i + 1, shown,
+                     must ? "though its one write was acknowledged"
+                          : "though no write of one was taken");
+        }
+    }
+}
+
+/* Two processes with one identity fill two quorums that do not meet, until somebody hears both:
+ * what reads see until then is not promised. What was acknowledged is there in the end all the
+ * same. */
+static void check_cloned(struct sim *sim, unsigned index)
+{
+    struct sim_key *key = &sim->workload.keys[index];
+
+    for (size_t i = 0; i < key->history.count; i++) {
+        struct history_op *op = &key->history.ops[i];
+        bool early = op->invoke <= sim->converged_stamp;
+        op->result = early && op->kind != LIN_SET && op->kind != LIN_DEL ? LIN_ANY : op->result;
+    }
+    if (key->class == KEY_CAUSAL) {
+        causal_forget_reads(key, sim->converged_stamp);
+        causal_check(sim, index);
+    } else if (key->class == KEY_COUNTER && !counter_is_reset(key)) {
+        counter_check(sim, index);
+    } else if (key->class == KEY_PLAIN || key->class == KEY_QUORUM) {
+        check_quorum(sim, key);
+    }
+}
+
+void check_run(struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->workload.keys_count && sim->failed == CHECK_NONE; i++) {
+        const struct sim_key *key = &sim->workload.keys[i];
+        if (key->missed) {
+            continue;
+        }
+        if (sim->clone.made) {
+            check_cloned(sim, i);
+            continue;
+        }
+        switch (key->class) {
+        case KEY_PLAIN:
+        case KEY_EXPIRY:
+            check_register(sim, key, &key->history, "key");
+            check_register(sim, key, &key->expiries, "expiry of key");
+            break;
+        case KEY_CAUSAL:
+            causal_check(sim, i);
+            break;
+        case KEY_SLOPPY:
+            check_sloppy(sim, key);
+            break;
+        case KEY_COUNTER:
+            counter_check(sim, i);
+            break;
+        default:
+            check_quorum(sim, key);
+        }
+    }
+}

@@ -1,0 +1,304 @@
+/* tests/sim/check/converge.c - after healing all owners of a partition must hold the same. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "quorum/key.h"
+#include "quorum/object.h"
+#include "quorum/quorum.h"
+#include "tests/sim/check/blobs.h"
+#include "tests/sim/sim.h"
+
+enum {
+    PARTITIONS_MAX = 64,
+    CLOSE_MS = 1000,
+    SCAN_BYTES_MAX = 256 << 20,
+    SCAN_ENTRIES_MAX = 1 << 20,
+};
+
+/* Bit i: node i has a clock for this partition, so it is an owner. Returns false, with words, when
+ * two owners' clocks differ. */
+static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, char *words,
+                         size_t size)
+{
+    const struct clock *first = NULL;
+    unsigned first_node = 0;
+    *owners = 0;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (member_has_left(sim, i)) {
+            continue;
+        }
+        const struct node *core = sim->nodes[i].core;
+        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+        if (quorum == NULL) {
+            (void)snprintf(words, size, "n%u does not serve", i + 1);
+            return false;
+        }
+        if (quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_NONE) {
+            (void)snprintf(words, size, "partition %u is still SYNCING at n%u", partition, i + 1);
+            return false;
+        }
+        const struct clock *clock = quorum_clock(quorum, (uint16_t)partition);
+        const struct owners *now = quorum_owners(quorum, (uint16_t)partition);
+        if (clock == NULL || clock->count == 0 || owner_set_index(&now->new, (uint16_t)i) < 0) {
+            continue; /* Who was an owner may keep the clock, and no records. */
+        }
+        *owners |= 1U << i;
+        if (!invariants_clock_is_true(sim, partition, clock)) {
+            sim_fail(sim, CHECK_FUTURE, "the clock of partition %u at n%u has dots of no write",
+                     partition, i + 1);
+        }
+        if (first != NULL && !clock_equal(first, clock)) {
+            (void)snprintf(words, size, "clocks of partition %u differ at n%u and n%u", partition,
+                           first_node + 1, i + 1);
+            return false;
+        }
+        first = clock;
+        first_node = i;
+    }
+    unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers);
+    wanted = owners_sim_move(sim) ? owners_sim_count(sim, partition) : wanted;
+    if (first != NULL && (unsigned)__builtin_popcount(*owners) != wanted) {
+        (void)snprintf(words, size, "partition %u has writes on nodes %x, not on %u", partition,
+                       *owners, wanted);
+        return false;
+    }
+    return true;
+}
+
+/* What one node stores: a hash over the records of each partition. */
+struct contents {
+    uint64_t hashes[PARTITIONS_MAX];
+};
+
+static uint64_t hash_version(uint64_t before, struct bytes key, const struct version *version)
+{
+    const uint64_t parts[6] = {before,
+                               hash_xxh3(key),
+                               version->dot.actor,
+                               version->dot.counter,
+                               version->timestamp,
+                               hash_xxh3(version->payload)};
+    return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
+}
+
+/* Else replicas may differ for long about what has expired. */
+static bool clocks_are_close(const struct sim *sim)
+{
+    return sim->wall_high_ms - sim->wall_low_ms < CLOSE_MS;
+}
+
+/* Returns false, with words, when something is stored that should not be. */
+static bool contents_of(struct sim *sim, unsigned node, struct contents *out, char *words,
+                        size_t size)
+{
+    struct storage_entry *entries = NULL;
+    size_t count = 0;
+    bool more = false;
+    struct storage_range range = {
+        .family = STORAGE_DATA, .entries_max = SCAN_ENTRIES_MAX, .bytes_max = SCAN_BYTES_MAX};
+    struct arena *scratch = &sim->invariants.scratch;
+    arena_reset(scratch);
+    enum err err = storage_scan(sim->nodes[node].storage, &range, scratch, &entries, &count, &more);
+    ASSERT(err == OK);
+    ASSERT(!more);
+    memset(out, 0, sizeof(*out));
+    for (size_t i = 0; i < count; i++) {
+        struct object object;
+        struct bytes key = entries[i].key;
+        unsigned partition = invariants_partition(sim, key);
+        ASSERT(partition < PARTITIONS_MAX);
+        err = object_decode(entries[i].value, key, scratch, &object);
+        if (err != OK) {
+            (void)snprintf(words, size, "n%u holds a damaged record", node + 1);
+            return false;
+        }
+        const struct clock *clock =
+            quorum_clock(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+        for (uint32_t j = 0; j < object.residual_count; j++) {
+            if (!clock_has(clock, object.residual[j])) {
+                (void)snprintf(words, size, "n%u remembers a lost write of %.*s", node + 1,
+                               (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
+                return false;
+            }
+        }
+        for (uint32_t j = 0; j < object.versions_count; j++) {
+            uint8_t kind = object.versions[j].kind;
+            if (!clock_has(clock, object.versions[j].dot)) {
+                (void)snprintf(words, size, "n%u has a write of %.*s in no clock", node + 1,
+                               (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
+                return false;
+            }
+            if (kind == VERSION_TOMBSTONE || kind == VERSION_CLEAR) {
+                (void)snprintf(words, size, "n%u still holds a tombstone of %.*s", node + 1,
+                               (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
+                return false;
+            }
+            if (object.versions[j].expiry_ms == 0 || clocks_are_close(sim)) {
+                out->hashes[partition] =
+                    hash_version(out->hashes[partition], key, &object.versions[j]);
+            }
+        }
+    }
+    return true;
+}
+
+void invariants_explain(struct sim *sim)
+{
+    struct buf text;
+    buf_init(&text, 1 << 20);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        struct storage_entry *entries = NULL;
+        size_t count = 0;
+        bool more = false;
+        struct storage_range range = {
+            .family = STORAGE_DATA, .entries_max = SCAN_ENTRIES_MAX, .bytes_max = SCAN_BYTES_MAX};
+        arena_reset(&sim->invariants.scratch);
+        if (!node_is_up(sim, i)) { /* It has left, or did not start. */
+            continue;
+        }
+        if (storage_scan(sim->nodes[i].storage, &range, &sim->invariants.scratch, &entries, &count,
+                         &more) != OK) {
+            continue;
+        }
+        for (size_t j = 0; j < count; j++) {
+            struct object object;
+            struct key_parts parts = {0};
+            if (key_decode(entries[j].key, &parts) != OK ||
+                object_decode(entries[j].value, entries[j].key, &sim->invariants.scratch,
+                              &object) != OK) {
+                continue;
+            }
+            for (uint32_t k = 0; k < object.versions_count; k++) {
+                const struct version *version = &object.versions[k];
+                buf_printf(&text,
+                           "   n%u partition %u %.*s: dot %" PRIx64 " %" PRIu64 " at %" PRIx64
+                           " kind %u flags %u expiry %" PRId64 " residual %u, %.*s\n",
+                           i + 1, invariants_partition(sim, entries[j].key), (int)parts.user.size,
+                           (const char *)parts.user.data, version->dot.actor, version->dot.counter,
+                           version->timestamp, version->kind, version->flags, version->expiry_ms,
+                           object.residual_count, (int)MIN(version->payload.size, (size_t)16),
+                           (const char *)version->payload.data);
+            }
+        }
+    }
+    sim_explain(sim, (const char *)text.data, text.size);
+    buf_release(&text);
+}
+
+/* Owners that have everything, and have said so, need no log. */
+static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        struct quorum_stats stats;
+        if (member_has_left(sim, i)) {
+            continue;
+        }
+        quorum_stats(node_quorum(sim->nodes[i].core), &stats);
+        if (stats.log_entries > 0) {
+            (void)snprintf(words, words_size, "n%u still logs %" PRIu64 " dots", i + 1,
+                           stats.log_entries);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* No record is damaged where no disk damages any: what the comparison of contents would heal is a
+ * bug that it hides. */
+static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_size)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && !sim->swarm.faults[FAULT_VANISH]; i++) {
+        struct quorum_stats stats;
+        if (member_has_left(sim, i)) {
+            continue;
+        }
+        quorum_stats(node_quorum(sim->nodes[i].core), &stats);
+        bool noticed =
+            stats.corrupt_records > 0 || (sim->swarm.faults[FAULT_ROT] && stats.doubts > 0);
+        if (stats.scrub_damaged > 0 && !noticed) {
+            (void)snprintf(words, words_size,
+                           "the contents of n%u differ from what the others agree on", i + 1);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Actors that are no more have gone from all clocks, but for as many as may stay. A copy in doubt
+ * holds that up, for ten minutes at most (quorum/doubt.c). */
+static bool clocks_are_short(const struct sim *sim, char *words, size_t words_size)
+{
+    unsigned there = 0, most = sim->swarm.retire_actors;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        struct quorum_stats stats = {0};
+        if (!member_has_left(sim, i)) {
+            there++;
+            quorum_stats(node_quorum(sim->nodes[i].core), &stats);
+        }
+        most = stats.doubts > 0 ? 0 : most;
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && most > 0 && members_agree(sim); i++) {
+        unsigned actors =
+            member_has_left(sim, i) ? 0 : quorum_actors(node_quorum(sim->nodes[i].core));
+        if (actors > there + most) {
+            (void)snprintf(words, words_size,
+                           "clocks of n%u name %u actors, and %u nodes are there", i + 1, actors,
+                           there);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Every node reports a quorum for every partition, whether or not it is a replica. */
+static bool quorums_are_reported(const struct sim *sim, char *words, size_t words_size)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        for (unsigned p = 0; p < sim->swarm.partitions && !member_has_left(sim, i); p++) {
+            if (!quorum_partition_reachable(node_quorum(sim->nodes[i].core), (uint16_t)p)) {
+                (void)snprintf(words, words_size, "n%u reports no quorum for partition %u", i + 1,
+                               p);
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool invariants_converged(struct sim *sim, char *words, size_t words_size)
+{
+    unsigned owners[PARTITIONS_MAX];
+    struct contents contents[SIM_NODES_MAX];
+    if (!members_settled(sim, words, words_size) || !owners_sim_settled(sim, words, words_size) ||
+        !hints_are_gone(sim, words, words_size)) {
+        return false;
+    }
+    for (unsigned partition = 0; partition < sim->swarm.partitions; partition++) {
+        if (!clocks_agree(sim, partition, &owners[partition], words, words_size)) {
+            return false;
+        }
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (!member_has_left(sim, i) && !contents_of(sim, i, &contents[i], words, words_size)) {
+            return false;
+        }
+    }
+    for (unsigned partition = 0; partition < sim->swarm.partitions; partition++) {
+        unsigned first = (unsigned)__builtin_ctz(owners[partition] | 1U << SIM_NODES_MAX);
+        for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+            bool owner = (owners[partition] >> i & 1) != 0;
+            uint64_t wanted = owner ? contents[first].hashes[partition] : 0;
+            if (!member_has_left(sim, i) && contents[i].hashes[partition] != wanted) {
+                (void)snprintf(words, words_size, "records of partition %u differ at n%u and n%u",
+                               partition, first + 1, i + 1);
+                return false;
+            }
+        }
+    }
+    return blobs_are_named(sim, words, words_size) && logs_are_empty(sim, words, words_size) &&
+           nothing_was_healed(sim, words, words_size) && clocks_are_short(sim, words, words_size) &&
+           quorums_are_reported(sim, words, words_size);
+}

@@ -1,0 +1,182 @@
+#include "tests/sim/check/counter.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/sim/sim.h"
+
+enum { AMOUNT_MAX = 9, WORDS_MAX = 1 << 20 };
+
+/* History: GETSET is an INCRBY of `value`, SET and DEL begin anew. Results are one more than the
+ * number shown; 0 is nil. */
+
+static bool resets(const struct history_op *op)
+{
+    return (op->kind == LIN_SET || op->kind == LIN_DEL) && op->status != HISTORY_REFUSED;
+}
+
+static bool adds(const struct history_op *op)
+{
+    return op->kind == LIN_GETSET && op->status != HISTORY_REFUSED;
+}
+
+/* A time to live that no run reaches, or none: whatever it meets, nothing may be lost of the sum.
+ */
+static void send_touch(struct sim *sim, struct sim_client *client, unsigned key)
+{
+    struct command command = {.kind = COMMAND_TOUCH, .keys_count = 1, .keys[0] = key};
+    bool persist = prng_chance(&sim->prng, 3);
+    const struct bytes args[] = {bytes_of(persist ? "PERSIST" : "EXPIRE"),
+                                 bytes_of(sim->workload.keys[key].name), bytes_of("1000000000")};
+    command.ops[0] = history_add(
+        &sim->workload.keys[key].history,
+        &(struct history_op){.kind = LIN_GET, .invoke = ++sim->stamp, .client = client->index});
+    client_send(sim, client, &command, args, persist ? 2 : 3);
+}
+
+void counter_send(struct sim *sim, struct sim_client *client, unsigned key)
+{
+    const struct sim_key *to = &sim->workload.keys[key];
+    bool write = percent(&sim->prng, sim->swarm.write_percent);
+    /* Every other key is never deleted: there a lost increment has no excuse. */
+    bool reset = write && key % 2 == 0 && percent(&sim->prng, sim->swarm.delete_percent / 2);
+    bool set = reset && prng_chance(&sim->prng, 2);
+    if (write && !reset && percent(&sim->prng, sim->swarm.touch_percent)) {
+        send_touch(sim, client, key);
+        return;
+    }
+    uint64_t amount = 1 + prng_below(&sim->prng, AMOUNT_MAX);
+    char number[24];
+    (void)snprintf(number, sizeof(number), "%" PRIu64, set ? 0 : amount);
+    struct command command = {.kind = set     ? COMMAND_SET
+                                      : reset ? COMMAND_DEL
+                                      : write ? COMMAND_INCR
+                                              : COMMAND_GET,
+                              .keys_count = 1,
+                              .keys[0] = key};
+    enum lin_kind kind = set ? LIN_SET : reset ? LIN_DEL : write ? LIN_GETSET : LIN_GET;
+    const char *name = set ? "SET" : reset ? "DEL" : write ? "INCRBY" : "GET";
+    command.ops[0] =
+        history_add(&sim->workload.keys[key].history, &(struct history_op){
+                                                          .kind = kind,
+                                                          .value = kind == LIN_GETSET ? amount : 0,
+                                                          .invoke = ++sim->stamp,
+                                                          .invoke_ns = sim->now_ns,
+                                                          .client = client->index,
+                                                      });
+    const struct bytes args[] = {bytes_of(name), bytes_of(to->name), bytes_of(number)};
+    client_send(sim, client, &command, args, set || kind == LIN_GETSET ? 3 : 2);
+}
+
+bool counter_on_reply(struct sim *sim, const struct command *command,
+                      const struct resp_value *reply)
+{
+    struct history *history = &sim->workload.keys[command->keys[0]].history;
+    int64_t number = 0;
+    uint64_t result = LIN_ANY;
+    bool good = false;
+    if (command->kind == COMMAND_INCR) {
+        number = reply->integer;
+        good = reply->type == RESP_INTEGER && number > 0;
+        result = (uint64_t)number + 1;
+    } else if (command->kind == COMMAND_GET) {
+        good = reply->type == RESP_NIL ||
+               (reply->type == RESP_BULK && bytes_to_i64(reply->text, &number) && number >= 0);
+        result = reply->type == RESP_NIL ? 0 : (uint64_t)number + 1;
+    } else {
+        good = command->kind == COMMAND_SET ? resp_is_simple(reply, "OK")
+                                            : reply->type == RESP_INTEGER;
+    }
+    if (good) {
+        history_done(history, command->ops[0], ++sim->stamp, sim->now_ns, result);
+    }
+    return good;
+}
+
+static void fail(struct sim *sim, const struct sim_key *key, size_t index, const char *words,
+                 uint64_t bound)
+{
+    const struct history_op *op = &key->history.ops[index];
+    struct buf text;
+    buf_init(&text, WORDS_MAX);
+    history_print(&key->history, index, &text);
+    sim_fail(sim, CHECK_COUNTER, "key %s: operation %zu shows %" PRIu64 ", %s %" PRIu64, key->name,
+             index, op->result == 0 ? 0 : op->result - 1, words, bound);
+    sim_explain(sim, (const char *)text.data, text.size);
+    buf_release(&text);
+}
+
+/* Between what must be counted and what may be. */
+static bool check_bounds(struct sim *sim, const struct sim_key *key, size_t index)
+{
+    const struct history *history = &key->history;
+    const struct history_op *op = &history->ops[index];
+    uint64_t gone = 0, kept = 0; /* Ended before `gone`: deleted; begun after `kept`: not. */
+    uint64_t least = 0, most = 0, shown = op->result == 0 ? 0 : op->result - 1;
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *reset = &history->ops[i];
+        if (resets(reset) && reset->status == HISTORY_DONE && reset->ret < op->invoke) {
+            gone = MAX(gone, reset->invoke);
+        }
+        if (resets(reset) && reset->invoke < op->ret) {
+            kept = MAX(kept, reset->status == HISTORY_DONE ? reset->ret : LIN_NEVER);
+        }
+    }
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *add = &history->ops[i];
+        if (!adds(add)) {
+            continue;
+        }
+        bool done = add->status == HISTORY_DONE;
+        bool mine = i == index;
+        least += mine || (done && add->invoke > kept && add->ret < op->invoke) ? add->value : 0;
+        most += mine || ((!done || add->ret > gone) && add->invoke < op->ret) ? add->value : 0;
+    }
+    if (shown < least) {
+        fail(sim, key, index, "acknowledged are", least);
+    } else if (shown > most) {
+        fail(sim, key, index, "at most there are", most);
+    }
+    return sim->failed == CHECK_NONE;
+}
+
+/* Who has seen a number never sees less, unless somebody deletes. */
+static void check_order(struct sim *sim, const struct sim_key *key, size_t index)
+{
+    const struct history *history = &key->history;
+    const struct history_op *op = &history->ops[index];
+    for (size_t i = 0; i < history->count; i++) {
+        const struct history_op *before = &history->ops[i];
+        bool shows =
+            before->status == HISTORY_DONE && before->ret < op->invoke && before->result != LIN_ANY;
+        uint64_t more = op->kind == LIN_GETSET ? op->value : 0;
+        if (shows && op->result < before->result + (before->result == 0 ? 0 : more)) {
+            fail(sim, key, index, "an answer before it showed", before->result - 1);
+            return;
+        }
+    }
+}
+
+bool counter_is_reset(const struct sim_key *key)
+{
+    for (size_t i = 0; i < key->history.count; i++) {
+        if (resets(&key->history.ops[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void counter_check(struct sim *sim, unsigned index)
+{
+    const struct sim_key *key = &sim->workload.keys[index];
+    bool deleted = counter_is_reset(key);
+    for (size_t i = 0; i < key->history.count && sim->failed == CHECK_NONE; i++) {
+        const struct history_op *op = &key->history.ops[i];
+        bool shows = op->kind == LIN_GET || op->kind == LIN_GETSET;
+        if (shows && op->status == HISTORY_DONE && op->result != LIN_ANY &&
+            check_bounds(sim, key, i) && !deleted) {
+            check_order(sim, key, i);
+        }
+    }
+}

@@ -1,0 +1,228 @@
+#include "tests/sim/check/hints.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "quorum/hint.h"
+#include "quorum/key.h"
+#include "storage/memory.h"
+#include "tests/sim/check/blobs.h"
+#include "tests/sim/sim.h"
+
+enum { ACTOR_RANDOM_BITS = 44 };
+
+struct sim_hint {
+    struct sim_hint *before;
+    unsigned node, partition;
+    uint64_t boots, committed; /* Of the node, when it was put: durable once more is. */
+    uint64_t stamp, sequence;
+    uint64_t key_hash, value; /* Of the name as clients call it; 0: a tombstone. */
+    uint16_t target;
+    bool gone, lost; /* Dropped by the node; not found any more after a crash. */
+    uint32_t dots_count;
+    struct dot dots[]; /* Its own first, then those it stands for. */
+};
+
+void hints_sim_init(struct sim *sim)
+{
+    map_init(&sim->hints.by_name);
+    sim->hints.last = NULL;
+}
+
+void hints_sim_release(struct sim *sim)
+{
+    map_release(&sim->hints.by_name);
+}
+
+static uint64_t name_of(unsigned node, struct bytes key)
+{
+    uint8_t number[4];
+    be32_set(number, node);
+    return hash_xxh3_2((struct bytes){number, sizeof(number)}, key);
+}
+
+static bool has_dot(const struct sim_hint *hint, struct dot dot)
+{
+    for (uint32_t i = 0; i < hint->dots_count; i++) {
+        if (dot_equal(hint->dots[i], dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A hint leaves its coordinator once that has the write durably. */
+static void check_durable(struct sim *sim, unsigned node, const struct sim_hint *hint)
+{
+    const struct sim_dot *first = invariants_dot(sim, hint->partition, hint->dots[0]);
+    uint64_t issuer = (hint->dots[0].actor >> ACTOR_RANDOM_BITS) - 1;
+    if (first == NULL || first->node != issuer || sim->nodes[issuer].core == NULL ||
+        first->boots != sim->nodes[issuer].boots) {
+        return; /* It was outranked at once, or its coordinator has ended since. */
+    }
+    if (sim->nodes[issuer].durable <= first->committed) {
+        sim_fail(sim, CHECK_HINT, "n%u keeps a hint for n%u that n%u has not synced itself",
+                 node + 1, hint->target + 1U, first->node + 1);
+    }
+}
+
+void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect)
+{
+    struct hint kept;
+    struct key_parts parts;
+    arena_reset(&sim->invariants.scratch);
+    enum err err = hint_decode(effect->key, effect->bytes, &sim->invariants.scratch, &kept);
+    if (err != OK || key_decode(kept.key, &parts) != OK) {
+        sim_fail(sim, CHECK_HINT, "n%u keeps a hint that cannot be read", node + 1);
+        return;
+    }
+    size_t size = sizeof(struct sim_hint) + (kept.joined_count + 1) * sizeof(struct dot);
+    struct sim_hint *hint = arena_alloc_zero(&sim->invariants.arena, size);
+    hint->node = node;
+    hint->partition = invariants_partition(sim, kept.key);
+    hint->boots = sim->nodes[node].boots;
+    hint->committed = sim->nodes[node].committed;
+    hint->stamp = sim->stamp;
+    hint->sequence = kept.sequence;
+    hint->key_hash = hash_xxh3(parts.user);
+    hint->value = blobs_value_id(sim, node, &kept.version);
+    hint->target = kept.target;
+    hint->dots[hint->dots_count++] = kept.version.dot;
+    for (uint32_t i = 0; i < kept.joined_count; i++) {
+        hint->dots[hint->dots_count++] = kept.joined[i];
+    }
+    hint->before = sim->hints.last;
+    sim->hints.last = hint;
+    (void)map_set(&sim->hints.by_name, name_of(node, effect->key), hint);
+    if (kept.version.kind == VERSION_TOMBSTONE) {
+        sim_mark(sim, MARK_HINT_DELETE);
+    }
+    check_durable(sim, node, hint);
+}
+
+/* Another hint of the node, for the same target, brings the dot. */
+static bool is_carried(const struct sim *sim, const struct sim_hint *dropped, struct dot dot)
+{
+    for (const struct sim_hint *hint = sim->hints.last; hint != NULL; hint = hint->before) {
+        if (hint != dropped && !hint->gone && !hint->lost && hint->node == dropped->node &&
+            hint->target == dropped->target && hint->partition == dropped->partition &&
+            has_dot(hint, dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void hints_on_delete(struct sim *sim, unsigned node, const struct effect *effect)
+{
+    struct sim_hint *hint = map_get(&sim->hints.by_name, name_of(node, effect->key));
+    if (clone_has_two(sim, node)) {
+        return; /* Perhaps it was copied. */
+    }
+    if (hint == NULL) {
+        sim_fail(sim, CHECK_HINT, "n%u drops a hint that it never had", node + 1);
+        return;
+    }
+    hint->gone = true;
+    if (members_or_owners_move(sim) || clone_has_two(sim, hint->target)) {
+        return; /* Its target may own nothing of it any more: then others have it. */
+    }
+    const struct sim_node *target = &sim->nodes[hint->target];
+    const struct quorum *quorum = target->core == NULL ? NULL : node_quorum(target->core);
+    if (quorum == NULL || target->durable == 0 ||
+        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_DAMAGED) {
+        return; /* It has acknowledged, and ended since, or laid its clock aside. */
+    }
+    const struct clock *clock = quorum_clock(quorum, (uint16_t)hint->partition);
+    for (uint32_t i = 0; i < hint->dots_count; i++) {
+        if (!clock_has(clock, hint->dots[i]) && !is_carried(sim, hint, hint->dots[i])) {
+            sim_fail(sim, CHECK_HINT,
+                     "n%u drops a hint for n%u, which lacks its write (%" PRIx64 ", %" PRIu64 ")",
+                     node + 1, hint->target + 1U, hint->dots[i].actor, hint->dots[i].counter);
+            return;
+        }
+    }
+}
+
+void hints_on_start(struct sim *sim, unsigned node)
+{
+    struct buf value;
+    buf_init(&value, SIZE_MAX);
+    for (struct sim_hint *hint = sim->hints.last; hint != NULL; hint = hint->before) {
+        uint8_t key[HINT_KEY_SIZE];
+        if (hint->node != node || hint->lost) {
+            continue;
+        }
+        hint_key(hint->target, hint->sequence, key);
+        buf_clear(&value);
+        bool found = storage_get(sim->nodes[node].storage, STORAGE_HINT,
+                                 (struct bytes){key, sizeof(key)}, STORAGE_TIER_ALL, &value) == OK;
+        hint->lost = !found && !hint->gone;
+        hint->gone = hint->gone && !found;
+    }
+    buf_release(&value);
+}
+
+void hints_on_stats(struct sim *sim, unsigned node, const struct quorum_stats *stats)
+{
+    uint64_t came = stats->hints_recovered + stats->hints_stored;
+    uint64_t went = stats->hints_delivered + stats->hints_joined + stats->hints_damaged;
+    const struct {
+        uint64_t count;
+        enum mark mark;
+    } REACHED[] = {
+        {stats->hints_stored, MARK_HINT_STORED},   {stats->hints_delivered, MARK_HINT_DELIVERED},
+        {stats->hints_joined, MARK_HINT_JOINED},   {stats->hints_recovered, MARK_HINT_RECOVERED},
+        {stats->hints_refused, MARK_HINT_REFUSED}, {stats->sloppy_writes, MARK_SLOPPY_WRITE},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
+        sim->marks.counts[REACHED[i].mark] += REACHED[i].count;
+    }
+    if (came != went + stats->hints_pending) {
+        sim_fail(sim, CHECK_HINT,
+                 "n%u had %" PRIu64 " hints, has dropped %" PRIu64 ", and keeps %" PRIu64, node + 1,
+                 came, went, stats->hints_pending);
+    }
+}
+
+/* It is on the disk of its node, or was until it was dropped. */
+static bool is_durable(const struct sim *sim, const struct sim_hint *hint)
+{
+    const struct sim_node *node = &sim->nodes[hint->node];
+    if (node->core == NULL || node->boots != hint->boots) {
+        return !hint->lost; /* While it is down nobody knows what it will find. */
+    }
+    return node->durable > hint->committed;
+}
+
+void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t stamp,
+                    unsigned fallbacks)
+{
+    uint64_t key_hash = hash_xxh3(bytes_of(key));
+    uint32_t nodes = 0;
+    for (const struct sim_hint *hint = sim->hints.last; hint != NULL; hint = hint->before) {
+        if (hint->key_hash == key_hash && hint->value == value &&
+            (value != 0 || hint->stamp >= stamp) && is_durable(sim, hint)) {
+            nodes |= 1U << hint->node;
+        }
+    }
+    if ((unsigned)__builtin_popcount(nodes) < fallbacks) {
+        sim_fail(sim, CHECK_HINT,
+                 "a write of %s counts %u fallbacks, and %d have it on their disks", key, fallbacks,
+                 __builtin_popcount(nodes));
+    }
+}
+
+bool hints_are_gone(struct sim *sim, char *words, size_t words_size)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        uint64_t count = memory_keys(sim->nodes[i].storage, STORAGE_HINT);
+        if (count > 0 && !member_has_left(sim, i)) {
+            (void)snprintf(words, words_size, "n%u still keeps %" PRIu64 " hints", i + 1, count);
+            return false;
+        }
+    }
+    return true;
+}

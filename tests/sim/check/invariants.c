@@ -1,0 +1,339 @@
+#include "tests/sim/check/invariants.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "quorum/key.h"
+#include "quorum/object.h"
+#include "quorum/quorum.h"
+#include "tests/sim/check/blobs.h"
+#include "tests/sim/check/tombstones.h"
+#include "tests/sim/sim.h"
+
+enum { SLOTS_COUNT = 16384, ACTOR_RANDOM_BITS = 44 };
+
+void invariants_init(struct sim *sim)
+{
+    memset(&sim->invariants, 0, sizeof(sim->invariants));
+    map_init(&sim->invariants.dots);
+    map_init(&sim->invariants.keys);
+    map_init(&sim->invariants.msets);
+    map_init(&sim->invariants.issued);
+    map_init(&sim->invariants.asked);
+    tombstones_init(sim);
+    arena_init(&sim->invariants.arena, 16 * 1024);
+    arena_init(&sim->invariants.scratch, 16 * 1024);
+}
+
+void invariants_release(struct sim *sim)
+{
+    map_release(&sim->invariants.dots);
+    map_release(&sim->invariants.keys);
+    map_release(&sim->invariants.msets);
+    map_release(&sim->invariants.issued);
+    map_release(&sim->invariants.asked);
+    tombstones_release(sim);
+    mem_free(sim->invariants.timestamps);
+    arena_release(&sim->invariants.arena);
+    arena_release(&sim->invariants.scratch);
+}
+
+unsigned invariants_partition(const struct sim *sim, struct bytes key)
+{
+    return key_slot(key) * sim->swarm.partitions / SLOTS_COUNT;
+}
+
+uint64_t invariants_timestamp(const struct sim *sim, uint64_t value)
+{
+    return value < sim->invariants.timestamps_count ? sim->invariants.timestamps[value] : 0;
+}
+
+/* A tombstone of what has expired on a key that is counted: it has the rank of what it ends. */
+static bool is_reaped(const struct sim *sim, uint64_t key_hash, const struct version *version)
+{
+    const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
+    while (dot != NULL && dot->timestamp != version->timestamp) {
+        dot = dot->next_of_key;
+    }
+    return dot != NULL && version->kind == VERSION_TOMBSTONE;
+}
+
+/* A value of an MSET is stored for the first time: all its keys have one timestamp, and no other
+ * MSET has it. */
+static void check_mset(struct sim *sim, unsigned node, uint64_t first, uint64_t timestamp)
+{
+    const struct sim_workload *workload = &sim->workload;
+    struct sim_invariants *invariants = &sim->invariants;
+    for (uint64_t i = first; i <= workload->values_count && workload->value_msets[i] == first;
+         i++) {
+        uint64_t other = invariants_timestamp(sim, i);
+        if (other != 0 && other != timestamp) {
+            sim_fail(sim, CHECK_DOT,
+                     "n%u writes one key of an MSET at %" PRIx64
+                     " and another was written at %" PRIx64,
+                     node + 1, timestamp, other);
+        }
+    }
+    uint64_t *known = map_get(&invariants->msets, timestamp);
+    if (known == NULL) {
+        known = arena_copy(&invariants->arena, &first, sizeof(first));
+        (void)map_set(&invariants->msets, timestamp, known);
+    } else if (*known != first) {
+        sim_fail(sim, CHECK_DOT, "two MSETs were written at %" PRIx64, timestamp);
+    }
+}
+
+/* A dot is stored for the first time. */
+static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
+                     const struct version *version)
+{
+    struct sim_invariants *invariants = &sim->invariants;
+    uint64_t value = blobs_value_id(sim, node, version);
+    if (value >= invariants->timestamps_count) {
+        uint64_t count = MAX((uint64_t)256, 2 * value);
+        invariants->timestamps =
+            mem_resize(invariants->timestamps, count * sizeof(*invariants->timestamps));
+        memset(invariants->timestamps + invariants->timestamps_count, 0,
+               (count - invariants->timestamps_count) * sizeof(*invariants->timestamps));
+        invariants->timestamps_count = count;
+    }
+    invariants->timestamps[value] = version->timestamp;
+    bool writes = value != 0 && version->kind == VERSION_STRING; /* A clear's payload is no text. */
+    uint64_t mset = writes ? sim->workload.value_msets[value] : 0;
+    if (mset != 0) {
+        check_mset(sim, node, mset, version->timestamp);
+    }
+    /* What EXPIRE leaves has the rank of the write that it has touched, a counter that of what it
+     * was added to. */
+    bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
+               (version->flags & VERSION_TOUCHED) == 0 && version->kind <= VERSION_STRING;
+    if (own && mset == 0 && version->timestamp <= sim->nodes[node].applied_max &&
+        !is_reaped(sim, key_hash, version)) {
+        sim_fail(sim, CHECK_DOT,
+                 "n%u ranks a write of its own at %" PRIx64 ", though it had stored %" PRIx64,
+                 node + 1, version->timestamp, sim->nodes[node].applied_max);
+    }
+}
+
+static uint64_t dot_name(unsigned partition, struct dot dot)
+{
+    const uint64_t name[3] = {partition, dot.actor, dot.counter};
+    return hash_xxh3((struct bytes){(const uint8_t *)name, sizeof(name)});
+}
+
+const struct sim_dot *invariants_dot(const struct sim *sim, unsigned partition, struct dot dot)
+{
+    return map_get(&sim->invariants.dots, dot_name(partition, dot));
+}
+
+static void note_issued(struct sim *sim, unsigned partition, struct dot dot)
+{
+    uint64_t id = dot_name(partition, (struct dot){dot.actor, 0});
+    uint64_t *last = map_get(&sim->invariants.issued, id);
+    if (last == NULL) {
+        last = arena_alloc_zero(&sim->invariants.arena, sizeof(*last));
+        (void)map_set(&sim->invariants.issued, id, last);
+    }
+    *last = MAX(*last, dot.counter);
+}
+
+bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const struct clock *clock)
+{
+    for (uint32_t i = 0; i < clock->count; i++) {
+        const struct clock_interval *interval = &clock->intervals[i];
+        if (interval->actor == 0) {
+            continue; /* All of earlier generations. */
+        }
+        const uint64_t *last =
+            map_get(&sim->invariants.issued, dot_name(partition, (struct dot){interval->actor, 0}));
+        if (last == NULL || interval->last > *last) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void check_version(struct sim *sim, unsigned node, struct bytes key,
+                          const struct version *version)
+{
+    struct sim_invariants *invariants = &sim->invariants;
+    if ((version->flags & VERSION_IMPLIED) != 0) {
+        return; /* The dot is that of a clear, which stands for a delete of this key too. */
+    }
+    uint64_t id = dot_name(invariants_partition(sim, key), version->dot);
+    struct sim_dot now = {
+        .dot = version->dot,
+        .key_hash = hash_xxh3(key),
+        .timestamp = version->timestamp,
+        .payload_hash = hash_xxh3(version->payload),
+        .node = node,
+        .boots = sim->nodes[node].boots,
+        .committed = sim->nodes[node].committed,
+        .flags = version->flags,
+        .is_tombstone = version->kind == VERSION_TOMBSTONE,
+        .expires = version->expiry_ms != 0,
+        .of_two = clone_has_two(sim, node),
+    };
+    struct sim_dot *first = map_get(&invariants->dots, id);
+    if (first == NULL) {
+        note_new(sim, node, now.key_hash, version);
+        first = arena_copy(&invariants->arena, &now, sizeof(now));
+        note_issued(sim, invariants_partition(sim, key), version->dot);
+        (void)map_set(&invariants->dots, id, first);
+        first->next_of_key = map_set(&invariants->keys, first->key_hash, first);
+        return;
+    }
+    first->expires |= now.expires;
+    first->of_two |= now.of_two;
+    bool same = first->key_hash == now.key_hash && first->timestamp == now.timestamp &&
+                first->flags == now.flags;
+    if (first->is_tombstone != now.is_tombstone) {
+        same = same && first->expires; /* Its time had come. */
+        if (!now.is_tombstone) {
+            first->payload_hash = now.payload_hash;
+            first->is_tombstone = false;
+        }
+    } else {
+        same = same && first->payload_hash == now.payload_hash;
+    }
+    if (!same) {
+        sim_fail(sim, CHECK_DOT,
+                 "dot (%" PRIx64 ", %" PRIu64
+                 ") of partition %u is one write at n%u and another at "
+                 "n%u",
+                 version->dot.actor, version->dot.counter, invariants_partition(sim, key),
+                 first->node + 1, node + 1);
+    }
+}
+
+/* A write of an MSET in one round may be outranked by what its coordinator holds: then it is in the
+ * log and in no record. */
+static void note_logged(struct sim *sim, unsigned node, struct bytes segment)
+{
+    struct reader in = reader_of(segment);
+    while (reader_left(&in) > 0 && !in.failed) {
+        unsigned partition = reader_be16(&in);
+        struct dot dot = {reader_be64(&in), 0};
+        dot.counter = reader_varint(&in);
+        (void)reader_bytes(&in, (size_t)reader_varint(&in));
+        if (!in.failed && dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1) {
+            note_issued(sim, partition, dot);
+        }
+    }
+}
+
+void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effect)
+{
+    struct object object;
+    if (effect->family == STORAGE_LOG) {
+        note_logged(sim, node, effect->bytes);
+    }
+    if (effect->family == STORAGE_HINT) {
+        hints_on_put(sim, node, effect);
+    }
+    if (effect->family != STORAGE_DATA) {
+        return;
+    }
+    arena_reset(&sim->invariants.scratch);
+    enum err err = object_decode(effect->bytes, effect->key, &sim->invariants.scratch, &object);
+    if (err != OK) {
+        sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be read: %s", node + 1,
+                 err_text(err));
+        return;
+    }
+    uint64_t *applied_max = &sim->nodes[node].applied_max;
+    for (uint32_t i = 0; i < object.versions_count; i++) {
+        check_version(sim, node, effect->key, &object.versions[i]);
+        blobs_on_version(sim, node, &object.versions[i]);
+        *applied_max = MAX(*applied_max, object.versions[i].timestamp);
+    }
+    tombstones_on_change(sim, node, effect->key, &object);
+}
+
+void invariants_on_delete(struct sim *sim, unsigned node, const struct effect *effect)
+{
+    struct object object;
+    if (effect->family == STORAGE_DATA) {
+        object_init(&object);
+        tombstones_on_change(sim, node, effect->key, &object);
+    } else if (effect->family == STORAGE_HINT) {
+        hints_on_delete(sim, node, effect);
+    }
+}
+
+void invariants_on_end(struct sim *sim, unsigned node)
+{
+    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    if (quorum == NULL) {
+        return;
+    }
+    struct quorum_stats stats;
+    quorum_stats(quorum, &stats);
+    hints_on_stats(sim, node, &stats);
+    const struct {
+        uint64_t count;
+        enum mark mark;
+    } REACHED[] = {
+        {stats.forwarded, MARK_FORWARDED},
+        {stats.write_backs, MARK_WRITE_BACK},
+        {stats.hedges, MARK_HEDGE},
+        {stats.busy_refusals, MARK_BUSY_REFUSAL},
+        {stats.no_quorum, MARK_NO_QUORUM},
+        {stats.uncertain, MARK_UNCERTAIN},
+        {stats.deltas_duplicate, MARK_DELTA_DUPLICATE},
+        {stats.repairs_applied, MARK_REPAIR},
+        {stats.asks, MARK_ASK},
+        {stats.states_joined, MARK_STATE_JOINED},
+        {stats.log_truncated, MARK_LOG_TRUNCATED},
+        {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
+        {stats.versions_expired, MARK_VERSION_EXPIRED},
+        {stats.cache_misses, MARK_CACHE_MISS},
+        {stats.corrupt_records, MARK_CORRUPT_RECORD},
+        {stats.unreadable, MARK_UNREADABLE},
+        {stats.syncs_begun, MARK_SYNC_BEGUN},
+        {stats.syncs_ended, MARK_SYNC_ENDED},
+        {stats.scrub_healed, MARK_ROT_HEALED},
+        {stats.sync_chunks, MARK_SYNC_CHUNK},
+        {stats.sync_chunks_again, MARK_SYNC_AGAIN},
+        {stats.sync_refusals, MARK_SYNC_REFUSED},
+        {stats.adopted, MARK_ADOPTED},
+        {stats.folded, MARK_FOLDED},
+        {stats.clocks_closed, MARK_CLOCK_CLOSED},
+        {stats.drops_keys, MARK_MOVE_DROPPED},
+        {stats.epochs_refused, MARK_EPOCH_REFUSED},
+        {stats.epochs_behind, MARK_EPOCH_BEHIND},
+        {stats.blob_pieces_fetched, MARK_PIECE_FETCHED},
+        {stats.stamps_read, MARK_STAMP_READ},
+        {stats.stamps_refused, MARK_STAMP_REFUSED},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
+        sim->marks.counts[REACHED[i].mark] += REACHED[i].count;
+    }
+    if (stats.hedges * 100 > stats.asking * 5 + 1000) {
+        sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
+                 stats.hedges, stats.asking);
+    }
+    if (stats.doubts > 0 && !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH]) {
+        sim_fail(sim, CHECK_CONVERGENCE, "n%u misses records that no disk has lost", node + 1);
+    }
+    /* A copy that is healed gives up its log; and whose disk has an earlier epoch than that in
+     * which the others have closed their clocks may find nobody's log that lists what it lacks. */
+    bool closed = false;
+    for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
+        closed = closed || clock_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
+    }
+    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_FORGET] &&
+                      !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH] &&
+                      !sim->clone.made && !closed && !members_or_owners_move(sim);
+    if (stats.syncs_begun > 0 && logs_whole) {
+        sim_fail(sim, CHECK_CONVERGENCE, "n%u needed a full sync, though no log was ever cut",
+                 node + 1);
+    }
+}
+
+bool invariants_may_be_fatal(const struct sim *sim, unsigned node)
+{
+    return sim->nodes[node].reads_spoilt;
+}

@@ -1,0 +1,49 @@
+#include "tests/sim/check/quiet.h"
+
+#include "tests/sim/sim.h"
+
+enum {
+    SEEDS = 4, /* One in so many runs is looked at: it takes time. */
+    WINDOW_MS = 2000,
+    QUIET_MAX_MS = 30000, /* Until then what is done seldom has been done. */
+    EVENTS_BASE = 100,    /* In a second a node has no more events than this, */
+    EVENTS_EACH = 50,     /* and so many for each member: pings, and looks at the time. */
+};
+
+/* What nodes have done for each other, and read. */
+static uint64_t work_of(const struct sim *sim)
+{
+    uint64_t work = 0;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        struct quorum_stats stats;
+        if (core == NULL || node_quorum(core) == NULL) {
+            continue;
+        }
+        quorum_stats(node_quorum(core), &stats);
+        work += stats.records_read + stats.asks + stats.states_sent + stats.sync_chunks +
+                stats.blob_pieces_fetched;
+    }
+    return work;
+}
+
+void quiet_run(struct sim *sim)
+{
+    unsigned nodes = sim->swarm.shape.nodes;
+    uint64_t until_ns = sim->now_ns + QUIET_MAX_MS * 1000000ULL;
+    uint64_t most = (uint64_t)(EVENTS_BASE + EVENTS_EACH * nodes) * nodes * WINDOW_MS / 1000;
+    while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0) {
+        uint64_t work = work_of(sim), events = sim->trace.events;
+        sim_until(sim, sim->now_ns + WINDOW_MS * 1000000ULL);
+        work = work_of(sim) - work;
+        events = sim->trace.events - events;
+        if (work == 0 && events <= most) {
+            return;
+        }
+        if (sim->now_ns >= until_ns) {
+            sim_fail(sim, CHECK_QUIET,
+                     "%d s after all was read nodes still do %u things in %d s, and have %u events",
+                     QUIET_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
+        }
+    }
+}

@@ -1,0 +1,210 @@
+#include "tests/sim/check/steps.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/prng.h"
+#include "ring/change.h"
+#include "ring/place.h"
+
+enum { PARTITIONS = 8, BEGIN_MAX = 4, MEMBERS_MAX = 12, STEPS = 30 };
+
+struct steps {
+    struct prng prng;
+    struct configuration now;
+    struct change_report reports[PARTITIONS];
+    bool holds[PARTITIONS][MEMBERS_MAX], drained[PARTITIONS][MEMBERS_MAX];
+    uint32_t takes[MEMBERS_MAX]; /* Partitions that find room on its disk. */
+    char *words;
+    size_t words_size;
+};
+
+static struct ring_member member_of(unsigned index)
+{
+    struct ring_member member = {.weight = 1};
+
+    (void)snprintf(member.name, sizeof(member.name), "n%02u", index + 1);
+    return member;
+}
+
+static void begin(struct steps *steps)
+{
+    unsigned count = 1 + (unsigned)prng_below(&steps->prng, BEGIN_MAX);
+    struct configuration *now = &steps->now;
+    struct ring_member ring[BEGIN_MAX];
+    struct place place;
+
+    configuration_init(now, count, PARTITIONS);
+    now->number = 1;
+    now->n = (uint8_t)(1 + prng_below(&steps->prng, 3));
+    now->r = now->w = (uint8_t)(now->n / 2 + 1);
+    for (unsigned i = 0; i < count; i++) {
+        ring[i] = now->members[i].ring = member_of(i);
+        now->members[i].standing = STANDING_ACTIVE;
+        now->members[i].replaces = CONFIGURATION_NOBODY;
+    }
+    place_init(&place, ring, count, PARTITIONS, now->n, NULL);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        struct configured_set *set = &now->partitions[p].new;
+        now->partitions[p].epoch = 1;
+        set->count = (uint8_t)place_owners_count(&place);
+        for (unsigned i = 0; i < set->count; i++) {
+            set->members[i] = place_owners(&place, p)[i];
+            steps->holds[p][set->members[i]] = true;
+        }
+    }
+    place_release(&place);
+}
+
+static struct change_wish draw_wish(struct steps *steps)
+{
+    struct change_wish wish = {.kind = CHANGE_NONE, .force = true};
+    unsigned count = steps->now.members_count;
+
+    if (prng_chance(&steps->prng, 3)) {
+        bool joins = count < MEMBERS_MAX && prng_chance(&steps->prng, 2);
+        wish.kind = joins                          ? CHANGE_JOIN
+                    : prng_chance(&steps->prng, 4) ? CHANGE_REMOVE
+                                                   : CHANGE_LEAVE;
+        wish.member.ring = member_of(joins ? count : (unsigned)prng_below(&steps->prng, count));
+    }
+    return wish;
+}
+
+/* Some newcomers join, some leavers have handed over. */
+static void work(struct steps *steps, uint32_t p)
+{
+    const struct configured_partition *partition = &steps->now.partitions[p];
+
+    for (unsigned i = 0; i < partition->new.count && partition->old.count > 0; i++) {
+        if (prng_chance(&steps->prng, 2)) {
+            steps->reports[p].joined |= (uint8_t)(1U << i);
+            steps->holds[p][partition->new.members[i]] = true;
+        }
+    }
+    for (unsigned i = 0; i < partition->leaving_count && partition->old.count == 0; i++) {
+        if (prng_chance(&steps->prng, 2)) {
+            steps->reports[p].drained |= (uint16_t)(1U << i);
+            steps->drained[p][partition->leaving[i]] = true;
+        }
+    }
+}
+
+/* Some disks are full, and have room again. */
+static void draw_takes(struct steps *steps)
+{
+    for (unsigned m = 0; m < MEMBERS_MAX; m++) {
+        steps->takes[m] = prng_chance(&steps->prng, 4) ? 0 : PARTITIONS;
+    }
+}
+
+static bool check_room(const struct steps *steps, const struct configuration *next, uint32_t p)
+{
+    const struct configured_partition *is = &next->partitions[p];
+    bool begins = is->old.count > 0 && is->epoch == next->number;
+
+    for (unsigned i = 0; i < is->new.count &&begins; i++) {
+        uint16_t m = is->new.members[i];
+        if (steps->takes[m] == 0 && !configured_set_has(&is->old, m)) {
+            (void)snprintf(steps->words, steps->words_size,
+                           "configuration %u: n%u has no room and is given partition %u",
+                           (unsigned)next->number, m + 1, p);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool check(struct steps *steps, const struct configuration *next, uint32_t p)
+{
+    const struct configured_partition *was = &steps->now.partitions[p], *is = &next->partitions[p];
+
+    for (uint16_t m = 0; m < next->members_count; m++) {
+        bool owns_alone = is->old.count == 0 && configured_set_has(&is->new, m);
+        bool let_go = configured_partition_has(was, m) && !configured_partition_has(is, m);
+        bool dead = next->members[m].standing >= STANDING_REMOVED;
+        if (owns_alone && !steps->holds[p][m]) {
+            (void)snprintf(steps->words, steps->words_size,
+                           "configuration %u: n%u owns partition %u and has not joined it",
+                           (unsigned)next->number, m + 1, p);
+            return false;
+        }
+        /* Who never had all of it may go: the old owners are the owners again. */
+        if (let_go && !dead && steps->holds[p][m] && !steps->drained[p][m]) {
+            (void)snprintf(steps->words, steps->words_size,
+                           "configuration %u: n%u is let go, partition %u was not handed over",
+                           (unsigned)next->number, m + 1, p);
+            return false;
+        }
+        if (next->members[m].standing == STANDING_GONE && configured_partition_has(is, m)) {
+            (void)snprintf(steps->words, steps->words_size,
+                           "configuration %u: n%u is gone and still has partition %u",
+                           (unsigned)next->number, m + 1, p);
+            return false;
+        }
+        steps->holds[p][m] = steps->holds[p][m] && configured_partition_has(is, m);
+    }
+    if (memcmp(was, is, sizeof(*is)) != 0) { /* What was reported is about the one before. */
+        steps->reports[p] = (struct change_report){0};
+        memset(steps->drained[p], 0, sizeof(steps->drained[p]));
+    }
+    return true;
+}
+
+/* Actors are closed after all have begun anew, and nothing else changes in such a step. */
+static bool check_renewal(const struct steps *steps, const struct configuration *next,
+                          const struct renew_facts *facts)
+{
+    const struct configuration *now = &steps->now;
+    bool closes = next->closed != now->closed, begins = next->generation != now->generation;
+    bool right = !closes || (facts->all_promised && now->generation == now->closed + 1 &&
+                             next->closed == now->generation && !begins);
+
+    for (uint32_t p = 0; p < PARTITIONS && (closes || begins); p++) {
+        right = right && next->partitions[p].epoch == next->number &&
+                next->partitions[p].old.count + next->partitions[p].leaving_count == 0 &&
+                memcmp(&next->partitions[p].new, &now->partitions[p].new,
+                       sizeof(now->partitions[p].new)) == 0;
+    }
+    if (!right) {
+        (void)snprintf(steps->words, steps->words_size,
+                       "configuration %u: generation %u, and %u are closed, in the wrong moment",
+                       (unsigned)next->number, next->generation, next->closed);
+    }
+    return right;
+}
+
+bool steps_keep_all(uint64_t seed, char *words, size_t words_size)
+{
+    struct steps steps = {.words = words, .words_size = words_size};
+    bool live[MEMBERS_MAX];
+    const uint32_t epochs[MEMBERS_MAX] = {0};
+    bool kept = true;
+
+    prng_init(&steps.prng, seed ^ 0x5354455053ULL);
+    memset(live, true, sizeof(live));
+    begin(&steps);
+    for (unsigned step = 0; step < STEPS && kept; step++) {
+        const struct change_wish wish = draw_wish(&steps);
+        struct renew_facts renewal = {.long_clocks = prng_chance(&steps.prng, 2),
+                                      .all_promised = prng_chance(&steps.prng, 2)};
+        const struct change_facts facts = {MEMBERS_MAX, live, epochs,      steps.reports, NULL,
+                                           NULL,        0,    steps.takes, renewal};
+        struct configuration next;
+        draw_takes(&steps);
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            work(&steps, p);
+        }
+        if (!change_next(&steps.now, &facts, &wish, &next)) {
+            continue;
+        }
+        for (uint32_t p = 0; p < PARTITIONS && kept; p++) {
+            kept = check_room(&steps, &next, p) && check(&steps, &next, p);
+        }
+        kept = kept && check_renewal(&steps, &next, &renewal);
+        configuration_release(&steps.now);
+        steps.now = next;
+    }
+    configuration_release(&steps.now);
+    return kept;
+}

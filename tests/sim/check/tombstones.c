@@ -1,0 +1,282 @@
+#include "tests/sim/check/tombstones.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/coverage.h"
+#include "base/hash.h"
+#include "quorum/object.h"
+#include "quorum/quorum.h"
+#include "ring/place.h"
+#include "tests/sim/check/blobs.h"
+#include "tests/sim/sim.h"
+
+/* What one node holds, or has forgotten, of one key. */
+struct tomb {
+    unsigned node;
+    bool held, forgotten;
+    uint64_t epoch; /* Of its owners when it was forgotten: who returns begins anew. */
+    struct dot dot, forgotten_dot;
+    uint64_t timestamp, forgotten_timestamp;
+    bool shows; /* A value that plain commands write: */
+    struct dot value;
+    uint64_t value_timestamp;
+    uint64_t committed; /* The last commit before the last change. */
+};
+
+void tombstones_init(struct sim *sim)
+{
+    struct ring_member members[SIM_NODES_MAX];
+    memset(members, 0, sizeof(members));
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        node_name(i, members[i].name, sizeof(members[i].name));
+        members[i].weight = 1;
+    }
+    map_init(&sim->invariants.tombstones);
+    sim->invariants.place = mem_alloc_zero(1, sizeof(struct place));
+    place_init(sim->invariants.place, members, sim->swarm.shape.nodes, sim->swarm.partitions,
+               sim->swarm.shape.n, NULL);
+}
+
+void tombstones_release(struct sim *sim)
+{
+    map_release(&sim->invariants.tombstones);
+    place_release(sim->invariants.place);
+    mem_free(sim->invariants.place);
+}
+
+static bool is_below(uint64_t timestamp, struct dot dot, uint64_t than, struct dot than_dot)
+{
+    return timestamp < than || (timestamp == than && dot_compare(dot, than_dot) < 0);
+}
+
+/* The clock of a node that is up and has recovered; NULL else. */
+static const struct clock *clock_of(const struct sim *sim, unsigned node, unsigned partition)
+{
+    const struct sim_node *at = &sim->nodes[node];
+    const struct quorum *quorum = at->core == NULL ? NULL : node_quorum(at->core);
+    /* One that forgot, or is being healed, answers nobody before it has joined what others cover.
+     */
+    bool counts = quorum != NULL && at->durable > 0 && !at->damaged &&
+                  quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_DAMAGED;
+    return counts ? quorum_clock(quorum, (uint16_t)partition) : NULL;
+}
+
+/* One of two processes with one identity has it, and nobody else had when a tombstone above it
+ * came. What the other process reports does not tell of it: so that tombstone can go, and this
+ * comes back (story a_write_that_only_a_copy_got). */
+static bool is_of_one(const struct sim *sim, unsigned partition, const struct sim_dot *dot)
+{
+    if (dot == NULL || (!dot->of_two && !clone_wrote(sim, dot->node, dot->boots, dot->committed))) {
+        return false;
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct clock *clock = clone_has_two(sim, i) ? NULL : clock_of(sim, i, partition);
+        if (clock != NULL && (dot->known >> i & 1) != 0 && clock_has(clock, dot->dot)) {
+            return false;
+        }
+    }
+    coverage_count("write_held_by_one_clone",
+                   dot->of_two && !clone_wrote(sim, dot->node, dot->boots, dot->committed));
+    return true;
+}
+
+/* A tombstone comes to a node, which had `before`: what has it of that which this outranks? */
+static void note_known(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
+                       const struct tomb *before, const struct version *tombstone)
+{
+    const struct clock *own = clock_of(sim, node, partition);
+    for (struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
+         dot != NULL && sim->swarm.faults[FAULT_CLONE]; dot = dot->next_of_key) {
+        if (is_below(dot->timestamp, dot->dot, tombstone->timestamp, tombstone->dot) &&
+            !is_below(dot->timestamp, dot->dot, before->timestamp, before->dot)) {
+            bool has = own != NULL && clock_has(own, dot->dot);
+            dot->known = (dot->known & ~(1U << node)) | (uint32_t)has << node;
+        }
+    }
+}
+
+static void check_forgotten(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
+                            const struct tomb *tomb, const struct object *object)
+{
+    const struct owners *owners =
+        quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+    for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
+        bool owns = owner_set_index(&owners->old, i) >= 0 || owner_set_index(&owners->new, i) >= 0;
+        owns = owns && !clone_has_two(sim, i); /* It may have been the other one that covered it. */
+        const struct clock *clock = owns ? clock_of(sim, i, partition) : NULL;
+        if (clock != NULL && !clock_has(clock, tomb->dot) &&
+            quorum_owners(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
+                owners->epoch) {
+            sim_fail(sim, CHECK_TOMBSTONE, "n%u forgets a tombstone that n%u does not cover",
+                     node + 1, i + 1U);
+        }
+    }
+    const struct clock *own = clock_of(sim, node, partition);
+    for (const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
+         own != NULL && dot != NULL; dot = dot->next_of_key) {
+        bool same_boot = sim->nodes[dot->node].boots == dot->boots;
+        const struct clock *issuer = clock_of(sim, dot->node, partition);
+        if ((dot->flags & VERSION_CAUSAL) == 0 && same_boot && issuer != NULL &&
+            !is_of_one(sim, partition, dot) &&
+            is_below(dot->timestamp, dot->dot, tomb->timestamp, tomb->dot) &&
+            clock_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
+            sim_fail(sim, CHECK_TOMBSTONE,
+                     "n%u forgets a tombstone that outranks (%" PRIx64 ", %" PRIu64
+                     "), which is yet to come from n%u",
+                     node + 1, dot->dot.actor, dot->dot.counter, dot->node + 1);
+        }
+    }
+}
+
+/* What a node stored of a key is there still, or something was written that outranks it: so a
+ * record only ever grows, whoever changes it. */
+static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct tomb *tomb,
+                       const struct object *object)
+{
+    /* Who is an owner again begins without what it had before. */
+    bool moves = members_or_owners_move(sim);
+    const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
+    bool kept = !tomb->shows || (moves && object->versions_count == 0);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        kept = kept || dot_equal(object->versions[i].dot, tomb->value);
+    }
+    for (; dot != NULL && !kept; dot = dot->next_of_key) {
+        kept = dot->timestamp >= tomb->value_timestamp && !dot_equal(dot->dot, tomb->value);
+    }
+    if (!kept) {
+        sim_fail(sim, CHECK_KEPT,
+                 "n%u drops (%" PRIx64 ", %" PRIu64 "), which nothing has replaced", node + 1,
+                 tomb->value.actor, tomb->value.counter);
+    }
+    tomb->shows = false;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) == 0 &&
+            version->expiry_ms == 0) {
+            tomb->shows = true;
+            tomb->value = version->dot;
+            tomb->value_timestamp = version->timestamp;
+        }
+    }
+}
+
+/* A collection at the node itself is behind this change, and no message or write. */
+static bool was_collected(struct sim *sim, unsigned node)
+{
+    struct quorum_stats stats;
+    quorum_stats(node_quorum(sim->nodes[node].core), &stats);
+    bool collected = stats.tombstones_collected > sim->nodes[node].collected;
+    sim->nodes[node].collected = stats.tombstones_collected;
+    return collected;
+}
+
+static struct tomb *tomb_of(struct sim *sim, unsigned node, uint64_t key_hash)
+{
+    const uint64_t name[2] = {node, key_hash};
+    uint64_t id = hash_xxh3((struct bytes){(const uint8_t *)name, sizeof(name)});
+    struct tomb *tomb = map_get(&sim->invariants.tombstones, id);
+    if (tomb == NULL) {
+        tomb = arena_alloc_zero(&sim->invariants.arena, sizeof(*tomb));
+        tomb->node = node;
+        (void)map_set(&sim->invariants.tombstones, id, tomb);
+    }
+    return tomb;
+}
+
+/* A value of an MSET ranks by when its timestamp was taken. It may come where a tombstone above it
+ * has gone, if that is gone everywhere: no owner holds one that its coordinator has known. */
+static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
+                       const struct version *version)
+{
+    const struct sim_dot *dot = invariants_dot(sim, partition, version->dot);
+    uint64_t value = blobs_value_id(sim, node, version);
+    if (dot == NULL || value == 0 || version->kind != VERSION_STRING ||
+        sim->workload.value_msets[value] == 0) {
+        return false;
+    }
+    const struct owners *owners =
+        quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+    const struct clock *own = clock_of(sim, node, partition);
+    for (uint16_t i = 0; i < sim->swarm.shape.nodes && dot->node == node && own != NULL; i++) {
+        const struct tomb *tomb = tomb_of(sim, i, key_hash);
+        if (owner_set_index(&owners->new, i) >= 0 && tomb->held && clock_has(own, tomb->dot) &&
+            is_below(version->timestamp, version->dot, tomb->timestamp, tomb->dot)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
+                          const struct object *object)
+{
+    uint64_t key_hash = hash_xxh3(key);
+    struct tomb *tomb = tomb_of(sim, node, key_hash);
+    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    uint16_t partition = (uint16_t)invariants_partition(sim, key);
+    uint64_t epoch = quorum_owners(quorum, partition)->epoch;
+    tomb->committed = sim->nodes[node].committed;
+    if (quorum_sync_reason(quorum, partition) == SYNC_DROPPING || workload_has_vanished(sim, key)) {
+        tomb->held = tomb->forgotten = tomb->shows =
+            false; /* It owns the key no more, or has lost it. */
+        return;
+    }
+    /* Its clock is laid aside: what comes late is stored until other owners have been joined. */
+    enum sync_reason reason = quorum_sync_reason(quorum, partition);
+    bool heals =
+        reason == SYNC_DAMAGED || (reason == SYNC_AMNESIAC && sim->swarm.faults[FAULT_ROT]);
+    if (heals || sim->swarm.flush_percent > 0) { /* What a FLUSHDB deletes has no dot of its own. */
+        tomb->shows = false;
+    }
+    check_kept(sim, node, key_hash, tomb, object);
+    bool collected = was_collected(sim, node), still = false, outranked = false;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        still = still || dot_equal(version->dot, tomb->dot);
+        outranked =
+            outranked || is_below(tomb->timestamp, tomb->dot, version->timestamp, version->dot);
+        if (tomb->forgotten && !heals && tomb->epoch == epoch &&
+            (version->flags & VERSION_CAUSAL) == 0 &&
+            !is_of_one(sim, partition, invariants_dot(sim, partition, version->dot)) &&
+            is_below(version->timestamp, version->dot, tomb->forgotten_timestamp,
+                     tomb->forgotten_dot) &&
+            !comes_late(sim, node, partition, key_hash, version)) {
+            sim_fail(sim, CHECK_TOMBSTONE,
+                     "n%u stores (%" PRIx64 ", %" PRIu64
+                     "), which a tombstone it has forgotten outranks",
+                     node + 1, version->dot.actor, version->dot.counter);
+        }
+    }
+    /* A FLUSHDB outranks it too, and is no version of this key. */
+    bool cleared = sim->swarm.flush_percent > 0;
+    if (tomb->held && !still && !outranked && collected && !cleared) {
+        check_forgotten(sim, node, partition, key_hash, tomb, object);
+        tomb->forgotten = true;
+        tomb->epoch = epoch;
+        tomb->forgotten_dot = tomb->dot;
+        tomb->forgotten_timestamp = tomb->timestamp;
+    }
+    tomb->held = false;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_TOMBSTONE) {
+            note_known(sim, node, partition, key_hash, tomb, version);
+            tomb->held = true;
+            tomb->dot = version->dot;
+            tomb->timestamp = version->timestamp;
+        }
+    }
+}
+
+void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed)
+{
+    MAP_FOR (i, &sim->invariants.tombstones) {
+        struct tomb *tomb = sim->invariants.tombstones.slots[i].value;
+        if (tomb->node == node && tomb->committed >= committed) {
+            tomb->held = tomb->forgotten = tomb->shows = false;
+            tomb->timestamp = 0;
+        }
+    }
+}

@@ -1,0 +1,157 @@
+#include "tests/sim/check/touch.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/sim/sim.h"
+
+static const uint64_t STEP_MS =
+    200000000000; /* Six years: more than clocks differ, and a run lasts. */
+
+bool touch_follows(const struct sim *sim, const struct sim_key *key)
+{
+    unsigned number = (unsigned)(key - sim->workload.keys);
+    return sim->swarm.touch_percent > 0 && key->class == KEY_PLAIN && number % 2 == 0;
+}
+
+uint64_t touch_length_ms(uint64_t value)
+{
+    return value * STEP_MS;
+}
+
+/* -- The register of expiries. A write of a value takes the expiry away, or sets its own. */
+
+void touch_begun(struct sim *sim, struct sim_key *key, const struct history_op *op)
+{
+    if (touch_follows(sim, key)) {
+        struct history_op expiry = *op;
+        expiry.kind = op->kind == LIN_GETSET ? LIN_SET : op->kind;
+        (void)history_add(&key->expiries, &expiry);
+    }
+}
+
+void touch_done(struct sim *sim, struct sim_key *key, size_t op, uint64_t result)
+{
+    if (touch_follows(sim, key)) {
+        bool read = key->expiries.ops[op].kind == LIN_GET;
+        history_done(&key->expiries, op, sim->stamp, sim->now_ns,
+                     read && result == 0 ? 0 : LIN_ANY);
+    }
+}
+
+void touch_refused(struct sim *sim, struct sim_key *key, size_t op)
+{
+    if (touch_follows(sim, key)) {
+        history_refused(&key->expiries, op);
+    }
+}
+
+/* -- Commands. */
+
+enum touch_kind {
+    TOUCH_PLAIN,       /* EXPIRE: 0 says that there is no value. */
+    TOUCH_CONDITIONAL, /* With NX, XX, GT, LT; PERSIST: 0 can have other reasons. */
+    TOUCH_READ,        /* GETEX */
+};
+
+static size_t begin(struct sim *sim, const struct sim_client *client, unsigned index, bool writes,
+                    uint64_t value)
+{
+    struct sim_key *key = &sim->workload.keys[index];
+    struct history_op op = {
+        .kind = LIN_GET,
+        .invoke = ++sim->stamp,
+        .invoke_ns = sim->now_ns,
+        .client = client->index,
+    };
+    size_t number = history_add(&key->history, &op);
+    op.kind = writes ? LIN_SET : LIN_GET;
+    op.value = value;
+    if (touch_follows(sim, key)) {
+        (void)history_add(&key->expiries, &op);
+    }
+    return number;
+}
+
+void touch_send(struct sim *sim, struct sim_client *client, unsigned key)
+{
+    static const char *const CONDITIONS[] = {"NX", "XX", "GT", "LT"};
+    static const char *const WITH[] = {"RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes"};
+    enum key_class class = sim->workload.keys[key].class;
+    size_t with = class == KEY_SLOPPY ? 5 : class == KEY_QUORUM ? 3 : 0;
+    struct bytes args[9];
+    size_t count = 0;
+    char length[24];
+    unsigned what = (unsigned)prng_below(&sim->prng, 8);
+    bool reads = what < 3;
+    struct command command = {.kind = reads ? COMMAND_TTL : COMMAND_TOUCH, .keys_count = 1};
+    uint64_t value = reads ? 0 : workload_new_value(sim, key);
+
+    (void)snprintf(length, sizeof(length), "%" PRIu64, touch_length_ms(value));
+    command.marker = what < 6 ? TOUCH_PLAIN : what == 6 ? TOUCH_CONDITIONAL : TOUCH_READ;
+    bool persists = command.marker != TOUCH_PLAIN && prng_chance(&sim->prng, 3);
+    bool getex = command.marker == TOUCH_READ;
+    for (size_t i = 0; i < with; i++) {
+        args[count++] = bytes_of(WITH[i]);
+    }
+    args[count++] = bytes_of(reads ? "PTTL" : getex ? "GETEX" : persists ? "PERSIST" : "PEXPIRE");
+    args[count++] = bytes_of(sim->workload.keys[key].name);
+    if (getex) {
+        args[count++] = bytes_of(persists ? "PERSIST" : "PX");
+    }
+    if (!reads && !persists) {
+        args[count++] = bytes_of(length);
+    }
+    if (command.marker == TOUCH_CONDITIONAL && !persists) {
+        args[count++] = bytes_of(CONDITIONS[prng_below(&sim->prng, ARRAY_COUNT(CONDITIONS))]);
+    }
+    command.keys[0] = key;
+    /* A GETEX ... PERSIST does not say whether there was an expiry to take away. */
+    command.ops[0] = begin(sim, client, key, !reads, value);
+    client_send(sim, client, &command, args, count);
+}
+
+static bool ttl_done(struct sim *sim, struct sim_key *key, size_t op,
+                     const struct resp_value *reply)
+{
+    if (reply->type != RESP_INTEGER || reply->integer < -2) {
+        return false;
+    }
+    uint64_t expiry = reply->integer == -2   ? 0
+                      : reply->integer == -1 ? LIN_ANY
+                                             : ((uint64_t)reply->integer + STEP_MS / 2) / STEP_MS;
+    history_done(&key->history, op, ++sim->stamp, sim->now_ns, expiry == 0 ? 0 : LIN_ANY);
+    if (touch_follows(sim, key)) {
+        history_done(&key->expiries, op, sim->stamp, sim->now_ns, expiry);
+    }
+    return true;
+}
+
+bool touch_on_reply(struct sim *sim, const struct command *command, const struct resp_value *reply)
+{
+    struct sim_key *key = &sim->workload.keys[command->keys[0]];
+    size_t op = command->ops[0];
+    uint64_t found = LIN_ANY;
+
+    if (command->kind == COMMAND_TTL) {
+        return ttl_done(sim, key, op, reply);
+    }
+    bool read = command->marker == TOUCH_READ;
+    bool nothing = read ? reply->type == RESP_NIL : reply->integer == 0;
+    if (read && reply->type == RESP_BULK) {
+        found = workload_value(sim, command->keys[0], reply->text);
+    } else if (read ? !nothing : reply->type != RESP_INTEGER || reply->integer > 1) {
+        return false;
+    }
+    if (nothing && command->marker != TOUCH_CONDITIONAL) {
+        found = 0;
+    }
+    history_done(&key->history, op, ++sim->stamp, sim->now_ns, found);
+    if (nothing) {
+        touch_refused(sim, key, op); /* It has changed nothing. */
+    } else {
+        touch_done(sim, key, op, LIN_ANY);
+    }
+    sim_mark(sim, MARK_TOUCHED);
+    return true;
+}

@@ -1,0 +1,157 @@
+#include "tests/sim/check/votes.h"
+
+#include <string.h>
+
+#include "base/prng.h"
+#include "ring/paxos.h"
+
+enum { VOTERS_MAX = 5, PROPOSERS_MAX = 3, POST_MAX = 48, STEPS = 250, NUMBER = 2, ROUNDS = 8 };
+
+/* To a voter, or back to the proposer who asked. */
+struct letter {
+    unsigned voter, proposer;
+    struct paxos_message message;
+    uint8_t value; /* 0: none. */
+};
+
+struct votes {
+    struct prng prng;
+    unsigned voters_count, proposers_count, post_count;
+    struct voter voters[VOTERS_MAX];
+    struct proposal proposals[PROPOSERS_MAX];
+    uint64_t lives[PROPOSERS_MAX];
+    struct letter post[POST_MAX];
+    uint8_t values, chosen; /* How many were proposed; 0: none was chosen. */
+    bool disagree;
+};
+
+static void post(struct votes *votes, unsigned voter, unsigned proposer,
+                 const struct paxos_message *message)
+{
+    unsigned at = votes->post_count < POST_MAX ? votes->post_count++
+                                               : (unsigned)prng_below(&votes->prng, POST_MAX);
+
+    votes->post[at] = (struct letter){voter, proposer, *message, 0};
+    if (message->value.size > 0) {
+        votes->post[at].value = message->value.data[0];
+    }
+}
+
+static void ask(struct votes *votes, unsigned proposer, enum paxos_kind kind)
+{
+    const struct proposal *proposal = &votes->proposals[proposer];
+    struct paxos_message message = {
+        .kind = kind, .number = NUMBER, .ballot = proposal->ballot, .value = {NULL, 0}};
+
+    if (kind == PAXOS_ACCEPT) {
+        message.value = buf_bytes(&proposal->value);
+    }
+    for (unsigned i = 0; i < votes->voters_count; i++) {
+        post(votes, i, proposer, &message);
+    }
+}
+
+static void propose(struct votes *votes, unsigned proposer)
+{
+    const uint8_t value = ++votes->values;
+
+    if (prng_chance(&votes->prng, 4)) { /* Its process has ended, and another one begun. */
+        proposal_release(&votes->proposals[proposer]);
+        proposal_init(&votes->proposals[proposer]);
+        votes->lives[proposer] = prng_next(&votes->prng);
+    }
+    proposal_begin(&votes->proposals[proposer], NUMBER, votes->lives[proposer], votes->voters_count,
+                   (struct bytes){&value, 1});
+    ask(votes, proposer, PAXOS_PREPARE);
+}
+
+/* What it answers is durable, as node/cluster/paxos.c has it. */
+static void on_question(struct votes *votes, const struct letter *letter)
+{
+    struct paxos_message answer;
+    struct buf record;
+
+    (void)voter_on_message(&votes->voters[letter->voter], &letter->message, &answer);
+    post(votes, letter->voter, letter->proposer, &answer);
+    if (prng_chance(&votes->prng, 8)) { /* It restarts. */
+        buf_init(&record, 1024);
+        voter_encode(&votes->voters[letter->voter], &record);
+        enum err err = voter_decode(&votes->voters[letter->voter], buf_bytes(&record));
+        ASSERT(err == OK);
+        buf_release(&record);
+    }
+}
+
+static void on_answer(struct votes *votes, const struct letter *letter)
+{
+    struct proposal *proposal = &votes->proposals[letter->proposer];
+    enum proposal_step step = proposal_on_answer(proposal, letter->voter, &letter->message);
+
+    if (step == PROPOSAL_ASKS) {
+        ask(votes, letter->proposer, PAXOS_ACCEPT);
+    } else if (step == PROPOSAL_CHOSEN) {
+        uint8_t value = proposal->value.data[0];
+        votes->disagree |= votes->chosen != 0 && votes->chosen != value;
+        votes->chosen = value;
+    }
+}
+
+static void deliver(struct votes *votes)
+{
+    unsigned at = (unsigned)prng_below(&votes->prng, votes->post_count);
+    struct letter letter = votes->post[at];
+
+    if (!prng_chance(&votes->prng, 8)) { /* Else it comes again. */
+        votes->post[at] = votes->post[--votes->post_count];
+    }
+    if (prng_chance(&votes->prng, 8)) {
+        return; /* Lost. */
+    }
+    letter.message.value = (struct bytes){&letter.value, letter.value != 0};
+    if (letter.message.kind == PAXOS_PREPARE || letter.message.kind == PAXOS_ACCEPT) {
+        on_question(votes, &letter);
+    } else {
+        on_answer(votes, &letter);
+    }
+}
+
+static bool one_agrees(uint64_t seed)
+{
+    struct votes votes = {.post_count = 0};
+
+    prng_init(&votes.prng, seed ^ 0x564f544553ULL);
+    votes.voters_count = 2 + (unsigned)prng_below(&votes.prng, VOTERS_MAX - 1);
+    votes.proposers_count = 2 + (unsigned)prng_below(&votes.prng, PROPOSERS_MAX - 1);
+    for (unsigned i = 0; i < votes.voters_count; i++) {
+        voter_init(&votes.voters[i]);
+        voter_begin(&votes.voters[i], NUMBER);
+    }
+    for (unsigned i = 0; i < votes.proposers_count; i++) {
+        proposal_init(&votes.proposals[i]);
+        votes.lives[i] = prng_next(&votes.prng);
+    }
+    for (unsigned step = 0; step < STEPS; step++) {
+        if (votes.post_count == 0 || prng_chance(&votes.prng, 16)) {
+            propose(&votes, (unsigned)prng_below(&votes.prng, votes.proposers_count));
+        } else {
+            deliver(&votes);
+        }
+    }
+    for (unsigned i = 0; i < votes.voters_count; i++) {
+        voter_release(&votes.voters[i]);
+    }
+    for (unsigned i = 0; i < votes.proposers_count; i++) {
+        proposal_release(&votes.proposals[i]);
+    }
+    return !votes.disagree;
+}
+
+bool votes_agree(uint64_t seed)
+{
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        if (!one_agrees(seed * ROUNDS + i)) {
+            return false;
+        }
+    }
+    return true;
+}

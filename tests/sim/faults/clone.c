@@ -1,0 +1,172 @@
+#include "tests/sim/faults/clone.h"
+
+#include <string.h>
+
+#include "node/env/state.h"
+#include "tests/sim/sim.h"
+
+enum { CUT_ONE_IN = 3, CLIENTS_ONE_IN = 3 };
+enum { SETTLE_MS = 3000, MEET_MS = 20000, REFUSED_MS = 4000, LOOK_MS = 100 };
+
+unsigned clone_nodes(const struct sim *sim)
+{
+    return sim->swarm.shape.nodes + sim->clone.made;
+}
+
+bool clone_is(const struct sim *sim, unsigned index)
+{
+    return index == sim->swarm.shape.nodes;
+}
+
+unsigned clone_member(const struct sim *sim, unsigned index)
+{
+    return clone_is(sim, index) ? sim->clone.of : index;
+}
+
+bool clone_has_two(const struct sim *sim, unsigned index)
+{
+    return sim->clone.made && clone_member(sim, index) == sim->clone.of;
+}
+
+bool clone_wrote(const struct sim *sim, unsigned index, uint64_t boots, uint64_t committed)
+{
+    bool since = boots > sim->clone.boots ||
+                 (boots == sim->clone.boots && committed >= sim->clone.committed);
+
+    return clone_has_two(sim, index) && (clone_is(sim, index) || since);
+}
+
+unsigned clone_reached(struct sim *sim, unsigned index)
+{
+    unsigned copy = sim->swarm.shape.nodes;
+
+    return clone_has_two(sim, index) && !sim->healed && node_is_up(sim, copy) &&
+                   prng_chance(&sim->prng, CLIENTS_ONE_IN)
+               ? copy
+               : index;
+}
+
+/* Some of the others cannot hear it, or be heard. */
+static void cut_some(struct sim *sim, unsigned copy)
+{
+    for (unsigned i = 0; i < copy; i++) {
+        if (prng_chance(&sim->prng, CUT_ONE_IN)) {
+            net_block(sim, i, copy, true);
+            net_block(sim, copy, i, true);
+        }
+    }
+}
+
+static void make(struct sim *sim)
+{
+    unsigned of = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
+    unsigned copy = sim->swarm.shape.nodes;
+    const struct sim_node *original = &sim->nodes[of];
+
+    if (original->core == NULL || original->core->state != NODE_SERVING || original->durable == 0 ||
+        !forget_has_room(sim)) {
+        return;
+    }
+    sim->clone.made = true;
+    sim->clone.of = of;
+    sim->clone.boots = original->boots;
+    sim->clone.committed = original->committed;
+    node_init(sim, copy);
+    node_name(of, sim->nodes[copy].name, sizeof(sim->nodes[copy].name) - 1);
+    (void)strcat(sim->nodes[copy].name, "'");
+    buf_init(&sim->nodes[copy].configuration, SIZE_MAX);
+    disk_copy(sim, of, copy);
+    sim_mark(sim, MARK_CLONE);
+    trace_line(&sim->trace, sim->now_ns, "%s, a copy of %s, is n%u here", sim->nodes[copy].name,
+               original->name, copy + 1);
+    cut_some(sim, copy);
+    if (prng_chance(&sim->prng, 2)) {
+        node_crash(sim, of, false /* power */);
+        node_start_after(sim, of, around(&sim->prng, sim->swarm.outage_ns));
+    }
+    node_start_after(sim, copy, around(&sim->prng, sim->swarm.outage_ns));
+}
+
+void clone_strike(struct sim *sim)
+{
+    unsigned copy = sim->swarm.shape.nodes;
+
+    if (!sim->clone.made) {
+        make(sim);
+    } else if (node_is_up(sim, copy)) {
+        node_crash(sim, copy, false /* power */);
+        node_start_after(sim, copy, around(&sim->prng, sim->swarm.outage_ns));
+    }
+}
+
+static bool is_told(const struct sim *sim, unsigned index)
+{
+    const struct node *core = sim->nodes[index].core;
+
+    return core != NULL && core->now.ns < core->memory.twin_until_ns;
+}
+
+static bool goes_on(const struct sim *sim, unsigned index)
+{
+    const struct node *core = sim->nodes[index].core;
+
+    return core != NULL && core->state != NODE_STOPPING && core->state != NODE_STOPPED;
+}
+
+static bool serves(const struct sim *sim, unsigned index)
+{
+    const struct node *core = sim->nodes[index].core;
+
+    return core != NULL && core->state == NODE_SERVING && !core->memory.amnesiac &&
+           !is_told(sim, index);
+}
+
+/* Both are found within MEET_MS, and neither serves from then on. */
+static void check_both_are_refused(struct sim *sim, unsigned copy)
+{
+    unsigned of = sim->clone.of;
+    bool met = false;
+
+    sim_until(sim, sim->now_ns + SETTLE_MS * 1000000ULL); /* Who was asked to stop is back. */
+    for (unsigned waited = 0; waited < MEET_MS && !met; waited += LOOK_MS) {
+        sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
+        met = is_told(sim, of) && is_told(sim, copy);
+    }
+    if (!met) {
+        sim_fail(sim, CHECK_TWINS, "n%u and its copy run for %u s, and are not both told", of + 1,
+                 MEET_MS / 1000);
+    }
+    for (unsigned waited = 0; waited < REFUSED_MS; waited += LOOK_MS) {
+        sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
+        if (!goes_on(sim, of) || !goes_on(sim, copy)) {
+            return; /* It was asked to stop before the faults ended: the other one may serve. */
+        }
+        if (serves(sim, of) || serves(sim, copy)) {
+            sim_fail(sim, CHECK_TWINS, "n%u serves, though there are two of it",
+                     (serves(sim, of) ? of : copy) + 1);
+        }
+    }
+}
+
+void clone_end(struct sim *sim)
+{
+    unsigned copy = sim->swarm.shape.nodes;
+
+    if (!sim->clone.made) {
+        return;
+    }
+    if (!node_is_up(sim, copy)) {
+        node_start(sim, copy);
+    }
+    check_both_are_refused(sim, copy);
+    node_crash(sim, copy, false /* power */);
+    sim->nodes[copy].left = true;
+}
+
+void clone_release(struct sim *sim)
+{
+    if (sim->clone.made) {
+        buf_release(&sim->nodes[sim->swarm.shape.nodes].configuration);
+        node_release(sim, sim->swarm.shape.nodes);
+    }
+}

@@ -1,0 +1,447 @@
+#include "tests/sim/faults/members.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "node/env/state.h"
+#include "tests/sim/sim.h"
+
+enum { MILLI = 1000000, ASK_MS = 100 };
+
+static unsigned first_late(const struct sim *sim)
+{
+    return sim->swarm.shape.nodes - sim->swarm.late;
+}
+
+static bool serves(const struct sim *sim, unsigned index)
+{
+    const struct node *core = sim->nodes[index].core;
+
+    return core != NULL && core->state == NODE_SERVING && sim->nodes[index].state == MACHINE_UP &&
+           sim->nodes[index].paused_until_ns <= sim->now_ns;
+}
+
+bool members_or_owners_move(const struct sim *sim)
+{
+    return sim->swarm.late + sim->swarm.leavers > 0 || owners_sim_move(sim);
+}
+
+bool member_has_left(const struct sim *sim, unsigned index)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->swarm.leavers > 0; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (core != NULL && index < core->members_count &&
+            core->members[index].standing == STANDING_GONE &&
+            core->topology.in_force == core->topology.known.number) {
+            return true;
+        }
+    }
+    return sim->nodes[index].left || (index > 0 && index < sim->members.leaver);
+}
+
+bool member_may_run(const struct sim *sim, unsigned index)
+{
+    return !sim->nodes[index].left && (index < first_late(sim) || clone_is(sim, index) ||
+                                       sim->nodes[index].configuration.size > 0);
+}
+
+struct bytes member_configuration(struct sim *sim, unsigned index)
+{
+    struct buf known;
+
+    buf_init(&known, SIZE_MAX);
+    enum err err = storage_get(sim->nodes[index].storage, STORAGE_META,
+                               BYTES_LITERAL(NODE_CONFIGURATION_RECORD), STORAGE_TIER_ALL, &known);
+    buf_release(&known);
+    return err == OK ? (struct bytes){NULL, 0} : buf_bytes(&sim->nodes[index].configuration);
+}
+
+void member_joins_anew(struct sim *sim, unsigned index, const char *address)
+{
+    struct buf *configuration = &sim->nodes[index].configuration;
+
+    trace_line(&sim->trace, sim->now_ns, "%s: joins anew by way of %s", sim->nodes[index].name,
+               address);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (serves(sim, i) && strcmp(core->options.client_listen, address) == 0 &&
+            core->topology.in_force == core->topology.known.number) {
+            buf_clear(configuration);
+            configuration_encode(&core->topology.known, configuration);
+            return;
+        }
+    }
+}
+
+/* Ask any node that serves. Return whether the wish has been granted. */
+static bool ask(struct sim *sim, struct change_wish *wish, unsigned about,
+                struct change_result *result)
+{
+    unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
+
+    *result = (struct change_result){0};
+    (void)snprintf(wish->member.ring.name, sizeof(wish->member.ring.name), "%s",
+                   sim->nodes[about].name);
+    (void)snprintf(wish->member.address, sizeof(wish->member.address), "%s",
+                   sim->nodes[about].address);
+    wish->member.ring.weight = 1;
+    if (!serves(sim, index)) {
+        return false;
+    }
+    operator_change(sim->nodes[index].core, wish, result);
+    return result->problem == NULL && result->agreed;
+}
+
+/* Everybody is there, and votes under the store epoch that it has. */
+static bool all_are_named(const struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (sim->swarm.late + sim->swarm.leavers == 0 || !member_may_run(sim, i) ||
+            member_has_left(sim, i)) {
+            continue;
+        }
+        if (!serves(sim, i) || core->topology.in_force != core->topology.known.number) {
+            return false;
+        }
+        for (uint16_t m = 0; m < core->members_count; m++) {
+            const struct configured_member *member = &core->topology.known.members[m];
+            if (member->standing != STANDING_GONE &&
+                member->epoch != quorum_epoch_of(core->quorum, m)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool members_agree(const struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        for (uint16_t m = 0; !member_has_left(sim, i) && m < core->members_count; m++) {
+            const struct configured_member *member = &core->topology.known.members[m];
+            if (member->standing != STANDING_GONE &&
+                member->epoch != quorum_epoch_of(core->quorum, m)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* Of so many one can be lost, and the others agree on what follows. */
+static bool three_vote(const struct sim *sim)
+{
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (sim->swarm.late + sim->swarm.leavers > 0 && member_may_run(sim, i) &&
+            !member_has_left(sim, i) && configuration_voters(&core->topology.known, voters) < 3) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Each acknowledged write outlives a lost disk and a record that has rotted on another one. */
+static bool bears_two(const struct sim *sim)
+{
+    unsigned first = first_late(sim), w = sim->swarm.shape.w;
+
+    return (first < sim->swarm.shape.n ? first / 2 + 1 : w) > 2;
+}
+
+/* Who leaves goes in this run by being lost for good, with its disk. Once all faults have ended
+ * nobody is lost any more. */
+static bool leaver_dies(const struct sim *sim)
+{
+    return sim->swarm.leaver_dies && (!sim->swarm.faults[FAULT_ROT] || bears_two(sim)) &&
+           (sim->nodes[sim->members.leaver].left || (!sim->healed && forget_is_possible(sim)));
+}
+
+static bool is_replaced(const struct sim *sim)
+{
+    return sim->swarm.leaver_replaced && sim->swarm.leavers > 0;
+}
+
+/* What only it had of a write is lost with it. Return whether it is gone. */
+static bool lose_leaver(struct sim *sim)
+{
+    unsigned leaver = sim->members.leaver;
+
+    if (sim->nodes[leaver].left) {
+        return true;
+    }
+    if (!all_are_named(sim) || !three_vote(sim) || !forget_has_room(sim)) {
+        return false;
+    }
+    trace_line(&sim->trace, sim->now_ns, "%s: is lost for good", sim->nodes[leaver].name);
+    node_crash(sim, leaver, false /* power */);
+    sim->nodes[leaver].left = true;
+    sim->members.leaving = true; /* No other disk is lost until all is copied again. */
+    sim->forgotten++;
+    return true;
+}
+
+static void join_step(struct sim *sim, unsigned index)
+{
+    struct change_wish wish = {.kind = CHANGE_JOIN};
+    struct change_result result;
+    bool replaces = is_replaced(sim) && index + 1 == sim->swarm.shape.nodes;
+
+    if (replaces) {
+        if (leaver_dies(sim) && !lose_leaver(sim)) {
+            return;
+        }
+        (void)snprintf(wish.replaces, sizeof(wish.replaces), "%s",
+                       sim->nodes[sim->members.leaver].name);
+    }
+    if (ask(sim, &wish, index, &result)) {
+        buf_put_bytes(&sim->nodes[index].configuration, result.configuration);
+        sim_mark(sim, replaces ? MARK_REPLACED : MARK_JOIN);
+        trace_line(&sim->trace, sim->now_ns, "%s: taken in", sim->nodes[index].name);
+        node_start(sim, index);
+        sim->members.next++; /* Members are numbered as they come, and so are nodes here. */
+    }
+}
+
+/* Not while a disk is lost that the others do not know of: of two that stay one could not vote. */
+static void leave_step(struct sim *sim)
+{
+    struct change_wish wish = {.kind = CHANGE_LEAVE, .force = true};
+    struct change_result result;
+    unsigned leaver = sim->members.leaver;
+
+    sim->members.leaving = sim->members.leaving || all_are_named(sim);
+    if (!sim->members.leaving || (leaver_dies(sim) && !lose_leaver(sim))) {
+        return;
+    }
+    if (sim->nodes[leaver].left) {
+        wish.kind = CHANGE_REMOVE;
+    }
+    if (ask(sim, &wish, leaver, &result) && result.done) {
+        sim_mark(sim, wish.kind == CHANGE_REMOVE ? MARK_REMOVED : MARK_LEAVE);
+        trace_line(&sim->trace, sim->now_ns, "%s: has left", sim->nodes[leaver].name);
+        sim->members.leaving = false;
+        sim->members.left++;
+        sim->members.leaver = leaver + 1;
+    }
+}
+
+/* What is asked of all members, one after the other. A cancel may come too late. */
+static const struct {
+    enum change_kind kind;
+    bool other; /* Than at first. */
+} TURNS[] = {{CHANGE_WEIGHTS, false}, {CHANGE_PAUSE, false},  {CHANGE_RESUME, false},
+             {CHANGE_SHAPE, true},    {CHANGE_CANCEL, false}, {CHANGE_SHAPE, false}};
+
+enum { TURNS_BESIDE = 3 }; /* The first of them go together with joins. */
+
+/* One copy more; where there may be no more, one more to read from. */
+static struct configured_shape other_shape(const struct shape *shape)
+{
+    bool more = shape->n < OWNERS_SET_MAX;
+
+    return (struct configured_shape){(uint8_t)(shape->n + more),
+                                     (uint8_t)MIN(shape->r + !more, (unsigned)OWNERS_SET_MAX),
+                                     (uint8_t)(shape->w + more)};
+}
+
+static struct change_wish turn_wish(const struct sim *sim)
+{
+    const struct shape *shape = &sim->swarm.shape;
+    struct change_wish wish = {.kind = TURNS[sim->members.turn].kind};
+
+    if (wish.kind == CHANGE_WEIGHTS) {
+        wish.weights[0] = 2; /* n1 never leaves. */
+    } else if (wish.kind == CHANGE_SHAPE) {
+        wish.shape = TURNS[sim->members.turn].other
+                         ? other_shape(shape)
+                         : (struct configured_shape){(uint8_t)shape->n, (uint8_t)shape->r,
+                                                     (uint8_t)shape->w};
+    }
+    return wish;
+}
+
+static void turn_step(struct sim *sim)
+{
+    const struct change_wish wish = turn_wish(sim), cancel = {.kind = CHANGE_CANCEL};
+    unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
+    struct node *core = sim->nodes[index].core;
+    struct change_result result;
+
+    if (!serves(sim, index)) {
+        return;
+    }
+    /* Else it would be cancelled together with a join. */
+    if (wish.kind == CHANGE_SHAPE && !wish_is_granted(&core->topology.known, &cancel) &&
+        !wish_is_granted(&core->topology.known, &wish)) {
+        return;
+    }
+    operator_change(core, &wish, &result);
+    bool last = sim->members.turn + 1 == ARRAY_COUNT(TURNS);
+    if (result.agreed && (!last || result.done)) {
+        trace_line(&sim->trace, sim->now_ns, "members: wish %d is granted", (int)wish.kind);
+        sim->members.turn++;
+        if (wish.kind == CHANGE_CANCEL) {
+            sim_mark(sim, MARK_CHANGE_CANCELLED);
+        }
+    }
+}
+
+static bool is_set(const struct configuration *known, const struct configured_set *told,
+                   const struct owner_set *counted)
+{
+    uint8_t r = 0, w = 0;
+
+    if (told->count > 0) {
+        configuration_shape(known, told, &r, &w);
+    }
+    return told->count == counted->count && r == counted->r && w == counted->w &&
+           memcmp(told->members, counted->members, told->count * sizeof(told->members[0])) == 0;
+}
+
+/* Who agrees with the others on the epoch of a partition must count the same owners. */
+static void check_owners(struct sim *sim, unsigned index)
+{
+    const struct node *core = sim->nodes[index].core;
+    const struct configuration *known = &core->topology.known;
+
+    for (uint32_t p = 0; p < known->partitions_count; p++) {
+        const struct configured_partition *partition = &known->partitions[p];
+        const struct owners *owners = quorum_owners(core->quorum, (uint16_t)p);
+        if (partition->epoch == owners->epoch && !(is_set(known, &partition->old, &owners->old) &&
+                                                   is_set(known, &partition->new, &owners->new))) {
+            sim_fail(sim, CHECK_CONFIGURATION,
+                     "n%u counts other owners of partition %u in epoch %u than configuration %u "
+                     "says",
+                     index + 1, p, (unsigned)owners->epoch, (unsigned)known->number);
+        }
+    }
+}
+
+static void members_run(struct sim *sim, struct sim_event *event)
+{
+    bool joins = sim->members.next < sim->swarm.shape.nodes;
+    bool leaves = sim->members.left < sim->swarm.leavers;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (serves(sim, i)) {
+            check_owners(sim, i);
+        }
+    }
+    if (!joins && !leaves && sim->members.turn == ARRAY_COUNT(TURNS)) {
+        return;
+    }
+    if (joins) {
+        join_step(sim, sim->members.next);
+    }
+    if (leaves && (!joins || (sim->swarm.at_once && !is_replaced(sim)))) {
+        leave_step(sim);
+    }
+    if ((!joins && !leaves) || (sim->swarm.at_once && sim->members.turn < TURNS_BESIDE)) {
+        turn_step(sim);
+    }
+    sim_after(sim, event, ASK_MS * MILLI);
+}
+
+void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes)
+{
+    static const uint8_t key[16] = "configuration";
+    struct configuration told;
+    uint8_t hash[16];
+    uint64_t low;
+
+    enum err err = configuration_decode(bytes, &told);
+    ASSERT(err == OK);
+    uint64_t number = told.number;
+    configuration_release(&told);
+    hash_siphash128(bytes, key, hash);
+    memcpy(&low, hash, sizeof(low));
+    void *now = (void *)(uintptr_t)(low | 1); /* NOLINT: kept as a number. */
+    void *before = map_get(&sim->members.chosen, number);
+    if (before != NULL && before != now) {
+        sim_fail(sim, CHECK_CONFIGURATION,
+                 "n%u stores another configuration %" PRIu64 " than others", node + 1, number);
+    }
+    (void)map_set(&sim->members.chosen, number, now);
+}
+
+void members_begin(struct sim *sim)
+{
+    map_init(&sim->members.chosen);
+    sim->members.event.run = members_run;
+    sim->members.next = first_late(sim);
+    sim->members.leaver = 1;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        buf_init(&sim->nodes[i].configuration, SIZE_MAX);
+    }
+    if (sim->swarm.late + sim->swarm.leavers > 0) {
+        sim_after(sim, &sim->members.event, 500 * MILLI);
+    }
+}
+
+void members_release(struct sim *sim)
+{
+    sim_cancel(sim, &sim->members.event);
+    map_release(&sim->members.chosen);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        buf_release(&sim->nodes[i].configuration);
+    }
+}
+
+bool members_have_one_copy(const struct sim *sim, unsigned partition)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (!serves(sim, i) || partition >= core->topology.known.partitions_count) {
+            continue;
+        }
+        const struct configured_partition *known = &core->topology.known.partitions[partition];
+        if (known->old.count == 1 || known->new.count == 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool members_can_lose_one(const struct sim *sim)
+{
+    if (sim->swarm.leavers > 0 && first_late(sim) - sim->swarm.leavers < 2) {
+        return false; /* Its initial-members would name nobody who is still there. */
+    }
+    return !sim->members.leaving && all_are_named(sim) && three_vote(sim);
+}
+
+bool members_settled(struct sim *sim, char *words, size_t words_size)
+{
+    if (sim_is_pending(&sim->members.event)) {
+        (void)snprintf(words, words_size, "%u nodes have joined or left, not %u; turn %u",
+                       sim->members.next - first_late(sim) + sim->members.left,
+                       sim->swarm.late + sim->swarm.leavers, sim->members.turn);
+        return false;
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (sim->swarm.late + sim->swarm.leavers == 0 || member_has_left(sim, i)) {
+            continue;
+        }
+        const struct topology *topology = core == NULL ? NULL : &core->topology;
+        if (topology == NULL || topology->in_force != topology->known.number ||
+            change_moving(&topology->known) + change_left(&topology->known) > 0) {
+            (void)snprintf(words, words_size,
+                           "n%u knows configuration %u, %u is in force, %u partitions move, %u "
+                           "copies are to be made",
+                           i + 1, topology == NULL ? 0 : (unsigned)topology->known.number,
+                           topology == NULL ? 0 : (unsigned)topology->in_force,
+                           topology == NULL ? 0 : change_moving(&topology->known),
+                           topology == NULL ? 0 : change_left(&topology->known));
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,371 @@
+#include "tests/sim/faults/owners.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "node/env/state.h"
+#include "tests/sim/sim.h"
+
+enum { CHOSEN_MAX = 8, HURRY_MS = 20, BEHIND_MS = 10, OTHER_SHAPE_ONE_IN = 8, CANCEL_ONE_IN = 16 };
+
+/* The last configurations of one partition, the newest at the end. */
+struct chosen {
+    struct owners list[CHOSEN_MAX];
+    unsigned count;
+    uint32_t joined; /* Bit i: node i has said so, in the newest one. */
+};
+
+struct sim_owners {
+    struct sim_event event, fetch;
+    uint64_t behind[SIM_NODES_MAX]; /* What it counted when it last fetched what it lacked. */
+    struct prng prng;               /* Of its own: what else a seed does stays as it was. */
+    uint64_t epoch;
+    struct chosen *partitions;
+};
+
+static struct owners *newest(const struct sim *sim, unsigned partition)
+{
+    struct chosen *chosen = &sim->owners->partitions[partition];
+    return &chosen->list[chosen->count - 1];
+}
+
+void owners_sim_init(struct sim *sim)
+{
+    sim->owners = mem_alloc_zero(1, sizeof(*sim->owners));
+    prng_init(&sim->owners->prng, sim->swarm.seed ^ 0x4f574e455253ULL);
+    sim->owners->epoch = 1;
+    sim->owners->partitions =
+        mem_alloc_zero(sim->swarm.partitions, sizeof(sim->owners->partitions[0]));
+}
+
+void owners_sim_release(struct sim *sim)
+{
+    sim_cancel(sim, &sim->owners->event);
+    sim_cancel(sim, &sim->owners->fetch);
+    mem_free(sim->owners->partitions);
+    mem_free(sim->owners);
+}
+
+bool owners_sim_move(const struct sim *sim)
+{
+    return sim->swarm.moves_gap_ns > 0;
+}
+
+/* The node's replicas, when it can be told something. */
+static const struct quorum *serving(const struct sim *sim, unsigned node)
+{
+    const struct sim_node *at = &sim->nodes[node];
+    bool ready = at->state == MACHINE_UP && at->paused_until_ns <= sim->now_ns &&
+                 at->core != NULL && at->core->state == NODE_SERVING;
+    return ready ? at->core->quorum : NULL;
+}
+
+/* "n1 n2 n3 2/2" */
+static void put_set(struct buf *out, const struct owner_set *set)
+{
+    for (unsigned i = 0; i < set->count; i++) {
+        buf_printf(out, "n%u ", set->members[i] + 1U);
+    }
+    buf_printf(out, "%u/%u", set->r, set->w);
+}
+
+/* What happened to a partition, in the trace. */
+static void tell(struct sim *sim, unsigned partition, const struct owners *owners, const char *what)
+{
+    struct buf text;
+    buf_init(&text, 1024);
+    if (owners->old.count > 0) {
+        put_set(&text, &owners->old);
+        buf_printf(&text, " -> ");
+    }
+    put_set(&text, &owners->new);
+    trace_line(&sim->trace, sim->now_ns, "partition %u, epoch %u: %s: %.*s", partition,
+               (unsigned)owners->epoch, what, (int)text.size, (const char *)text.data);
+    buf_release(&text);
+}
+
+/* -- Choosing. */
+
+/* Everybody else stands in, as far as there is room. */
+static void draw_fallbacks(struct owners *owners, unsigned nodes)
+{
+    owners->fallbacks_count = 0;
+    for (uint16_t node = 0; node < nodes && owners->fallbacks_count < OWNERS_FALLBACKS_MAX;
+         node++) {
+        if (owner_set_index(&owners->old, node) < 0 && owner_set_index(&owners->new, node) < 0) {
+            owners->fallbacks[owners->fallbacks_count++] = node;
+        }
+    }
+}
+
+static struct owners *choose(struct sim *sim, unsigned partition, const struct owners *owners)
+{
+    struct chosen *chosen = &sim->owners->partitions[partition];
+    if (chosen->count == CHOSEN_MAX) {
+        memmove(chosen->list, chosen->list + 1, (CHOSEN_MAX - 1) * sizeof(chosen->list[0]));
+        chosen->count--;
+    }
+    chosen->list[chosen->count++] = *owners;
+    draw_fallbacks(newest(sim, partition), sim->swarm.shape.nodes);
+    ASSERT(owners_are_sound(newest(sim, partition), sim->swarm.shape.nodes));
+    return newest(sim, partition);
+}
+
+/* Who was an owner and is none now leaves; who leaves and is one again does not. */
+static void settle_leaving(struct owners *owners, const struct owners *before, unsigned nodes)
+{
+    uint8_t count = 0;
+    for (uint16_t node = 0; node < nodes; node++) {
+        bool had = owner_set_index(&before->old, node) >= 0 ||
+                   owner_set_index(&before->new, node) >= 0 || owners_leaves(before, node);
+        bool has =
+            owner_set_index(&owners->old, node) >= 0 || owner_set_index(&owners->new, node) >= 0;
+        if (had && !has) {
+            owners->leaving[count++] = node;
+        }
+    }
+    owners->leaving_count = count;
+}
+
+/* Anybody, in any order. */
+static void draw_set(struct sim *sim, struct owner_set *set)
+{
+    struct prng *prng = &sim->owners->prng;
+    const struct shape *shape = &sim->swarm.shape;
+    uint16_t nodes[SIM_NODES_MAX];
+    unsigned count = MIN(shape->n, shape->nodes);
+    if (prng_chance(prng, OTHER_SHAPE_ONE_IN)) {
+        /* Requests in one round bring their own R and W, which are made for no more than n. */
+        bool own = sim->swarm.keys[KEY_QUORUM] + sim->swarm.keys[KEY_SLOPPY] > 0;
+        count = 1 + (unsigned)prng_below(prng, MIN(shape->nodes, own ? shape->n : 5U));
+        /* What a single copy cannot read is lost, and then nothing can move. */
+        count = sim->swarm.faults_any ? MAX(count, MIN(shape->nodes, 2U)) : count;
+        sim_mark(sim, MARK_MOVE_SHAPE);
+    }
+    for (uint16_t i = 0; i < shape->nodes; i++) {
+        unsigned at = (unsigned)prng_below(prng, i + 1U);
+        nodes[i] = nodes[at];
+        nodes[at] = i;
+    }
+    *set = (struct owner_set){.count = (uint8_t)count};
+    memcpy(set->members, nodes, count * sizeof(nodes[0]));
+    bool same = count == shape->n;
+    owner_set_shape(set, same ? count : count + 1, shape->r, shape->w);
+}
+
+static bool same_set(const struct owner_set *a, const struct owner_set *b)
+{
+    bool same = a->count == b->count && a->r == b->r && a->w == b->w;
+    for (unsigned i = 0; i < a->count; i++) {
+        same = same && owner_set_index(b, a->members[i]) >= 0;
+    }
+    return same;
+}
+
+/* Until its disk has forgotten it the partition counts in no quorum there. */
+static bool still_drops(const struct sim *sim, unsigned partition, const struct owner_set *set)
+{
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct quorum *quorum = serving(sim, set->members[i]);
+        if (owners_leaves(newest(sim, partition), set->members[i])) {
+            return true; /* It may begin to, before it hears that it owns the partition again. */
+        }
+        if (quorum != NULL && quorum_sync_reason(quorum, (uint16_t)partition) == SYNC_DROPPING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void begin_move(struct sim *sim, unsigned partition)
+{
+    struct owners before = *newest(sim, partition), next = before;
+    next.epoch = ++sim->owners->epoch;
+    next.old = before.new;
+    draw_set(sim, &next.new);
+    if (same_set(&next.old, &next.new) ||
+        (!sim->swarm.faults_any && still_drops(sim, partition, &next.new))) {
+        return;
+    }
+    settle_leaving(&next, &before, sim->swarm.shape.nodes);
+    if (before.leaving_count > next.leaving_count) {
+        sim_mark(sim, MARK_MOVE_RETURN);
+    }
+    sim->owners->partitions[partition].joined = 0;
+    (void)choose(sim, partition, &next);
+    sim_mark(sim, MARK_MOVE_BEGUN);
+    tell(sim, partition, &next, "begins to move");
+}
+
+/* The new owners alone, or the old ones again. */
+static void end_move(struct sim *sim, unsigned partition, bool cancel)
+{
+    struct owners before = *newest(sim, partition), next = before;
+    next.epoch = ++sim->owners->epoch;
+    next.new = cancel ? before.old : before.new;
+    next.old = (struct owner_set){0};
+    settle_leaving(&next, &before, sim->swarm.shape.nodes);
+    (void)choose(sim, partition, &next);
+    sim_mark(sim, cancel ? MARK_MOVE_CANCELLED : MARK_MOVE_ENDED);
+    tell(sim, partition, &next, cancel ? "stays" : "has moved");
+}
+
+/* All new owners have said, now or before, that they have joined. */
+static bool have_joined(struct sim *sim, unsigned partition)
+{
+    const struct owners *owners = newest(sim, partition);
+    uint32_t *joined = &sim->owners->partitions[partition].joined;
+    bool all = true;
+    for (unsigned i = 0; i < owners->new.count; i++) {
+        uint16_t node = owners->new.members[i];
+        const struct quorum *quorum = serving(sim, node);
+        if (quorum != NULL && quorum_owners(quorum, (uint16_t)partition)->epoch == owners->epoch &&
+            quorum_joined(quorum, (uint16_t)partition)) {
+            *joined |= 1U << node;
+        }
+        all = all && (*joined >> node & 1) != 0;
+    }
+    return all;
+}
+
+static void release_leavers(struct sim *sim, unsigned partition)
+{
+    struct owners next = *newest(sim, partition);
+    uint8_t kept = 0;
+    for (unsigned i = 0; i < next.leaving_count; i++) {
+        const struct quorum *quorum = serving(sim, next.leaving[i]);
+        bool drained = quorum != NULL &&
+                       quorum_owners(quorum, (uint16_t)partition)->epoch == next.epoch &&
+                       quorum_drained(quorum, (uint16_t)partition);
+        if (drained) {
+            sim_mark(sim, MARK_MOVE_DRAINED);
+        } else {
+            next.leaving[kept++] = next.leaving[i];
+        }
+    }
+    if (kept < next.leaving_count) {
+        next.leaving_count = kept;
+        (void)choose(sim, partition, &next);
+    }
+}
+
+static void advance(struct sim *sim, unsigned partition)
+{
+    const struct owners *owners = newest(sim, partition);
+    struct prng *prng = &sim->owners->prng;
+    release_leavers(sim, partition);
+    if (owners->old.count == 0) {
+        if (!sim->healed) {
+            begin_move(sim, partition);
+        }
+    } else if (prng_chance(prng, CANCEL_ONE_IN) && !sim->healed) {
+        end_move(sim, partition, true);
+    } else if (have_joined(sim, partition)) {
+        end_move(sim, partition, false);
+    }
+}
+
+/* -- Learning. */
+
+static void teach(struct sim *sim, unsigned node, unsigned partition, const struct owners *owners)
+{
+    const struct quorum *quorum = serving(sim, node);
+    if (quorum == NULL) {
+        return;
+    }
+    const struct owners *known = quorum_owners(quorum, (uint16_t)partition);
+    if (known->epoch < owners->epoch ||
+        (known->epoch == owners->epoch && known->leaving_count > owners->leaving_count)) {
+        trace_line(&sim->trace, sim->now_ns, "n%u learns of epoch %u of partition %u", node + 1,
+                   (unsigned)owners->epoch, partition);
+        node_set_owners(sim, node, partition, owners);
+    }
+}
+
+static void owners_run(struct sim *sim, struct sim_event *event)
+{
+    struct prng *prng = &sim->owners->prng;
+    unsigned partitions = sim->swarm.partitions, nodes = sim->swarm.shape.nodes;
+    uint64_t gap_ns = around(prng, sim->swarm.moves_gap_ns);
+    if (sim->healed) {
+        for (unsigned p = 0; p < partitions && sim->failed == CHECK_NONE; p++) {
+            advance(sim, p);
+            for (unsigned node = 0; node < nodes; node++) {
+                teach(sim, node, p, newest(sim, p));
+            }
+        }
+        gap_ns = (uint64_t)HURRY_MS * 1000000;
+    } else {
+        unsigned partition = (unsigned)prng_below(prng, partitions);
+        for (unsigned i = 0; i < nodes; i++) {
+            const struct chosen *chosen = &sim->owners->partitions[partition];
+            unsigned back = (unsigned)prng_below(prng, 3);
+            unsigned at = chosen->count - 1 - MIN(back, chosen->count - 1);
+            teach(sim, (unsigned)prng_below(prng, nodes), partition, &chosen->list[at]);
+        }
+        if (prng_chance(prng, 2)) {
+            advance(sim, partition);
+        }
+    }
+    sim_after(sim, event, gap_ns);
+}
+
+/* Who has met an epoch that it does not know asks for it. */
+static void fetch_run(struct sim *sim, struct sim_event *event)
+{
+    for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+        struct quorum_stats stats;
+        if (serving(sim, node) == NULL) {
+            sim->owners->behind[node] = 0;
+            continue;
+        }
+        quorum_stats(serving(sim, node), &stats);
+        bool lacks = stats.epochs_behind > sim->owners->behind[node];
+        sim->owners->behind[node] = stats.epochs_behind;
+        for (unsigned p = 0; p < sim->swarm.partitions && lacks; p++) {
+            teach(sim, node, p, newest(sim, p));
+        }
+    }
+    sim_after(sim, event, around(&sim->owners->prng, (uint64_t)BEHIND_MS * 1000000));
+}
+
+void owners_sim_begin(struct sim *sim)
+{
+    sim->owners->event.run = owners_run;
+    sim->owners->fetch.run = fetch_run;
+    for (unsigned p = 0; p < sim->swarm.partitions; p++) {
+        const uint16_t *owners = place_owners(sim->invariants.place, p);
+        struct owners first = {.epoch = 1};
+        first.new.count = (uint8_t)place_owners_count(sim->invariants.place);
+        memcpy(first.new.members, owners, first.new.count * sizeof(owners[0]));
+        owner_set_shape(&first.new, sim->swarm.shape.n, sim->swarm.shape.r, sim->swarm.shape.w);
+        (void)choose(sim, p, &first);
+    }
+    if (owners_sim_move(sim)) {
+        sim_after(sim, &sim->owners->event, around(&sim->owners->prng, sim->swarm.moves_gap_ns));
+        sim_after(sim, &sim->owners->fetch, (uint64_t)BEHIND_MS * 1000000);
+    }
+}
+
+unsigned owners_sim_count(const struct sim *sim, unsigned partition)
+{
+    return newest(sim, partition)->new.count;
+}
+
+bool owners_sim_settled(const struct sim *sim, char *words, size_t size)
+{
+    for (unsigned p = 0; p < sim->swarm.partitions && owners_sim_move(sim); p++) {
+        const struct owners *owners = newest(sim, p);
+        for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
+            const struct quorum *quorum = serving(sim, node);
+            const struct owners *known = quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
+            if (owners->old.count > 0 || owners->leaving_count > 0 || known == NULL ||
+                known->epoch != owners->epoch || known->leaving_count > 0) {
+                (void)snprintf(words, size, "partition %u still moves, or n%u has not heard", p,
+                               node + 1);
+                return false;
+            }
+        }
+    }
+    return true;
+}

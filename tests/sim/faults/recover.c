@@ -1,0 +1,160 @@
+#include "tests/sim/faults/recover.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "node/env/state.h"
+#include "ring/slot.h"
+#include "tests/sim/check/audit.h"
+#include "tests/sim/sim.h"
+
+enum {
+    MILLI = 1000000,
+    SHARE = 6,         /* Of so many runs one ends so. */
+    TURN_MS = 100,     /* An operator asks again after this. */
+    ANSWER_MS = 20000, /* And has it done by then. */
+    SETTLE_MS = 60000, /* All copies are made. */
+};
+
+/* Owners that tests/sim/faults/owners.h hands out are no members' business. */
+static bool is_drawn(struct sim *sim)
+{
+    return sim->swarm.shape.nodes > 1 && !owners_sim_move(sim) && prng_chance(&sim->prng, SHARE);
+}
+
+/* n1 stays, and so few others that they are no majority of those who vote, which not all may. */
+static unsigned lose_most(struct sim *sim)
+{
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+    unsigned there = 0, lost = 0;
+    unsigned count = configuration_voters(&sim->nodes[0].core->topology.known, voters);
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        there += !member_has_left(sim, i);
+    }
+    unsigned stay_max = MIN(there, count) / 2;
+    unsigned stay = stay_max == 0 ? there : 1 + (unsigned)prng_below(&sim->prng, stay_max);
+    for (unsigned i = sim->swarm.shape.nodes - 1; i > 0 && there - lost > stay; i--) {
+        if (!member_has_left(sim, i)) {
+            trace_line(&sim->trace, sim->now_ns, "%s: is lost for good", sim->nodes[i].name);
+            node_crash(sim, i, false /* power */);
+            sim->nodes[i].left = true;
+            lost++;
+        }
+    }
+    return lost;
+}
+
+/* An operator waits until `ringfort recover` names all of them. */
+static bool all_are_missed(const struct sim *sim)
+{
+    const struct node *core = sim->nodes[0].core;
+
+    for (unsigned i = 1; i < core->members_count; i++) {
+        if (core->members[i].live == member_has_left(sim, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_copy(const struct sim *sim, const struct sim_key *key)
+{
+    const struct configuration *known = &sim->nodes[0].core->topology.known;
+    uint16_t partition = slot_partition(slot_of(bytes_of(key->name)), known->partitions_count);
+
+    for (uint16_t i = 0; i < known->members_count; i++) {
+        if (configured_set_has(&known->partitions[partition].new, i) && !member_has_left(sim, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Ask n1 again and again until it has said yes. */
+static void ask(struct sim *sim, const struct bytes *args, size_t count, const char *what)
+{
+    const struct command command = {.kind = COMMAND_OPERATOR, .must_fail = true};
+    struct sim_client *client = &sim->clients.items[CLIENTS_AUDIT];
+    uint64_t until_ns = sim->now_ns + (uint64_t)ANSWER_MS * MILLI;
+
+    for (sim->granted = false; !sim->granted && sim->failed == CHECK_NONE;) {
+        if (sim->now_ns >= until_ns) {
+            sim_fail(sim, CHECK_RECOVER, "%s is not done %d s later", what, ANSWER_MS / 1000);
+        } else if (client->open && client->count == 0) {
+            client_send(sim, client, &command, args, count);
+        } else if (!client->open && !client_is_waking(sim, client->index)) {
+            client_wake(sim, client->index, 0);
+        }
+        sim_until(sim, sim->now_ns + TURN_MS * MILLI);
+    }
+}
+
+bool recover_on_reply(struct sim *sim, const struct resp_value *reply)
+{
+    sim->granted = true;
+    return reply->type == RESP_BULK || resp_is_simple(reply, "OK");
+}
+
+static bool is_settled(const struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (member_has_left(sim, i)) {
+            continue;
+        }
+        if (core == NULL || core->topology.in_force != core->topology.known.number ||
+            change_moving(&core->topology.known) + change_left(&core->topology.known) > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void wait_until(struct sim *sim, bool (*condition)(const struct sim *sim), const char *what)
+{
+    uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MS * MILLI;
+
+    while (sim->failed == CHECK_NONE && !condition(sim)) {
+        if (sim->now_ns >= until_ns) {
+            sim_fail(sim, CHECK_RECOVER, "%s, after %d s", what, SETTLE_MS / 1000);
+        }
+        sim_until(sim, sim->now_ns + TURN_MS * MILLI);
+    }
+}
+
+void recover_run(struct sim *sim)
+{
+    const struct bytes recover[] = {BYTES_LITERAL("RF.RECOVER"),
+                                    BYTES_LITERAL("I-ACCEPT-DATA-LOSS")};
+    const struct bytes set[] = {BYTES_LITERAL("SET"), BYTES_LITERAL("after"), BYTES_LITERAL("it")};
+    struct sim_workload *workload = &sim->workload;
+    uint64_t *before = mem_alloc_zero(workload->keys_count + 1, sizeof(*before));
+    bool *kept = mem_alloc_zero(workload->keys_count + 1, sizeof(*kept));
+
+    if (is_drawn(sim) && lose_most(sim) > 0) {
+        for (unsigned i = 0; i < workload->keys_count; i++) {
+            before[i] = workload->keys[i].audit_value[0];
+            kept[i] = has_copy(sim, &workload->keys[i]);
+        }
+        wait_until(sim, all_are_missed, "n1 does not know who is lost");
+        ask(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
+        wait_until(sim, is_settled, "who is left has not made the missing copies");
+        audit_again(sim);
+        for (unsigned i = 0; i < workload->keys_count && sim->failed == CHECK_NONE; i++) {
+            const struct sim_key *key = &workload->keys[i];
+            uint64_t now = key->audit_value[0];
+            if (key->class != KEY_EXPIRY && !key->vanished && now != before[i] &&
+                (kept[i] || now != 0)) {
+                sim_fail(sim, CHECK_RECOVER,
+                         "key %s showed value %" PRIu64 ", and %" PRIu64 " after a recover; a copy "
+                         "of it was left: %d",
+                         key->name, before[i], now, kept[i]);
+            }
+        }
+        ask(sim, set, ARRAY_COUNT(set), "a write after a recover");
+        sim_mark(sim, MARK_RECOVERED);
+    }
+    mem_free(before);
+    mem_free(kept);
+}

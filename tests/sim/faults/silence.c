@@ -1,0 +1,116 @@
+#include "tests/sim/faults/silence.h"
+
+#include "base/hash.h"
+#include "node/peer/wire.h"
+#include "quorum/quorum.h"
+#include "tests/sim/world/conn.h"
+
+enum { FRAME_MAX = 256 << 20 };
+
+/* Something that was sent to a vnode while that was SYNCING; or, `ready`, a write that was sent to
+ * it before: what comes of its first copy may be told later. */
+struct asked {
+    bool ready;
+    uint16_t partition;
+    uint64_t boots, begun; /* Of the node, then: its processes, its full syncs. */
+};
+
+static const struct quorum *quorum_at(const struct sim *sim, unsigned node)
+{
+    const struct node *core = sim->nodes[node].core;
+    return core == NULL ? NULL : node_quorum(core);
+}
+
+static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
+{
+    const struct quorum *quorum = quorum_at(sim, node);
+    return quorum != NULL && partition < sim->swarm.partitions &&
+           sync_is_silent(quorum_sync_reason(quorum, partition));
+}
+
+/* Rises whenever a vnode is READY again, or begins anew. */
+static uint64_t syncs_begun(const struct sim *sim, unsigned node)
+{
+    struct quorum_stats stats;
+    quorum_stats(quorum_at(sim, node), &stats);
+    return stats.syncs_begun + stats.syncs_ended + stats.scrub_healed + stats.scrub_called_off;
+}
+
+/* One request may ask twice, and the answer to its first question may still wait for a sync when
+ * the second one comes. `question` is 0 for a write. */
+static uint64_t asked_id(unsigned asker, unsigned node, uint64_t request, uint16_t question)
+{
+    const uint64_t parts[4] = {asker, node, request, question};
+    return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
+}
+
+static void note(struct sim *sim, unsigned asker, unsigned node, const struct frame *frame)
+{
+    struct asked asked = {.partition = frame->partition, .boots = sim->nodes[node].boots};
+    uint16_t question = frame->type == MESSAGE_ASK ? frame->flags : 0;
+    uint64_t id = asked_id(asker, node, frame->request, question);
+    const struct asked *before = map_get(&sim->invariants.asked, id);
+    asked.ready = !is_syncing(sim, node, frame->partition);
+    if (asked.ready ? frame->type == MESSAGE_ASK
+                    : before != NULL && before->ready && before->boots == asked.boots) {
+        return;
+    }
+    asked.begun = asked.ready ? 0 : syncs_begun(sim, node);
+    (void)map_set(&sim->invariants.asked, id,
+                  arena_copy(&sim->invariants.arena, &asked, sizeof(asked)));
+}
+
+static void check(struct sim *sim, unsigned node, unsigned asker, uint64_t request,
+                  uint16_t question)
+{
+    const struct asked *asked =
+        map_get(&sim->invariants.asked, asked_id(asker, node, request, question));
+    if (asked != NULL && !asked->ready && asked->boots == sim->nodes[node].boots &&
+        is_syncing(sim, node, asked->partition) && asked->begun == syncs_begun(sim, node)) {
+        sim_fail(sim, CHECK_SILENCE, "n%u is SYNCING in partition %u and %s n%u", node + 1,
+                 asked->partition,
+                 question != 0 ? "answers a question of" : "acknowledges a write of", asker + 1);
+    }
+}
+
+static void check_acks(struct sim *sim, unsigned node, unsigned asker, const struct frame *frame)
+{
+    struct message message;
+    arena_reset(&sim->invariants.scratch);
+    if (wire_get_message(frame, &sim->invariants.scratch, &message) != OK) {
+        return;
+    }
+    for (size_t i = 0; i + 8 <= message.acks.size; i += 8) {
+        check(sim, node, asker, be64_at(message.acks.data + i), 0);
+    }
+}
+
+void silence_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes)
+{
+    unsigned end = 0;
+    struct frame frame;
+    size_t used = 0;
+    const struct sim_conn *conn = conn_of(sim, id, &end);
+    unsigned to = conn == NULL ? NO_NODE : conn->ends[1 - end].index;
+    if (conn == NULL || to >= sim->swarm.shape.nodes) {
+        return;
+    }
+    while (wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
+        switch (frame.type) {
+        case MESSAGE_ASK:
+        case MESSAGE_DELTA:
+        case MESSAGE_REPAIR:
+            note(sim, from, to, &frame);
+            break;
+        case MESSAGE_ANSWER:
+            check(sim, from, to, frame.request, frame.flags);
+            break;
+        case MESSAGE_ACKS:
+            check_acks(sim, from, to, &frame);
+            break;
+        default:
+            break;
+        }
+        bytes = (struct bytes){bytes.data + used, bytes.size - used};
+    }
+}

@@ -1,0 +1,426 @@
+#include "tests/sim/faults/swarm.h"
+
+#include <string.h>
+
+enum { AIMED_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
+
+static const uint64_t US = 1000, MS = 1000 * 1000, SECOND = 1000 * 1000 * 1000;
+
+/* R + W > N in every shape: the promise that is checked needs it. Those at the front are drawn more
+ * often; {5,3,..} and {7,3,..} have nodes that own nothing of a partition and pass requests on. */
+static const struct shape SHAPES[] = {
+    {3, 3, 2, 2}, {3, 3, 2, 2}, {3, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 2, 2}, {3, 3, 1, 3},
+    {3, 3, 3, 1}, {5, 5, 3, 3}, {4, 4, 2, 3}, {1, 1, 1, 1}, {2, 2, 1, 2}, {2, 2, 2, 1},
+    {2, 3, 2, 2}, {4, 4, 3, 2}, {7, 3, 2, 2}, {5, 3, 1, 3}, {5, 5, 2, 4}, {6, 5, 3, 3},
+    {3, 2, 2, 1}, {7, 7, 4, 4}, {4, 3, 3, 1},
+};
+
+/* Drawn now and then: each node talks to all others, so that these cost the most. */
+static const struct shape LARGE[] = {
+    {12, 3, 2, 2}, {8, 3, 2, 2}, {9, 3, 1, 3}, {10, 5, 3, 3}, {12, 5, 2, 4}, {11, 7, 4, 4},
+};
+
+bool percent(struct prng *prng, unsigned percent)
+{
+    return prng_below(prng, 100) < percent;
+}
+
+uint64_t around(struct prng *prng, uint64_t mean)
+{
+    switch (prng_below(prng, 8)) {
+    case 0:
+        return 1 + prng_below(prng, mean / 8 + 1);
+    case 1:
+        return 1 + prng_below(prng, mean * 4 + 1);
+    default:
+        return mean / 2 + prng_below(prng, mean + 1) + 1;
+    }
+}
+
+uint64_t delay_draw(const struct delay *delay, struct prng *prng)
+{
+    ASSERT(delay->low <= delay->high);
+    uint64_t at = delay->low + prng_below(prng, delay->high - delay->low + 1);
+    return prng_chance(prng, delay->spike_one_in) ? at * delay->spike : at;
+}
+
+enum { ONCE_MAX = 24, ONCE_MANY = 300 };
+
+static uint64_t pick(struct prng *prng, const uint64_t *choices, size_t count)
+{
+    return choices[prng_below(prng, count)];
+}
+
+#define PICK(prng, ...)                                                                            \
+    pick((prng), (const uint64_t[]){__VA_ARGS__}, ARRAY_COUNT(((const uint64_t[]){__VA_ARGS__})))
+
+static void draw_load(struct swarm *swarm, struct prng *prng)
+{
+    swarm->clients_count = 2 + (unsigned)prng_below(prng, 6);
+    swarm->pipeline_max = (unsigned)PICK(prng, 1, 1, 1, 2, 4, 8);
+    /* Few keys: what matters happens when operations meet. */
+    swarm->keys[KEY_PLAIN] = 1 + (unsigned)prng_below(prng, 3);
+    swarm->keys[KEY_EXPIRY] = (unsigned)prng_below(prng, 2);
+    swarm->keys[KEY_CAUSAL] = (unsigned)prng_below(prng, 3);
+    swarm->keys[KEY_QUORUM] = (unsigned)prng_below(prng, 2);
+    swarm->ops_max = (unsigned)PICK(prng, 60, 150, 300, 500);
+    swarm->once_max = ONCE_MAX;
+    if (prng_chance(prng, 16)) { /* More keys than one message of a state takes. */
+        memset(swarm->keys, 0, sizeof(swarm->keys));
+        swarm->keys[KEY_PLAIN] = swarm->keys[KEY_QUORUM] = 1;
+        swarm->once_max = ONCE_MANY;
+        swarm->ops_max = 600;
+    }
+    swarm->load_ns = (2 + prng_below(prng, 8)) * SECOND;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->write_percent = (unsigned)PICK(prng, 30, 50, 50, 70);
+    swarm->delete_percent = (unsigned)PICK(prng, 10, 20, 45);
+    swarm->multi_percent = (unsigned)PICK(prng, 0, 10, 25);
+    swarm->odd_percent = (unsigned)PICK(prng, 0, 5, 10);
+    swarm->raised_percent = (unsigned)PICK(prng, 0, 10, 30);
+    swarm->value_big_one_in = (unsigned)PICK(prng, 0, 50, 10);
+    swarm->context_none_percent = (unsigned)PICK(prng, 0, 10, 30, 60);
+    swarm->context_stale_percent = (unsigned)PICK(prng, 0, 10, 40);
+    swarm->cluster_face_percent = (unsigned)PICK(prng, 0, 0, 20, 50);
+    swarm->resp3_percent = (unsigned)PICK(prng, 0, 30);
+    swarm->database = prng_chance(prng, 3) ? 1 + (unsigned)prng_below(prng, 15) : 0;
+    swarm->locality = prng_chance(prng, 2);
+    swarm->one_slot = prng_chance(prng, 2);
+    if (swarm->database != 0) {
+        swarm->cluster_face_percent = 0; /* That face has database 0 only. */
+    }
+}
+
+static void draw_faults(struct swarm *swarm, struct prng *prng)
+{
+    uint64_t one_in = PICK(prng, 2, 2, 4, 8);
+    for (unsigned i = 0; i < FAULT_FORGET; i++) {
+        swarm->faults[i] = prng_chance(prng, one_in);
+        swarm->faults_any |= swarm->faults[i];
+    }
+    if (prng_chance(prng, 12)) { /* A run without any: then nothing may fail. */
+        memset(swarm->faults, 0, sizeof(swarm->faults));
+        swarm->faults_any = false;
+    }
+    swarm->faults_from_ns = prng_chance(prng, 4) ? 0 : SECOND;
+    swarm->faults_gap_ns = PICK(prng, 50, 150, 500, 1500) * MS;
+    swarm->outage_ns = PICK(prng, 20, 200, 1000, 3000) * MS;
+    swarm->down_max = 1 + (unsigned)prng_below(prng, swarm->shape.nodes);
+    swarm->wall_spread_ms = (int64_t)PICK(prng, 0, 5, 100, 3000, 3600 * 1000);
+    swarm->wall_drift_ppm = (int64_t)PICK(prng, 0, 50, 1000, 100000);
+    swarm->wall_step_ms = 1;
+}
+
+static void draw_delays(struct swarm *swarm, struct prng *prng)
+{
+    uint64_t net = PICK(prng, 50, 500, 5000) * US;
+    unsigned spike = (unsigned)PICK(prng, 2, 20, 200);
+    unsigned one_in = (unsigned)PICK(prng, 0, 200, 30);
+    swarm->net = (struct delay){net / 10, net, spike, one_in};
+    swarm->client_net = (struct delay){20 * US, 200 * US, 10, one_in};
+    uint64_t sync = PICK(prng, 20, 200, 5000) * US;
+    swarm->disk_sync = (struct delay){sync / 4, sync, spike, one_in};
+    swarm->disk_read = (struct delay){10 * US, PICK(prng, 50, 500, 10000) * US, spike, one_in};
+    if (prng_chance(prng, 12)) { /* So slow that much happens while a record is being read. */
+        swarm->disk_read = (struct delay){MS, 700 * MS, 1, 0};
+        swarm->slow_reads = true;
+    }
+    swarm->split_one_in = (unsigned)PICK(prng, 0, 20, 3);
+    swarm->turn_events_max = (unsigned)PICK(prng, 1, 3, 8, 30);
+    swarm->turn_ns = 50 * US;
+    swarm->disk_miss_percent = (unsigned)PICK(prng, 0, 20, 100);
+    swarm->disk_late = prng_chance(prng, 2);
+    swarm->sync_delay_ns = PICK(prng, 0, 0, 1000) * US;
+}
+
+static void draw_limits(struct swarm *swarm, struct prng *prng)
+{
+    swarm->request_timeout_ms = (uint32_t)PICK(prng, 100, 500, 1000, 1000);
+    swarm->clock_exchange_ms = (uint32_t)PICK(prng, 50, 200, 1000);
+    swarm->hedge_ms = (uint32_t)PICK(prng, 1, 20, 100);
+    swarm->peer_alive_ms = (uint32_t)PICK(prng, 600, 1000, 1000);
+    swarm->requests_max = (uint32_t)PICK(prng, 4, 1000, 1000, 1000);
+    swarm->siblings_max = (uint32_t)PICK(prng, 4, 64, 64);
+    swarm->client_pipeline_max = (uint32_t)PICK(prng, 2, 1000);
+    swarm->peer_queue_max_bytes = PICK(prng, 2 << 10, 64 << 10, 16 << 20, 16 << 20);
+    swarm->log_small = prng_chance(prng, 5);
+    swarm->log_partition_max_bytes = swarm->log_small ? PICK(prng, 128, 512, 1024) : 16 << 20;
+    swarm->transfer_chunk_keys = (uint32_t)PICK(prng, 1, 1, 2, 5, 100);
+    swarm->cache_bytes = PICK(prng, 0, 4 << 10, 1 << 20);
+    swarm->secret = prng_chance(prng, 4);
+    if (swarm->slow_reads) {
+        swarm->cache_bytes = 0;
+        swarm->disk_miss_percent = 50;
+    }
+}
+
+/* Nothing may fail: so no limit may be in the way either. */
+static void calm(struct swarm *swarm)
+{
+    swarm->requests_max = 1000;
+    swarm->request_timeout_ms = 1000;
+    swarm->net.spike_one_in = swarm->disk_sync.spike_one_in = 0;
+    swarm->disk_read.spike_one_in = 0;
+    swarm->disk_read.high = MIN(swarm->disk_read.high, 10 * MS);
+    swarm->disk_read.low = MIN(swarm->disk_read.low, swarm->disk_read.high);
+    swarm->peer_queue_max_bytes = 16 << 20;
+    swarm->peer_alive_ms = 1000;
+    /* Who is still connecting at the first write misses it, and must find it in a log two seconds
+     * later: else it needs a full sync, and counts in no quorum meanwhile. */
+    swarm->log_small = false;
+    swarm->log_partition_max_bytes = 16 << 20;
+}
+
+static void add_faults(struct swarm *swarm, uint32_t kinds)
+{
+    for (unsigned i = 0; i < FAULTS_COUNT; i++) {
+        swarm->faults[i] = swarm->faults[i] || (kinds >> i & 1) != 0;
+    }
+    swarm->faults_any = swarm->faults_any || kinds != 0;
+    bool bears_both = MIN(swarm->shape.w, swarm->shape.r) > 2;
+    if (kinds != 0 && swarm->faults[FAULT_FORGET] && swarm->faults[FAULT_ROT] && !bears_both) {
+        /* Together they could damage more owners of a write than it can bear. */
+        swarm->faults[(kinds >> FAULT_ROT & 1) != 0 ? FAULT_FORGET : FAULT_ROT] = false;
+    }
+}
+
+/* What stays is as it was drawn: limits and delays do not follow. */
+static void cut_down(struct swarm *swarm, const struct swarm_options *options)
+{
+    for (unsigned i = 0; i < FAULTS_COUNT; i++) {
+        swarm->faults[i] = swarm->faults[i] && (options->without >> i & 1) == 0;
+    }
+    if (options->clients_max > 0) {
+        swarm->clients_count = MIN(swarm->clients_count, options->clients_max);
+    }
+    if (options->ops_max > 0) {
+        swarm->ops_max = MIN(swarm->ops_max, options->ops_max);
+    }
+    if (options->load_ms_max > 0) {
+        swarm->load_ns = MIN(swarm->load_ns, options->load_ms_max * MS);
+    }
+}
+
+/* Where there are nodes that own no copy. From a generator of its own, so that what else a seed
+ * draws stays what it was. */
+static void draw_sloppy(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x534c4f505059ULL);
+    swarm->hint_bytes_max = PICK(&prng, 1 << 20, 1 << 20, 1024);
+    if (aim == AIM_DRAWN && swarm->shape.nodes > swarm->shape.n && prng_chance(&prng, 2)) {
+        swarm->keys[KEY_SLOPPY] = 1 + (unsigned)prng_below(&prng, 3);
+    }
+}
+
+/* From a generator of its own, too. */
+static void draw_touches(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x544f554348ULL);
+    if (aim == AIM_DRAWN || aim == AIM_TIES || aim == AIM_SLOPPY) {
+        swarm->touch_percent = (unsigned)PICK(&prng, 0, 0, 15, 40);
+    }
+}
+
+/* In some runs every value is large, or every other one. */
+static void draw_larges(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x4c41524745ULL);
+    swarm->large_value_bytes = PICK(&prng, 8, 20, 1 << 20, 1 << 20, 1 << 20, 1 << 20);
+    if (aim == AIM_LARGE) {
+        swarm->large_value_bytes = PICK(&prng, 8, 20);
+    } else if (swarm->keys[KEY_COUNTER] > 0) {
+        swarm->large_value_bytes = 1 << 20; /* What is large is no number. */
+    }
+}
+
+static void draw_counters(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x434f554e54ULL);
+    if (aim == AIM_DRAWN && prng_chance(&prng, 3)) {
+        swarm->keys[KEY_COUNTER] = 1 + (unsigned)prng_below(&prng, 2);
+    }
+}
+
+/* FLUSHDB deletes keys of all classes: here are only those that may be deleted by anybody. */
+static void draw_flush(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x464c555348ULL);
+    if (aim == AIM_DRAWN && swarm->once_max == ONCE_MAX && prng_chance(&prng, 5)) {
+        swarm->keys[KEY_CAUSAL] = swarm->keys[KEY_QUORUM] = swarm->keys[KEY_SLOPPY] = 0;
+        swarm->keys[KEY_COUNTER] = 0;
+        swarm->flush_percent = (unsigned)PICK(&prng, 2, 5, 20);
+    }
+}
+
+/* More than half of the owners can agree that one copy is wrong, whatever it lacks. */
+static void draw_vanishing(struct swarm *swarm)
+{
+    unsigned owners = MIN(swarm->shape.n, swarm->shape.nodes);
+    swarm->faults[FAULT_VANISH] = swarm->faults[FAULT_VANISH] && owners % 2 == 1 && owners > 1 &&
+                                  swarm->late + swarm->leavers == 0 &&
+                                  !swarm->faults[FAULT_FORGET] && !swarm->faults[FAULT_ROT];
+}
+
+/* With nothing else that disks lose, and nobody else who comes or goes. */
+static void draw_clone(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x434c4f4e45ULL);
+    bool drawn = prng_chance(&prng, 4) && aim == AIM_DRAWN;
+    swarm->faults[FAULT_CLONE] =
+        swarm->faults_any && (drawn || swarm->faults[FAULT_CLONE]) &&
+        swarm->shape.nodes < SIM_NODES_MAX && MIN(swarm->shape.r, swarm->shape.nodes) > 1 &&
+        swarm->late + swarm->leavers == 0 && !swarm->faults[FAULT_FORGET] &&
+        !swarm->faults[FAULT_ROT] && !swarm->faults[FAULT_VANISH];
+}
+
+/* How who leaves goes. */
+static void draw_leaving(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x4c45415645ULL);
+    swarm->leaver_dies = prng_chance(&prng, 2) && swarm->faults_any;
+    swarm->leaver_replaced = prng_chance(&prng, 2);
+    swarm->at_once = prng_chance(&prng, 2);
+}
+
+static void draw_moves(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x4d4f564553ULL);
+    if (aim == AIM_DRAWN && swarm->shape.nodes > 1 && prng_chance(&prng, 3)) {
+        swarm->moves_gap_ns = PICK(&prng, 10, 50, 200) * MS;
+    }
+    if (swarm->faults[FAULT_FORGET] || swarm->faults[FAULT_VANISH] || swarm->faults[FAULT_CLONE] ||
+        swarm->late + swarm->leavers > 0) {
+        swarm->moves_gap_ns = 0;
+    }
+}
+
+/* More than a year ahead or behind, now and then: time to live means nothing then. */
+static void draw_clocks(struct swarm *swarm)
+{
+    static const uint64_t MINUTES = 60 * 1000, YEAR = 366ULL * 24 * 3600 * 1000;
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x434c4f434b53ULL);
+    swarm->clock_jump_max_ms = (int64_t)PICK(&prng, 5, 10 * MINUTES, 10 * MINUTES, YEAR);
+    swarm->clocks_set = swarm->faults[FAULT_CLOCK] && prng_chance(&prng, 2);
+}
+
+/* Some runs last for up to half an hour: the same commands and faults, spread over it, meet what is
+ * done seldom, what waits for long, and what goes on while nobody asks for anything. */
+static void draw_length(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x4c454e475448ULL);
+    if (!prng_chance(&prng, LONG_ONE_IN)) {
+        return;
+    }
+    uint64_t times = PICK(&prng, 20, 60, 200);
+    swarm->load_ns *= times;
+    swarm->think_ns *= times;
+    swarm->faults_gap_ns *= times;
+    swarm->outage_ns *= PICK(&prng, 1, times / 4, times);
+    swarm->moves_gap_ns = MIN(swarm->moves_gap_ns * times, 5 * SECOND);
+    swarm->clock_exchange_ms = 1000;
+}
+
+static struct shape draw_shape(struct prng *prng, uint64_t seed, enum aim aim)
+{
+    struct prng large;
+    struct shape shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
+    prng_init(&large, seed ^ 0x4c41524745ULL);
+    if (aim == AIM_DRAWN && prng_chance(&large, LARGE_ONE_IN)) {
+        shape = LARGE[prng_below(&large, ARRAY_COUNT(LARGE))];
+    }
+    return shape;
+}
+
+/* In a share of all runs nodes join and leave, whatever faults were drawn. */
+static bool draw_members(const struct swarm_options *options)
+{
+    struct prng prng;
+    prng_init(&prng, options->seed ^ 0x4d454d42455253ULL);
+    return options->aim == AIM_DRAWN && prng_chance(&prng, MEMBERS_ONE_IN);
+}
+
+/* Clocks are long soon. Where the simulator moves partitions itself, no configuration says so. */
+static void draw_retiring(struct swarm *swarm, enum aim aim)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x524554495245ULL);
+    uint32_t actors = (uint32_t)PICK(&prng, 0, 1, 1, 3);
+    actors = aim == AIM_RETIRE ? 1 : actors;
+    swarm->retire_actors = swarm->moves_gap_ns > 0 ? 0 : actors;
+}
+
+void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
+{
+    struct prng prng;
+    prng_init(&prng, options->seed ^ 0x5357415231ULL);
+    memset(swarm, 0, sizeof(*swarm));
+    swarm->seed = options->seed;
+    swarm->shape = draw_shape(&prng, options->seed, options->aim);
+    if (options->shape.nodes != 0) {
+        swarm->shape = options->shape;
+    }
+    swarm->partitions = (unsigned)PICK(&prng, 1, 4, 16);
+    draw_load(swarm, &prng);
+    draw_faults(swarm, &prng);
+    draw_delays(swarm, &prng);
+    draw_limits(swarm, &prng);
+    struct prng forget; /* Of its own: what seeds stand for stays as it was. */
+    prng_init(&forget, options->seed ^ 0x464f52474554ULL);
+    swarm->faults[FAULT_FORGET] = swarm->faults_any && prng_chance(&forget, 4);
+    /* Together they could damage more owners of a write than it can bear. */
+    prng_init(&forget, options->seed ^ 0x524f54ULL);
+    swarm->faults[FAULT_ROT] =
+        swarm->faults_any && !swarm->faults[FAULT_FORGET] && prng_chance(&forget, 4);
+    prng_init(&forget, options->seed ^ 0x56414e495348ULL);
+    swarm->faults[FAULT_VANISH] = swarm->faults_any && !swarm->faults[FAULT_FORGET] &&
+                                  !swarm->faults[FAULT_ROT] && prng_chance(&forget, 8);
+    if (!swarm->faults_any) {
+        calm(swarm);
+    }
+    enum aim aim = options->aim;
+    if (aim == AIM_DRAWN && prng_chance(&prng, AIMED_ONE_IN)) {
+        aim = (enum aim)(1 + prng_below(&prng, AIM_MEMBERS - 1));
+    } else if (draw_members(options)) {
+        aim = AIM_MEMBERS;
+    }
+    aim_apply(aim, swarm, &prng, options->shape.nodes == 0);
+    add_faults(swarm, options->with);
+    aim = options->aim == AIM_MEMBERS ? AIM_DRAWN : aim; /* Who asks gets all kinds of keys. */
+    draw_sloppy(swarm, aim);
+    draw_touches(swarm, aim);
+    draw_counters(swarm, aim);
+    draw_larges(swarm, aim);
+    draw_flush(swarm, aim);
+    draw_vanishing(swarm);
+    draw_leaving(swarm);
+    draw_clone(swarm, aim);
+    draw_moves(swarm, aim);
+    draw_clocks(swarm);
+    draw_retiring(swarm, aim);
+    if (options->aim == AIM_DRAWN && (aim == AIM_DRAWN || aim == AIM_MEMBERS)) {
+        draw_length(swarm);
+    }
+    cut_down(swarm, options);
+    ASSERT(swarm->shape.nodes <= SIM_NODES_MAX);
+}
+
+const char *fault_word(enum fault_kind kind)
+{
+    static const char *const WORDS[] = {
+#define X(name, word) word,
+        FAULT_LIST(X)
+#undef X
+    };
+    ASSERT(kind < FAULTS_COUNT);
+    return WORDS[kind];
+}

@@ -1,0 +1,73 @@
+#include "tests/sim/faults/wall.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "node/env/state.h"
+#include "tests/sim/sim.h"
+
+enum { MILLI = 1000000, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
+enum { WAIT_MAX_MS = 10000, LOOK_MS = 250, TOLD_MS = 3000 /* What a node knows is no older. */ };
+
+static int compare(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static int64_t median_ms(const struct sim *sim)
+{
+    int64_t walls[SIM_NODES_MAX];
+    unsigned count = 0;
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (!member_has_left(sim, i)) {
+            walls[count++] = node_wall_ms(sim, i);
+        }
+    }
+    ASSERT(count > 0);
+    qsort(walls, count, sizeof(walls[0]), compare);
+    return walls[(count - 1) / 2] + (walls[count / 2] - walls[(count - 1) / 2]) / 2;
+}
+
+/* The first member whom a node wrongly names, or does not name; false when there is none. */
+static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
+{
+    int64_t median = median_ms(sim);
+    int64_t drift_ms = sim->swarm.wall_drift_ppm * TOLD_MS / 1000000; /* Since it was told. */
+    for (*by = 0; *by < sim->swarm.shape.nodes; (*by)++) {
+        const struct node *core = sim->nodes[*by].core;
+        for (*whom = 0; core != NULL && *whom < core->members_count; (*whom)++) {
+            int64_t off_ms = llabs(node_wall_ms(sim, *whom) - median);
+            bool far = core->members[*whom].wall_far;
+            if (member_has_left(sim, *by) || member_has_left(sim, *whom)) {
+                continue;
+            }
+            if (far ? off_ms + drift_ms < DRIFT_MAX_MS / 4 : off_ms > 2 * DRIFT_MAX_MS + drift_ms) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+void wall_check(struct sim *sim)
+{
+    uint64_t until_ns = sim->now_ns + (uint64_t)WAIT_MAX_MS * MILLI;
+    unsigned by = 0, whom = 0;
+    while (sim->failed == CHECK_NONE && misjudged(sim, &by, &whom)) {
+        if (sim->now_ns >= until_ns) {
+            const struct node_member *member = &sim->nodes[by].core->members[whom];
+            sim_fail(sim, CHECK_WALL,
+                     "n%u %s the wall clock of n%u, which is %" PRId64 " ms from the median",
+                     by + 1, member->wall_far ? "complains of" : "does not complain of", whom + 1,
+                     node_wall_ms(sim, whom) - median_ms(sim));
+            return;
+        }
+        sim_until(sim, sim->now_ns + (uint64_t)LOOK_MS * MILLI);
+    }
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (sim->nodes[i].core != NULL && sim->nodes[i].core->members[i].wall_far) {
+            sim_mark(sim, MARK_CLOCK_NAMED);
+        }
+    }
+}

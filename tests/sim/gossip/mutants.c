@@ -1,0 +1,83 @@
+/* tests/sim/gossip/mutants.c - the program ringfort-gossip-mutants: a failure detector with known
+ * bugs, one at a time, against the claim of test_gossip that each must break. That no claim breaks
+ * without a bug is what test_gossip itself shows. Exit status 0 when every bug was noticed. */
+#include "base/mutant.h"
+#include "tests/lib/unit.h"
+
+#include <string.h>
+
+enum mutant mutant_on;
+
+static bool holds(const TTest *claim)
+{
+    Suite *suite = suite_create("claim");
+    TCase *one = tcase_create("claim");
+
+    tcase_set_timeout(one, UNIT_TIMEOUT_S);
+    tcase_add_test(one, claim);
+    suite_add_tcase(suite, one);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_SILENT);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0;
+}
+
+/* Instead of a main function, the claims by their names. */
+#undef UNIT_MAIN
+#define UNIT_MAIN(...)                                                                             \
+    static const TTest *find_claim(const char *name)                                               \
+    {                                                                                              \
+        const TTest *const claims[] = {__VA_ARGS__};                                               \
+        for (size_t i = 0; i < ARRAY_COUNT(claims); i++) {                                         \
+            if (strcmp(claims[i]->name, name) == 0) {                                              \
+                return claims[i];                                                                  \
+            }                                                                                      \
+        }                                                                                          \
+        return NULL;                                                                               \
+    }
+#include "tests/unit/gossip/test_gossip.c"
+
+static const struct {
+    enum mutant mutant;
+    const char *name, *claim;
+} MUTANTS[] = {
+#define MUTANT_AGAINST(name, claim)                                                                \
+    {                                                                                              \
+        MUTANT_##name, #name, #claim                                                               \
+    }
+    MUTANT_AGAINST(gossip_one_word, one_word_never_kills_where_there_are_three),
+    MUTANT_AGAINST(gossip_no_indirect, a_cut_between_two_members_is_bridged_by_others),
+    MUTANT_AGAINST(gossip_no_refutation, a_node_that_slept_accuses_nobody_and_refutes_at_once),
+    MUTANT_AGAINST(gossip_no_buddy, a_node_that_slept_accuses_nobody_and_refutes_at_once),
+    MUTANT_AGAINST(gossip_old_incarnation, a_loss_of_a_tenth_of_all_messages_kills_nobody),
+    MUTANT_AGAINST(gossip_told_once, all_learn_of_a_death_and_nobody_else_dies),
+    MUTANT_AGAINST(gossip_dead_forgotten, halves_of_a_split_find_each_other_again),
+    MUTANT_AGAINST(gossip_sleeper_accuses, a_node_that_slept_accuses_nobody_and_refutes_at_once),
+    MUTANT_AGAINST(gossip_health_ignored, a_slow_node_gives_the_others_more_time),
+    MUTANT_AGAINST(gossip_any_cluster, strangers_and_other_clusters_are_not_heard),
+    MUTANT_AGAINST(gossip_replay, old_messages_played_again_change_nothing),
+    MUTANT_AGAINST(gossip_moved_untold, who_cannot_find_a_member_is_told_where_it_is),
+};
+
+#define X(name, hazard, words) +1
+_Static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "a bug has no claim against it");
+#undef X
+
+int main(void)
+{
+    unsigned killed = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(MUTANTS); i++) {
+        const TTest *claim = find_claim(MUTANTS[i].claim);
+        ASSERT(claim != NULL);
+        mutant_on = MUTANTS[i].mutant;
+        bool noticed = !holds(claim);
+        printf("%-24s %s %s\n", MUTANTS[i].name, noticed ? "breaks" : "NOT NOTICED by",
+               MUTANTS[i].claim);
+        (void)fflush(stdout);
+        killed += noticed;
+    }
+    printf("COUNT gossip_mutants_killed %u\n", killed);
+    return killed == ARRAY_COUNT(MUTANTS) ? 0 : 1;
+}

@@ -1,0 +1,471 @@
+#include "tests/sim/mutants.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mutant.h"
+#include "tests/sim/options.h"
+#include "tests/sim/stories.h"
+#include "tests/sim/trial.h"
+
+#ifndef RINGFORT_MUTANTS
+
+int mutants_run(char **argv, const struct sim_arguments *arguments)
+{
+    char path[4096];
+    ssize_t size = readlink("/proc/self/exe", path, sizeof(path) - 16);
+    (void)arguments;
+    if (size > 0) {
+        memcpy(path + size, "-mutants", sizeof("-mutants"));
+        (void)execv(path, argv);
+        perror(path);
+    }
+    return 2;
+}
+
+#else
+
+enum mutant mutant_on = MUTANT_none;
+
+enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S = 10 };
+
+static const struct {
+    const char *name, *hazard, *words;
+} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "", "nothing is wrong"},
+#define X(mutant, hazard, words) [MUTANT_##mutant] = {#mutant, hazard, words},
+                          MUTANT_LIST(X)
+#undef X
+};
+
+/* Those that need a trouble which drawing everything meets too rarely. */
+static const enum aim AIMS[MUTANTS_END] = {
+    [MUTANT_ack_twice] = AIM_RESEND,
+    [MUTANT_configuration_unkept] = AIM_MEMBERS,
+    [MUTANT_turned_forward] = AIM_MEMBERS,
+    [MUTANT_moves_overlap] = AIM_MEMBERS,
+    [MUTANT_pairwise] = AIM_HOLES,
+    [MUTANT_joined_first_only] = AIM_PIPELINE,
+    [MUTANT_sync_one] = AIM_MOVES,
+    [MUTANT_sync_unfenced] = AIM_MOVES,
+    [MUTANT_no_joint] = AIM_MOVES,
+    [MUTANT_no_drain] = AIM_MOVES,
+    [MUTANT_no_fence] = AIM_MOVES,
+    [MUTANT_joint_reads_old] = AIM_MOVES,
+    [MUTANT_joint_writes_old] = AIM_MOVES,
+    [MUTANT_forget_undrained] = AIM_MOVES,
+    [MUTANT_sync_by_clock] = AIM_MOVES,
+    [MUTANT_return_reuses_dots] = AIM_MOVES,
+    [MUTANT_dropped_log_returns] = AIM_MOVES,
+    [MUTANT_rank_by_arrival] = AIM_TIES,
+    [MUTANT_blind_del] = AIM_DELETES,
+    [MUTANT_no_tombstone] = AIM_DELETES,
+    [MUTANT_residual_lost] = AIM_DELETES,
+    [MUTANT_sync_counts_while_syncing] = AIM_LOGS,
+    [MUTANT_sync_serves_reads] = AIM_LOGS,
+    [MUTANT_chunk_live_clock] = AIM_LOGS,
+    [MUTANT_chunk_early_clock] = AIM_LOGS,
+    [MUTANT_sync_skips_own_keys] = AIM_OLD,
+    [MUTANT_sync_late_delta] = AIM_LOGS,
+    [MUTANT_sync_cursor_early] = AIM_LOGS,
+    [MUTANT_sync_overtakes_load] = AIM_LOGS,
+    [MUTANT_digest_omits] = AIM_CLOCKS,
+    [MUTANT_reuse_actor] = AIM_CRASH,
+    [MUTANT_retire_one_away] = AIM_RETIRE,
+    [MUTANT_retire_unsettled] = AIM_RETIRE,
+    [MUTANT_retire_hinted] = AIM_RETIRE,
+    [MUTANT_retire_writes_on] = AIM_RETIRE,
+    [MUTANT_retire_unfilled] = AIM_RETIRE,
+    [MUTANT_witness_unread] = AIM_CRASH,
+    [MUTANT_ack_unsynced] = AIM_CRASH,
+    [MUTANT_unsynced_reads] = AIM_BLACKOUT,
+    [MUTANT_collect_volatile_clock] = AIM_BLACKOUT,
+    [MUTANT_not_found_on_error] = AIM_UNREADABLE,
+    [MUTANT_count_open_batch] = AIM_UNREADABLE,
+    [MUTANT_numbers_restart] = AIM_RESTART,
+    [MUTANT_expiry_lost] = AIM_EXPIRY,
+    [MUTANT_hint_acked_unsynced] = AIM_SLOPPY,
+    [MUTANT_hint_dropped_before_ack] = AIM_SLOPPY,
+    [MUTANT_hint_lost_on_restart] = AIM_SLOPPY,
+    [MUTANT_hint_never_delivered] = AIM_SLOPPY,
+    [MUTANT_hint_overwrites] = AIM_SLOPPY,
+    [MUTANT_hint_before_durable] = AIM_SLOPPY,
+    [MUTANT_hint_join_loses_dot] = AIM_SLOPPY,
+    [MUTANT_hint_counts_in_strict] = AIM_STRICT,
+    [MUTANT_delete_leaves_no_hint] = AIM_SLOPPY,
+    [MUTANT_no_adoption] = AIM_FORGET,
+    [MUTANT_anchor_ignored] = AIM_FORGET,
+    [MUTANT_peers_forget_commit] = AIM_FORGET,
+    [MUTANT_amnesiac_keeps_actor] = AIM_FORGET,
+    [MUTANT_amnesiac_serves] = AIM_FORGET,
+    [MUTANT_amnesiac_joins_one] = AIM_FORGET,
+    [MUTANT_epoch_not_noted] = AIM_FORGET,
+    [MUTANT_stale_epoch_ack] = AIM_FORGET,
+    [MUTANT_clean_actor_unheard] = AIM_FORGET,
+    [MUTANT_sync_skips_unreadable] = AIM_ROT,
+    [MUTANT_heal_untold] = AIM_HEAL,
+    [MUTANT_heal_claims] = AIM_HEAL,
+    [MUTANT_heal_forgets_all] = AIM_HEAL,
+    [MUTANT_chunk_forgotten_clock] = AIM_HEAL,
+    [MUTANT_checksum_ignored] = AIM_UNREADABLE,
+    [MUTANT_sums_ignored] = AIM_VANISH,
+    [MUTANT_vanished_is_gone] = AIM_VANISH,
+    [MUTANT_siblings_untold] = AIM_VANISH,
+    [MUTANT_siblings_unasked] = AIM_VANISH,
+    [MUTANT_silence_ends_siblings] = AIM_VANISH,
+    [MUTANT_anchor_before_sync] = AIM_BLACKOUT,
+    [MUTANT_checkpoint_unsynced] = AIM_BLACKOUT,
+    [MUTANT_power_doubted] = AIM_BLACKOUT,
+    [MUTANT_counter_outlives_delete] = AIM_COUNT,
+    [MUTANT_counter_new_rank] = AIM_COUNT,
+    [MUTANT_counter_folds_others] = AIM_COUNT,
+    [MUTANT_counter_continues] = AIM_COUNT,
+    [MUTANT_counter_older_too] = AIM_COUNT,
+};
+
+/* Those for which a story has been written: it is told first. */
+static const bool HAS_STORY[MUTANTS_END] = {
+    [MUTANT_ack_twice] = true,
+    [MUTANT_forward_ageless] = true,
+    [MUTANT_forward_age_guessed] = true,
+    [MUTANT_stamp_blind_below] = true,
+    [MUTANT_stamp_floor_low] = true,
+    [MUTANT_stamp_no_floor] = true,
+    [MUTANT_retire_one_away] = true,
+    [MUTANT_retire_unsettled] = true,
+    [MUTANT_retire_writes_on] = true,
+    [MUTANT_retire_unfilled] = true,
+    [MUTANT_retire_hinted] = true,
+    [MUTANT_stamps_alike] = true,
+    [MUTANT_stamp_unseen] = true,
+    [MUTANT_stamp_writes_below] = true,
+    [MUTANT_joined_first_only] = true,
+    [MUTANT_touch_new_rank] = true,
+    [MUTANT_replaced_into_clock] = true,
+    [MUTANT_hlc_falls_restart] = true,
+    [MUTANT_numbers_restart] = true,
+    [MUTANT_amnesiac_keeps_actor] = true,
+    [MUTANT_clean_actor_unheard] = true,
+    [MUTANT_room_checked_late] = true,
+    [MUTANT_clone_accepted] = true,
+    [MUTANT_hello_unjudged] = true,
+    [MUTANT_twin_proven] = true,
+    [MUTANT_twin_one_refused] = true,
+    [MUTANT_original_displaced] = true,
+    [MUTANT_hint_for_nobody] = true,
+    [MUTANT_stop_untold] = true,
+    [MUTANT_stale_epoch_ack] = true,
+    [MUTANT_sync_late_delta] = true,
+    [MUTANT_sync_cursor_early] = true,
+    [MUTANT_no_adoption] = true,
+    [MUTANT_orphans_stay] = true,
+    [MUTANT_fold_early] = true,
+    [MUTANT_fold_forgotten] = true,
+    [MUTANT_touch_alone] = true,
+    [MUTANT_clear_skips_damaged] = true,
+    [MUTANT_session_forgets] = true,
+    [MUTANT_session_forgets_counts] = true,
+    [MUTANT_session_asks_all] = true,
+    [MUTANT_heal_untold] = true,
+    [MUTANT_heal_claims] = true,
+    [MUTANT_heal_forgets_all] = true,
+    [MUTANT_sync_waits_for_lost] = true,
+    [MUTANT_damaged_wait] = true,
+    [MUTANT_heal_together] = true,
+    [MUTANT_sync_trusts_disk] = true,
+    [MUTANT_chunk_forgotten_clock] = true,
+    [MUTANT_slow_is_asked] = true,
+    [MUTANT_repair_drops_tombstone] = true,
+    [MUTANT_repair_adopts] = true,
+    [MUTANT_owner_unawares] = true,
+    [MUTANT_sync_one] = true,
+    [MUTANT_joint_writes_old] = true,
+    [MUTANT_sync_unfenced] = true,
+    [MUTANT_no_drain] = true,
+    [MUTANT_no_fence] = true,
+    [MUTANT_joint_reads_old] = true,
+    [MUTANT_forget_undrained] = true,
+    [MUTANT_sync_by_clock] = true,
+    [MUTANT_return_reuses_dots] = true,
+    [MUTANT_restart_explains] = true,
+    [MUTANT_span_explains] = true,
+    [MUTANT_span_by_wall] = true,
+    [MUTANT_repair_clock] = true,
+    [MUTANT_expiry_by_own] = true,
+    [MUTANT_wall_alone] = true,
+    [MUTANT_leap_believed] = true,
+    [MUTANT_start_by_own] = true,
+    [MUTANT_expiry_untold] = true,
+    [MUTANT_expiry_unheard] = true,
+    [MUTANT_expiry_asks_once] = true,
+    [MUTANT_expiry_asks_few] = true,
+    [MUTANT_absent_at_once] = true,
+    [MUTANT_vanished_stays] = true,
+    [MUTANT_blob_outwaited] = true,
+    [MUTANT_lost_questions_stay] = true,
+    [MUTANT_siblings_untold] = true,
+    [MUTANT_given_up_is_gone] = true,
+    [MUTANT_siblings_unasked] = true,
+    [MUTANT_silence_ends_siblings] = true,
+    [MUTANT_missing_drops_clear] = true,
+    [MUTANT_vanished_is_gone] = true,
+    [MUTANT_doubted_claims] = true,
+    [MUTANT_lost_awaited] = true,
+    [MUTANT_first_leaver] = true,
+    [MUTANT_piece_asked_back] = true,
+    [MUTANT_sums_unkept] = true,
+    [MUTANT_checkpoint_unsynced] = true,
+};
+
+/* Written by the child, read by the parent after its end. */
+struct hunt {
+    uint64_t seeds; /* Tried so far. */
+    enum check check;
+    pid_t child;
+};
+
+struct mutants {
+    const char *program;
+    const struct sim_arguments *arguments;
+    struct hunt *hunts; /* By mutant; shared with the children. */
+    bool wanted[MUTANTS_END];
+    unsigned total, killed, active;
+    uint64_t runs_max;
+    time_t begun, told;
+};
+
+static enum check try_seed(const struct mutants *mutants, enum mutant mutant, enum aim aim,
+                           uint64_t seed)
+{
+    struct marks marks = {{0}};
+    struct sim_run_options options = mutants->arguments->run;
+    struct sim_result result;
+    options.swarm.seed = seed;
+    if (options.swarm.aim == AIM_DRAWN) {
+        options.swarm.aim = aim;
+    }
+    mutant_on = mutant;
+    trial_watch();
+    sim_run(&options, &marks, &result);
+    if (mutant == MUTANT_seed_ignored && result.failed == CHECK_NONE) {
+        uint64_t hash = result.hash;
+        sim_run(&options, &marks, &result);
+        return result.hash == hash ? result.failed : CHECK_DETERMINISM;
+    }
+    return result.failed;
+}
+
+/* A seed that fails without the mutant too says nothing about it. */
+static void hunt(const struct mutants *mutants, enum mutant mutant, double seconds)
+{
+    struct hunt *hunt = &mutants->hunts[mutant];
+    uint64_t seed = mutants->arguments->run.swarm.seed;
+    if (HAS_STORY[mutant] && stories_differ(mutants->program, MUTANTS[mutant].name)) {
+        hunt->check = CHECK_STORY;
+        return;
+    }
+    while (hunt->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
+        uint64_t at = seed + hunt->seeds++;
+        enum check check = try_seed(mutants, mutant, AIMS[mutant], at);
+        if (check != CHECK_NONE &&
+            (mutant == MUTANT_none ||
+             try_seed(mutants, MUTANT_none, AIMS[mutant], at) == CHECK_NONE)) {
+            hunt->check = check;
+            return;
+        }
+    }
+}
+
+static void start(struct mutants *mutants, enum mutant mutant, double seconds)
+{
+    (void)fflush(stdout);
+    pid_t child = fork();
+    ASSERT(child >= 0);
+    if (child == 0) {
+        trial_quiet(); /* Broken invariants say so, at length. */
+        hunt(mutants, mutant, seconds);
+        _exit(0);
+    }
+    mutants->hunts[mutant].child = child;
+    mutants->active++;
+}
+
+static void tell_progress(struct mutants *mutants, unsigned waiting)
+{
+    time_t now = time(NULL);
+    if (now >= mutants->told + PROGRESS_S) {
+        mutants->told = now;
+        (void)fprintf(stderr, "%5ld s: %u of %u killed, %u to go\n", (long)(now - mutants->begun),
+                      mutants->killed, mutants->total, waiting);
+    }
+}
+
+/* Wait for any child and note what became of its mutant. */
+static void finish_one(struct mutants *mutants)
+{
+    int status = 0;
+    pid_t child = wait(&status);
+    enum mutant mutant = MUTANT_none;
+    while (mutant + 1 < MUTANTS_END && mutants->hunts[mutant].child != child) {
+        mutant++;
+    }
+    struct hunt *hunt = &mutants->hunts[mutant];
+    ASSERT(hunt->child == child);
+    hunt->child = 0;
+    if (hunt->check == CHECK_NONE) {
+        hunt->check = trial_check_of_status(status);
+    }
+    mutants->active--;
+    mutants->killed += mutant != MUTANT_none && hunt->check != CHECK_NONE;
+}
+
+static bool is_alive(const struct mutants *mutants, enum mutant mutant)
+{
+    return mutants->wanted[mutant] && mutants->hunts[mutant].check == CHECK_NONE &&
+           mutants->hunts[mutant].seeds < mutants->runs_max;
+}
+
+static unsigned count_alive(const struct mutants *mutants)
+{
+    unsigned alive = 0;
+    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+        alive += is_alive(mutants, mutant);
+    }
+    return alive;
+}
+
+/* What all hunts have taken, for each job. */
+static double seconds_used(const struct mutants *mutants)
+{
+    struct rusage usage;
+    int error = getrusage(RUSAGE_CHILDREN, &usage);
+    ASSERT(error == 0);
+    return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) / mutants->arguments->jobs;
+}
+
+/* Each that is alive is hunted for an equal share of `seconds`. */
+static void round_of(struct mutants *mutants, double seconds)
+{
+    unsigned waiting = count_alive(mutants), jobs = mutants->arguments->jobs;
+    if (waiting == 0) {
+        return;
+    }
+    double share = seconds * MIN(jobs, waiting) / waiting;
+    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+        if (!is_alive(mutants, mutant)) {
+            continue;
+        }
+        if (mutants->active == jobs) {
+            finish_one(mutants);
+        }
+        start(mutants, mutant, 1 + share);
+        tell_progress(mutants, --waiting);
+    }
+    while (mutants->active > 0) {
+        finish_one(mutants);
+        tell_progress(mutants, 0);
+    }
+}
+
+static void print_table(const struct mutants *mutants)
+{
+    (void)printf("%-24s %-6s %-10s %-30s %7s  %s\n", "mutant", "hazard", "aim", "killed by",
+                 "seeds", "bug");
+    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+        const struct hunt *hunt = &mutants->hunts[mutant];
+        if (mutants->wanted[mutant]) {
+            (void)printf("%-24s %-6s %-10s %-30s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
+                         MUTANTS[mutant].hazard, aim_word(AIMS[mutant]),
+                         hunt->check == CHECK_NONE ? "SURVIVED" : check_words(hunt->check),
+                         hunt->seeds, MUTANTS[mutant].words);
+        }
+    }
+    (void)printf("killed %u of %u in %ld s\n", mutants->killed, mutants->total,
+                 (long)(time(NULL) - mutants->begun));
+    (void)printf("COUNT mutants_killed %u\n", mutants->killed);
+}
+
+/* Mark those whose names are in the list; all without one. */
+static bool choose(struct mutants *mutants, const char *names)
+{
+    char words[1024];
+    (void)snprintf(words, sizeof(words), "%s", names == NULL ? "" : names);
+    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+        mutants->wanted[mutant] = names == NULL;
+    }
+    for (char *rest = names == NULL ? NULL : words, *word; (word = strsep(&rest, ",")) != NULL;) {
+        enum mutant mutant = MUTANT_none + 1;
+        while (mutant < MUTANTS_END && strcmp(word, MUTANTS[mutant].name) != 0) {
+            mutant++;
+        }
+        if (mutant == MUTANTS_END) {
+            (void)fprintf(stderr, "no mutant '%s'; base/mutant.h lists them\n", word);
+            return false;
+        }
+        mutants->wanted[mutant] = true;
+    }
+    mutants->total = count_alive(mutants);
+    return true;
+}
+
+/* Whether a story is told to any that is hunted. */
+static bool has_story(const struct mutants *mutants)
+{
+    bool found = false;
+    for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
+        found |= mutants->wanted[mutant] && HAS_STORY[mutant];
+    }
+    return found;
+}
+
+/* Nothing may be noticed where nothing is wrong. */
+static bool baseline_passes(struct mutants *mutants)
+{
+    uint64_t runs_max = mutants->runs_max;
+    mutants->runs_max = MIN(runs_max, (uint64_t)BASELINE_RUNS);
+    start(mutants, MUTANT_none, MINUTES_DEFAULT * 60);
+    finish_one(mutants);
+    mutants->runs_max = runs_max;
+    const struct hunt *hunt = &mutants->hunts[MUTANT_none];
+    if (hunt->check != CHECK_NONE) {
+        (void)printf("without any mutant seed %" PRIu64 " fails: %s\n",
+                     mutants->arguments->run.swarm.seed + hunt->seeds - 1,
+                     check_words(hunt->check));
+    }
+    return hunt->check == CHECK_NONE;
+}
+
+int mutants_run(char **argv, const struct sim_arguments *arguments)
+{
+    double minutes = arguments->minutes > 0 ? arguments->minutes : MINUTES_DEFAULT;
+    struct mutants mutants = {
+        .program = argv[0],
+        .arguments = arguments,
+        .hunts = trial_shared(sizeof(struct hunt) * MUTANTS_END),
+        .runs_max = arguments->runs_given ? arguments->runs : UINT64_MAX,
+        .begun = time(NULL),
+        .told = time(NULL),
+    };
+    if (!choose(&mutants, arguments->mutant_names)) {
+        return 2;
+    }
+    if (!baseline_passes(&mutants)) {
+        return 1;
+    }
+    if (has_story(&mutants) && stories_differ(argv[0], "")) {
+        (void)printf("without any mutant a story of tests/transcripts is told otherwise\n");
+        return 1;
+    }
+    round_of(&mutants, minutes * 60 * FIRST_PERCENT / 100);
+    round_of(&mutants, MAX(minutes * 60 - seconds_used(&mutants), 1.0));
+    print_table(&mutants);
+    return mutants.killed == mutants.total && mutants.total > 0 ? 0 : 1;
+}
+
+#endif

@@ -1,0 +1,291 @@
+#include "tests/sim/options.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "quorum/owners.h"
+
+enum { RUNS_DEFAULT = 100, JOBS_MAX = 64 };
+
+static const char USAGE[] =
+    "usage: %s [--seed S] [--runs N | --minutes M] [OPTIONS]\n"
+    "  --seed S           the first seed; alone: this one only. By default 1, and for a campaign\n"
+    "                     other ones each time\n"
+    "  --runs N           this many seeds, one after the other (100)\n"
+    "  --minutes M        a campaign: seeds until M minutes are over, on --jobs processes\n"
+    "  --jobs J           processes of a campaign or of --mutants, 1..64; all cores by default\n"
+    "  --failures FILE    a campaign appends its failing seeds here (sim-failures.txt)\n"
+    "  --nodes K          1..12\n"
+    "  --shape n,r,w      n 1..7, r and w 1..n, r + w > n\n"
+    "  --aim NAME         resend, holes, ties, crash, blackout, restart, deletes, unreadable,\n"
+    "                     expiry, sloppy, strict, logs, clocks, forget, old, members, moves, "
+    "count,\n"
+    "                     rot, heal, vanish, clone, pipeline, siblings, large, retire, msets\n"
+    "  --with A,B,...     these kinds of faults, too, where the shape allows them: kill, power,\n"
+    "                     power-all, stop, pause, partition, link, reset, half-open, stall,\n"
+    "                     latency, clock, disk-slow, disk-read, disk-commit, client, forget, rot,\n"
+    "                     vanish, clone\n"
+    "  --without A,B,...  leave out these kinds\n"
+    "  --clients N, --ops N, --load-ms N   no more than this many clients, commands, milliseconds\n"
+    "  --trace, --trace-all   print the last events of a run that failed, or every event\n"
+    "  --verify           run each seed twice and compare the events\n"
+    "  --marks            print what was reached and fail when something was not\n"
+    "  --require MARK     run seeds until one reaches this coverage mark; fail if none of --runs\n"
+    "                     does. Marks in production code need ringfort-sim-mutants\n"
+    "  --mutants[=A,B]    switch on known bugs one by one: each must be noticed within --runs\n"
+    "                     seeds, all within --minutes (5) of processor time\n";
+
+static bool parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *out)
+{
+    char *end = NULL;
+    errno = 0;
+    uint64_t number = strtoull(text, &end, 0);
+    if (errno != 0 || end == text || *end != '\0' || number < low || number > high) {
+        (void)fprintf(stderr, "'%s' is no number from %" PRIu64 " to %" PRIu64 "\n", text, low,
+                      high);
+        return false;
+    }
+    *out = number;
+    return true;
+}
+
+static bool parse_unsigned(const char *text, unsigned low, unsigned high, unsigned *out)
+{
+    uint64_t number = 0;
+    bool good = parse_number(text, low, high, &number);
+    *out = (unsigned)number;
+    return good;
+}
+
+static bool parse_shape(const char *text, struct shape *shape)
+{
+    char rest;
+    bool good = sscanf(text, "%u,%u,%u%c", &shape->n, &shape->r, &shape->w, &rest) == 3;
+    good = good && shape->n >= 1 && shape->n <= OWNERS_SET_MAX && shape->r >= 1 &&
+           shape->r <= shape->n && shape->w >= 1 && shape->w <= shape->n;
+    if (!good) {
+        (void)fprintf(stderr, "'%s' is no shape: n,r,w with n 1..%d, r and w 1..n\n", text,
+                      OWNERS_SET_MAX);
+    }
+    return good;
+}
+
+/* Nodes and shape belong together: either may come first. */
+static bool shape_fits(struct shape *shape)
+{
+    if (shape->nodes == 0 && shape->n == 0) {
+        return true;
+    }
+    if (shape->n == 0) {
+        (void)fprintf(stderr, "--nodes needs --shape n,r,w beside it\n");
+        return false;
+    }
+    shape->nodes = shape->nodes == 0 ? shape->n : shape->nodes;
+    if (shape->r + shape->w <= MIN(shape->n, shape->nodes) || shape->r > shape->nodes ||
+        shape->w > shape->nodes) {
+        (void)fprintf(stderr, "shape %u,%u,%u on %u nodes: r + w > n is needed, r and w <= nodes\n",
+                      shape->n, shape->r, shape->w, shape->nodes);
+        return false;
+    }
+    return true;
+}
+
+static bool parse_kinds(const char *text, uint32_t *out)
+{
+    char words[256];
+    (void)snprintf(words, sizeof(words), "%s", text);
+    for (char *rest = words, *word; (word = strsep(&rest, ",")) != NULL;) {
+        enum fault_kind kind = 0;
+        while (kind < FAULTS_COUNT && strcmp(word, fault_word(kind)) != 0) {
+            kind++;
+        }
+        if (kind == FAULTS_COUNT) {
+            (void)fprintf(stderr, "'%s' is no kind of fault; see the list at --with\n", word);
+            return false;
+        }
+        *out |= 1U << kind;
+    }
+    return true;
+}
+
+static bool parse_aim(const char *word, enum aim *out)
+{
+    *out = aim_of(word);
+    if (*out == AIMS_COUNT) {
+        (void)fprintf(stderr, "'%s' is no aim; see the list at --aim\n", word);
+    }
+    return *out != AIMS_COUNT;
+}
+
+static bool parse_minutes(const char *text, double *out)
+{
+    char *end = NULL;
+    *out = strtod(text, &end);
+    bool good = end != text && *end == '\0' && *out > 0 && *out <= 7 * 24 * 60;
+    if (!good) {
+        (void)fprintf(stderr, "'%s' is no number of minutes above 0, a week at most\n", text);
+    }
+    return good;
+}
+
+static const struct option OPTIONS[] = {
+    {"seed", required_argument, NULL, 's'},     {"runs", required_argument, NULL, 'r'},
+    {"minutes", required_argument, NULL, 'm'},  {"jobs", required_argument, NULL, 'j'},
+    {"failures", required_argument, NULL, 'f'}, {"nodes", required_argument, NULL, 'n'},
+    {"shape", required_argument, NULL, 'h'},    {"aim", required_argument, NULL, 'i'},
+    {"with", required_argument, NULL, 'W'},     {"without", required_argument, NULL, 'w'},
+    {"clients", required_argument, NULL, 'c'},  {"ops", required_argument, NULL, 'o'},
+    {"load-ms", required_argument, NULL, 'l'},  {"trace", no_argument, NULL, 't'},
+    {"trace-all", no_argument, NULL, 'a'},      {"verify", no_argument, NULL, 'v'},
+    {"marks", no_argument, NULL, 'k'},          {"require", required_argument, NULL, 'q'},
+    {"mutants", optional_argument, NULL, 'u'},  {NULL, 0, NULL, 0},
+};
+
+static bool parse_one(int c, struct sim_arguments *out)
+{
+    struct swarm_options *swarm = &out->run.swarm;
+    switch (c) {
+    case 's':
+        out->seed_given = true;
+        return parse_number(optarg, 0, UINT64_MAX, &swarm->seed);
+    case 'r':
+        out->runs_given = true;
+        return parse_number(optarg, 1, UINT32_MAX, &out->runs);
+    case 'm':
+        return parse_minutes(optarg, &out->minutes);
+    case 'j':
+        return parse_unsigned(optarg, 1, JOBS_MAX, &out->jobs);
+    case 'f':
+        out->failures = optarg;
+        return true;
+    case 'n':
+        return parse_unsigned(optarg, 1, SIM_NODES_MAX, &swarm->shape.nodes);
+    case 'h':
+        return parse_shape(optarg, &swarm->shape);
+    case 'i':
+        return parse_aim(optarg, &swarm->aim);
+    case 'W':
+        return parse_kinds(optarg, &swarm->with);
+    case 'w':
+        return parse_kinds(optarg, &swarm->without);
+    case 'c':
+        return parse_unsigned(optarg, 1, SIM_CLIENTS_MAX, &swarm->clients_max);
+    case 'o':
+        return parse_unsigned(optarg, 1, UINT32_MAX, &swarm->ops_max);
+    case 'l':
+        return parse_unsigned(optarg, 1, UINT32_MAX, &swarm->load_ms_max);
+    case 't':
+        out->run.trace = true;
+        return true;
+    case 'a':
+        out->run.trace_all = true;
+        return true;
+    case 'v':
+        out->verify = true;
+        return true;
+    case 'k':
+        out->marks = true;
+        return true;
+    case 'q':
+        out->required_mark = optarg;
+        return true;
+    case 'u':
+        out->mutants = true;
+        out->mutant_names = optarg;
+        return true;
+    default:
+        return false;
+    }
+}
+
+/* Short enough to be read out; a campaign of a week does not reach the next one's. */
+static uint64_t fresh_seed(void)
+{
+    uint32_t number = 1;
+    ssize_t size = getrandom(&number, sizeof(number), 0);
+
+    MAYBE(size < 0); /* Then it is not as fresh. */
+    return (uint64_t)number * 1000;
+}
+
+bool sim_arguments_parse(int argc, char **argv, struct sim_arguments *out)
+{
+    long cores = sysconf(_SC_NPROCESSORS_ONLN);
+    bool good = true;
+    *out = (struct sim_arguments){
+        .run.swarm.seed = 1,
+        .runs = RUNS_DEFAULT,
+        .jobs = cores < 1 ? 1 : (unsigned)MIN(cores, (long)JOBS_MAX),
+        .failures = "sim-failures.txt",
+    };
+    for (int c; good && (c = getopt_long(argc, argv, "", OPTIONS, NULL)) != -1;) {
+        good = parse_one(c, out);
+    }
+    if (out->minutes > 0 && !out->seed_given && !out->mutants) {
+        out->run.swarm.seed = fresh_seed();
+    }
+    good = good && optind == argc && shape_fits(&out->run.swarm.shape);
+    if (out->required_mark != NULL && (out->minutes > 0 || out->mutants)) {
+        (void)fprintf(stderr, "--require cannot be combined with --minutes or --mutants\n");
+        good = false;
+    }
+    if (!good) {
+        (void)fprintf(stderr, USAGE, argv[0]);
+    }
+    return good;
+}
+
+static void add(char out[REPLAY_SIZE], const char *format, ...) PRINTF_LIKE(2, 3);
+
+static void add(char out[REPLAY_SIZE], const char *format, ...)
+{
+    size_t used = strlen(out);
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(out + used, REPLAY_SIZE - used, format, args);
+    va_end(args);
+}
+
+static void add_kinds(char out[REPLAY_SIZE], const char *option, uint32_t kinds)
+{
+    for (unsigned i = 0; i < FAULTS_COUNT; i++) {
+        if ((kinds >> i & 1) != 0) {
+            add(out, "%s%s", option, fault_word(i));
+            option = ",";
+        }
+    }
+}
+
+void sim_replay_command(const struct sim_run_options *options, const char *program,
+                        char out[REPLAY_SIZE])
+{
+    const struct swarm_options *swarm = &options->swarm;
+    out[0] = '\0';
+    add(out, "%s --seed %" PRIu64, program, swarm->seed);
+    if (swarm->shape.nodes != 0) {
+        add(out, " --nodes %u --shape %u,%u,%u", swarm->shape.nodes, swarm->shape.n, swarm->shape.r,
+            swarm->shape.w);
+    }
+    if (swarm->aim != AIM_DRAWN) {
+        add(out, " --aim %s", aim_word(swarm->aim));
+    }
+    add_kinds(out, " --with ", swarm->with);
+    add_kinds(out, " --without ", swarm->without);
+    if (swarm->clients_max > 0) {
+        add(out, " --clients %u", swarm->clients_max);
+    }
+    if (swarm->ops_max > 0) {
+        add(out, " --ops %u", swarm->ops_max);
+    }
+    if (swarm->load_ms_max > 0) {
+        add(out, " --load-ms %u", swarm->load_ms_max);
+    }
+    add(out, " --trace");
+}

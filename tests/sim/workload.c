@@ -1,0 +1,543 @@
+#include "tests/sim/workload.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "quorum/key.h"
+#include "tests/sim/check/audit.h"
+#include "tests/sim/check/counter.h"
+#include "tests/sim/check/touch.h"
+#include "tests/sim/sim.h"
+
+enum {
+    ARGS_MAX = 16,
+    VALUE_BIG_MAX = 20000,
+    VALUE_MAX = 1 << 20,
+    EXPIRY_MAX_MS = 1500,
+};
+
+struct args {
+    struct bytes items[ARGS_MAX];
+    size_t count;
+    char numbers[3][24];
+};
+
+static void args_add(struct args *args, const char *word)
+{
+    ASSERT(args->count < ARGS_MAX);
+    args->items[args->count++] = bytes_of(word);
+}
+
+static void args_add_bytes(struct args *args, struct bytes word)
+{
+    ASSERT(args->count < ARGS_MAX);
+    args->items[args->count++] = word;
+}
+
+/* -- Values. */
+
+uint64_t workload_new_value(struct sim *sim, unsigned key)
+{
+    struct sim_workload *workload = &sim->workload;
+    if (workload->values_count + 1 >= workload->values_capacity) {
+        workload->values_capacity = MAX((uint64_t)256, workload->values_capacity * 2);
+        workload->value_keys = mem_resize(workload->value_keys, workload->values_capacity *
+                                                                    sizeof(*workload->value_keys));
+        workload->value_msets = mem_resize(
+            workload->value_msets, workload->values_capacity * sizeof(*workload->value_msets));
+    }
+    uint64_t value = ++workload->values_count; /* From 1: 0 is nil. */
+    workload->value_keys[value] = key;
+    workload->value_msets[value] = 0;
+    size_t size = 8 + (size_t)prng_below(&sim->prng, 24);
+    if (prng_chance(&sim->prng, sim->swarm.value_big_one_in)) {
+        size = (size_t)prng_below(&sim->prng, VALUE_BIG_MAX);
+    }
+    buf_clear(&workload->value);
+    buf_printf(&workload->value, "%s/%" PRIu64 "/", workload->keys[key].name, value);
+    for (size_t i = 0; workload->value.size < size; i++) {
+        buf_put_u8(&workload->value, (uint8_t)('a' + (value + i) % 26));
+    }
+    return value;
+}
+
+uint64_t workload_value_id(const struct sim *sim, struct bytes text)
+{
+    uint64_t value = 0;
+    size_t at = 0;
+    while (at < text.size && text.data[at] != '/') {
+        at++;
+    }
+    for (at++; at < text.size && text.data[at] >= '0' && text.data[at] <= '9'; at++) {
+        value = value * 10 + (uint64_t)(text.data[at] - '0');
+    }
+    return value <= sim->workload.values_count ? value : 0;
+}
+
+uint64_t workload_value(struct sim *sim, unsigned key, struct bytes text)
+{
+    const struct sim_workload *workload = &sim->workload;
+    const char *name = workload->keys[key].name;
+    size_t at = strlen(name);
+    uint64_t value = 0;
+    bool good = text.size > at + 1 && memcmp(text.data, name, at) == 0 && text.data[at] == '/';
+    for (at++; good && at < text.size && text.data[at] != '/'; at++) {
+        good = text.data[at] >= '0' && text.data[at] <= '9' && value < UINT32_MAX;
+        value = value * 10 + (uint64_t)(text.data[at] - '0');
+    }
+    good = good && at < text.size && value > 0 && value <= workload->values_count &&
+           workload->value_keys[value] == key;
+    at++;
+    for (size_t i = 0; good && at + i < text.size; i++) {
+        good = text.data[at + i] == 'a' + (value + i) % 26;
+    }
+    if (!good) {
+        sim_fail(sim, CHECK_GHOST, "key %s shows %.*s, which nobody wrote there", name,
+                 (int)MIN(text.size, (size_t)60), (const char *)text.data);
+        return 0;
+    }
+    return value;
+}
+
+static struct sim_key *key_of(struct sim *sim, struct bytes stored)
+{
+    struct key_parts parts = {0};
+    unsigned i = key_decode(stored, &parts) == OK ? 0 : sim->workload.keys_count;
+    while (i < sim->workload.keys_count &&
+           !bytes_equal(parts.user, bytes_of(sim->workload.keys[i].name))) {
+        i++;
+    }
+    return i < sim->workload.keys_count ? &sim->workload.keys[i] : NULL;
+}
+
+/* A write of unknown outcome may be applied until then. */
+static const uint64_t LATE_NS = 10ULL * 1000 * 1000 * 1000;
+
+/* All nodes have applied the same writes, so that none of a sibling is under way, and none is being
+ * filled. */
+static bool are_in_step(const struct sim *sim, struct bytes stored)
+{
+    const struct clock *first = NULL;
+    bool same = true;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && same; i++) {
+        const struct quorum *quorum = node_is_up(sim, i) ? node_quorum(sim->nodes[i].core) : NULL;
+        uint16_t partition = (uint16_t)invariants_partition(sim, stored);
+        bool whole = quorum != NULL && quorum_sync_reason(quorum, partition) == SYNC_NONE;
+        const struct clock *clock = whole ? quorum_clock(quorum, partition) : NULL;
+        first = first == NULL ? clock : first;
+        same = clock != NULL && clock_equal(clock, first);
+    }
+    return same;
+}
+
+/* All other nodes have the same record, one at least is asked, and nothing is under way: so nothing
+ * may be missed. */
+static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *key,
+                        struct bytes stored)
+{
+    const struct swarm *swarm = &sim->swarm;
+    bool keep = swarm->shape.n == swarm->shape.nodes && swarm->shape.r > 1 &&
+                !swarm->faults[FAULT_POWER] && !swarm->faults[FAULT_POWER_ALL] &&
+                (key->class != KEY_CAUSAL || are_in_step(sim, stored));
+    const struct history *history = &key->history;
+    struct buf first, other;
+
+    for (size_t i = 0; i < history->count && keep; i++) {
+        keep = history->ops[i].status != HISTORY_UNKNOWN ||
+               history->ops[i].invoke_ns + LATE_NS < sim->now_ns;
+    }
+    buf_init(&first, SIZE_MAX);
+    buf_init(&other, SIZE_MAX);
+    for (unsigned i = 0; i < swarm->shape.nodes && keep; i++) {
+        struct buf *record = first.size == 0 ? &first : &other;
+        buf_clear(record);
+        if (i != node) {
+            keep = node_is_up(sim, i) &&
+                   storage_get(sim->nodes[i].storage, STORAGE_DATA, stored, STORAGE_TIER_ALL,
+                               record) == OK &&
+                   (record == &first || bytes_equal(buf_bytes(&first), buf_bytes(&other)));
+        }
+    }
+    buf_release(&first);
+    buf_release(&other);
+    return keep;
+}
+
+void workload_on_vanish(struct sim *sim, unsigned node, struct bytes stored)
+{
+    struct sim_key *key = key_of(sim, stored);
+    if (key != NULL) {
+        key->missed = key->missed || !others_keep(sim, node, key, stored);
+        key->vanished = true;
+    }
+}
+
+bool workload_has_vanished(struct sim *sim, struct bytes stored)
+{
+    const struct sim_key *key = sim->swarm.faults[FAULT_VANISH] ? key_of(sim, stored) : NULL;
+    return key != NULL && key->vanished;
+}
+
+/* -- Commands. */
+
+static size_t begin_op(struct sim *sim, const struct sim_client *client, unsigned key,
+                       enum lin_kind kind, uint64_t value, uint64_t expiry_ms)
+{
+    const struct history_op op = {
+        .kind = kind,
+        .value = value,
+        .invoke = ++sim->stamp,
+        .invoke_ns = sim->now_ns,
+        .expiry_ms = expiry_ms,
+        .client = client->index,
+    };
+    touch_begun(sim, &sim->workload.keys[key], &op);
+    return history_add(&sim->workload.keys[key].history, &op);
+}
+
+static void add_key(struct command *command, unsigned key, size_t op)
+{
+    ASSERT(command->keys_count < COMMAND_KEYS_MAX);
+    command->keys[command->keys_count] = key;
+    command->ops[command->keys_count++] = op;
+}
+
+/* Between the least that is asked for and all owners. */
+static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
+{
+    uint64_t room = sim->swarm.shape.n - least + 1;
+    (void)snprintf(text, size, "%u", least + (unsigned)prng_below(&sim->prng, room));
+    return text;
+}
+
+/* Commands on a key of class quorum are wrapped; others may ask for more than the default of R and
+ * W. */
+static void begin_args(struct sim *sim, struct args *args, unsigned key, const char *name)
+{
+    *args = (struct args){0};
+    enum key_class class = sim->workload.keys[key].class;
+    if (class == KEY_QUORUM || class == KEY_SLOPPY) {
+        args_add(args, "RF.WITH");
+        args_add(args, "CONSISTENCY");
+        args_add(args, "quorum");
+        if (class == KEY_SLOPPY) {
+            args_add(args, "SLOPPY");
+            args_add(args, "yes");
+        }
+    } else if (percent(&sim->prng, sim->swarm.raised_percent)) {
+        sim_mark(sim, MARK_RAISED);
+        args_add(args, "RF.WITH");
+        args_add(args, "R");
+        args_add(args, raised(sim, sim->swarm.shape.r, args->numbers[1], sizeof(args->numbers[1])));
+        if (sim->swarm.late ==
+            0) { /* Else W grows (tests/sim/faults/members.h), and this would lower it. */
+            args_add(args, "W");
+            args_add(args,
+                     raised(sim, sim->swarm.shape.w, args->numbers[2], sizeof(args->numbers[2])));
+        }
+    }
+    args_add(args, name);
+    args_add(args, sim->workload.keys[key].name);
+}
+
+static void send_get(struct sim *sim, struct sim_client *client, unsigned key, bool exists)
+{
+    struct command command = {.kind = exists ? COMMAND_EXISTS : COMMAND_GET};
+    struct args args;
+    begin_args(sim, &args, key, exists ? "EXISTS" : "GET");
+    add_key(&command, key, begin_op(sim, client, key, LIN_GET, 0, 0));
+    client_send(sim, client, &command, args.items, args.count);
+}
+
+static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
+{
+    struct command command = {.kind = COMMAND_DEL};
+    struct args args;
+    bool alone = client->count == 0;
+    bool expire = sim->swarm.touch_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
+                  prng_chance(&sim->prng, 4);
+    begin_args(sim, &args, key, expire ? "EXPIRE" : "DEL");
+    if (expire) {
+        args_add(&args, "-1");
+    }
+    add_key(&command, key, begin_op(sim, client, key, LIN_DEL, 0, 0));
+    client_send(sim, client, &command, args.items, args.count);
+    if (sim->workload.keys[key].class == KEY_SLOPPY && alone) {
+        const struct bytes words[] = {BYTES_LITERAL("RF.FALLBACKS")};
+        command.kind = COMMAND_FALLBACKS; /* How many of them does the delete count? */
+        client_send(sim, client, &command, words, ARRAY_COUNT(words));
+    }
+}
+
+static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
+{
+    const struct sim_key *to = &sim->workload.keys[key];
+    bool one_round = to->class == KEY_QUORUM || to->class == KEY_SLOPPY;
+    bool get = !one_round && prng_chance(&sim->prng, 5);
+    uint64_t expiry_ms = 0;
+    if (to->class == KEY_EXPIRY && prng_chance(&sim->prng, 2)) {
+        expiry_ms = 1 + prng_below(&sim->prng, EXPIRY_MAX_MS);
+    }
+    struct command command = {.kind = get ? COMMAND_GETSET : COMMAND_SET};
+    struct args args;
+    begin_args(sim, &args, key, "SET");
+    uint64_t value = workload_new_value(sim, key);
+    args_add_bytes(&args, buf_bytes(&sim->workload.value));
+    if (expiry_ms > 0) {
+        (void)snprintf(args.numbers[0], sizeof(args.numbers[0]), "%" PRIu64, expiry_ms);
+        args_add(&args, "PX");
+        args_add(&args, args.numbers[0]);
+    }
+    if (get) {
+        args_add(&args, "GET");
+    }
+    if (sim->swarm.touch_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2)) {
+        if (touch_follows(sim, to)) {
+            (void)snprintf(args.numbers[0], sizeof(args.numbers[0]), "%" PRIu64,
+                           touch_length_ms(value));
+            args_add(&args, "PX");
+        }
+        args_add(&args, touch_follows(sim, to) ? args.numbers[0] : "KEEPTTL");
+    }
+    add_key(&command, key,
+            begin_op(sim, client, key, get ? LIN_GETSET : LIN_SET, value, expiry_ms));
+    client_send(sim, client, &command, args.items, args.count);
+}
+
+/* One command on several keys written in one round, if there are some. */
+static bool begin_weak(struct sim *sim, struct args *args)
+{
+    const unsigned *keys = sim->swarm.keys;
+    bool weak = keys[KEY_QUORUM] + keys[KEY_SLOPPY] > 1 && prng_chance(&sim->prng, 2);
+    if (weak) {
+        args_add(args, "RF.WITH");
+        args_add(args, "CONSISTENCY");
+        args_add(args, "quorum");
+        if (keys[KEY_QUORUM] == 0) {
+            args_add(args, "SLOPPY");
+            args_add(args, "yes");
+        }
+    }
+    return weak;
+}
+
+/* One command on several plain keys: an operation on each, all within the command's time. */
+static void send_multi(struct sim *sim, struct sim_client *client, enum command_kind kind)
+{
+    struct sim_workload *workload = &sim->workload;
+    struct command command = {.kind = kind};
+    bool write = kind == COMMAND_MSET;
+    enum lin_kind op = write ? LIN_SET : kind == COMMAND_MDEL ? LIN_DEL : LIN_GET;
+    struct args args = {0};
+    struct bytes values[COMMAND_KEYS_MAX];
+    struct arena arena;
+    arena_init(&arena, 1024);
+    bool weak = begin_weak(sim, &args);
+    args_add(&args, write ? "MSET" : kind == COMMAND_MDEL ? "DEL" : "MGET");
+    for (unsigned i = 0; i < workload->keys_count && command.keys_count < COMMAND_KEYS_MAX; i++) {
+        enum key_class class = workload->keys[i].class;
+        bool fits = weak ? (class == KEY_QUORUM || class == KEY_SLOPPY) && !workload->keys[i].once
+                         : class == KEY_PLAIN || class == KEY_EXPIRY;
+        if (!fits || prng_chance(&sim->prng, 4)) {
+            continue;
+        }
+        args_add(&args, workload->keys[i].name);
+        uint64_t value = 0;
+        if (write) {
+            value = workload_new_value(sim, i);
+            values[command.keys_count] = arena_copy_bytes(&arena, buf_bytes(&workload->value));
+            args_add_bytes(&args, values[command.keys_count]);
+        }
+        add_key(&command, i, begin_op(sim, client, i, op, value, 0));
+    }
+    for (uint64_t i = 0; write && command.keys_count > 1 && i < command.keys_count; i++) {
+        workload->value_msets[workload->values_count - i] =
+            workload->values_count - command.keys_count + 1;
+    }
+    if (command.keys_count > 0) {
+        client_send(sim, client, &command, args.items, args.count);
+    }
+    arena_release(&arena);
+}
+
+/* FLUSHDB: a delete of all keys there are. Only where their histories take deletes. */
+static void send_flush(struct sim *sim, struct sim_client *client)
+{
+    struct command command = {.kind = COMMAND_FLUSH};
+    struct args args = {0};
+    args_add(&args, "FLUSHDB");
+    for (unsigned i = 0; i < sim->workload.keys_count; i++) {
+        add_key(&command, i, begin_op(sim, client, i, LIN_DEL, 0, 0));
+    }
+    client_send(sim, client, &command, args.items, args.count);
+}
+
+/* Commands that must not disturb the order of replies. */
+static void send_odd(struct sim *sim, struct sim_client *client)
+{
+    struct args args = {0};
+    struct command command = {.kind = COMMAND_BAD};
+    switch (prng_below(&sim->prng, 4)) {
+    case 0:
+        args_add(&args, "NOSUCHCOMMAND");
+        break;
+    case 1:
+        args_add(&args, "GET");
+        break;
+    default:
+        command.kind = COMMAND_ECHO;
+        command.marker = prng_next(&sim->prng);
+        (void)snprintf(args.numbers[0], sizeof(args.numbers[0]), "%" PRIu64, command.marker);
+        args_add(&args, "ECHO");
+        args_add(&args, args.numbers[0]);
+    }
+    client_send(sim, client, &command, args.items, args.count);
+}
+
+static void key_init(struct sim *sim, enum key_class class, bool once)
+{
+    static const char LETTERS[KEY_CLASSES_COUNT] = {'p', 'e', 'c', 'q', 's', 'n'};
+    struct sim_workload *workload = &sim->workload;
+    ASSERT(workload->keys_count < WORKLOAD_KEYS_MAX);
+    unsigned index = workload->keys_count++;
+    struct sim_key *key = &workload->keys[index];
+    memset(key, 0, sizeof(*key));
+    (void)snprintf(key->name, sizeof(key->name), sim->swarm.one_slot ? "{t}%c%u" : "%c%u",
+                   LETTERS[class], index);
+    key->class = class;
+    key->once = once;
+    history_init(&key->history);
+    history_init(&key->expiries);
+    causal_init(&key->causal);
+}
+
+/* Write a key that nobody wrote before or will again, or read one of those; or, of class sloppy,
+ * delete it, once. */
+static void send_once(struct sim *sim, struct sim_client *client, enum key_class class, bool write)
+{
+    struct sim_workload *workload = &sim->workload;
+    struct sim_key *last = &workload->keys[workload->keys_count - 1];
+    if (write && last->once && last->class == KEY_SLOPPY && !last->deleted &&
+        percent(&sim->prng, sim->swarm.delete_percent)) {
+        last->deleted = true;
+        send_del(sim, client, workload->keys_count - 1);
+    } else if (write && workload->once_count < sim->swarm.once_max) {
+        workload->once_count++;
+        key_init(sim, class, true);
+        send_set(sim, client, workload->keys_count - 1);
+    } else if (workload->once_count > 0) {
+        unsigned back = (unsigned)prng_below(&sim->prng, workload->once_count);
+        if (sim->swarm.touch_percent > 0 && percent(&sim->prng, sim->swarm.touch_percent)) {
+            touch_send(sim, client, workload->keys_count - 1 - back);
+        } else {
+            send_get(sim, client, workload->keys_count - 1 - back, false);
+        }
+    }
+}
+
+static void send_one(struct sim *sim, struct sim_client *client)
+{
+    struct sim_workload *workload = &sim->workload;
+    const struct swarm *swarm = &sim->swarm;
+    bool write = percent(&sim->prng, swarm->write_percent);
+    if (percent(&sim->prng, swarm->odd_percent)) {
+        send_odd(sim, client);
+        return;
+    }
+    if (swarm->flush_percent > 0 && client->face == FACE_PLAIN &&
+        percent(&sim->prng, swarm->flush_percent)) {
+        send_flush(sim, client);
+        return;
+    }
+    if (percent(&sim->prng, swarm->multi_percent)) {
+        bool delete = write && percent(&sim->prng, swarm->delete_percent);
+        send_multi(sim, client, delete ? COMMAND_MDEL : write ? COMMAND_MSET : COMMAND_MGET);
+        return;
+    }
+    unsigned fixed = workload->keys_count - workload->once_count;
+    unsigned key = (unsigned)prng_below(&sim->prng, fixed);
+    switch (workload->keys[key].class) {
+    case KEY_CAUSAL:
+        causal_send(sim, client, key);
+        return;
+    case KEY_COUNTER:
+        counter_send(sim, client, key);
+        return;
+    case KEY_QUORUM:
+    case KEY_SLOPPY:
+        if (prng_chance(&sim->prng, 2) || sim->swarm.once_max > SIM_KEYS_MAX * 2) {
+            send_once(sim, client, workload->keys[key].class, write);
+            return;
+        }
+        break;
+    default:
+        break;
+    }
+    bool plain = workload->keys[key].class == KEY_PLAIN;
+    if (swarm->touch_percent > 0 && plain && percent(&sim->prng, swarm->touch_percent)) {
+        touch_send(sim, client, key);
+        return;
+    }
+    if (!write) {
+        send_get(sim, client, key, prng_chance(&sim->prng, 8));
+    } else if (percent(&sim->prng, swarm->delete_percent)) {
+        send_del(sim, client, key);
+    } else {
+        send_set(sim, client, key);
+    }
+}
+
+void workload_on_wake(struct sim *sim, struct sim_client *client)
+{
+    struct sim_workload *workload = &sim->workload;
+    bool settled = client->count == 0 || client->commands[client->first].kind != COMMAND_SETUP;
+    if (!settled || sim->failed != CHECK_NONE) {
+        return; /* Its replies wake the client. */
+    }
+    if (client->index >= CLIENTS_AUDIT) {
+        audit_on_wake(sim, client);
+        return;
+    }
+    if (sim->healed || workload->started >= sim->swarm.ops_max ||
+        client->count >= MIN(sim->swarm.pipeline_max, (unsigned)COMMANDS_MAX)) {
+        return;
+    }
+    workload->started++;
+    send_one(sim, client);
+    bool more = prng_chance(&sim->prng, 3) && sim->swarm.pipeline_max > 1;
+    client_wake(sim, client->index, more ? 0 : around(&sim->prng, sim->swarm.think_ns));
+}
+
+void workload_audit_key(struct sim *sim, struct sim_client *client, unsigned key)
+{
+    if (sim->workload.keys[key].class == KEY_CAUSAL) {
+        causal_send_get(sim, client, key, true);
+    } else {
+        send_get(sim, client, key, false);
+    }
+}
+
+void workload_init(struct sim *sim)
+{
+    memset(&sim->workload, 0, sizeof(sim->workload));
+    buf_init(&sim->workload.value, VALUE_MAX);
+    for (enum key_class class = 0; class < KEY_CLASSES_COUNT; class ++) {
+        for (unsigned i = 0; i < sim->swarm.keys[class]; i++) {
+            key_init(sim, class, false);
+        }
+    }
+}
+
+void workload_release(struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->workload.keys_count; i++) {
+        history_release(&sim->workload.keys[i].history);
+        history_release(&sim->workload.keys[i].expiries);
+        causal_release(&sim->workload.keys[i].causal);
+    }
+    mem_free(sim->workload.value_keys);
+    mem_free(sim->workload.value_msets);
+    buf_release(&sim->workload.value);
+}

@@ -1,0 +1,82 @@
+#include "tests/sim/world/state.h"
+
+#include "quorum/state.h"
+#include "tests/sim/sim.h"
+
+static void print_members(FILE *out, const char *word, const uint16_t *members, unsigned count)
+{
+    if (count > 0) {
+        (void)fprintf(out, "; %s", word);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        (void)fprintf(out, " n%u", members[i] + 1U);
+    }
+}
+
+static void print_transfer(FILE *out, const struct transfer *transfer)
+{
+    static const char *const WORDS[SYNC_REASONS] = {
+        [SYNC_TRUNCATED] = "TRUNCATED", [SYNC_AMNESIAC] = "AMNESIAC", [SYNC_DAMAGED] = "DAMAGED",
+        [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",   [SYNC_DRAINING] = "DRAINING",
+    };
+
+    (void)fprintf(out, "; %s%s", WORDS[transfer->reason], transfer->telling ? " (telling)" : "");
+    print_members(out, "has joined", transfer->joined, transfer->joined_count);
+    if (transfer->sender != QUORUM_MEMBER_NONE) {
+        print_members(out, "asks", &transfer->sender, 1);
+    }
+    (void)fprintf(out, "; refused by %x", transfer->refused);
+}
+
+static void print_partition(const struct quorum *quorum, unsigned node, uint16_t index, FILE *out)
+{
+    const struct partition *partition = &quorum->partitions[index];
+    const struct owners *owners = &quorum->owners[index];
+    const struct suspect *suspect = &quorum->scrub->suspects[index];
+    const struct move *move = &quorum->moves[index];
+
+    if (partition->transfer == NULL && !suspect->damaged && !suspect->doubted &&
+        owners->old.count + owners->leaving_count == 0 && !move->keeps) {
+        return;
+    }
+    (void)fprintf(out, "n%u partition %u, epoch %u", node + 1, index, (unsigned)owners->epoch);
+    print_members(out, "old", owners->old.members, owners->old.count);
+    print_members(out, "new", owners->new.members, owners->new.count);
+    print_members(out, "leaving", owners->leaving, owners->leaving_count);
+    if (partition->transfer != NULL) {
+        print_transfer(out, partition->transfer);
+    }
+    (void)fprintf(out, "%s%s%s; others syncing %x, of them empty %x\n",
+                  suspect->damaged ? "; damaged" : "", suspect->doubted ? "; doubted" : "",
+                  move->keeps ? "; keeps" : "", partition->others_syncing,
+                  partition->others_forgot);
+}
+
+bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged)
+{
+    const struct node *core = sim->nodes[i].core;
+    const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+
+    if (quorum == NULL || partition >= quorum->options.partitions_count) {
+        return false;
+    }
+    enum sync_reason reason = quorum_sync_reason(quorum, partition);
+    *damaged = quorum->scrub->suspects[partition].damaged || reason == SYNC_DAMAGED ||
+               reason == SYNC_AMNESIAC;
+    return true;
+}
+
+void state_print(const struct sim *sim, FILE *out)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
+        if (quorum == NULL) {
+            (void)fprintf(out, "n%u does not serve\n", i + 1);
+            continue;
+        }
+        for (uint32_t p = 0; p < quorum->options.partitions_count; p++) {
+            print_partition(quorum, i, (uint16_t)p, out);
+        }
+    }
+}

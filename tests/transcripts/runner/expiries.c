@@ -1,0 +1,106 @@
+#include "tests/transcripts/runner/expiries.h"
+
+#include "base/base.h"
+#include "base/bytes.h"
+#include "base/prng.h"
+#include "tests/lib/transcript.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { KEYS = 12, STEPS = 60, APART_MS = 500, LIFE_MS = 3000 };
+
+/* A command, and what it says of a key that is not there. */
+static const char *const READS[][2] = {{"get", "(nil)"},     {"exists", "0"},   {"pttl", "-2"},
+                                       {"getrange", "\"\""}, {"type", "none"},  {"getex", "(nil)"},
+                                       {"mget", "[(nil)]"},  {"dump", "(nil)"}, {"keys", "[]"},
+                                       {"del", "0"}};
+
+static unsigned below(struct prng *prng, unsigned limit)
+{
+    return (unsigned)prng_below(prng, limit);
+}
+
+/* Of a cluster that is not cut R = 1 is enough: then more are asked. Clocks are set further and
+ * further ahead, or soon everybody would know of the latest. */
+static void write_script(struct buf *script, unsigned seed)
+{
+    struct prng prng;
+
+    prng_init(&prng, seed);
+    unsigned nodes = 3 + below(&prng, 3);
+    bool cuts = below(&prng, 2) == 0;
+    buf_printf(script, "nodes %u n=3 r=%u w=2 partitions=4\n", nodes, cuts ? 2 : 1);
+    for (unsigned key = 0; key < KEYS; key++) {
+        buf_printf(script, "n%u set k%u v px %u\n", 1 + below(&prng, nodes), key,
+                   LIFE_MS + below(&prng, APART_MS));
+    }
+    buf_printf(script, "wait %d\n", LIFE_MS - APART_MS * 5 / 4);
+    for (unsigned i = 0; i < STEPS; i++) {
+        unsigned a = 1 + below(&prng, nodes), b = 1 + below(&prng, nodes), dice = below(&prng, 12);
+        if (dice == 0 && a != b && cuts) {
+            buf_printf(script, "%s n%u n%u\n", below(&prng, 2) == 0 ? "cut" : "heal", a, b);
+        } else if (dice < 4) {
+            buf_printf(script, "skew n%u %u\n", a, below(&prng, APART_MS * (i + 1) / STEPS + 1));
+        } else if (dice < 6) {
+            buf_printf(script, "wait %u\n", 1 + below(&prng, 60));
+        } else {
+            unsigned read = below(&prng, ARRAY_COUNT(READS)), key = below(&prng, KEYS);
+            const char *rest = strcmp(READS[read][0], "getrange") == 0 ? " 0 9" : "";
+            buf_printf(script, "n%u %s k%u%s\n", a, READS[read][0], key, rest);
+        }
+    }
+}
+
+/* Lines of the story: "[   12] n1 < command", "[   14] n1 > reply", and what nodes say. */
+static bool story_holds(struct buf *story, unsigned *gone_count)
+{
+    bool gone[KEYS] = {false};
+    char verb[16] = "";
+    unsigned key = 0;
+
+    buf_put_u8(story, 0);
+    for (char *line = strtok((char *)story->data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
+        const char *at = strchr(line, ']');
+        const char *reply = at == NULL ? NULL : strstr(at, " > ");
+        if (at != NULL && sscanf(at, "] n%*u < %15s k%u", verb, &key) == 2) {
+            continue;
+        }
+        for (size_t i = 0; i < ARRAY_COUNT(READS) && reply != NULL; i++) {
+            bool is_error = reply[3] == '-' && reply[4] > '9';
+            if (strcmp(verb, READS[i][0]) != 0 || is_error) {
+                continue;
+            }
+            bool is_gone = strcmp(reply + 3, READS[i][1]) == 0;
+            if (gone[key] && !is_gone) {
+                printf("%s\n", line);
+                return false;
+            }
+            *gone_count += is_gone;
+            gone[key] = is_gone;
+        }
+    }
+    return true;
+}
+
+bool expiries_hold(unsigned seeds)
+{
+    unsigned gone_count = 0;
+    bool holds = true;
+
+    for (unsigned seed = 1; seed <= seeds && holds; seed++) {
+        struct buf script, story;
+        buf_init(&script, SIZE_MAX);
+        buf_init(&story, SIZE_MAX);
+        write_script(&script, seed);
+        holds = transcript_run(buf_bytes(&script), &story) && story_holds(&story, &gone_count);
+        if (!holds) {
+            printf("seed %u: what had expired is there again\n%.*s", seed, (int)script.size,
+                   (const char *)script.data);
+        }
+        buf_release(&script);
+        buf_release(&story);
+    }
+    printf("COUNT simulated_expiries %u\n", gone_count);
+    return holds && gone_count > 0;
+}

@@ -1,0 +1,25 @@
+/* tests/transcripts/runner/mutants.c - which bug transcripts-mutants and ringfort-crash-mutants
+ * have: the one that RINGFORT_MUTANT names; none, when it is not set. */
+#include "base/base.h"
+#include "base/mutant.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum mutant mutant_on = MUTANT_none;
+
+__attribute__((constructor)) static void mutant_choose(void)
+{
+    static const char *const NAMES[] = {
+#define X(name, hazard, words) [MUTANT_##name] = #name,
+        MUTANT_LIST(X) MUTANT_DISK_LIST(X)
+#undef X
+    };
+    const char *wanted = getenv("RINGFORT_MUTANT");
+    for (size_t i = 0; wanted != NULL && i < ARRAY_COUNT(NAMES); i++) {
+        if (NAMES[i] != NULL && strcmp(NAMES[i], wanted) == 0) {
+            mutant_on = (enum mutant)i;
+        }
+    }
+    ASSERT(wanted == NULL || mutant_on != MUTANT_none);
+}

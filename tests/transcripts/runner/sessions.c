@@ -1,0 +1,365 @@
+#include "tests/transcripts/runner/sessions.h"
+
+#include "base/base.h"
+#include "base/bytes.h"
+#include "base/prng.h"
+#include "tests/lib/transcript.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { KEYS_MAX = 60, KEYS_FEW = 3, STEPS = 40, MSET_KEYS = 20 };
+enum { ASKS_MAX = 1 + STEPS + KEYS_MAX / MSET_KEYS };
+/* From one SET to the next: more than is counted in a story. From one time to live to the next, in
+ * seconds: more than the clocks differ. */
+enum { NUMBER_STEP = 100, EXPIRY_STEP = 100000 };
+
+enum verb {
+    VERB_GET,
+    VERB_TTL,
+    VERB_SET,
+    VERB_SET_GET,
+    VERB_SET_KEEPTTL,
+    VERB_INCR,
+    VERB_EXPIRE,
+    VERB_PERSIST,
+    VERB_GETEX,
+    VERB_GETEX_PERSIST,
+    VERB_MSET,
+    VERB_OTHER_INCR, /* By a client without a session. */
+};
+
+/* A command: what the client must know to judge the reply. */
+struct ask {
+    enum verb verb;
+    unsigned key; /* MSET: the first one. */
+    unsigned number;
+};
+
+struct wander {
+    struct prng prng;
+    struct buf script, story;
+    struct ask asks[ASKS_MAX];
+    unsigned asks_count;
+    unsigned nodes, keys;
+    unsigned written; /* The last number. */
+    unsigned dead;    /* Number of the node that is; 0: none. */
+};
+
+static unsigned below(struct wander *wander, unsigned limit)
+{
+    return (unsigned)prng_below(&wander->prng, limit);
+}
+
+static unsigned one_alive(struct wander *wander)
+{
+    unsigned node = 1 + below(wander, wander->nodes);
+
+    return node == wander->dead ? 1 + node % wander->nodes : node;
+}
+
+/* A node dies, or the dead one comes back: it hears the others then, and serves before it is asked.
+ */
+static void kill_or_start(struct wander *wander)
+{
+    struct buf *script = &wander->script;
+
+    if (wander->dead == 0) {
+        wander->dead = 1 + below(wander, wander->nodes);
+        buf_printf(script, "%s n%u\n", below(wander, 2) == 0 ? "kill" : "crash", wander->dead);
+        return;
+    }
+    for (unsigned other = 1; other <= wander->nodes; other++) {
+        if (other != wander->dead) {
+            buf_printf(script, "heal n%u n%u\n", wander->dead, other);
+        }
+    }
+    buf_printf(script, "start n%u\nwait 3000\n", wander->dead);
+    wander->dead = 0;
+}
+
+static void write_ask(struct wander *wander, enum verb verb, unsigned key)
+{
+    struct buf *script = &wander->script;
+    unsigned number = ++wander->written;
+    unsigned value = number * NUMBER_STEP, seconds = number * EXPIRY_STEP;
+
+    ASSERT(wander->asks_count < ASKS_MAX);
+    wander->asks[wander->asks_count++] = (struct ask){verb, key, number};
+    switch (verb) {
+    case VERB_GET:
+        buf_printf(script, "get k%u\n", key);
+        break;
+    case VERB_TTL:
+        buf_printf(script, "ttl k%u\n", key);
+        break;
+    case VERB_SET:
+        buf_printf(script, "set k%u %u\n", key, value);
+        break;
+    case VERB_SET_GET:
+        buf_printf(script, "set k%u %u get\n", key, value);
+        break;
+    case VERB_SET_KEEPTTL:
+        buf_printf(script, "set k%u %u keepttl\n", key, value);
+        break;
+    case VERB_INCR:
+    case VERB_OTHER_INCR:
+        buf_printf(script, "incr k%u\n", key);
+        break;
+    case VERB_EXPIRE:
+        buf_printf(script, "expire k%u %u\n", key, seconds);
+        break;
+    case VERB_PERSIST:
+        buf_printf(script, "persist k%u\n", key);
+        break;
+    case VERB_GETEX:
+        buf_printf(script, "getex k%u ex %u\n", key, seconds);
+        break;
+    case VERB_GETEX_PERSIST:
+        buf_printf(script, "getex k%u persist\n", key);
+        break;
+    case VERB_MSET:
+        buf_printf(script, "mset");
+        for (unsigned i = key; i < key + MSET_KEYS; i++) {
+            buf_printf(script, " k%u %u", i, value);
+        }
+        buf_printf(script, "\n");
+        break;
+    }
+}
+
+/* Mostly too few owners to overlap; 2 and 2 are linearizable. */
+static void write_terms(struct wander *wander, unsigned node)
+{
+    unsigned r = below(wander, 4) == 0 ? 2 : 1;
+
+    buf_printf(&wander->script, "n%u rf.with r %u w %u ", node, r, 1 + below(wander, 2));
+}
+
+/* One command with the session, wherever it was left. */
+static void command(struct wander *wander, bool goes_on)
+{
+    static const enum verb VERBS[] = {
+        VERB_GET,         VERB_GET,    VERB_GET,    VERB_GET,     VERB_TTL,   VERB_TTL,
+        VERB_SET,         VERB_SET,    VERB_INCR,   VERB_INCR,    VERB_INCR,  VERB_SET_GET,
+        VERB_SET_KEEPTTL, VERB_EXPIRE, VERB_EXPIRE, VERB_PERSIST, VERB_GETEX, VERB_GETEX_PERSIST};
+    struct buf *script = &wander->script;
+    unsigned node = one_alive(wander);
+    unsigned key = below(wander, wander->keys);
+
+    buf_printf(script, "n%u rf.session%s\n", node, goes_on ? " @s" : "");
+    write_terms(wander, node);
+    write_ask(wander, VERBS[below(wander, ARRAY_COUNT(VERBS))], key);
+    buf_printf(script, "n%u rf.session\nsave s\n", node);
+}
+
+/* Somebody else counts: the session may see that before most owners have it. */
+static void count_elsewhere(struct wander *wander)
+{
+    unsigned node = one_alive(wander);
+
+    buf_printf(&wander->script, "n%u reset\n", node);
+    write_terms(wander, node);
+    write_ask(wander, VERB_OTHER_INCR, below(wander, wander->keys));
+}
+
+/* So many keys at once that a token cannot name them all. */
+static void write_many(struct wander *wander)
+{
+    for (unsigned from = 0; from < wander->keys; from += MSET_KEYS) {
+        buf_printf(&wander->script, "n1 rf.with r 1 w 1 ");
+        write_ask(wander, VERB_MSET, from);
+    }
+}
+
+static void write_script(struct wander *wander)
+{
+    struct buf *script = &wander->script;
+
+    buf_printf(script, "nodes %u n=3 r=2 w=2 partitions=4\n", wander->nodes);
+    command(wander, false);
+    if (wander->keys == KEYS_MAX) {
+        buf_printf(script, "n1 rf.session @s\n");
+        write_many(wander);
+        buf_printf(script, "n1 rf.session\nsave s\n");
+    }
+    for (unsigned i = 0; i < STEPS; i++) {
+        unsigned a = 1 + below(wander, wander->nodes);
+        unsigned b = 1 + below(wander, wander->nodes);
+        unsigned dice = below(wander, 14);
+        if (dice < 3 && a != b) {
+            buf_printf(script, "%s n%u n%u\n", below(wander, 2) == 0 ? "cut" : "heal", a, b);
+        } else if (dice == 3) {
+            buf_printf(script, "wait %u\n", 1 + below(wander, 2000));
+        } else if (dice == 4) {
+            buf_printf(script, "skew n%u %u\n", a, below(wander, 100000));
+        } else if (dice == 5) {
+            kill_or_start(wander);
+        } else if (dice == 6) {
+            buf_printf(script, "pause n%u %u\n", one_alive(wander), 1 + below(wander, 2000));
+        } else if (dice < 9) {
+            count_elsewhere(wander);
+        } else {
+            command(wander, true);
+        }
+    }
+}
+
+/* What the client has to find of a key. */
+struct knowledge {
+    unsigned least;    /* The highest number that it wrote or read. */
+    unsigned late;     /* What an uncertain SET may write yet, 0: nothing. */
+    unsigned expiry;   /* The number that its time to live was set with, 0: it has none. */
+    bool expiry_vague; /* An uncertain command may change it yet, also after a SET. */
+};
+
+static void learn_set(struct knowledge *key, unsigned number, const char *reply, bool keeps)
+{
+    if (reply[0] != '-') {
+        key->least = number * NUMBER_STEP;
+        key->expiry = keeps ? key->expiry : 0;
+    } else if (strncmp(reply, "-UNCERTAIN", 10) == 0 && key->late == 0) {
+        key->late = number * NUMBER_STEP; /* Later ones are higher. */
+    }
+}
+
+static bool learn_value(struct knowledge *key, const char *reply)
+{
+    unsigned value = 0;
+
+    (void)sscanf(reply, "\"%u\"", &value);
+    if (value < key->least && (key->late == 0 || value < key->late)) {
+        return false;
+    }
+    key->least = value;
+    return true;
+}
+
+/* Nothing is known of what an uncertain SET has left. */
+static bool expiry_is_known(const struct knowledge *key)
+{
+    return key->least > 0 && key->late == 0 && !key->expiry_vague;
+}
+
+static bool ttl_holds(const struct knowledge *key, const char *reply)
+{
+    int ttl = 0;
+
+    if (sscanf(reply, "%d", &ttl) != 1) {
+        return true; /* An error. */
+    }
+    unsigned number = ttl < 0 ? 0 : ((unsigned)ttl + EXPIRY_STEP / 2) / EXPIRY_STEP;
+    return !expiry_is_known(key) || (ttl != -2 && number == key->expiry);
+}
+
+/* `applies` as the reply says. */
+static void learn_expiry(struct knowledge *key, unsigned number, const char *reply, bool applies)
+{
+    key->expiry = applies ? number : key->expiry;
+    key->expiry_vague = key->expiry_vague || strncmp(reply, "-UNCERTAIN", 10) == 0;
+}
+
+/* Return false when the reply shows less than is known. */
+static bool learn(struct knowledge *keys, const struct ask *ask, const char *reply)
+{
+    struct knowledge *key = keys + ask->key;
+    bool done = reply[0] != '-', yes = reply[0] == '1', holds = true;
+
+    switch (ask->verb) {
+    case VERB_GET:
+        return !done || learn_value(key, reply);
+    case VERB_TTL:
+        return ttl_holds(key, reply);
+    case VERB_SET_GET:
+        holds = !done || learn_value(key, reply);
+        learn_set(key, ask->number, reply, false);
+        return holds;
+    case VERB_SET:
+    case VERB_SET_KEEPTTL:
+        learn_set(key, ask->number, reply, ask->verb == VERB_SET_KEEPTTL);
+        return true;
+    case VERB_OTHER_INCR:
+        return true;
+    case VERB_INCR:
+        if (done) {
+            unsigned before = key->least;
+            (void)sscanf(reply, "%u", &key->least);
+            holds = key->least > before || key->late != 0;
+        }
+        return holds;
+    case VERB_EXPIRE:
+        learn_expiry(key, ask->number, reply, yes);
+        return !done || yes || key->least == 0;
+    case VERB_PERSIST:
+        holds = !done || !expiry_is_known(key) || yes == (key->expiry != 0);
+        learn_expiry(key, 0, reply, yes);
+        return holds;
+    case VERB_GETEX:
+    case VERB_GETEX_PERSIST:
+        holds = !done || learn_value(key, reply);
+        learn_expiry(key, ask->verb == VERB_GETEX ? ask->number : 0, reply, done && key->least > 0);
+        return holds;
+    case VERB_MSET:
+        for (unsigned i = 0; i < MSET_KEYS; i++) {
+            learn_set(key + i, ask->number, reply, false);
+        }
+        return true;
+    }
+    return false;
+}
+
+/* Lines of the story: "[   12] n1 < command", "[   14] n1 > reply", and what nodes say. */
+static bool story_holds(struct wander *wander)
+{
+    struct knowledge keys[KEYS_MAX] = {{0}};
+    const struct ask *ask = NULL; /* NULL: a command of the session itself. */
+    unsigned asked = 0;
+
+    buf_put_u8(&wander->story, 0);
+    for (char *line = strtok((char *)wander->story.data, "\n"); line != NULL;
+         line = strtok(NULL, "\n")) {
+        char *at = strchr(line, ']');
+        unsigned node;
+        char mark;
+        int used = 0;
+        if (at == NULL || sscanf(at, "] n%u %c %n", &node, &mark, &used) != 2 || used == 0) {
+            continue;
+        }
+        const char *text = at + used;
+        if (mark == '<') {
+            ask = strncmp(text, "rf.with", 7) == 0 ? &wander->asks[asked++] : NULL;
+        } else if (mark == '>' && (ask == NULL ? text[0] == '-' : !learn(keys, ask, text))) {
+            printf("%s\n", line);
+            return false;
+        }
+    }
+    ASSERT(asked == wander->asks_count);
+    return true;
+}
+
+bool sessions_hold(unsigned seeds)
+{
+    bool holds = true;
+
+    for (unsigned seed = 1; seed <= seeds && holds; seed++) {
+        struct wander wander = {.nodes = 3};
+        prng_init(&wander.prng, seed);
+        wander.nodes += below(&wander, 2);
+        wander.keys = seed % 8 == 0 ? KEYS_MAX : KEYS_FEW;
+        buf_init(&wander.script, SIZE_MAX);
+        buf_init(&wander.story, SIZE_MAX);
+        write_script(&wander);
+        holds = transcript_run(buf_bytes(&wander.script), &wander.story) && story_holds(&wander);
+        if (!holds) {
+            printf("seed %u: a session has read less than before\n%.*s", seed,
+                   (int)wander.script.size, (const char *)wander.script.data);
+        }
+        buf_release(&wander.script);
+        buf_release(&wander.story);
+    }
+    if (holds) {
+        printf("COUNT simulated_sessions %u\n", seeds);
+    }
+    return holds;
+}

@@ -1,0 +1,89 @@
+#include "tests/transcripts/runner/sessions.h"
+
+#include "base/base.h"
+#include "base/bytes.h"
+#include "base/prng.h"
+#include "tests/lib/transcript.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum { NODES = 3, KEYS = 3, COMMANDS = 30 };
+
+static const char *const AFTER_KEY[][2] = {
+    {"get", ""},           {"get", ""},  {"set", " 5"},       {"set", " 7 get"},
+    {"set", " 9 keepttl"}, {"incr", ""}, {"expire", " 1000"}, {"persist", ""},
+    {"getex", " ex 900"},  {"del", ""},  {"ttl", ""},         {"exists", ""},
+};
+
+/* The same commands for a seed, with a session that goes along to each node, or without. */
+static void write_script(struct buf *script, unsigned seed, bool has_session)
+{
+    struct prng prng;
+
+    prng_init(&prng, seed);
+    buf_printf(script, "nodes %d n=3 r=2 w=2 partitions=4\n", NODES);
+    for (unsigned i = 0; i < COMMANDS; i++) {
+        unsigned node = 1 + (unsigned)prng_below(&prng, NODES);
+        const char *const *words = AFTER_KEY[prng_below(&prng, ARRAY_COUNT(AFTER_KEY))];
+        unsigned key = (unsigned)prng_below(&prng, KEYS);
+        if (has_session) {
+            buf_printf(script, "n%u rf.session%s\n", node, i == 0 ? "" : " @s");
+        }
+        buf_printf(script, "n%u %s k%u%s\n", node, words[0], key, words[1]);
+        if (has_session) {
+            buf_printf(script, "n%u rf.session\nsave s\n", node);
+        }
+    }
+}
+
+/* Leave out RF.SESSION, and its reply, which is the next line. */
+static void drop_sessions(struct buf *story, struct buf *out)
+{
+    bool is_reply = false;
+
+    buf_put_u8(story, 0);
+    for (char *line = strtok((char *)story->data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
+        bool is_command = strstr(line, "< rf.session") != NULL;
+        if (!is_command && !is_reply) {
+            buf_printf(out, "%s\n", line);
+        }
+        is_reply = is_command;
+    }
+}
+
+static bool tell(unsigned seed, bool has_session, struct buf *out)
+{
+    struct buf script, story;
+
+    buf_init(&script, SIZE_MAX);
+    buf_init(&story, SIZE_MAX);
+    write_script(&script, seed, has_session);
+    bool ran = transcript_run(buf_bytes(&script), &story);
+    drop_sessions(&story, out);
+    buf_release(&script);
+    buf_release(&story);
+    return ran;
+}
+
+bool sessions_are_free(unsigned seeds)
+{
+    bool holds = true;
+
+    for (unsigned seed = 1; seed <= seeds && holds; seed++) {
+        struct buf with, without;
+        buf_init(&with, SIZE_MAX);
+        buf_init(&without, SIZE_MAX);
+        holds = tell(seed, true, &with) && tell(seed, false, &without) &&
+                bytes_equal(buf_bytes(&with), buf_bytes(&without));
+        if (!holds) {
+            printf("seed %u: with default quorums a session changes the story\n%.*s\n--- "
+                   "without:\n%.*s",
+                   seed, (int)with.size, (const char *)with.data, (int)without.size,
+                   (const char *)without.data);
+        }
+        buf_release(&with);
+        buf_release(&without);
+    }
+    return holds;
+}

@@ -1,0 +1,384 @@
+/* tests/unit/gossip/test_gossip.c - what SWIM and Lifeguard claim, and what we claim beyond them.
+ */
+#include "tests/lib/gossip_world.h"
+
+#include "tests/lib/unit.h"
+
+static struct gossip_world world;
+
+static void begin(uint16_t count, uint64_t seed)
+{
+    gossip_world_init(&world, count, seed);
+    gossip_world_start_all(&world);
+    gossip_world_run(&world, 20000);
+}
+
+static void end(void)
+{
+    gossip_world_release(&world);
+}
+
+static struct gossip_stats stats_of(uint16_t node)
+{
+    struct gossip_stats stats;
+    gossip_stats(world.nodes[node].gossip, &stats);
+    return stats;
+}
+
+/* -- SWIM. */
+
+/* 3.1: the load on each member does not depend on how many there are. */
+TEST(each_member_sends_as_much_in_small_groups_as_in_large_ones)
+{
+    static const uint16_t COUNTS[] = {5, 100};
+    for (unsigned i = 0; i < ARRAY_COUNT(COUNTS); i++) {
+        begin(COUNTS[i], 1);
+        gossip_world_run(&world, 200 * GOSSIP_PROBE_MS); /* All have met. */
+        uint64_t before = world.sent;
+        gossip_world_run(&world, 100 * GOSSIP_PROBE_MS);
+        double sent = (double)(world.sent - before) / COUNTS[i] / 100;
+        ck_assert_double_ge(sent, 1.9); /* A PING and an ACK in each period. */
+        ck_assert_double_le(sent, 2.1);
+        end();
+    }
+}
+
+/* 4.3: round-robin over a shuffled list gives every member its turn within 2n - 1 periods. */
+TEST(a_dead_member_is_suspected_within_two_rounds_of_any_single_observer)
+{
+    for (uint64_t seed = 0; seed < 10; seed++) {
+        begin(2, seed);
+        gossip_world_kill(&world, 1);
+        gossip_world_watch(&world, 1);
+        gossip_world_run(&world, (2 * 2 - 1 + 1) * GOSSIP_PROBE_MS);
+        ck_assert_uint_ne(world.suspected_ns, 0);
+        end();
+    }
+}
+
+/* 3.1: the expected time to first detection is e / (e - 1) periods, for any n. */
+TEST(detection_takes_the_same_few_periods_in_any_group)
+{
+    uint64_t sum_ns = 0;
+    for (uint64_t seed = 0; seed < 20; seed++) {
+        begin(50, seed);
+        gossip_world_kill(&world, 7);
+        gossip_world_watch(&world, 7);
+        uint64_t killed_ns = world.now_ns;
+        gossip_world_run(&world, 10 * GOSSIP_PROBE_MS);
+        ck_assert_uint_ne(world.suspected_ns, 0);
+        sum_ns += world.suspected_ns - killed_ns;
+        end();
+    }
+    /* 1.58 until it is probed, and one more until the probe has ended. */
+    ck_assert_double_le((double)sum_ns / 20 / GOSSIP_MS / GOSSIP_PROBE_MS, 3.2);
+}
+
+TEST(all_learn_of_a_death_and_nobody_else_dies)
+{
+    begin(40, 3);
+    gossip_world_kill(&world, 11);
+    ck_assert(gossip_world_until(&world, 30000, gossip_world_knows_dead) != UINT64_MAX);
+    ck_assert(gossip_world_knows_living(&world));
+    ck_assert_uint_eq(world.false_deaths, 0);
+    const struct rumor *rumor = &gossip_record(world.nodes[0].gossip, 11)->rumor;
+    ck_assert_uint_ge(rumor->words_count, 2);
+    end();
+}
+
+static bool cut_0_1(struct gossip_world *it, uint16_t from, uint16_t to, struct bytes datagram)
+{
+    (void)it;
+    (void)datagram;
+    return from + to != 1;
+}
+
+/* 3.1: "indirect probes": a broken way between two members accuses neither. */
+TEST(a_cut_between_two_members_is_bridged_by_others)
+{
+    begin(5, 4);
+    world.on_send = cut_0_1;
+    gossip_world_watch(&world, 1);
+    gossip_world_run(&world, 60000);
+    ck_assert_uint_eq(world.suspected_ns, 0);
+    ck_assert_uint_eq(stats_of(0).health, 0);
+    end();
+}
+
+/* Both came back on other addresses, one after the other: neither finds the other by what it knows,
+ * and those who know both say so. Who finds it by itself is told nothing. */
+TEST(who_cannot_find_a_member_is_told_where_it_is)
+{
+    begin(5, 4);
+    gossip_world_run(&world, 60000);
+    ck_assert_uint_eq(world.found, 0);
+    world.on_send = cut_0_1;
+    gossip_world_run(&world, 60000);
+    ck_assert_uint_eq(world.found, 1U << (5 * 0 + 1) | 1U << (5 * 1 + 0));
+    end();
+}
+
+/* -- Lifeguard. */
+
+/* A member that answers late is suspected now and then, refutes, and lives. */
+TEST(a_loss_of_a_tenth_of_all_messages_kills_nobody)
+{
+    begin(20, 5);
+    world.lost_permille = 100;
+    gossip_world_run(&world, 600000);
+    ck_assert_uint_eq(world.false_deaths, 0);
+    world.lost_permille = 0;
+    gossip_world_run(&world, 20000);
+    ck_assert(gossip_world_knows_living(&world));
+    end();
+}
+
+/* Local health: who hears nobody takes itself for sick, and asks less often. */
+TEST(a_deaf_node_accuses_without_killing_and_lowers_its_own_pace)
+{
+    begin(5, 6);
+    world.nodes[2].deaf = true;
+    gossip_world_run(&world, 60000);
+    for (uint16_t i = 0; i < 5; i++) {
+        for (uint16_t j = 0; j < 5 && i != 2; j++) {
+            ck_assert_int_eq(gossip_world_state(&world, i, j), j == 2 ? RUMOR_DEAD : RUMOR_ALIVE);
+        }
+        ck_assert_int_ne(gossip_world_state(&world, 2, i), RUMOR_DEAD);
+        ck_assert_uint_le(i == 2 ? 0 : stats_of(i).health, 1);
+    }
+    ck_assert_uint_eq(stats_of(2).health, PACE_USUAL.health_max);
+    world.nodes[2].deaf = false;
+    gossip_world_run(&world, 30000);
+    ck_assert(gossip_world_knows_living(&world));
+    ck_assert_uint_eq(stats_of(2).health, 0);
+    end();
+}
+
+/* What it does comes 0.7 s late: no answer finds its period still open, before it takes more time.
+ */
+TEST(a_slow_node_gives_the_others_more_time)
+{
+    begin(5, 15);
+    world.nodes[2].slow_ms = 700;
+    gossip_world_run(&world, 60000);
+    struct gossip_stats before = stats_of(2);
+    gossip_world_run(&world, 120000);
+    uint64_t probes = stats_of(2).probes - before.probes;
+    ck_assert_uint_lt((stats_of(2).probes_failed - before.probes_failed) * 4, probes * 3);
+    for (uint16_t i = 0; i < 5; i++) {
+        ck_assert_int_ne(gossip_world_state(&world, 0, i), RUMOR_DEAD);
+    }
+    end();
+}
+
+TEST(a_node_that_slept_accuses_nobody_and_refutes_at_once)
+{
+    begin(5, 7);
+    gossip_world_pause(&world, 3, 30000);
+    gossip_world_run(&world, 29000);
+    ck_assert_int_eq(gossip_world_state(&world, 0, 3), RUMOR_DEAD);
+    gossip_world_watch(&world, 0);
+    gossip_world_run(&world, 4000);
+    ck_assert(gossip_world_knows_living(&world));
+    ck_assert_uint_eq(world.suspected_ns, 0);
+    ck_assert_uint_eq(stats_of(3).slept, 1);
+    end();
+}
+
+/* -- Beyond the papers. */
+
+TEST(one_word_never_kills_where_there_are_three)
+{
+    begin(3, 8);
+    world.nodes[0].side = 1; /* Alone, for an hour. */
+    gossip_world_run(&world, 3600000);
+    ck_assert_int_eq(gossip_world_state(&world, 0, 1), RUMOR_SUSPECT);
+    ck_assert_int_eq(gossip_world_state(&world, 0, 2), RUMOR_SUSPECT);
+    ck_assert_int_eq(gossip_world_state(&world, 1, 0), RUMOR_DEAD);
+    world.nodes[0].side = 0;
+    gossip_world_run(&world, 10000);
+    ck_assert(gossip_world_knows_living(&world));
+    end();
+}
+
+TEST(halves_of_a_split_find_each_other_again)
+{
+    begin(30, 9);
+    for (unsigned i = 0; i < 15; i++) {
+        world.nodes[i].side = 1;
+    }
+    gossip_world_run(&world, 600000);
+    ck_assert_int_eq(gossip_world_state(&world, 0, 29), RUMOR_DEAD);
+    ck_assert_int_eq(gossip_world_state(&world, 29, 0), RUMOR_DEAD);
+    for (unsigned i = 0; i < 15; i++) {
+        world.nodes[i].side = 0;
+    }
+    ck_assert(gossip_world_until(&world, 30000, gossip_world_knows_living) != UINT64_MAX);
+    end();
+}
+
+/* Whatever was said of earlier processes, a later one is above it. */
+TEST(a_member_that_starts_again_is_alive_at_once)
+{
+    begin(5, 10);
+    for (unsigned i = 0; i < 4; i++) {
+        gossip_world_kill(&world, 1);
+        gossip_world_run(&world, 20000);
+        ck_assert_int_eq(gossip_world_state(&world, 0, 1), RUMOR_DEAD);
+        gossip_world_start(&world, 1);
+        gossip_world_run(&world, 5000);
+        ck_assert(gossip_world_knows_living(&world));
+    }
+    end();
+}
+
+TEST(all_that_start_at_once_know_each_other)
+{
+    begin(30, 11);
+    gossip_world_kill(&world, 2);
+    gossip_world_run(&world, 20000);
+    gossip_world_start_all(&world);
+    gossip_world_run(&world, 30000);
+    ck_assert(gossip_world_knows_living(&world));
+    end();
+}
+
+TEST(who_leaves_says_so)
+{
+    begin(5, 12);
+    gossip_leave(world.nodes[4].gossip, world.now_ns);
+    gossip_world_run(&world, 1000);
+    gossip_world_kill(&world, 4);
+    for (uint16_t i = 0; i < 4; i++) {
+        ck_assert_int_eq(gossip_world_state(&world, i, 4), RUMOR_LEFT);
+    }
+    gossip_world_run(&world, 60000);
+    ck_assert_int_eq(gossip_world_state(&world, 0, 4), RUMOR_LEFT);
+    gossip_world_start(&world, 4);
+    gossip_world_run(&world, 5000);
+    ck_assert(gossip_world_knows_living(&world));
+    end();
+}
+
+/* Every message of the first minute, and again every message of the second one. */
+static struct buf recorded;
+
+static bool record(struct gossip_world *it, uint16_t from, uint16_t to, struct bytes datagram)
+{
+    (void)it;
+    buf_put_be16(&recorded, from);
+    buf_put_be16(&recorded, to);
+    buf_put_be16(&recorded, (uint16_t)datagram.size);
+    buf_put_bytes(&recorded, datagram);
+    return true;
+}
+
+TEST(old_messages_played_again_change_nothing)
+{
+    begin(5, 13);
+    buf_init(&recorded, SIZE_MAX);
+    world.on_send = record;
+    gossip_world_kill(&world, 3); /* So that its death is among them. */
+    gossip_world_run(&world, 20000);
+    gossip_world_start(&world, 3);
+    gossip_world_run(&world, 20000);
+    gossip_world_start(&world, 0); /* Who begins anew remembers no sequence. */
+    gossip_world_run(&world, 20000);
+    world.on_send = NULL;
+    for (struct reader in = reader_of(buf_bytes(&recorded)); reader_left(&in) > 0;) {
+        uint16_t from = reader_be16(&in);
+        uint16_t to = reader_be16(&in);
+        gossip_world_deliver(&world, from, to, reader_bytes(&in, reader_be16(&in)), 0);
+    }
+    uint64_t refutations = stats_of(3).refutations;
+    gossip_world_watch(&world, 3);
+    gossip_world_run(&world, 20000);
+    ck_assert_uint_eq(world.suspected_ns, 0);
+    ck_assert_uint_eq(world.dead_ns, 0);
+    ck_assert_uint_eq(stats_of(3).refutations, refutations);
+    ck_assert_uint_gt(stats_of(1).replayed, 50);
+    buf_release(&recorded);
+    end();
+}
+
+TEST(strangers_and_other_clusters_are_not_heard)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        begin(3, 14);
+        *(i == 0 ? &world.secret : &world.cluster) = "another one";
+        gossip_world_start(&world, 2);
+        gossip_world_run(&world, 60000);
+        ck_assert_int_eq(gossip_world_state(&world, 0, 2), RUMOR_DEAD);
+        ck_assert_uint_gt(stats_of(0).refused, 5);
+        ck_assert_uint_gt(stats_of(2).refused, 5);
+        end();
+    }
+}
+
+/* At every moment of a round, also when all have been probed. */
+TEST(one_leaves_and_one_comes_at_any_time)
+{
+    begin(5, 15);
+    for (unsigned i = 0; i < 300; i++) {
+        gossip_world_run(&world, 137);
+        gossip_remove(world.nodes[0].gossip, 4);
+        gossip_add(world.nodes[0].gossip, world.now_ns, 4);
+    }
+    gossip_world_run(&world, 20000);
+    for (uint16_t member = 1; member < 5; member++) {
+        ck_assert_int_eq(gossip_world_state(&world, 0, member), RUMOR_ALIVE);
+    }
+    end();
+}
+
+/* -- What an operator chooses. */
+
+/* Between the first suspicion of a dead member and its death. */
+static uint64_t suspicion_ms(uint32_t suspicion_min)
+{
+    gossip_world_init(&world, 10, 16);
+    world.pace.suspicion_min = suspicion_min;
+    gossip_world_start_all(&world);
+    gossip_world_run(&world, 20000);
+    gossip_world_kill(&world, 3);
+    gossip_world_watch(&world, 3);
+    gossip_world_run(&world, 180000);
+    ck_assert_uint_ne(world.dead_ns, 0);
+    uint64_t took_ms = (world.dead_ns - world.suspected_ns) / GOSSIP_MS;
+    end();
+    return took_ms;
+}
+
+TEST(a_suspect_has_the_time_that_was_chosen)
+{
+    ck_assert_uint_lt(suspicion_ms(5), 20 * GOSSIP_PROBE_MS);
+    ck_assert_uint_ge(suspicion_ms(20), 20 * GOSSIP_PROBE_MS);
+}
+
+TEST(health_ends_where_was_chosen)
+{
+    gossip_world_init(&world, 5, 17);
+    world.pace.health_max = 2;
+    world.pace.indirect = PACE_INDIRECT_MAX;
+    gossip_world_start_all(&world);
+    gossip_world_run(&world, 20000);
+    world.nodes[2].deaf = true;
+    gossip_world_run(&world, 60000);
+    ck_assert_uint_eq(stats_of(2).health, 2);
+    end();
+}
+
+UNIT_MAIN(each_member_sends_as_much_in_small_groups_as_in_large_ones,
+          a_dead_member_is_suspected_within_two_rounds_of_any_single_observer,
+          detection_takes_the_same_few_periods_in_any_group,
+          all_learn_of_a_death_and_nobody_else_dies, a_cut_between_two_members_is_bridged_by_others,
+          who_cannot_find_a_member_is_told_where_it_is,
+          a_loss_of_a_tenth_of_all_messages_kills_nobody,
+          a_deaf_node_accuses_without_killing_and_lowers_its_own_pace,
+          a_slow_node_gives_the_others_more_time,
+          a_node_that_slept_accuses_nobody_and_refutes_at_once,
+          one_word_never_kills_where_there_are_three, halves_of_a_split_find_each_other_again,
+          a_member_that_starts_again_is_alive_at_once, all_that_start_at_once_know_each_other,
+          who_leaves_says_so, old_messages_played_again_change_nothing,
+          strangers_and_other_clusters_are_not_heard, one_leaves_and_one_comes_at_any_time,
+          a_suspect_has_the_time_that_was_chosen, health_ends_where_was_chosen)

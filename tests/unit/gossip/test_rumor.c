@@ -1,0 +1,268 @@
+/* tests/unit/gossip/test_rumor.c - joining rumors is a lattice; messages come back as they were
+ * written.
+ */
+#include "gossip/datagram.h"
+#include "gossip/news.h"
+#include "gossip/pace.h"
+#include "tests/lib/unit.h"
+
+#include <string.h>
+
+/* All rumors of two incarnations, every state, and accusers out of six. */
+enum { RUMORS_COUNT = 2 * 4 * 64 };
+
+static struct rumor rumor_number(unsigned number)
+{
+    struct rumor rumor = {.incarnation = 1 + number / 256, .state = number / 64 % 4};
+    for (uint16_t word = 0; word < 6; word++) {
+        if ((number >> word & 1) != 0) {
+            rumor_add_word(&rumor, word);
+        }
+    }
+    return rumor;
+}
+
+static struct rumor joined(struct rumor a, const struct rumor *b)
+{
+    (void)rumor_join(&a, b);
+    return a;
+}
+
+/* Not ck_assert, which writes to a pipe each time. */
+static void check_equal(const struct rumor *a, const struct rumor *b)
+{
+    if (a->incarnation != b->incarnation || a->state != b->state ||
+        a->words_count != b->words_count ||
+        memcmp(a->words, b->words, a->words_count * sizeof(a->words[0])) != 0) {
+        ck_abort_msg("joined in another order, the rumors differ");
+    }
+}
+
+TEST(joining_is_idempotent_and_commutative)
+{
+    for (unsigned i = 0; i < RUMORS_COUNT; i++) {
+        struct rumor a = rumor_number(i);
+        struct rumor twice = a;
+        ck_assert(!rumor_join(&twice, &a));
+        for (unsigned j = 0; j < RUMORS_COUNT; j++) {
+            struct rumor b = rumor_number(j);
+            struct rumor ab = joined(a, &b);
+            struct rumor ba = joined(b, &a);
+            check_equal(&ab, &ba);
+        }
+    }
+}
+
+TEST(joining_is_associative)
+{
+    struct prng {
+        uint64_t state;
+    } prng = {1};
+    for (unsigned i = 0; i < 300000; i++) {
+        struct rumor rumors[3];
+        for (unsigned j = 0; j < 3; j++) {
+            prng.state = prng.state * 6364136223846793005U + 1442695040888963407U;
+            rumors[j] = rumor_number((unsigned)(prng.state >> 33) % RUMORS_COUNT);
+        }
+        struct rumor left = joined(rumors[0], &rumors[1]);
+        left = joined(left, &rumors[2]);
+        struct rumor right = joined(rumors[1], &rumors[2]);
+        right = joined(rumors[0], &right);
+        check_equal(&left, &right);
+    }
+}
+
+/* SWIM 4.2 */
+TEST(only_a_higher_incarnation_clears_a_suspect)
+{
+    struct rumor known = {.incarnation = 5, .state = RUMOR_SUSPECT};
+    struct rumor same = {.incarnation = 5, .state = RUMOR_ALIVE};
+    struct rumor higher = {.incarnation = 6, .state = RUMOR_ALIVE};
+    ck_assert(!rumor_join(&known, &same));
+    ck_assert(rumor_join(&known, &higher));
+    ck_assert_uint_eq(known.state, RUMOR_ALIVE);
+}
+
+TEST(a_later_process_is_above_all_refutations_of_earlier_ones)
+{
+    ck_assert_uint_gt(rumor_incarnation(0, 8), rumor_incarnation(0, 7) + 200000000);
+    ck_assert_uint_gt(rumor_incarnation(1, 1), rumor_incarnation(0, UINT64_MAX));
+    ck_assert_uint_gt(rumor_boot(rumor_incarnation(3, 4)), rumor_boot(rumor_incarnation(3, 3)));
+}
+
+TEST(no_accusation_brings_a_member_near_the_end_of_numbers)
+{
+    const uint64_t own = rumor_incarnation(0, 7);
+    struct rumor poison = {.incarnation = UINT64_MAX - 1, .state = RUMOR_DEAD};
+    ck_assert(!rumor_is_sane(&poison, 0));
+    ck_assert(!rumor_is_sane(&poison, own));
+    poison.incarnation = own + 1;
+    ck_assert(rumor_is_sane(&poison, own));
+    ck_assert(rumor_is_sane(&poison, 0));
+}
+
+/* -- SWIM 4.1: what was told least often goes first. */
+
+TEST(news_leave_in_the_order_of_how_often_they_were_told)
+{
+    struct news news;
+    uint16_t next[8];
+    news_init(&news, 8);
+    news_add(&news, 3);
+    news_add(&news, 5);
+    news_told(&news, 3, 3);
+    news_told(&news, 5, 3);
+    news_told(&news, 3, 3);
+    news_add(&news, 7);
+    ck_assert_uint_eq(news_list(&news, next, 8), 3);
+    ck_assert_uint_eq(next[0], 7);
+    ck_assert_uint_eq(next[1], 5);
+    ck_assert_uint_eq(next[2], 3);
+    news_told(&news, 3, 3); /* The third time is the last. */
+    ck_assert_uint_eq(news_list(&news, next, 1), 1);
+    ck_assert_uint_eq(news.count, 2);
+    news_remove(&news, 5);
+    news_add(&news, 7);
+    ck_assert_uint_eq(news_list(&news, next, 8), 1);
+    news_release(&news);
+}
+
+/* -- Lifeguard's formulas. */
+
+TEST(a_suspicion_shortens_with_each_independent_word)
+{
+    const uint64_t min = 5 * 500;
+    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 1), 6 * min);
+    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 2), 6 * min - 5 * min / 2);
+    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 4), min);
+    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 9), min);
+    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 3, 2), min); /* There is nobody more to ask. */
+    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 2, 1), min);
+    for (unsigned n = 1; n < 5000; n += 7) {
+        for (unsigned words = 1; words < 5; words++) {
+            ck_assert_uint_le(pace_suspicion_ms(&PACE_USUAL, n, words + 1),
+                              pace_suspicion_ms(&PACE_USUAL, n, words));
+        }
+    }
+    ck_assert_uint_ge(pace_suspicion_ms(&PACE_USUAL, 1000, 4), 3 * min * 98 / 100); /* log10 n */
+    ck_assert_uint_le(pace_suspicion_ms(&PACE_USUAL, 1000, 4), 3 * min * 102 / 100);
+}
+
+TEST(who_is_slow_gives_the_others_more_time)
+{
+    ck_assert_uint_eq(pace_period_ms(&PACE_USUAL, 0), 500);
+    ck_assert_uint_eq(pace_period_ms(&PACE_USUAL, 8), 4500);
+    ck_assert_uint_eq(pace_timeout_ms(&PACE_USUAL, 0, 0, 0), 250);
+    ck_assert_uint_eq(pace_timeout_ms(&PACE_USUAL, 0, 300, 50), 50);
+    ck_assert_uint_eq(pace_timeout_ms(&PACE_USUAL, 1, 80000, 5000), 200);
+    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 9), 4);
+    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 10), 8);
+    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 99), 8);
+    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 4000), 16);
+}
+
+/* -- On the wire. */
+
+static const uint8_t IDS[3][ROSTER_ID_SIZE] = {"node one", "node two", "node three"};
+
+static void write_message(struct buf *out, const struct datagram_key *key,
+                          const struct roster *roster)
+{
+    const struct datagram datagram = {.from = IDS[0],
+                                      .about = IDS[1],
+                                      .incarnation = 11,
+                                      .life = 12,
+                                      .to_life = 13,
+                                      .sequence = 14,
+                                      .kind = DATAGRAM_PING,
+                                      .number = 15,
+                                      .address = BYTES_LITERAL("127.0.0.1:8001")};
+    struct rumor rumor = {.incarnation = 16, .member = 2, .state = RUMOR_SUSPECT};
+
+    rumor_add_word(&rumor, 1);
+    buf_init(out, DATAGRAM_SIZE_MAX);
+    datagram_begin(out, key, &datagram);
+    rumor_put(out, roster, &rumor);
+    datagram_seal(out, key);
+}
+
+TEST(while_the_secret_is_changed_either_is_good)
+{
+    struct datagram_key old = {.cluster_id = "one cluster", .secret = bytes_of("the old one")};
+    struct datagram_key new = {.cluster_id = "one cluster", .secret = bytes_of("the new one")};
+    struct roster roster;
+    struct datagram in;
+    struct buf out;
+
+    roster_init(&roster, 3);
+    for (uint16_t i = 0; i < 3; i++) {
+        ck_assert(roster_add(&roster, i, IDS[i]));
+    }
+    write_message(&out, &new, &roster);
+    ck_assert_int_eq(datagram_get(buf_bytes(&out), &old, &in), ERR_CORRUPT);
+    old.accept = new.secret;
+    ck_assert_int_eq(datagram_get(buf_bytes(&out), &old, &in), OK);
+    out.data[out.size - 1] ^= 1;
+    ck_assert_int_eq(datagram_get(buf_bytes(&out), &old, &in), ERR_CORRUPT);
+    buf_release(&out);
+    roster_release(&roster);
+}
+
+TEST(a_message_comes_back_as_it_was_and_no_other_byte_will_do)
+{
+    static const char *const SECRETS[] = {"", "a secret"};
+    struct roster roster;
+    roster_init(&roster, 3);
+    for (uint16_t i = 0; i < 3; i++) {
+        ck_assert(roster_add(&roster, i, IDS[i]));
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        struct datagram_key key = {.cluster_id = "one cluster", .secret = bytes_of(SECRETS[i])};
+        struct datagram in;
+        struct rumor rumor;
+        struct buf out;
+        write_message(&out, &key, &roster);
+        ck_assert_int_eq(datagram_get(buf_bytes(&out), &key, &in), OK);
+        ck_assert_uint_eq(in.incarnation + in.life + in.to_life + in.sequence + in.number, 65);
+        ck_assert(bytes_equal(in.address, BYTES_LITERAL("127.0.0.1:8001")));
+        struct reader reader = reader_of(in.rumors);
+        ck_assert(rumor_get(&reader, &roster, &rumor));
+        ck_assert(reader_done(&reader));
+        ck_assert_uint_eq(rumor.member, 2);
+        ck_assert_uint_eq(rumor.words[0], 1);
+        for (size_t at = 0; at < out.size; at++) {
+            out.data[at] ^= 1;
+            ck_assert_int_ne(datagram_get(buf_bytes(&out), &key, &in), OK);
+            out.data[at] ^= 1;
+            ck_assert_int_ne(datagram_get((struct bytes){out.data, at}, &key, &in), OK);
+        }
+        key.cluster_id[0]++;
+        ck_assert_int_ne(datagram_get(buf_bytes(&out), &key, &in), OK);
+        buf_release(&out);
+    }
+    roster_release(&roster);
+}
+
+TEST(an_id_belongs_to_one_member)
+{
+    struct roster roster;
+    roster_init(&roster, 3);
+    ck_assert(roster_add(&roster, 2, IDS[0]));
+    ck_assert(!roster_add(&roster, 1, IDS[0]));
+    ck_assert_uint_eq(roster_find(&roster, IDS[0]), 2);
+    ck_assert_uint_eq(roster_find(&roster, IDS[1]), ROSTER_NONE);
+    roster_remove(&roster, 2);
+    ck_assert_uint_eq(roster_find(&roster, IDS[0]), ROSTER_NONE);
+    ck_assert(roster_add(&roster, 1, IDS[0]));
+    ck_assert_uint_eq(roster_find(&roster, IDS[0]), 1);
+    roster_release(&roster);
+}
+
+UNIT_MAIN(joining_is_idempotent_and_commutative, joining_is_associative,
+          only_a_higher_incarnation_clears_a_suspect,
+          a_later_process_is_above_all_refutations_of_earlier_ones,
+          no_accusation_brings_a_member_near_the_end_of_numbers,
+          news_leave_in_the_order_of_how_often_they_were_told,
+          a_suspicion_shortens_with_each_independent_word, who_is_slow_gives_the_others_more_time,
+          a_message_comes_back_as_it_was_and_no_other_byte_will_do,
+          while_the_secret_is_changed_either_is_good, an_id_belongs_to_one_member)

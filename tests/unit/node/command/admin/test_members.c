@@ -1,0 +1,217 @@
+/* What RF.JOIN, RF.LEAVE and RF.REMOVE say while members change, and who is shown then. */
+#include "node/command/dispatch.h"
+#include "tests/lib/clients_fake.h"
+#include "tests/lib/unit.h"
+
+TEST(a_change_is_asked_for_until_it_is_agreed_and_done)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    expect(fake, "RF.LEAVE n2", "$-1\r\n");
+    ck_assert_int_eq((int)fake->wished.kind, CHANGE_LEAVE);
+    ck_assert_str_eq(fake->wished.member.ring.name, "n2");
+    fake->change = (struct change_result){.agreed = true, .left = 17};
+    expect(fake, "RF.LEAVE n2", ":17\r\n");
+    fake->change = (struct change_result){.agreed = true, .done = true};
+    expect(fake, "RF.REMOVE n2", "+OK\r\n");
+    ck_assert_int_eq((int)fake->wished.kind, CHANGE_REMOVE);
+    fake->change = (struct change_result){.problem = "no member has this name"};
+    expect(fake, "RF.LEAVE n9", "-ERR n9: no member has this name\r\n");
+    fake_free(fake);
+}
+
+TEST(who_joins_is_told_the_configuration)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2", "$-1\r\n");
+    ck_assert_str_eq(fake->wished.member.address, "127.0.0.1:8004");
+    ck_assert_str_eq(fake->wished.member.ring.rack, "dc1/r1");
+    ck_assert_uint_eq(fake->wished.member.ring.weight, 2);
+    fake->change = (struct change_result){
+        .agreed = true, .done = true, .configuration = BYTES_LITERAL("all of it")};
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2", "$9\r\nall of it\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE n2", "$9\r\nall of it\r\n");
+    ck_assert_str_eq(fake->wished.replaces, "n2");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE", "-ERR syntax error\r\n");
+    const char *wrong =
+        "-ERR RF.JOIN needs a node-name, the host:port of its peer port, a rack and "
+        "a weight from 1 to 1000\r\n";
+    expect(fake, "RF.JOIN n4 127.0.0.1 r1 2", wrong);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 0", wrong);
+    expect(fake, "RF.JOIN n/4 127.0.0.1:8004 r1 1",
+           "-ERR the name may contain only letters, digits and any of ._-\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 <b>\033 1",
+           "-ERR the rack may contain only letters, digits and any of ._-/\r\n");
+    fake_free(fake);
+}
+
+TEST(a_plan_changes_nothing)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    fake->change = (struct change_result){.problem = "nobody may ask for it"};
+    expect(fake, "RF.LEAVE n2 PLAN", "$9\r\ncopies:1\n\r\n");
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 plan", "$9\r\ncopies:1\n\r\n");
+    expect(fake, "RF.REMOVE n9 PLAN", "-ERR n9: no member has this name\r\n");
+    expect(fake, "RF.LEAVE n2 now", "-ERR syntax error\r\n");
+    fake_free(fake);
+}
+
+TEST(what_is_under_way_is_paused_resumed_and_cancelled)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    expect(fake, "RF.PAUSE", "$-1\r\n");
+    ck_assert_int_eq((int)fake->wished.kind, CHANGE_PAUSE);
+    fake->change = (struct change_result){.agreed = true, .paused = true, .left = 9};
+    expect(fake, "RF.LEAVE n2", "+PAUSED\r\n");
+    fake->change = (struct change_result){.agreed = true, .done = true};
+    expect(fake, "RF.RESUME", "+OK\r\n");
+    ck_assert_int_eq((int)fake->wished.kind, CHANGE_RESUME);
+    expect(fake, "RF.CANCEL", "+OK\r\n");
+    ck_assert_int_eq((int)fake->wished.kind, CHANGE_CANCEL);
+    expect(fake, "RF.CANCEL n2", "-ERR syntax error\r\n");
+    fake->change = (struct change_result){.problem = "too late"};
+    expect(fake, "RF.CANCEL", "-ERR too late\r\n");
+    fake_free(fake);
+}
+
+TEST(members_are_given_weights_by_name)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    fake->change = (struct change_result){.agreed = true, .left = 5};
+    expect(fake, "RF.REBALANCE n3 7 n1 2", ":5\r\n");
+    ck_assert_uint_eq(fake->wished.weights[2], 7);
+    ck_assert_uint_eq(fake->wished.weights[0], 2);
+    ck_assert_uint_eq(fake->wished.weights[1], 0);
+    expect(fake, "RF.REBALANCE", ":5\r\n");
+    expect(fake, "RF.REBALANCE n3 0", "-ERR n3: a weight is from 1 to 1000, not 0\r\n");
+    expect(fake, "RF.REBALANCE n9 1", "-ERR n9: no member has this name\r\n");
+    expect(fake, "RF.REBALANCE n3", "-ERR syntax error\r\n");
+    fake_free(fake);
+}
+
+TEST(another_n_brings_majorities_unless_they_are_given)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    expect(fake, "RF.SETN 5", "$-1\r\n");
+    ck_assert_uint_eq(fake->wished.shape.n, 5);
+    ck_assert_uint_eq(fake->wished.shape.r, 3);
+    expect(fake, "RF.SETN 3 1 3", "$-1\r\n");
+    ck_assert_uint_eq(fake->wished.shape.r, 1);
+    ck_assert_uint_eq(fake->wished.shape.w, 3);
+    expect(fake, "RF.SETN 8", "-ERR n is from 1 to 7, r and w from 1 to n\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.SETN 3 1 1"), "needs r + w above n"));
+    expect(fake, "RF.SETN 5 3", "-ERR syntax error\r\n");
+    fake_free(fake);
+}
+
+TEST(who_follows_a_change_asks_for_nothing)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    fake->change = (struct change_result){.waits = "n is being changed already"};
+    expect(fake, "RF.SETN 5",
+           "-TRYAGAIN n is being changed already: this waits until that has ended\r\n");
+    ck_assert(!fake->wished.follows);
+    fake->change = (struct change_result){.agreed = true, .left = 5};
+    expect(fake, "RF.SETN 5 FOLLOW", ":5\r\n");
+    ck_assert(fake->wished.follows);
+    expect(fake, "RF.REBALANCE n3 7 follow", ":5\r\n");
+    ck_assert(fake->wished.follows);
+    expect(fake, "RF.LEAVE n3 FOLLOW PLAN", "-ERR syntax error\r\n");
+    fake_free(fake);
+}
+
+TEST(members_are_given_up_only_by_who_says_so)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    expect(fake, "RF.RECOVER", "$12\r\nlost: n2 n3\n\r\n");
+    expect(fake, "RF.RECOVER yes", "-ERR syntax error\r\n");
+    ck_assert_uint_eq(fake->accepted, 0);
+    expect(fake, "RF.RECOVER i-accept-data-loss", "$12\r\nlost: n2 n3\n\r\n");
+    ck_assert_uint_eq(fake->accepted, 1);
+    fake->change.problem = "no member is lost";
+    expect(fake, "RF.RECOVER", "-ERR no member is lost\r\n");
+    fake_free(fake);
+}
+
+TEST(who_has_left_is_not_shown)
+{
+    struct fake *fake = fake_ready(FACE_CLUSTER);
+
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
+    fake->members[1].standing = STANDING_GONE;
+    fake->members[2].standing = STANDING_LEAVING;
+    fake->view.present_count = 2;
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS JSON"), "\"n2\""));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "n3               leaving"));
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER NODES"), fake->members[1].id));
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "INFO ringfort"), "name=n2,"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "members:2, 2 live\n"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO ringfort"), "members_live:2\r\n"));
+    ck_assert_ptr_nonnull(
+        strstr(fake_ask(fake, 1, "INFO ringfort"), "member2:name=n3,state=leaving,"));
+    ck_assert_int_eq(strncmp(fake_ask(fake, 1, "CLUSTER SHARDS"), "*2\r\n", 4), 0);
+    struct buf page;
+    buf_init(&page, SIZE_MAX);
+    ck_assert_uint_eq(clients_page(fake->clients, fake->now, BYTES_LITERAL("/metrics"), &page),
+                      200);
+    buf_put_u8(&page, '\0');
+    ck_assert_ptr_null(strstr((const char *)page.data, "member=\"n2\""));
+    ck_assert_ptr_nonnull(strstr((const char *)page.data, "_live{member=\"n3\"}"));
+    buf_release(&page);
+    fake_free(fake);
+}
+
+TEST(a_cluster_client_of_who_has_left_is_sent_on)
+{
+    struct fake *fake = fake_ready(FACE_CLUSTER);
+
+    expect(fake, "CLUSTER KEYSLOT foo", ":12182\r\n");
+    fake->members[0].standing = STANDING_GONE;
+    fake->members[1].live = false;
+    expect(fake, "GET foo", "-MOVED 12182 127.0.0.1:7103\r\n");
+    expect(fake, "PING", "+PONG\r\n");
+    fake->members[2].cluster_port = 0; /* There is nobody to go to. */
+    clients_drain(fake->clients, fake->now, true);
+    expect(fake, "GET foo", ""); /* The connection ends with the process. */
+    fake_free(fake);
+}
+
+TEST(a_member_with_a_name_is_shown_with_it)
+{
+    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct view_member *named = &fake->members[1];
+
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SHARDS"), "hostname"));
+    snprintf(named->cluster_host, sizeof(named->cluster_host), "n2.example");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLUSTER SHARDS"),
+                                 "$2\r\nip\r\n$9\r\n127.0.0.1\r\n"
+                                 "$8\r\nendpoint\r\n$10\r\nn2.example\r\n"
+                                 "$8\r\nhostname\r\n$10\r\nn2.example\r\n$4\r\nrole"));
+    const char *slots = fake_ask(fake, 1, "CLUSTER SLOTS");
+    ck_assert_ptr_nonnull(strstr(slots, "$10\r\nn2.example\r\n:7102\r\n"));
+    ck_assert_ptr_nonnull(strstr(slots, "\r\n*2\r\n$2\r\nip\r\n$9\r\n127.0.0.1\r\n"));
+    const char *nodes = fake_ask(fake, 1, "CLUSTER NODES");
+    ck_assert_ptr_nonnull(strstr(nodes, " 127.0.0.1:7102@8002,n2.example master"));
+    ck_assert_ptr_nonnull(strstr(nodes, " 127.0.0.1:7103@8003 master"));
+    snprintf(named->cluster_ip, sizeof(named->cluster_ip), "n2.example"); /* Nobody knows it. */
+    nodes = fake_ask(fake, 1, "CLUSTER NODES");
+    ck_assert_ptr_nonnull(strstr(nodes, " n2.example:7102@8002,n2.example master"));
+    ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SLOTS"), "ip"));
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(who_follows_a_change_asks_for_nothing, members_are_given_up_only_by_who_says_so,
+          what_is_under_way_is_paused_resumed_and_cancelled, members_are_given_weights_by_name,
+          another_n_brings_majorities_unless_they_are_given, a_plan_changes_nothing,
+          a_change_is_asked_for_until_it_is_agreed_and_done, who_joins_is_told_the_configuration,
+          who_has_left_is_not_shown, a_cluster_client_of_who_has_left_is_sent_on,
+          a_member_with_a_name_is_shown_with_it)

@@ -1,0 +1,46 @@
+/* What RF.REPAIR and RF.SCRUB take for a range of slots, whatever this node owns of them, and what
+ * RF.VERIFY says of it. */
+#include "node/command/dispatch.h"
+#include "tests/lib/clients_fake.h"
+#include "tests/lib/unit.h"
+
+TEST(both_count_in_partitions_of_the_ring_not_of_this_node)
+{
+    struct fake *fake = fake_new(1);
+
+    fake_start(fake);
+    fake_open(fake, 1, FACE_PLAIN);
+    fake->view.partitions_count = 48; /* Of 64, as with four nodes. */
+    ck_assert_str_eq(fake_ask(fake, 1, "RF.REPAIR 0 16383"), ":32\r\n");
+    ck_assert_str_eq(fake_ask(fake, 1, "RF.REPAIR 0 511"), ":1\r\n");
+    ck_assert_str_eq(fake_ask(fake, 1, "RF.SCRUB 0 16383"), ":64\r\n");
+    ck_assert_str_eq(fake_ask(fake, 1, "RF.SCRUB 512"), ":1\r\n");
+    fake_free(fake);
+}
+
+static void check_state(struct fake *fake, struct verify_result verified, const char *state)
+{
+    fake->verified = verified;
+    const char *reply = fake_ask(fake, 1, "RF.VERIFY");
+    const char *told = strstr(reply, state);
+    ck_assert_msg(told != NULL && strncmp(told + strlen(state), "\r\n", 2) == 0, "%s", reply);
+}
+
+TEST(copies_are_identical_as_far_as_this_node_owns_any)
+{
+    struct fake *fake = fake_new(1);
+
+    fake_start(fake);
+    fake_open(fake, 1, FACE_PLAIN);
+    check_state(fake, (struct verify_result){.identical = 16384}, "$9\r\nidentical");
+    check_state(fake, (struct verify_result){.identical = 9, .elsewhere = 7},
+                "$14\r\nidentical-here");
+    check_state(fake, (struct verify_result){.elsewhere = 7}, "$7\r\nunknown");
+    check_state(fake, (struct verify_result){.identical = 9, .unknown = 1}, "$7\r\nunknown");
+    check_state(fake, (struct verify_result){.identical = 9, .unknown = 1, .differing = 1},
+                "$9\r\ndiffering");
+    fake_free(fake);
+}
+
+UNIT_MAIN(both_count_in_partitions_of_the_ring_not_of_this_node,
+          copies_are_identical_as_far_as_this_node_owns_any)

@@ -1,0 +1,463 @@
+/* The table of commands, SET, and the words for every outcome. */
+#include "node/command/dispatch.h"
+#include "node/resp/causal_token.h"
+#include "tests/lib/clients_fake.h"
+#include "tests/lib/unit.h"
+
+/* ---- The table ---- */
+
+TEST(each_group_of_the_table_is_sorted_and_whole)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        const struct command *command = COMMANDS + i;
+        bool parent = (command->traits & (COMMAND_CONTAINER | COMMAND_WITH)) != 0;
+        bool same_group = i > 0 && strcmp(COMMANDS[i - 1].group, command->group) == 0;
+        ck_assert(!same_group || strcmp(COMMANDS[i - 1].name, command->name) < 0);
+        ck_assert(command->arity != 0);
+        ck_assert(command->run != NULL || parent);
+        ck_assert((command->first == 0) == (command->step == 0));
+        ck_assert((command->first == 0) == (command->key_flags == NULL));
+        ck_assert(command->summary[0] != '\0');
+        ck_assert(command->since[0] != '\0');
+        ck_assert(command->group[0] != '\0');
+        ck_assert_ptr_eq(command_find_full(fake->clients, bytes_of(command->name)), command);
+        ck_assert_uint_eq(command_number(command), i);
+        if (strchr(command->name, '|') != NULL) {
+            size_t size = strcspn(command->name, "|");
+            const struct command *container = command_find_full(
+                fake->clients, (struct bytes){(const uint8_t *)command->name, size});
+            ck_assert((container->traits & COMMAND_CONTAINER) != 0);
+        }
+    }
+    fake_free(fake);
+}
+END_TEST
+
+/* Every command is answered whatever few words follow it: no handler may fall over. */
+TEST(every_command_with_any_few_words_is_answered)
+{
+    static const char *const WORDS[] = {"a", "1", "", "SET", "EX", "CONTEXT", "R", "COUNT", "*"};
+    struct prng prng;
+    prng_init(&prng, 5);
+    for (unsigned round = 0; round < 4000; round++) {
+        const struct command *command = COMMANDS + prng_below(&prng, COMMANDS_COUNT);
+        struct fake *fake = fake_new(round);
+        struct buf in;
+        fake_start(fake);
+        fake_open(fake, 1, prng_chance(&prng, 2) ? FACE_PLAIN : FACE_CLUSTER);
+        fake->later = prng_chance(&prng, 2);
+        fake->view.serving = !prng_chance(&prng, 8);
+        fake->now.ns += 5000000000; /* A start holds commands up. */
+        fake->outcome = prng_chance(&prng, 3) ? (enum outcome)prng_below(&prng, 6) : OUTCOME_DONE;
+        buf_init(&in, 4096);
+        const char *bar = strchr(command->name, '|');
+        if (bar != NULL) {
+            buf_printf(&in, "%.*s %s", (int)(bar - command->name), command->name, bar + 1);
+        } else {
+            buf_printf(&in, "%s", command->name);
+        }
+        for (uint64_t i = prng_below(&prng, 6); i > 0; i--) {
+            buf_printf(&in, " \"%s\"", WORDS[prng_below(&prng, ARRAY_COUNT(WORDS))]);
+        }
+        buf_printf(&in, "\r\n");
+        fake_send_bytes(fake, 1, buf_bytes(&in));
+        fake_answer_all(fake);
+        ck_assert(clients_idle(fake->clients));
+        ck_assert_msg(fake->of[1].out.size > 0 || fake->of[1].closed, "%.*s", (int)in.size,
+                      in.data);
+        buf_release(&in);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(a_command_of_redis_that_is_missing_says_why)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    expect(fake, "LPUSH k v",
+           "-ERR unknown command 'LPUSH': lists are not in Ringfort " RINGFORT_VERSION
+           " yet, see PROTOCOL.md\r\n");
+    expect(fake, "function dump",
+           "-ERR unknown subcommand 'dump': scripts are not in Ringfort " RINGFORT_VERSION
+           " yet, see PROTOCOL.md\r\n");
+    expect(fake, "setnx k v",
+           "-ERR unknown command 'setnx': it needs one winner among concurrent writers, which is "
+           "not in Ringfort " RINGFORT_VERSION " yet, see PROTOCOL.md\r\n");
+    for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
+        const char *name = REDIS_COMMANDS[i];
+        ck_assert(i == 0 || strcmp(REDIS_COMMANDS[i - 1], name) < 0);
+        char line[64], container[64];
+        size_t size = strcspn(name, "|");
+        snprintf(container, sizeof(container), "%.*s", (int)size, name);
+        snprintf(line, sizeof(line), "%s %s", container, name[size] == '|' ? name + size + 1 : "");
+        struct bytes sub = bytes_of(name[size] == '|' ? name + size + 1 : "");
+        if (command_find(fake->clients, bytes_of(container), sub) == NULL) {
+            const char *reply = fake_ask(fake, 1, line);
+            ck_assert_msg(strstr(reply, "': it is not in") == NULL, "no reason: %s", reply);
+        }
+    }
+    fake_free(fake);
+}
+END_TEST
+
+/* ---- SET ---- */
+
+/* What a sequence of options means, by Redis's rules, written another way. */
+struct meaning {
+    bool syntax_error, nx, xx, get, keep;
+    const char *unit;
+};
+
+static struct meaning meaning_of(const char *const *options, unsigned count)
+{
+    struct meaning m = {.unit = NULL};
+    unsigned units = 0;
+    bool ex = false, px = false;
+    for (unsigned i = 0; i < count; i++) {
+        m.nx |= strcmp(options[i], "NX") == 0;
+        m.xx |= strcmp(options[i], "XX") == 0;
+        m.get |= strcmp(options[i], "GET") == 0;
+        m.keep |= strcmp(options[i], "KEEPTTL") == 0;
+        ex |= strncmp(options[i], "EX ", 3) == 0;
+        px |= strncmp(options[i], "PX ", 3) == 0;
+    }
+    units = (unsigned)ex + px + m.keep;
+    m.syntax_error = (m.nx && m.xx) || units > 1;
+    m.unit = ex ? "EX" : px ? "PX" : NULL;
+    return m;
+}
+
+TEST(set_takes_its_options_in_any_order)
+{
+    static const char *const OPTIONS[] = {"NX", "XX", "GET", "KEEPTTL", "EX 100", "PX 5000"};
+    for (unsigned code = 0; code < 7 * 7 * 7 * 7; code++) {
+        const char *options[4];
+        unsigned count = 0;
+        char line[128] = "SET k new";
+        for (unsigned i = 0, left = code; i < 4; i++, left /= 7) {
+            if (left % 7 < 6) {
+                options[count++] = OPTIONS[left % 7];
+                strcat(line, " ");
+                strcat(line, OPTIONS[left % 7]);
+            }
+        }
+        struct meaning m = meaning_of(options, count);
+        struct fake *fake = fake_ready(FACE_PLAIN);
+        expect(fake, "SET k old EX 7", "+OK\r\n");
+        unsigned started = fake->started;
+        const char *reply = fake_ask(fake, 1, line);
+        if (m.syntax_error) {
+            ck_assert_msg(strcmp(reply, "-ERR syntax error\r\n") == 0, "%s: %s", line, reply);
+        } else if (m.nx || m.xx) {
+            char words[256];
+            snprintf(
+                words, sizeof(words),
+                "-ERR SET %s needs one winner among concurrent writers, which Ringfort %s does "
+                "not offer; nothing was written\r\n",
+                m.nx ? "NX" : "XX", RINGFORT_VERSION);
+            ck_assert_str_eq(reply, words);
+        } else {
+            ck_assert_str_eq(reply, m.get ? "$3\r\nold\r\n" : "+OK\r\n");
+        }
+        bool written = !m.syntax_error && !m.nx && !m.xx;
+        ck_assert_uint_eq(fake->started, started + written);
+        const char *ttl = !written || m.keep          ? ":7\r\n"
+                          : m.unit == NULL            ? ":-1\r\n"
+                          : strcmp(m.unit, "EX") == 0 ? ":100\r\n"
+                                                      : ":5\r\n";
+        expect(fake, "TTL k", ttl);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(expiry_is_absolute_and_rounds_as_redis_does)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    expect(fake, "SET k v PX 1499", "+OK\r\n");
+    ck_assert_int_eq(fake->last.expiry_ms, fake->now.wall_ms + 1499);
+    expect(fake, "TTL k", ":1\r\n");
+    expect(fake, "PTTL k", ":1499\r\n");
+    expect(fake, "SET k v PX 1500", "+OK\r\n");
+    expect(fake, "TTL k", ":2\r\n");
+    expect(fake, "SET k v EXAT 2000000000", "+OK\r\n");
+    ck_assert_int_eq(fake->last.expiry_ms, 2000000000000);
+    expect(fake, "SET k v PXAT 2000000000001", "+OK\r\n");
+    ck_assert_int_eq(fake->last.expiry_ms, 2000000000001);
+    expect(fake, "PSETEX k 20 v", "+OK\r\n");
+    fake->now.wall_ms += 20;
+    expect(fake, "GET k", "$-1\r\n");
+    expect(fake, "TTL k", ":-2\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+/* ---- Outcomes ---- */
+
+TEST(outcomes_have_words_and_reads_are_never_uncertain)
+{
+    static const struct {
+        enum outcome outcome;
+        const char *line, *reply;
+    } CASES[] = {
+        {OUTCOME_NO_QUORUM, "SET hello v",
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms; "
+         "nothing was applied\r\n"},
+        {OUTCOME_NO_QUORUM, "GET hello",
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
+        {OUTCOME_UNCERTAIN, "SET hello v",
+         "-UNCERTAIN slot 866 needs 2 of its nodes, 1 acknowledged in 1000 ms; the write may "
+         "still take effect\r\n"},
+        {OUTCOME_UNCERTAIN, "DEL hello",
+         "-UNCERTAIN slot 866 needs 2 of its nodes, 1 acknowledged in 1000 ms; the write may "
+         "still take effect\r\n"},
+        {OUTCOME_UNCERTAIN, "RF.SET hello v",
+         "-UNCERTAIN slot 866 needs 2 of its nodes, 1 acknowledged in 1000 ms; the write may "
+         "still take effect\r\n"},
+        {OUTCOME_UNCERTAIN, "GET hello",
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
+        {OUTCOME_BUSY, "SET hello v",
+         "-BUSY too many operations in flight; nothing was applied\r\n"},
+        {OUTCOME_UNREADABLE, "GET hello",
+         "-TRYAGAIN unreadable: slot 866 needs 2 of its nodes, 1 can read its copy\r\n"},
+        {OUTCOME_UNCERTAIN, "MGET hello other",
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
+    };
+    for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(FACE_PLAIN);
+        fake->outcome = CASES[i].outcome;
+        fake->outcome_key = "hello";
+        expect(fake, CASES[i].line, CASES[i].reply);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(who_is_there_but_slow_is_not_called_missing)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    fake->outcome = OUTCOME_UNCERTAIN;
+    fake->got = fake->needed;
+    expect(fake, "GET hello",
+           "-TRYAGAIN slot 866: enough of its nodes are there, but they or this one have too much "
+           "to do: not done in 1000 ms\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(mset_tells_which_keys_were_written)
+{
+    static const struct {
+        enum outcome outcome;
+        const char *key, *line, *reply;
+    } CASES[] = {
+        {OUTCOME_DONE, NULL, "MSET a 1 b 2 c 3", "+OK\r\n"},
+        {OUTCOME_UNCERTAIN, "b", "MSET a 1 b 2 c 3",
+         "-UNCERTAIN MSET: done 2 of 3, unknown: b\r\n"},
+        {OUTCOME_NO_QUORUM, "b", "MSET a 1 b 2 c 3",
+         "-UNCERTAIN MSET: done 2 of 3, not written: b\r\n"},
+        {OUTCOME_UNCERTAIN, NULL, "MSET a 1 b 2", "-UNCERTAIN MSET: done 0 of 2, unknown: a b\r\n"},
+        {OUTCOME_NO_QUORUM, NULL, "MSET hello 1 hello 2",
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms; "
+         "nothing was applied\r\n"},
+        {OUTCOME_UNCERTAIN, "b", "DEL a b c", "-UNCERTAIN DEL: done 2 of 3, unknown: b\r\n"},
+    };
+    for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(FACE_PLAIN);
+        fake->outcome = CASES[i].outcome;
+        fake->outcome_key = CASES[i].key;
+        expect(fake, CASES[i].line, CASES[i].reply);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(mset_begins_again_only_while_nothing_is_written)
+{
+    static const struct {
+        unsigned stale, started;
+        const char *reply;
+    } CASES[] = {
+        {2, 4, "+OK\r\n"},
+        {1, 2, "-UNCERTAIN MSET: done 1 of 2, not written: a\r\n"},
+        {3, 4, "-UNCERTAIN MSET: done 1 of 2, not written: a\r\n"},
+        {100, 8, "-TRYAGAIN no quorum: "},
+    };
+    for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(FACE_PLAIN);
+        fake->stale = CASES[i].stale;
+        expect_prefix(fake, "MSET a 1 b 2", CASES[i].reply);
+        ck_assert_uint_eq(fake->started, CASES[i].started);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(a_write_of_many_keys_does_not_wait_for_silent_owners_key_by_key)
+{
+    static const struct {
+        const char *key, *reply;
+    } CASES[] = {{NULL, "-TRYAGAIN no quorum: "}, {"key7", "-UNCERTAIN DEL: done 999 of 1000, "}};
+    for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct buf in;
+        buf_init(&in, 1 << 20);
+        buf_printf(&in, "DEL");
+        for (unsigned key = 0; key < 1000; key++) {
+            buf_printf(&in, " key%u", key);
+        }
+        buf_put_u8(&in, 0);
+        fake->outcome = OUTCOME_NO_QUORUM;
+        fake->outcome_key = CASES[i].key;
+        expect_prefix(fake, (const char *)in.data, CASES[i].reply);
+        ck_assert_uint_eq(fake->started, CASES[i].key == NULL ? 320 : 1000);
+        buf_release(&in);
+        fake_free(fake);
+    }
+}
+END_TEST
+
+TEST(duplicate_keys_count_as_in_redis)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    expect(fake, "MSET a 1 b 2 a 3", "+OK\r\n");
+    ck_assert_uint_eq(fake->started, 2);
+    expect(fake, "MGET a b a", "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$1\r\n3\r\n");
+    expect(fake, "EXISTS a a nosuch", ":2\r\n");
+    expect(fake, "DEL a a b", ":2\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+/* How many operations wait on keys that begin so; and the last of them. */
+static unsigned pending_of(const struct fake *fake, const char *prefix, unsigned *last)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < fake->pending_count; i++) {
+        struct key_parts parts;
+        ck_assert(key_decode(fake->pending[i].op.key, &parts) == OK);
+        if (memcmp(parts.user.data, prefix, MIN(parts.user.size, strlen(prefix))) == 0) {
+            *last = i;
+            count++;
+        }
+    }
+    return count;
+}
+
+TEST(many_keys_are_asked_for_a_bounded_number_at_a_time)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    fake_open(fake, 2, FACE_PLAIN);
+    for (unsigned i = 0; i < 40; i++) { /* Its values are known to be short by now. */
+        ck_assert_str_eq(fake_ask(fake, 2, "GET a\r\n"), "$-1\r\n");
+    }
+    struct buf in;
+    buf_init(&in, 1 << 20);
+    buf_printf(&in, "EXISTS");
+    for (unsigned i = 0; i < 1000; i++) {
+        buf_printf(&in, " key%u", i);
+    }
+    buf_printf(&in, "\r\n");
+    fake->later = true;
+    fake_send_bytes(fake, 1, buf_bytes(&in));
+    ck_assert_uint_eq(fake->pending_count, 96); /* Of 128: there is room for others, */
+    buf_clear(&in);
+    for (unsigned i = 0; i < 80; i++) {
+        buf_printf(&in, "GET other%u\r\n", i);
+    }
+    fake_send_bytes(fake, 2, buf_bytes(&in));
+    unsigned last = 0;
+    ck_assert_uint_eq(pending_of(fake, "other", &last), 32);
+    while (pending_of(fake, "other", &last) < 60) { /* who take its places while they wait. */
+        unsigned keys = pending_of(fake, "key", &last);
+        fake_answer(fake, last);
+        ck_assert_uint_eq(pending_of(fake, "key", &last), keys - 1);
+    }
+    fake_answer_all(fake);
+    ck_assert_str_eq(fake_read(fake, 1), ":0\r\n");
+    buf_release(&in);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_reply_of_mget_is_bounded)
+{
+    struct fake *fake = fake_new(1);
+    fake->options.client_output_max_bytes = 100;
+    fake_start(fake);
+    fake_open(fake, 1, FACE_PLAIN);
+    expect(fake, "SET a aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
+           "+OK\r\n");
+    expect_prefix(fake, "MGET a b", "*2\r\n$64\r\n");
+    expect(fake, "MGET a a",
+           "-ERR the reply is larger than client-output-max-bytes; "
+           "ask for fewer keys at a time\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(replies_of_mget_are_bounded_together)
+{
+    enum { VALUE_SIZE = 200000 };
+    struct fake *fake = fake_new(1);
+    struct buf in;
+    fake->options.clients_max_bytes = 5 * VALUE_SIZE;
+    fake_start(fake);
+    fake_open(fake, 1, FACE_PLAIN);
+    buf_init(&in, 1 << 20);
+    buf_printf(&in, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n%0*d\r\n", VALUE_SIZE, VALUE_SIZE, 7);
+    fake_send_bytes(fake, 1, buf_bytes(&in));
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n");
+    for (int round = 0; round < 3; round++) { /* What one has kept is free for the next. */
+        expect_prefix(fake, "MGET a a", "*2\r\n$200000\r\n");
+        expect(fake, "MGET a a a",
+               "-ERR the reply is larger than half of maxmemory-clients; "
+               "ask for fewer keys at a time\r\n");
+    }
+    fake_open(fake, 2, FACE_PLAIN);
+    fake->later = true;
+    fake_send(fake, 1, "MGET a a\r\n");
+    fake_send(fake, 2, "MGET a a\r\n");
+    fake_answer(fake, 0);
+    fake_answer(fake, 1); /* Each has one, and there is no room for a third. */
+    fake_answer(fake, 0);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "-BUSY too many operations in flight; nothing was applied\r\n");
+    fake_answer(fake, 0);
+    ck_assert_int_eq(strncmp(fake_read(fake, 2), "*2\r\n$200000\r\n", 13), 0);
+    buf_release(&in);
+    fake_free(fake);
+}
+END_TEST
+
+/* It went in pieces, and says nothing of the memory that the next ones take. */
+TEST(a_pipeline_is_as_deep_after_a_large_value_as_before)
+{
+    enum { VALUE_SIZE = 2 << 20 };
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct buf in;
+    buf_init(&in, 2 * VALUE_SIZE);
+    buf_printf(&in, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%0*d\r\n", VALUE_SIZE, VALUE_SIZE, 7);
+    fake_send_bytes(fake, 1, buf_bytes(&in));
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n");
+    fake->later = true;
+    fake_send(fake, 1, "SET a 1\r\nSET b 2\r\nSET c 3\r\nSET d 4\r\n");
+    ck_assert_uint_eq(fake->pending_count, 4);
+    fake_answer_all(fake);
+    buf_release(&in);
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(each_group_of_the_table_is_sorted_and_whole, every_command_with_any_few_words_is_answered,
+          a_command_of_redis_that_is_missing_says_why, set_takes_its_options_in_any_order,
+          expiry_is_absolute_and_rounds_as_redis_does,
+          outcomes_have_words_and_reads_are_never_uncertain,
+          who_is_there_but_slow_is_not_called_missing, mset_tells_which_keys_were_written,
+          mset_begins_again_only_while_nothing_is_written,
+          a_write_of_many_keys_does_not_wait_for_silent_owners_key_by_key,
+          duplicate_keys_count_as_in_redis, many_keys_are_asked_for_a_bounded_number_at_a_time,
+          a_reply_of_mget_is_bounded, replies_of_mget_are_bounded_together,
+          a_pipeline_is_as_deep_after_a_large_value_as_before)

@@ -1,0 +1,67 @@
+/* What RF.RING draws, and what it lists for tools. */
+#include "tests/lib/clients_fake.h"
+#include "tests/lib/unit.h"
+
+static unsigned count_of(const char *text, const char *word)
+{
+    unsigned count = 0;
+
+    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word)) {
+        count++;
+    }
+    return count;
+}
+
+TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    const char *text = fake_ask(fake, 1, "RF.RING");
+    ck_assert_ptr_nonnull(strstr(text, " a n1               self     ######"));
+    ck_assert_ptr_nonnull(strstr(text, " c n3               live     ######"));
+    ck_assert_ptr_null(strstr(text, "on their way"));
+    fake->agreed.members[1].standing = STANDING_GONE;
+    for (uint32_t p = 0; p < 64; p++) {
+        fake->agreed.partitions[p].new = (struct configured_set){.count = 2, .members = {2, 0}};
+    }
+    text = fake_ask(fake, 1, "RF.RING");
+    ck_assert_ptr_null(strstr(text, "n2"));
+    ck_assert_ptr_nonnull(strstr(text, "      b b b b b b b\n")); /* Outermost is n3. */
+    ck_assert_ptr_nonnull(strstr(text, "64       64\n"));
+    ck_assert_str_eq(fake_ask(fake, 1, "RF.RING PNG"), "-ERR syntax error\r\n");
+    fake_free(fake);
+}
+
+TEST(a_partition_that_moves_is_shown_where_it_is_served)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct configured_partition *moves = &fake->agreed.partitions[63];
+
+    moves->old = (struct configured_set){.count = 2, .members = {0, 1}};
+    moves->new = (struct configured_set){.count = 2, .members = {2, 1}};
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.RING"), "\n1 partitions are on their way"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.RING JSON"),
+                                 "{\"slots\":[16128,16383],\"owners\":[\"n1\",\"n2\"],"
+                                 "\"next\":[\"n3\",\"n2\"]}]}"));
+    ck_assert_uint_eq(count_of(fake_ask(fake, 1, "RF.RING JSON"), "\"slots\""), 64);
+    fake_free(fake);
+}
+
+TEST(an_svg_has_an_arc_for_each_run_of_partitions)
+{
+    struct fake *fake = fake_ready(FACE_PLAIN);
+
+    for (uint32_t p = 0; p < 64; p++) {
+        fake->agreed.partitions[p].new =
+            (struct configured_set){.count = 1, .members = {p % 8 == 0 ? 1 : 0}};
+    }
+    const char *text = fake_ask(fake, 1, "RF.RING SVG");
+    ck_assert_ptr_nonnull(strstr(text, "<svg xmlns="));
+    ck_assert_ptr_nonnull(strstr(text, "</svg>"));
+    ck_assert_uint_eq(count_of(text, " 0 0 1 "), 16);
+    fake_free(fake);
+}
+
+UNIT_MAIN(a_drawing_has_a_bar_for_each_member_that_is_there,
+          a_partition_that_moves_is_shown_where_it_is_served,
+          an_svg_has_an_arc_for_each_run_of_partitions)

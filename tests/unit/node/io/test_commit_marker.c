@@ -1,0 +1,134 @@
+/* tests/unit/node/io/test_commit_marker.c - the file `anchor`: what a torn or lost write leaves of
+ * it. */
+#include "node/io/commit_marker.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/lib/unit.h"
+
+static char directory[64];
+static struct anchor_file file;
+static struct anchor found;
+static bool is_found;
+
+static void begin(void)
+{
+    memcpy(directory, "/tmp/ringfort-anchor-XXXXXX", 28);
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+}
+
+static void end(void)
+{
+    char path[128];
+
+    anchor_close(&file);
+    (void)snprintf(path, sizeof(path), "%s/anchor", directory);
+    ck_assert_int_eq(unlink(path), 0);
+    ck_assert_int_eq(rmdir(directory), 0);
+}
+
+static void reopen(void)
+{
+    anchor_close(&file);
+    ck_assert_int_eq(anchor_open(&file, directory, &found, &is_found), 0);
+}
+
+static void write_commit(uint64_t commit, bool sync)
+{
+    const struct anchor anchor = {.name = "n1", .epoch = 2, .commit = commit, .hash = ~commit};
+
+    ck_assert_int_eq(anchor_write(&file, &anchor), 0);
+    if (sync) {
+        ck_assert_int_eq(anchor_sync(&file, commit), 0);
+    }
+}
+
+static void spoil(unsigned slot)
+{
+    uint8_t byte;
+    off_t at = (off_t)slot * ANCHOR_SLOT_SIZE + 50;
+
+    ck_assert_int_eq(pread(file.fd, &byte, 1, at), 1);
+    byte ^= 4;
+    ck_assert_int_eq(pwrite(file.fd, &byte, 1, at), 1);
+}
+
+TEST(the_last_write_is_found_again)
+{
+    begin();
+    reopen();
+    ck_assert(!is_found);
+    ck_assert(file.is_new);
+    for (uint64_t commit = 1; commit <= 9; commit++) {
+        write_commit(commit, commit % 3 == 0);
+        reopen();
+        ck_assert(is_found);
+        ck_assert(file.is_new); /* Whoever made it may have been killed before it was synced. */
+        ck_assert_uint_eq(found.commit, commit);
+        ck_assert_uint_eq(found.hash, ~commit);
+        ck_assert_uint_eq(found.epoch, 2);
+        ck_assert_str_eq(found.name, "n1");
+    }
+    end();
+}
+
+TEST(what_was_synced_is_never_written_over)
+{
+    begin();
+    reopen();
+    write_commit(1, true);
+    unsigned synced = 1 - file.slot;
+    for (uint64_t commit = 2; commit < 20; commit++) {
+        write_commit(commit, false);
+        ck_assert_uint_eq(file.slot, 1 - synced);
+    }
+    spoil(1 - synced); /* The power fails in the middle of the last one. */
+    reopen();
+    ck_assert(is_found);
+    ck_assert_uint_eq(found.commit, 1);
+    end();
+}
+
+TEST(two_broken_slots_are_no_anchor)
+{
+    begin();
+    reopen();
+    write_commit(1, true);
+    write_commit(2, true);
+    spoil(0);
+    spoil(1);
+    reopen();
+    ck_assert(!is_found);
+    write_commit(3, true);
+    reopen();
+    ck_assert(is_found);
+    ck_assert_uint_eq(found.commit, 3);
+    end();
+}
+
+TEST(every_field_and_every_byte_counts)
+{
+    struct anchor anchor = {.formed = true, .epoch = 7, .boot = 8, .commit = 9, .hash = 10}, out;
+    uint8_t slot[ANCHOR_SLOT_SIZE];
+    uint64_t serial = 0;
+
+    memset(anchor.name, 'x', sizeof(anchor.name) - 1);
+    memset(anchor.node_id, 1, 16);
+    memset(anchor.cluster_id, 2, 16);
+    memset(anchor.machine, 3, 16);
+    anchor_encode(&anchor, 11, slot);
+    ck_assert_int_eq(anchor_decode(slot, &out, &serial), OK);
+    ck_assert_uint_eq(serial, 11);
+    ck_assert_int_eq(memcmp(&out, &anchor, sizeof(out)), 0);
+    for (size_t i = 0; i < sizeof(slot); i++) {
+        slot[i] ^= 1;
+        ck_assert_int_ne(anchor_decode(slot, &out, &serial), OK);
+        slot[i] ^= 1;
+    }
+}
+
+UNIT_MAIN(the_last_write_is_found_again, what_was_synced_is_never_written_over,
+          two_broken_slots_are_no_anchor, every_field_and_every_byte_counts)

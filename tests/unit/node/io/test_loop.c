@@ -1,0 +1,530 @@
+/* tests/unit/node/io/test_loop.c - streams over a socket pair: one write per turn, bounded queues,
+ * endings that lose nothing. */
+#include "node/io/loop.h"
+
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tests/lib/unit.h"
+
+enum { OUT_MAX = 8 * 1024 * 1024 };
+
+static struct loop loop;
+static struct stream stream;
+static int other; /* The other end. */
+static struct buf received;
+static unsigned turns, broken, drained, released, stop_after_turns, stepped, sliced;
+static const struct stream *drained_first;
+static bool steps_when_drained, steps_are_slow;
+static uint64_t stamped_ns; /* The time of the last event. */
+static uint64_t flushed;    /* Writes up to the end of the last loop_flush. */
+static void (*at_turn)(unsigned turn);
+
+static void on_bytes(struct stream *from, struct bytes bytes)
+{
+    struct event event = {.type = EVENT_PEER_BYTES};
+    (void)from;
+    buf_put_bytes(&received, bytes);
+    if (steps_are_slow) {
+        loop_event(&loop, &event);
+    }
+}
+
+static void on_broken(struct stream *from, const char *reason)
+{
+    ck_assert_str_eq(reason, "closed");
+    broken++;
+    stream_close(from);
+}
+
+static void on_drained(struct stream *from)
+{
+    struct event event = {.type = EVENT_PEER_BLOCKED, .id = 7};
+    drained_first = drained == 0 ? from : drained_first;
+    drained++;
+    if (steps_when_drained) {
+        loop_event(&loop, &event);
+    }
+}
+
+static void on_released(struct stream *from)
+{
+    (void)from;
+    released++;
+    loop_stop(&loop);
+}
+
+static const struct stream_owner OWNER = {on_bytes, on_broken, NULL, on_drained, on_released};
+static const struct stream_owner *its_owner = &OWNER;
+
+static void on_event(void *context, struct event *event)
+{
+    (void)context;
+    loop_stamp(&loop, event);
+    stamped_ns = event->now_ns;
+    while (steps_are_slow && uv_hrtime() - event->now_ns < LOOP_SLICE_MS * 1000000ULL) {
+    }
+    stepped++;
+}
+
+/* While the callback of the first byte still runs, the second one comes. */
+static void on_slice(void *context)
+{
+    (void)context;
+    if (!steps_are_slow) {
+        return;
+    }
+    ck_assert_uint_eq(turns, 1);
+    ck_assert_uint_eq(received.size, 1);
+    ck_assert_int_eq(send(other, "2", 1, 0), 1);
+    stream_look(&stream);
+    sliced++;
+}
+
+static void on_turn(void *context)
+{
+    (void)context;
+    ck_assert_uint_eq(loop.syscalls_write, flushed); /* What is sent leaves at a turn's end only. */
+    at_turn(++turns);
+    loop_flush(&loop);
+    flushed = loop.syscalls_write;
+    if (turns == stop_after_turns) {
+        loop_stop(&loop);
+    }
+}
+
+/* Call `turn` in every turn; until the stream is released or so many turns are over. */
+static void run(void (*turn)(unsigned turn), unsigned turns_max)
+{
+    int ends[2];
+    at_turn = turn;
+    stop_after_turns = turns_max;
+    turns = broken = drained = released = stepped = sliced = 0;
+    flushed = 0;
+    buf_init(&received, OUT_MAX);
+    loop_init(&loop, (struct loop_owner){NULL, on_event, on_turn, on_slice});
+    stream_init(&stream, &loop, its_owner, OUT_MAX);
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+    ck_assert_int_eq(uv_tcp_open(&stream.tcp, ends[0]), 0);
+    other = ends[1];
+    stream_start(&stream);
+    loop_run(&loop);
+    stream_close(&stream);
+    loop_release(&loop);
+    ck_assert_uint_eq(released, 1);
+    buf_release(&received);
+    (void)close(other);
+}
+
+/* What has arrived at the other end, up to `size` bytes; -1 when nothing is there. */
+static ssize_t take(char *out, size_t size)
+{
+    return recv(other, out, size, MSG_DONTWAIT);
+}
+
+static void send_many(unsigned turn)
+{
+    if (turn == 1) {
+        for (int i = 0; i < 1000; i++) {
+            ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("0123456789")), OK);
+        }
+        ck_assert_uint_eq(stream_pending(&stream), 10000);
+        loop_again(&loop);
+    } else {
+        char bytes[20000];
+        ck_assert_int_eq(take(bytes, sizeof(bytes)), 10000);
+        ck_assert_mem_eq(bytes + 9990, "0123456789", 10);
+    }
+}
+
+TEST(what_is_sent_in_one_turn_leaves_in_one_write)
+{
+    run(send_many, 2);
+    ck_assert_uint_eq(loop.syscalls_write, 1);
+    ck_assert_uint_eq(drained, 1);
+}
+
+static void drained_in_a_flush(unsigned turn)
+{
+    if (turn == 1) {
+        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("1")), OK);
+        loop_again(&loop);
+    } else {
+        const struct event *event = loop_event_next(&loop);
+        ck_assert_uint_eq(stepped, 0);
+        ck_assert_ptr_nonnull(event);
+        ck_assert_uint_eq(event->id, 7);
+    }
+}
+
+/* Else what its step sends could leave before the batch that it belongs to is written. */
+TEST(an_event_of_a_flush_waits_until_the_flush_is_over)
+{
+    steps_when_drained = true;
+    run(drained_in_a_flush, 2);
+    steps_when_drained = false;
+    ck_assert_uint_eq(drained, 1);
+}
+
+static void send_one_byte(unsigned turn)
+{
+    if (turn == 1) {
+        ck_assert_int_eq(send(other, "1", 1, 0), 1);
+    } else {
+        ck_assert_uint_eq(received.size, 2);
+        ck_assert_mem_eq(received.data, "12", 2);
+    }
+}
+
+/* Its own steps may be slow as well, and begin no other. */
+TEST(after_a_slow_step_a_slice_ends_before_the_next_callback)
+{
+    steps_are_slow = true;
+    run(send_one_byte, 2);
+    steps_are_slow = false;
+    ck_assert_uint_eq(stepped, 2);
+    ck_assert_uint_eq(sliced, 1);
+    ck_assert_uint_ge(loop.slice_ns_max, 2 * LOOP_SLICE_MS * 1000000ULL);
+}
+
+static void overflow(unsigned turn)
+{
+    static char block[OUT_MAX / 4];
+    (void)turn;
+    for (int i = 0; i < 4; i++) {
+        ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
+    }
+    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("x")), ERR_TOO_LARGE);
+    ck_assert_uint_eq(stream_pending(&stream), OUT_MAX);
+}
+
+TEST(nothing_is_sent_past_the_bound)
+{
+    run(overflow, 1);
+}
+
+/* Several megabytes do not fit into the socket: the rest leaves as the other end reads. */
+static size_t taken;
+
+static void send_large_then_read(unsigned turn)
+{
+    static char block[OUT_MAX / 2];
+    if (turn == 1) {
+        for (size_t i = 0; i < sizeof(block); i++) {
+            block[i] = (char)(i % 251);
+        }
+        ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
+        loop_again(&loop);
+        return;
+    }
+    if (turn == 2) {
+        ck_assert_uint_gt(stream_pending(&stream), 0);
+        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("end")), OK);
+    }
+    static char bytes[64 * 1024];
+    ssize_t size;
+    while ((size = take(bytes, sizeof(bytes))) > 0) {
+        size_t of_block = MIN((size_t)size, sizeof(block) - MIN(taken, sizeof(block)));
+        ck_assert_mem_eq(bytes, block + MIN(taken, sizeof(block)), of_block);
+        taken += (size_t)size;
+    }
+    if (taken == sizeof(block) + 3) {
+        ck_assert_uint_eq(stream_pending(&stream), 0);
+        loop_stop(&loop);
+    }
+    loop_again(&loop);
+}
+
+TEST(what_the_socket_does_not_take_leaves_later_and_in_order)
+{
+    taken = 0;
+    run(send_large_then_read, 1000000);
+    ck_assert_uint_eq(taken, OUT_MAX / 2 + 3);
+    ck_assert_uint_ge(drained, 1);
+}
+
+static struct share *shared;
+
+/* "a", what is shared, "b", the same again, "c". */
+static void send_shared(void)
+{
+    struct bytes all = buf_bytes(&shared->buf);
+
+    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("a")), OK);
+    ck_assert_int_eq(stream_share(&stream, shared, all), OK);
+    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("b")), OK);
+    ck_assert_int_eq(stream_share(&stream, shared, all), OK);
+    ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("c")), OK);
+    ck_assert_uint_eq(stream_pending(&stream), 2 * all.size + 3);
+    ck_assert_uint_eq(stream_weight(&stream), 2 * (all.size / shared->users) + 3);
+    ck_assert_int_eq(stream_share(&stream, shared, all), ERR_TOO_LARGE);
+}
+
+static void share_then_read(unsigned turn)
+{
+    static char bytes[64 * 1024];
+    ssize_t size;
+
+    if (turn == 1) {
+        send_shared();
+    }
+    while (turn > 1 && (size = take(bytes, sizeof(bytes))) > 0) {
+        buf_put(&received, bytes, (size_t)size);
+    }
+    if (received.size == 2 * shared->buf.size + 3) {
+        ck_assert_uint_eq(stream_pending(&stream), 0);
+        const uint8_t *at = received.data;
+        ck_assert_int_eq(*at, 'a');
+        ck_assert_mem_eq(at + 1, shared->buf.data, shared->buf.size);
+        ck_assert_int_eq(at[shared->buf.size + 1], 'b');
+        ck_assert_mem_eq(at + shared->buf.size + 2, shared->buf.data, shared->buf.size);
+        ck_assert_int_eq(at[received.size - 1], 'c');
+        loop_stop(&loop);
+    }
+    loop_again(&loop);
+}
+
+/* All but the first turn is missed: the stream is closed with much of it unsent. */
+static void share_in_vain(unsigned turn)
+{
+    if (turn == 1) {
+        send_shared();
+    }
+    loop_again(&loop);
+}
+
+TEST(what_is_shared_leaves_in_order_and_is_let_go)
+{
+    struct buf buf;
+
+    buf_init(&buf, OUT_MAX);
+    for (size_t i = 0; i < OUT_MAX / 5 * 2; i++) {
+        buf_put_u8(&buf, (uint8_t)(i % 251));
+    }
+    shared = share_of(&buf);
+    run(share_then_read, 1000000);
+    ck_assert_uint_eq(shared->users, 1);
+    run(share_in_vain, 2);
+    ck_assert_uint_eq(shared->users, 1);
+    share_drop(shared);
+}
+
+static void end_with_a_reply(unsigned turn)
+{
+    char bytes[16];
+    if (turn == 1) {
+        ck_assert_int_eq(send(other, "unread input", 12, 0), 12);
+        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("bye")), OK);
+        stream_end(&stream);
+        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("too late")), OK);
+    } else if (turn == 2) {
+        ck_assert_int_eq(take(bytes, sizeof(bytes)), 3);
+        ck_assert_mem_eq(bytes, "bye", 3);
+        ck_assert_int_eq(take(bytes, sizeof(bytes)), 0); /* The end, not a reset. */
+        ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
+    }
+}
+
+TEST(an_ending_stream_delivers_its_last_bytes_and_goes_when_the_other_side_does)
+{
+    run(end_with_a_reply, 1000);
+    ck_assert_uint_eq(broken, 0);
+    ck_assert_uint_eq(released, 1);
+    ck_assert_uint_le(turns, 10); /* Without waiting for STREAM_END_MS. */
+}
+
+static void end_in_silence(unsigned turn)
+{
+    if (turn == 1) {
+        stream_end(&stream);
+    }
+}
+
+TEST(an_ending_stream_does_not_wait_for_ever)
+{
+    uint64_t begin_ns = uv_hrtime();
+    run(end_in_silence, 1000);
+    uint64_t took_ms = (uv_hrtime() - begin_ns) / 1000000;
+    ck_assert_uint_ge(took_ms, STREAM_END_MS - 10);
+}
+
+static void other_closes(unsigned turn)
+{
+    if (turn == 1) {
+        ck_assert_int_eq(send(other, "last words", 10, 0), 10);
+        ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
+    } else if (broken == 1) {
+        ck_assert_mem_eq(received.data, "last words", 10);
+        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("into the void")), OK);
+    }
+}
+
+TEST(a_broken_stream_is_reported_once_after_its_last_bytes)
+{
+    run(other_closes, 1000);
+    ck_assert_uint_eq(broken, 1);
+}
+
+static unsigned ended;
+
+static void on_ended(struct stream *from)
+{
+    (void)from;
+    ended++;
+}
+
+static void on_answered(struct stream *from)
+{
+    char bytes[16];
+    ck_assert_int_eq(take(bytes, sizeof(bytes)), 9);
+    on_released(from);
+}
+
+static void answer_after_the_end(unsigned turn)
+{
+    if (turn == 1) {
+        ck_assert_int_eq(send(other, "last words", 10, 0), 10);
+        ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
+    } else if (ended == 1) {
+        ck_assert_mem_eq(received.data, "last words", 10);
+        stream_read(&stream, true); /* There is nothing to be read, and nobody is told again. */
+        ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("an answer")), OK);
+        stream_end(&stream);
+        ended++;
+    }
+}
+
+TEST(who_sends_nothing_more_is_still_answered)
+{
+    static const struct stream_owner answering = {on_bytes, on_broken, on_ended, on_drained,
+                                                  on_answered};
+    its_owner = &answering;
+    run(answer_after_the_end, 1000);
+    its_owner = &OWNER;
+    ck_assert_uint_eq(broken, 0);
+    ck_assert_uint_eq(ended, 2);
+    ck_assert_uint_eq(released, 1);
+    ck_assert_uint_le(turns, 10); /* Without waiting for STREAM_END_MS. */
+}
+
+static void pause_and_go_on(unsigned turn)
+{
+    if (turn == 1) {
+        stream_read(&stream, false);
+        ck_assert_int_eq(send(other, "a", 1, 0), 1);
+        loop_again(&loop);
+    } else if (turn == 2) {
+        loop_again(&loop);
+    } else if (turn == 3) {
+        ck_assert_uint_eq(received.size, 0);
+        stream_read(&stream, true);
+    } else {
+        ck_assert_uint_eq(received.size, 1);
+        loop_stop(&loop);
+    }
+}
+
+TEST(a_paused_stream_is_not_read)
+{
+    run(pause_and_go_on, 1000);
+}
+
+static void send_three_reads(unsigned turn)
+{
+    static char block[3 * LOOP_READ_SIZE];
+    if (turn == 1) {
+        ck_assert_int_eq(send(other, block, sizeof(block), 0), (ssize_t)sizeof(block));
+    } else {
+        ck_assert_uint_eq(received.size, (turn - 1) * LOOP_READ_SIZE);
+    }
+}
+
+/* All others come between. */
+TEST(who_sends_much_is_read_once_in_a_turn)
+{
+    run(send_three_reads, 4);
+}
+
+static void on_second_released(struct stream *from)
+{
+    (void)from;
+}
+
+static void send_large_and_small(unsigned turn)
+{
+    static const struct stream_owner owner = {on_bytes, on_broken, NULL, on_drained,
+                                              on_second_released};
+    static char block[2 * LOOP_SMALL_WRITE];
+    static struct stream second;
+    static int ends[2];
+    if (turn == 1) {
+        stream_init(&second, &loop, &owner, OUT_MAX);
+        ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
+        ck_assert_int_eq(uv_tcp_open(&second.tcp, ends[0]), 0);
+        ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
+        ck_assert_int_eq(stream_send(&second, BYTES_LITERAL("small")), OK);
+        loop_again(&loop);
+    } else {
+        ck_assert_uint_eq(drained, 2);
+        ck_assert_ptr_eq(drained_first, &second);
+        stream_close(&second);
+        (void)close(ends[1]);
+    }
+}
+
+TEST(what_is_small_leaves_first)
+{
+    run(send_large_and_small, 2);
+}
+
+static uint64_t stood_ns; /* When the process went on. */
+
+static void step_and_stand_still(struct stream *from, struct bytes bytes)
+{
+    struct event event = {.type = EVENT_PEER_BYTES};
+    (void)from;
+    (void)bytes;
+    loop_event(&loop, &event);
+    ck_assert_uint_ge(stamped_ns, stood_ns);
+    (void)usleep(150 * 1000); /* Anybody may send anything meanwhile. */
+    stood_ns = uv_hrtime();
+}
+
+static void send_to_two(unsigned turn)
+{
+    static const struct stream_owner owner = {step_and_stand_still, on_broken, NULL, on_drained,
+                                              on_second_released};
+    static struct stream two[2];
+    static int ends[2][2];
+    for (unsigned i = 0; i < 2 && turn == 1; i++) {
+        stream_init(&two[i], &loop, &owner, OUT_MAX);
+        ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends[i]), 0);
+        ck_assert_int_eq(uv_tcp_open(&two[i].tcp, ends[i][0]), 0);
+        stream_start(&two[i]);
+        ck_assert_int_eq(send(ends[i][1], "x", 1, 0), 1);
+    }
+    for (unsigned i = 0; i < 2 && turn == 2; i++) {
+        ck_assert_uint_eq(stepped, 2);
+        stream_close(&two[i]);
+        (void)close(ends[i][1]);
+    }
+}
+
+/* Else a PING that came while we were stopped is answered with who lived before. */
+TEST(what_is_read_after_a_standstill_has_a_new_time)
+{
+    run(send_to_two, 2);
+}
+
+UNIT_MAIN(what_is_sent_in_one_turn_leaves_in_one_write,
+          an_event_of_a_flush_waits_until_the_flush_is_over,
+          after_a_slow_step_a_slice_ends_before_the_next_callback, nothing_is_sent_past_the_bound,
+          what_the_socket_does_not_take_leaves_later_and_in_order,
+          what_is_shared_leaves_in_order_and_is_let_go,
+          an_ending_stream_delivers_its_last_bytes_and_goes_when_the_other_side_does,
+          an_ending_stream_does_not_wait_for_ever,
+          a_broken_stream_is_reported_once_after_its_last_bytes,
+          who_sends_nothing_more_is_still_answered, a_paused_stream_is_not_read,
+          who_sends_much_is_read_once_in_a_turn, what_is_small_leaves_first,
+          what_is_read_after_a_standstill_has_a_new_time)

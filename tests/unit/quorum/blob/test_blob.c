@@ -1,0 +1,323 @@
+/* tests/unit/quorum/blob/test_blob.c - how fast pieces of large values are handled, and how many
+ * are asked for.
+ */
+#include "quorum/blob.h"
+
+#include <string.h>
+
+#include "base/hash.h"
+#include "tests/lib/unit.h"
+
+enum { PIECE = 64 * 1024, MB = 1024 * 1024 };
+
+static const uint64_t MS = 1000000, SECOND = 1000000000;
+static struct quorum quorum;
+
+static void begin(void)
+{
+    quorum = (struct quorum){.now.ns = SECOND, .options.blob_bytes_per_second = (uint64_t)64 * MB};
+    blobs_init(&quorum);
+}
+
+/* Handle pieces for a second, each as early as it is allowed. Return the megabytes. */
+static uint64_t handled_mb(void)
+{
+    uint64_t end_ns = quorum.now.ns + SECOND, size = 0;
+
+    while (quorum.now.ns < end_ns) {
+        quorum.now.ns = blob_pace(&quorum, PIECE);
+        size += PIECE;
+    }
+    return size / MB;
+}
+
+TEST(pieces_are_handled_at_the_configured_rate)
+{
+    begin();
+    ck_assert_uint_eq(handled_mb(), 64);
+    quorum.now.ns += 60 * SECOND; /* Idle time earns no more than a short burst. */
+    ck_assert_uint_eq(handled_mb(), 64);
+}
+
+TEST(a_disk_that_is_behind_slows_pieces_down)
+{
+    begin();
+    quorum.blobs.owed = BLOB_OWED_MAX + 1;
+    ck_assert_uint_le(handled_mb(), 3);
+}
+
+/* -- Asking a member for the pieces of many values. */
+
+enum { VALUES = 12, PIECES = 8, SOURCE = 1 };
+
+/* The last question for each piece; none: 0. */
+static struct asked {
+    uint64_t request[VALUES][PIECES];
+    unsigned open;
+} asked;
+static struct blob_ref refs[VALUES];
+
+static void on_send(void *context, uint16_t member, const struct message *message)
+{
+    (void)context;
+    ck_assert_uint_eq(member, SOURCE);
+    ck_assert_int_eq(message->type, MESSAGE_BLOB_ASK);
+    asked.request[message->blob.data[13]][message->position] = message->request;
+    asked.open++;
+}
+
+/* What is noted of a large value. */
+static uint8_t noted_name[BLOB_NAME_SIZE], noted[64];
+static size_t noted_size;
+static unsigned deleted; /* Pieces. */
+
+static void on_put(void *context, int family, struct bytes key, const struct bytes *value)
+{
+    (void)context;
+    if (family == QUORUM_FAMILY_META && value != NULL) {
+        ck_assert_uint_eq(key.size, sizeof(noted_name));
+        ck_assert_uint_le(value->size, sizeof(noted));
+        memcpy(noted_name, key.data, key.size);
+        memcpy(noted, value->data, value->size);
+        noted_size = value->size;
+    }
+    deleted += family == QUORUM_FAMILY_BLOB && value == NULL;
+}
+
+static void on_put_piece(void *context, struct bytes key, struct bytes checksum, struct bytes piece)
+{
+    (void)context;
+    ck_assert_uint_eq(key.size, BLOB_PIECE_KEY_SIZE);
+    ck_assert_uint_eq(checksum.size + piece.size, 9); /* Of one byte. */
+}
+
+/* Whoever asks whether a value is durable. */
+static uint64_t keeping;
+
+static void on_read(void *context, uint64_t id, int family, struct bytes key)
+{
+    (void)context;
+    ck_assert_int_eq(family, QUORUM_FAMILY_BLOB);
+    if (key.size == BLOB_ID_SIZE) {
+        keeping = id;
+    }
+}
+
+static void begin_fetching(void)
+{
+    static struct member members[2] = {{.live = true}, {.live = true}};
+    static struct holders holders = {.members = {0, SOURCE}, .count = 2};
+
+    begin();
+    members[SOURCE].pieces = (struct pieces){0};
+    asked = (struct asked){0};
+    buf_init(&quorum.scratch, SIZE_MAX);
+    quorum.members = members;
+    quorum.holders = &holders;
+    quorum.options.blob_bytes_per_second = (uint64_t)1024 * MB;
+    quorum.options.io = (struct quorum_io){
+        .send = on_send, .put = on_put, .put_piece = on_put_piece, .read = on_read};
+    for (unsigned i = 0; i < VALUES; i++) {
+        refs[i] = (struct blob_ref){.size = PIECES, .piece_size = 1, .id = {(uint8_t)i}};
+        blob_fetch(&quorum, blob_take(&quorum, &refs[i], 0), SOURCE);
+    }
+    blobs_on_timer(&quorum);
+}
+
+/* The member sends these pieces of what it was asked for of this value. */
+static void answer_from(unsigned value, unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++) {
+        uint8_t stored[9] = {0}, key[BLOB_PIECE_KEY_SIZE] = {(uint8_t)value}, ref[BLOB_REF_SIZE];
+        struct bytes name = {key, sizeof(key)};
+        be32_set(key + BLOB_ID_SIZE, i);
+        be64_set(stored, hash_xxh3_2(name, (struct bytes){stored + 8, 1}));
+        blob_ref_encode(&refs[value], ref);
+        struct message piece = {.type = MESSAGE_BLOB,
+                                .request = asked.request[value][i],
+                                .position = i,
+                                .blob = {ref, sizeof(ref)},
+                                .piece = {stored, sizeof(stored)}};
+        blob_on_message(&quorum, SOURCE, &piece);
+    }
+}
+
+static void answer_some(unsigned value, unsigned count)
+{
+    answer_from(value, 0, count);
+}
+
+/* The first value comes whole, and is kept. */
+static void fetch_first(void)
+{
+    quorum.sequence = 1;
+    quorum.now.ns += MS;
+    answer_some(0, PIECES);
+    quorum.durable = 1;
+    blob_on_durable(&quorum, be64_at(refs[0].id));
+    blob_on_read(&quorum, keeping, OK, (struct bytes){NULL, 0});
+}
+
+/* All but the last piece. */
+static void answer(unsigned value)
+{
+    answer_some(value, PIECES - 1);
+}
+
+TEST(a_member_is_asked_for_a_few_pieces_of_all_values_at_once)
+{
+    begin_fetching();
+    ck_assert_uint_eq(asked.open, 32);
+    quorum.now.ns += MS;
+    answer(0);
+    blobs_on_timer(&quorum);
+    ck_assert_uint_eq(asked.open, 32 + PIECES - 1);
+}
+
+TEST(half_as_many_once_some_were_lost)
+{
+    begin_fetching();
+    quorum.now.ns += MS;
+    answer(0);
+    blobs_on_timer(&quorum);
+    asked.open = 0;
+    quorum.now.ns += 2 * SECOND;
+    blobs_on_timer(&quorum);
+    blobs_on_timer(&quorum);
+    ck_assert_uint_eq(asked.open, 16);
+}
+
+TEST(a_disk_that_gets_full_meanwhile_takes_no_more_pieces)
+{
+    begin_fetching();
+    quorum.members[0].room = ROOM_NONE;
+    quorum.now.ns += MS;
+    asked.open = 0;
+    answer(0);
+    blobs_on_timer(&quorum);
+    ck_assert_uint_eq(asked.open, 0);
+    quorum.members[0].room = ROOM_ENOUGH;
+}
+
+/* Would a process that begins now take the value that was noted last for whole? */
+static bool is_whole_after_a_restart(void)
+{
+    static struct quorum next;
+
+    next = (struct quorum){.options.partitions_count = 1};
+    blobs_init(&next);
+    ck_assert_int_eq(quorum_recover_blob(&next, (struct bytes){noted_name, sizeof(noted_name)},
+                                         (struct bytes){noted, noted_size}),
+                     OK);
+    bool whole = blob_find(&next, &refs[0])->whole;
+    blobs_release(&next);
+    return whole;
+}
+
+TEST(a_value_that_a_record_names_is_whole_once_it_was_fetched)
+{
+    uint8_t ref[BLOB_REF_SIZE];
+    struct version version = {.kind = VERSION_STRING,
+                              .flags = VERSION_LARGE,
+                              .payload = {ref, sizeof(ref)},
+                              .payload_size = sizeof(ref)};
+    const struct object object = {.versions = &version, .versions_count = 1};
+
+    begin_fetching();
+    quorum.options.partitions_count = 1;
+    quorum.sequence = 1;
+    blob_ref_encode(&refs[0], ref);
+    blob_on_named(&quorum, BYTES_LITERAL("\0\0 any key"), &object);
+    ck_assert(!is_whole_after_a_restart());
+    quorum.now.ns += MS;
+    answer_some(0, PIECES);
+    quorum.durable = 1;
+    blob_on_durable(&quorum, be64_at(refs[0].id));
+    ck_assert(!is_whole_after_a_restart());
+    blob_on_read(&quorum, keeping, ERR_NOT_FOUND, (struct bytes){NULL, 0});
+    ck_assert(is_whole_after_a_restart());
+}
+
+/* By another member, which has read the record before it was replaced. */
+TEST(what_nothing_names_any_more_stays_while_it_is_fetched)
+{
+    uint8_t ref[BLOB_REF_SIZE];
+    struct message ask = {.type = MESSAGE_BLOB_ASK, .request = 1, .blob = {ref, sizeof(ref)}};
+
+    begin_fetching();
+    fetch_first();
+    blob_ref_encode(&refs[0], ref);
+    for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
+        quorum.now.ns += SECOND;
+        blob_on_message(&quorum, SOURCE, &ask);
+        blobs_on_timer(&quorum);
+        ck_assert_ptr_nonnull(blob_find(&quorum, &refs[0]));
+    }
+    quorum.now.ns += BLOB_GRACE_S * SECOND;
+    blobs_on_timer(&quorum);
+    ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
+}
+
+/* A version that names it may have been on its way here all that time. */
+TEST(what_was_fetched_stays_while_its_node_stands_still)
+{
+    const uint64_t slept_ns = 60 * SECOND;
+
+    begin_fetching();
+    fetch_first();
+    quorum.now.ns += slept_ns;
+    blobs_on_sleep(&quorum, slept_ns);
+    blobs_on_timer(&quorum);
+    ck_assert_ptr_nonnull(blob_find(&quorum, &refs[0]));
+    quorum.now.ns += slept_ns; /* Awake. */
+    blobs_on_timer(&quorum);
+    ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
+}
+
+/* A power failure may take a batch that was not synced, and leave a later one. */
+TEST(what_a_batch_says_of_a_value_needs_none_that_is_not_durable)
+{
+    static struct partition partition;
+    const struct bytes key = BYTES_LITERAL("\0\0 any key");
+    uint8_t ref[BLOB_REF_SIZE];
+    struct version version = {.kind = VERSION_STRING,
+                              .flags = VERSION_LARGE,
+                              .payload = {ref, sizeof(ref)},
+                              .payload_size = sizeof(ref)};
+    const struct object object = {.versions = &version, .versions_count = 1}, empty = {0};
+
+    begin_fetching();
+    quorum.options.partitions_count = 1;
+    quorum.partitions = &partition;
+    fetch_first();
+    blob_ref_encode(&refs[0], ref);
+    for (quorum.sequence = 2; quorum.sequence < 4; quorum.sequence++) {
+        noted_size = 0;
+        blob_on_change(&quorum, key, &object, &object);
+        ck_assert_uint_gt(noted_size, 0);
+        ck_assert(is_whole_after_a_restart());
+    }
+    quorum.durable = 3;
+    noted_size = 0;
+    blob_on_change(&quorum, key, &object, &object);
+    ck_assert_uint_eq(noted_size, 0);
+
+    blob_on_change(&quorum, key, &object, &empty);
+    for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
+        quorum.now.ns += SECOND;
+        blobs_on_timer(&quorum);
+        ck_assert_ptr_nonnull(blob_find(&quorum, &refs[0]));
+    }
+    quorum.durable = 4;
+    quorum.now.ns += SECOND;
+    blobs_on_timer(&quorum);
+    ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
+}
+
+UNIT_MAIN(pieces_are_handled_at_the_configured_rate, a_disk_that_is_behind_slows_pieces_down,
+          a_member_is_asked_for_a_few_pieces_of_all_values_at_once,
+          half_as_many_once_some_were_lost, a_disk_that_gets_full_meanwhile_takes_no_more_pieces,
+          a_value_that_a_record_names_is_whole_once_it_was_fetched,
+          what_nothing_names_any_more_stays_while_it_is_fetched,
+          what_was_fetched_stays_while_its_node_stands_still,
+          what_a_batch_says_of_a_value_needs_none_that_is_not_durable)

@@ -1,0 +1,257 @@
+/* tests/unit/quorum/record/test_counter.c - numbers as Redis writes them, and what keys that are
+ * counted show.
+ *
+ * The rules against other versions are held against model/partition_model.py in
+ * test_model_replay.c. */
+#include "quorum/counter.h"
+
+#include "base/prng.h"
+#include "tests/lib/unit.h"
+
+#include <string.h>
+
+enum { NOW_MS = 1000 };
+
+static struct version version_at(uint64_t actor, uint64_t counter, uint8_t kind, uint64_t timestamp,
+                                 const char *payload)
+{
+    struct bytes text = bytes_of(payload);
+
+    return (struct version){.dot = {actor, counter},
+                            .kind = kind,
+                            .timestamp = timestamp,
+                            .payload = text,
+                            .payload_size = text.size};
+}
+
+/* What the key shows, or NULL. */
+static const char *shown(const struct version *versions, uint32_t count, struct arena *arena)
+{
+    struct object object;
+    struct clock clock;
+    struct version out;
+
+    object_init(&object);
+    clock_init(&clock);
+    for (uint32_t i = 0; i < count; i++) {
+        (void)object_insert(&object, &clock, &versions[i], arena);
+    }
+    if (!object_show(&object, NOW_MS, arena, &out)) {
+        return NULL;
+    }
+    return arena_printf(arena, "%.*s", (int)out.payload.size, (const char *)out.payload.data);
+}
+
+TEST(a_value_is_incremented_as_redis_does)
+{
+    /* The last column is the answer of redis-server 7.0.15. */
+    static const struct {
+        const char *value, *amount;
+        enum number_error error;
+        const char *result;
+    } FLOATS[] =
+        {
+            {"10.5", "0.1", NUMBER_OK, "10.6"},
+            {"5.0e3", "200", NUMBER_OK, "5200"},
+            {"1234.1", "-3", NUMBER_OK, "1231.09999999999999998"},
+            {"0.1", "-0.3", NUMBER_OK, "-0.2"},
+            {"-1", "1", NUMBER_OK, "0"},
+            {"99.9", "0.1", NUMBER_OK, "100"},
+            {"1e20", "1", NUMBER_OK, "100000000000000000000"},
+            {"inf", "1", NUMBER_NOT_FINITE, NULL},
+            {"x", "1", NUMBER_NOT_FLOAT, NULL},
+            {" 1", "1", NUMBER_NOT_FLOAT, NULL},
+            {"1", "1 ", NUMBER_NOT_FLOAT, NULL},
+            {"", "1", NUMBER_NOT_FLOAT, NULL},
+        },
+      INTEGERS[] = {
+          {"-1", "1", NUMBER_OK, "0"},
+          {"9223372036854775806", "1", NUMBER_OK, "9223372036854775807"},
+          {"9223372036854775807", "1", NUMBER_OVERFLOW, NULL},
+          {"-9223372036854775808", "-1", NUMBER_OVERFLOW, NULL},
+          {"01", "1", NUMBER_NOT_INTEGER, NULL},
+          {"1.0", "1", NUMBER_NOT_INTEGER, NULL},
+          {"9223372036854775808", "-1", NUMBER_NOT_INTEGER, NULL},
+      };
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    for (size_t i = 0; i < ARRAY_COUNT(FLOATS) + ARRAY_COUNT(INTEGERS); i++) {
+        bool is_float = i < ARRAY_COUNT(FLOATS);
+        const char *value = is_float ? FLOATS[i].value : INTEGERS[i - ARRAY_COUNT(FLOATS)].value;
+        const char *amount = is_float ? FLOATS[i].amount : INTEGERS[i - ARRAY_COUNT(FLOATS)].amount;
+        const char *result = is_float ? FLOATS[i].result : INTEGERS[i - ARRAY_COUNT(FLOATS)].result;
+        enum number_error error =
+            is_float ? FLOATS[i].error : INTEGERS[i - ARRAY_COUNT(FLOATS)].error;
+        struct bytes out;
+        ck_assert_int_eq((is_float ? number_increment_float : number_increment)(
+                             bytes_of(value), bytes_of(amount), &arena, &out),
+                         error);
+        ck_assert_msg(error != NUMBER_OK || bytes_equal(out, bytes_of(result)), "%s + %s = %.*s",
+                      value, amount, (int)out.size, (const char *)out.data);
+    }
+    arena_release(&arena);
+}
+END_TEST
+
+/* A number with three digits behind the point, written without superfluous zeros. */
+static struct bytes thousandths(long long number, struct arena *arena)
+{
+    long long size = llabs(number);
+    char *text =
+        arena_printf(arena, "%s%lld.%03lld", number < 0 ? "-" : "", size / 1000, size % 1000);
+    size_t length = strlen(text);
+
+    while (text[length - 1] == '0') {
+        length--;
+    }
+    length -= text[length - 1] == '.';
+    return (struct bytes){(const uint8_t *)text, length};
+}
+
+TEST(sums_are_exact_in_any_order)
+{
+    struct arena arena;
+    struct prng prng;
+
+    arena_init(&arena, 4096);
+    prng_init(&prng, 1);
+    for (int i = 0; i < 20000; i++) {
+        uint64_t range = i % 2 == 0 ? 3000 : 3000000000000;
+        long long a = (long long)prng_below(&prng, range) - (long long)range / 2;
+        long long b = (long long)prng_below(&prng, range) - (long long)range / 2;
+        struct bytes x = thousandths(a, &arena), y = thousandths(b, &arena);
+        ck_assert(bytes_equal(number_add(x, y, &arena), thousandths(a + b, &arena)));
+        ck_assert(bytes_equal(number_add(y, x, &arena), thousandths(a + b, &arena)));
+        ck_assert(bytes_equal(number_subtract(x, y, &arena), thousandths(a - b, &arena)));
+        arena_reset(&arena);
+    }
+    ck_assert(bytes_equal(number_add(bytes_of("word"), bytes_of("1.5"), &arena), bytes_of("1.5")));
+    struct bytes most = bytes_of("9223372036854775807");
+    ck_assert(bytes_equal(number_add(most, most, &arena), bytes_of("18446744073709551614")));
+    arena_release(&arena);
+}
+END_TEST
+
+TEST(a_key_shows_its_number_and_what_all_have_counted)
+{
+    struct arena arena;
+    struct version set = version_at(1, 1, VERSION_STRING, 50, "10");
+    struct version a = version_at(2, 1, VERSION_COUNTER, 50, "3");
+    struct version b = version_at(3, 1, VERSION_COUNTER, 50, "-1");
+    struct version later = version_at(2, 2, VERSION_COUNTER, 50, "5");
+    struct version deleted = version_at(4, 1, VERSION_TOMBSTONE, 60, "");
+    struct version word = version_at(4, 1, VERSION_STRING, 60, "word");
+
+    arena_init(&arena, 4096);
+    ck_assert_str_eq(shown((struct version[]){set}, 1, &arena), "10");
+    ck_assert_str_eq(shown((struct version[]){a}, 1, &arena), "3");
+    ck_assert_str_eq(shown((struct version[]){set, a, b}, 3, &arena), "12");
+    ck_assert_str_eq(shown((struct version[]){b, set, later, a}, 4, &arena), "14");
+    ck_assert_ptr_null(shown((struct version[]){a, set, deleted, later}, 4, &arena));
+    ck_assert_str_eq(shown((struct version[]){a, word, b}, 3, &arena), "word");
+    arena_release(&arena);
+}
+END_TEST
+
+TEST(what_was_counted_ends_with_its_value)
+{
+    struct arena arena;
+    struct version set = version_at(1, 1, VERSION_STRING, 50, "10");
+    struct version counter = version_at(2, 1, VERSION_COUNTER, 50, "3");
+    struct version fresh = version_at(3, 1, VERSION_COUNTER, 70, "1");
+    struct object object = {.versions = (struct version[]){set, counter}, .versions_count = 2};
+
+    arena_init(&arena, 4096);
+    set.expiry_ms = counter.expiry_ms = NOW_MS;
+    object.versions[0] = set;
+    object.versions[1] = counter;
+    ck_assert_ptr_nonnull(object_winner(&object, NOW_MS - 1));
+    ck_assert_ptr_null(object_winner(&object, NOW_MS));
+    ck_assert(object_has_hidden(&object, NOW_MS));
+    ck_assert_uint_eq(object_expire(&object, NOW_MS, &arena), 1); /* Only the value itself. */
+    ck_assert_ptr_null(object_winner(&object, NOW_MS));
+    ck_assert_str_eq(shown((struct version[]){set, counter, fresh}, 3, &arena), "1");
+    ck_assert_ptr_null(shown((struct version[]){counter}, 1, &arena)); /* Its value is forgotten. */
+    arena_release(&arena);
+}
+END_TEST
+
+TEST(an_increment_goes_on_from_its_own_sum)
+{
+    struct arena arena;
+    struct version versions[] = {
+        version_at(1, 1, VERSION_STRING, 50, "10"),
+        version_at(2, 7, VERSION_COUNTER, 50, "3"),
+        version_at(3, 1, VERSION_COUNTER, 50, "-1"),
+    };
+    struct object object = {.versions = versions, .versions_count = ARRAY_COUNT(versions)};
+    struct increment increment = {.amount = bytes_of("5"), .actor = 2, .wall_ms = NOW_MS};
+    struct counted counted;
+
+    arena_init(&arena, 4096);
+    ck_assert_int_eq(object_increment(&object, &increment, &arena, &counted), NUMBER_OK);
+    ck_assert(bytes_equal(counted.value, bytes_of("17")));
+    ck_assert(bytes_equal(counted.sum, bytes_of("8")));
+    ck_assert_uint_eq(counted.timestamp, 50);
+    ck_assert_uint_eq(counted.own_count, 1);
+    ck_assert_uint_eq(counted.own[0].counter, 7);
+    increment.actor = 9; /* The same node after a crash: it begins anew. */
+    increment.is_float = true;
+    increment.amount = bytes_of("0.5");
+    ck_assert_int_eq(object_increment(&object, &increment, &arena, &counted), NUMBER_OK);
+    ck_assert(bytes_equal(counted.value, bytes_of("12.5")));
+    ck_assert(bytes_equal(counted.sum, bytes_of("0.5")));
+    ck_assert_uint_eq(counted.own_count, 0);
+    versions[0].payload = bytes_of("ten");
+    ck_assert_int_eq(object_increment(&object, &increment, &arena, &counted), NUMBER_NOT_FLOAT);
+    arena_release(&arena);
+}
+END_TEST
+
+TEST(the_span_of_a_key_ends_all_that_was_counted_before)
+{
+    struct arena arena;
+    struct version a = version_at(2, 1, VERSION_COUNTER, 50, "3");
+    struct version unseen = version_at(3, 1, VERSION_COUNTER, 70, "1");
+    struct version after = version_at(4, 1, VERSION_COUNTER, (uint64_t)NOW_MS << 16, "7");
+    struct version set = version_at(5, 1, VERSION_STRING, 60, "20");
+    struct object object = {.versions = &a, .versions_count = 1};
+    struct version span, next;
+
+    arena_init(&arena, 4096);
+    ck_assert_ptr_eq(object_touched(&object, NOW_MS - 1, &arena, &span), &span);
+    ck_assert_uint_eq(span.timestamp, 50);
+    span.dot = (struct dot){1, 1};
+    span.expiry_ms = NOW_MS;
+    struct version held[] = {span, a, unseen};
+    object = (struct object){.versions = held, .versions_count = 3};
+    ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS - 1)), NOW_MS);
+    ck_assert_ptr_eq(object_touched(&object, NOW_MS - 1, &arena, &next), &held[0]);
+    held[0].expiry_ms = INT64_MAX;
+    ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS)), INT64_MAX);
+    held[0].expiry_ms = NOW_MS;
+    ck_assert_ptr_null(object_winner(&object, NOW_MS));
+    ck_assert(object_has_hidden(&object, NOW_MS));
+    ck_assert_str_eq(shown((struct version[]){span, a, unseen, after}, 4, &arena), "7");
+    /* A value that is there has an expiry of its own. */
+    ck_assert_str_eq(shown((struct version[]){span, set, unseen}, 3, &arena), "21");
+    struct version beside[] = {span, set, unseen};
+    object = (struct object){.versions = beside, .versions_count = 3};
+    ck_assert(!object_has_hidden(&object, NOW_MS)); /* A delete of its rank would end the value. */
+
+    struct version again[] = {span, after};
+    object = (struct object){.versions = again, .versions_count = 2};
+    ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS)), 0);
+    ck_assert_ptr_eq(object_touched(&object, NOW_MS, &arena, &next), &next);
+    next.dot = (struct dot){1, 2};
+    next.expiry_ms = 2 * NOW_MS;
+    /* The next span takes the place of the first, and what that ended does not come back. */
+    ck_assert_str_eq(shown((struct version[]){span, a, after, next, unseen}, 5, &arena), "7");
+    arena_release(&arena);
+}
+END_TEST
+
+UNIT_MAIN(a_value_is_incremented_as_redis_does, sums_are_exact_in_any_order,
+          a_key_shows_its_number_and_what_all_have_counted, what_was_counted_ends_with_its_value,
+          an_increment_goes_on_from_its_own_sum, the_span_of_a_key_ends_all_that_was_counted_before)

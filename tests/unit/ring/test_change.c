@@ -1,0 +1,681 @@
+/* tests/unit/ring/test_change.c - members come and go, step by step, whoever computes the next one.
+ */
+#include "ring/change.h"
+
+#include "base/prng.h"
+#include "ring/place.h"
+#include "tests/lib/change_fake.h"
+#include "tests/lib/unit.h"
+
+#include <string.h>
+
+/* Go on until nothing changes, or for so many steps; members join and drain by chance. Return the
+ * copies begun. */
+static unsigned go_on(struct configuration *now, struct change_wish wish, struct prng *prng,
+                      unsigned steps_max)
+{
+    struct change_report reports[PARTITIONS] = {0};
+    struct members members = {0};
+    unsigned copies = 0;
+
+    memset(members.live, true, sizeof(members.live));
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    for (unsigned step = 0, idle = 0; idle < 20 && step < steps_max; step++) {
+        struct configuration next;
+        struct buf bytes;
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            bool all = idle > 10;
+            reports[p].joined |= all ? 0xff : (uint8_t)prng_next(prng);
+            reports[p].drained |= all ? 0xffff : (uint16_t)prng_next(prng);
+        }
+        if (!change_next(now, &facts, &wish, &next)) {
+            idle++;
+            continue;
+        }
+        idle = 0;
+        wish.kind = CHANGE_NONE;
+        memset(reports, 0, sizeof(reports));
+        ck_assert_uint_eq(next.number, now->number + 1);
+        ck_assert_uint_le(change_moving(&next), CHANGE_MOVES_MAX);
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            const struct configured_partition *partition = &next.partitions[p];
+            bool began = partition->old.count > 0 && now->partitions[p].old.count == 0;
+            for (unsigned i = 0; began && i < partition->new.count; i++) {
+                copies += !configured_set_has(&partition->old, partition->new.members[i]);
+            }
+        }
+        buf_init(&bytes, SIZE_MAX);
+        configuration_encode(&next, &bytes);
+        configuration_release(now);
+        configuration_release(&next);
+        ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), now), OK); /* All limits hold. */
+        buf_release(&bytes);
+    }
+    return copies;
+}
+
+static unsigned settle(struct configuration *now, struct change_wish wish, struct prng *prng)
+{
+    unsigned copies = go_on(now, wish, prng, STEPS_MAX);
+
+    ck_assert_uint_eq(change_moving(now), 0);
+    ck_assert_uint_eq(change_left(now), 0);
+    ck_assert_uint_eq(now->copies, 0);
+    return copies;
+}
+
+static void check_loads(const struct configuration *now, unsigned active, unsigned n)
+{
+    for (uint16_t m = 0; m < now->members_count; m++) {
+        unsigned load = 0;
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            load += configured_partition_has(&now->partitions[p], m);
+        }
+        if (now->members[m].standing == STANDING_ACTIVE) {
+            ck_assert_uint_ge(load, PARTITIONS * MIN(n, active) / active);
+            ck_assert_uint_le(load, PARTITIONS * MIN(n, active) / active + 1);
+        } else {
+            ck_assert_uint_eq(load, 0);
+            ck_assert_int_eq((int)now->members[m].standing, STANDING_GONE);
+        }
+    }
+}
+
+/* Members of some racks and weights. */
+static void first_uneven(struct configuration *made, struct prng *prng)
+{
+    first(made, 2 + (unsigned)prng_below(prng, 12), (uint8_t)(1 + prng_below(prng, 5)));
+    struct ring_member ring[CONFIGURATION_MEMBERS_MAX];
+    struct place place;
+
+    for (unsigned i = 0; i < made->members_count; i++) {
+        struct ring_member *member = &made->members[i].ring;
+        snprintf(member->rack, sizeof(member->rack), "r%u", (unsigned)prng_below(prng, 4));
+        member->weight = 1 + (unsigned)prng_below(prng, 4);
+        ring[i] = *member;
+    }
+    place_init(&place, ring, made->members_count, PARTITIONS, made->n, NULL);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        memcpy(made->partitions[p].new.members, place_owners(&place, p),
+               made->partitions[p].new.count * sizeof(uint16_t));
+    }
+    place_release(&place);
+}
+
+TEST(racks_and_weights_do_not_make_a_table_restless)
+{
+    struct members members = {0};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    const struct change_wish none = {.kind = CHANGE_NONE};
+    struct prng prng;
+
+    prng_init(&prng, 5);
+    for (unsigned i = 0; i < 300; i++) {
+        struct configuration now, next;
+        first_uneven(&now, &prng);
+        ck_assert_msg(!change_next(&now, &facts, &none, &next), "shape %u", i);
+        configuration_release(&now);
+    }
+}
+
+TEST(a_table_that_is_as_wanted_stays)
+{
+    struct members members = {0};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    const struct change_wish none = {.kind = CHANGE_NONE};
+
+    memset(members.live, true, sizeof(members.live));
+    for (unsigned count = 1; count <= 12; count++) {
+        for (uint8_t n = 1; n <= 5; n++) {
+            struct configuration now, next;
+            first(&now, count, n);
+            ck_assert_msg(!change_next(&now, &facts, &none, &next), "%u members, n = %u", count, n);
+            configuration_release(&now);
+        }
+    }
+}
+
+TEST(a_fourth_member_takes_its_share_and_nothing_else_is_copied)
+{
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    first(&now, 3, 3);
+    ck_assert_uint_eq(settle(&now, wish_of(CHANGE_JOIN, 4), &prng), PARTITIONS * 3 / 4);
+    check_loads(&now, 4, 3);
+    ck_assert_uint_eq(settle(&now, wish_of(CHANGE_LEAVE, 2), &prng), PARTITIONS * 3 / 4);
+    check_loads(&now, 3, 3);
+    ck_assert_ptr_nonnull(
+        wish_problem(&now, &(struct change_wish){.kind = CHANGE_JOIN, .member = now.members[1]}));
+    configuration_release(&now);
+}
+
+TEST(of_two_concurrent_leaves_only_one_takes_the_spare_member)
+{
+    struct change_wish one = wish_of(CHANGE_LEAVE, 1), other = wish_of(CHANGE_LEAVE, 2);
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    first(&now, 4, 3);
+    one.force = other.force = false;
+    ck_assert_ptr_null(wish_problem(&now, &one));
+    ck_assert_ptr_null(wish_problem(&now, &other));
+    (void)go_on(&now, one, &prng, 1);
+    (void)go_on(&now, other, &prng, 1);
+    ck_assert(wish_is_granted(&now, &one));
+    ck_assert(!wish_is_granted(&now, &other));
+    other.kind = CHANGE_REMOVE;
+    ck_assert_ptr_nonnull(strstr(wish_problem(&now, &other), "--force"));
+    other.force = true;
+    ck_assert_ptr_null(wish_problem(&now, &other));
+    configuration_release(&now);
+}
+
+TEST(who_replaces_another_gets_what_that_one_had)
+{
+    struct change_wish wish = wish_of(CHANGE_JOIN, 6);
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 6);
+    first(&now, 5, 3);
+    snprintf(wish.replaces, sizeof(wish.replaces), "n9");
+    ck_assert_ptr_nonnull(wish_problem(&now, &wish));
+    snprintf(wish.replaces, sizeof(wish.replaces), "n2");
+    ck_assert_uint_le(settle(&now, wish, &prng), PARTITIONS * 3 / 5 + 1);
+    check_loads(&now, 5, 3);
+    ck_assert_int_eq((int)now.members[1].standing, STANDING_GONE);
+    configuration_release(&now);
+}
+
+/* All newcomers join, and nobody ever hands over. */
+static void go_on_without_drain(struct configuration *now, struct change_wish wish,
+                                const bool *dead)
+{
+    struct members members = {0};
+    struct change_report reports[PARTITIONS];
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, 0, NULL, {0}};
+    struct configuration next;
+
+    memset(members.live, true, sizeof(members.live));
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        reports[p] = (struct change_report){.joined = 0xff};
+    }
+    for (unsigned step = 0; change_next(now, &facts, &wish, &next); step++) {
+        ck_assert_uint_lt(step, STEPS_MAX);
+        wish.kind = CHANGE_NONE;
+        configuration_release(now);
+        *now = next;
+    }
+}
+
+TEST(who_is_replaced_is_waited_for_unless_it_is_dead)
+{
+    const struct change_wish none = {.kind = CHANGE_NONE};
+    struct change_wish wish = wish_of(CHANGE_JOIN, 6);
+    bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true, true};
+    struct configuration now;
+
+    first(&now, 5, 3);
+    snprintf(wish.replaces, sizeof(wish.replaces), "n2");
+    go_on_without_drain(&now, wish, NULL);
+    ck_assert_int_eq((int)now.members[1].standing, STANDING_LEAVING);
+    ck_assert_uint_gt(change_moving(&now), 0);
+    go_on_without_drain(&now, none, dead);
+    ck_assert_int_eq((int)now.members[1].standing, STANDING_GONE);
+    ck_assert_uint_eq(change_moving(&now), 0);
+    check_loads(&now, 5, 3);
+    go_on_without_drain(&now, wish_of(CHANGE_LEAVE, 3), dead); /* Nobody has taken its place. */
+    ck_assert_int_eq((int)now.members[2].standing, STANDING_LEAVING);
+    configuration_release(&now);
+}
+
+/* It may have no room for its share. Whoever leaves need not have everything first. */
+TEST(who_joined_and_leaves_again_is_sent_nothing_more)
+{
+    struct members members = {0};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    const struct change_wish leave = wish_of(CHANGE_LEAVE, 4);
+    struct configuration now, next;
+    struct prng prng;
+
+    prng_init(&prng, 7);
+    memset(members.live, true, sizeof(members.live));
+    first(&now, 3, 3);
+    (void)go_on(&now, wish_of(CHANGE_JOIN, 4), &prng, 3);
+    ck_assert(change_awaits(&now, 3));
+    ck_assert(change_next(&now, &facts, &leave, &next));
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        const struct configured_partition *partition = &next.partitions[p];
+        ck_assert(partition->old.count == 0 || !configured_set_has(&partition->new, 3));
+    }
+    configuration_release(&now);
+    (void)settle(&next, leave, &prng); /* What it has taken over goes back. */
+    check_loads(&next, 3, 3);
+    configuration_release(&next);
+}
+
+/* Nobody has joined yet; what becomes of n2, which is dead and is being replaced? */
+static enum standing replaced_with(uint8_t r, uint8_t w)
+{
+    struct members members = {0};
+    const struct change_report reports[PARTITIONS] = {0};
+    const bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true};
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, 0, NULL, {0}};
+    struct change_wish wish = wish_of(CHANGE_JOIN, 6);
+    struct configuration now, next;
+
+    memset(members.live, true, sizeof(members.live));
+    first(&now, 5, 3);
+    now.r = r;
+    now.w = w;
+    snprintf(wish.replaces, sizeof(wish.replaces), "n2");
+    for (unsigned step = 0; change_next(&now, &facts, &wish, &next); step++) {
+        ck_assert_uint_lt(step, STEPS_MAX);
+        wish.kind = CHANGE_NONE;
+        configuration_release(&now);
+        now = next;
+    }
+    enum standing standing = now.members[1].standing;
+    configuration_release(&now);
+    return standing;
+}
+
+TEST(who_could_answer_reads_alone_is_given_up_by_an_operator_only)
+{
+    ck_assert_int_eq((int)replaced_with(2, 2), STANDING_REMOVED);
+    ck_assert_int_eq((int)replaced_with(1, 3), STANDING_LEAVING);
+}
+
+/* Member `dead` answers nobody, or takes nothing more: it joins nothing, and who leaves an owner
+ * set that it belongs to is never told that it has all. */
+static void go_on_without(struct configuration *now, struct change_wish wish, uint16_t dead)
+{
+    struct members members = {0};
+    bool full[CONFIGURATION_MEMBERS_MAX] = {false};
+    struct change_report reports[PARTITIONS];
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, full, 0, NULL, {0}};
+    struct configuration next;
+
+    memset(members.live, true, sizeof(members.live));
+    full[dead] = true;
+    for (unsigned step = 0;; step++) {
+        ck_assert_uint_lt(step, STEPS_MAX);
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            const struct configured_set *owners = &now->partitions[p].new;
+            reports[p] = (struct change_report){
+                .joined = 0xff, .drained = configured_set_has(owners, dead) ? 0 : 0xffff};
+            for (unsigned i = 0; i < owners->count; i++) {
+                reports[p].joined &= (uint8_t) ~((owners->members[i] == dead) << i);
+            }
+        }
+        if (!change_next(now, &facts, &wish, &next)) {
+            return;
+        }
+        wish.kind = CHANGE_NONE;
+        configuration_release(now);
+        *now = next;
+    }
+}
+
+/* `end`: how the first one goes, without which the change of `who` goes no further. */
+static void check_removal(unsigned members_count, uint8_t n, enum change_kind kind, unsigned who,
+                          enum change_kind end)
+{
+    struct configuration now;
+    unsigned left = members_count - 1 + (kind == CHANGE_JOIN) - (kind == CHANGE_LEAVE);
+
+    first(&now, members_count, n);
+    struct change_wish wish = wish_of(kind, who);
+    wish.shape = (struct configured_shape){5, 3, 3};
+    go_on_without(&now, wish, 0);
+    ck_assert_uint_gt(change_moving(&now), 0);
+    ck_assert(change_awaits(&now, 0));
+    go_on_without(&now, wish_of(end, 1), 0);
+    ck_assert_int_eq((int)now.members[0].standing, STANDING_GONE);
+    ck_assert_uint_eq(change_moving(&now), 0);
+    ck_assert(!change_awaits(&now, 0));
+    check_loads(&now, left, MIN(now.n, left));
+    configuration_release(&now);
+}
+
+TEST(who_is_removed_is_waited_for_no_more)
+{
+    check_removal(5, 3, CHANGE_LEAVE, 5, CHANGE_REMOVE);
+    check_removal(7, 5, CHANGE_LEAVE, 2, CHANGE_REMOVE);
+    check_removal(4, 5, CHANGE_JOIN, 5,
+                  CHANGE_REMOVE); /* One copy more: all of a partition's owners join. */
+    check_removal(6, 3, CHANGE_SHAPE, 0, CHANGE_REMOVE);
+}
+
+/* Else nobody could hand over to it, and it would stay for ever. */
+TEST(who_leaves_with_a_full_disk_is_handed_nothing_over)
+{
+    check_removal(5, 3, CHANGE_LEAVE, 5, CHANGE_LEAVE);
+    check_removal(7, 5, CHANGE_LEAVE, 2, CHANGE_LEAVE);
+    check_removal(4, 5, CHANGE_JOIN, 5, CHANGE_LEAVE);
+    check_removal(6, 3, CHANGE_SHAPE, 0, CHANGE_LEAVE);
+}
+
+/* Of two owners one was given up, so that nobody can hand over to both; the other leaves, too. */
+TEST(the_last_owner_may_leave_while_others_hand_over)
+{
+    struct configuration now;
+
+    first(&now, 6, 2);
+    struct configured_partition *partition = &now.partitions[0];
+    uint16_t leaves = partition->new.members[0], dead = partition->new.members[1];
+    for (uint16_t i = 0; partition->leaving_count == 0; i++) {
+        if (!configured_set_has(&partition->new, i)) {
+            partition->leaving[partition->leaving_count++] = i;
+        }
+    }
+    now.members[leaves].standing = STANDING_LEAVING;
+    now.members[dead].standing = STANDING_REMOVED;
+    go_on_without(&now, (struct change_wish){.kind = CHANGE_NONE}, dead);
+    ck_assert_int_eq((int)now.members[leaves].standing, STANDING_GONE);
+    ck_assert_int_eq((int)now.members[dead].standing, STANDING_GONE);
+    ck_assert_uint_eq(change_moving(&now), 0);
+    check_loads(&now, 4, 2);
+    configuration_release(&now);
+}
+
+TEST(from_one_member_to_seven_and_back_to_one)
+{
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 2);
+    first(&now, 1, 3);
+    for (unsigned i = 2; i <= 7; i++) {
+        (void)settle(&now, wish_of(CHANGE_JOIN, i), &prng);
+        check_loads(&now, i, 3);
+    }
+    for (unsigned i = 1; i <= 6; i++) {
+        (void)settle(&now, wish_of(CHANGE_LEAVE, i), &prng);
+        check_loads(&now, 7 - i, 3);
+    }
+    ck_assert_ptr_nonnull(
+        wish_problem(&now, &(struct change_wish){.kind = CHANGE_LEAVE,
+                                                 .member = now.members[6]})); /* The last one. */
+    configuration_release(&now);
+}
+
+TEST(who_has_not_been_heard_gets_nothing_and_has_no_vote)
+{
+    struct members members = {.live = {true, true, true, false}};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    const struct change_wish wish = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
+    struct configuration now, next, more;
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+
+    first(&now, 3, 3);
+    ck_assert(change_next(&now, &facts, &wish, &next));
+    ck_assert_uint_eq(next.members_count, 4);
+    ck_assert_uint_eq(configuration_voters(&next, voters), 3);
+    ck_assert_uint_eq(change_moving(&next), 0);
+    ck_assert(!change_next(&next, &facts, &none, &more));
+    members.live[3] = true;
+    members.epochs[3] = 1;
+    ck_assert(change_next(&next, &facts, &none, &more));
+    ck_assert_uint_eq(configuration_voters(&more, voters), 4);
+    ck_assert_uint_eq(more.members[3].epoch, 1);
+    ck_assert_uint_gt(change_moving(&more), 0);
+    configuration_release(&now);
+    configuration_release(&next);
+    configuration_release(&more);
+}
+
+TEST(a_dead_member_is_replaced_without_a_word_of_it)
+{
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 3);
+    first(&now, 5, 3);
+    ck_assert_uint_le(settle(&now, wish_of(CHANGE_REMOVE, 3), &prng), PARTITIONS * 3 / 5 + 1);
+    check_loads(&now, 4, 3);
+    configuration_release(&now);
+}
+
+TEST(a_newcomer_that_dies_on_the_way_is_given_up)
+{
+    struct members members = {.live = {true, true, true, true}};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
+    const struct change_wish join = wish_of(CHANGE_JOIN, 4), remove = wish_of(CHANGE_REMOVE, 4);
+    struct configuration now, next, more;
+    struct prng prng;
+
+    prng_init(&prng, 4);
+    first(&now, 3, 3);
+    ck_assert(change_next(&now, &facts, &join, &next));
+    ck_assert_uint_gt(change_moving(&next), 0); /* It was live: it is taken in at once. */
+    ck_assert(change_next(&next, &facts, &remove, &more));
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        ck_assert_uint_eq(more.partitions[p].old.count, 0);
+        ck_assert(!configured_set_has(&more.partitions[p].new, 3));
+    }
+    (void)settle(&more, remove, &prng);
+    check_loads(&more, 3, 3);
+    configuration_release(&now);
+    configuration_release(&next);
+    configuration_release(&more);
+}
+
+TEST(few_partitions_move_at_a_time_where_that_is_wanted)
+{
+    struct members members = {.live = {true, true, true, true, true}};
+    struct change_report reports[PARTITIONS] = {0};
+    struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 5, NULL, {0}};
+    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    struct configuration now, next;
+    unsigned steps = 0;
+
+    first(&now, 4, 3);
+    for (const struct change_wish *wish = &join; change_next(&now, &facts, wish, &next);
+         wish = &none) {
+        configuration_release(&now);
+        now = next;
+        ck_assert_uint_le(change_moving(&now), 5);
+        ck_assert_uint_lt(steps++, STEPS_MAX);
+        memset(reports, 0xff, sizeof(reports)); /* All is joined and handed over at once. */
+    }
+    ck_assert_uint_eq(change_left(&now), 0);
+    ck_assert_uint_ge(steps, PARTITIONS * 3 / 5 / 5);
+    configuration_release(&now);
+}
+
+/* Those that wait for a dead owner may wait for days. */
+TEST(a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others)
+{
+    struct members members = {.live = {true, true, true, true, true}};
+    struct change_report reports[PARTITIONS] = {0};
+    struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 2, NULL, {0}};
+    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    struct configuration now, next;
+
+    first(&now, 4, 3);
+    ck_assert(change_next(&now, &facts, &join, &next));
+    ck_assert_uint_eq(change_moving(&next), 2);
+    configuration_release(&now);
+    now = next;
+    ck_assert(!change_next(&now, &facts, &none, &next));
+    members.live[4] = false; /* Who has to join them. */
+    ck_assert(change_next(&now, &facts, &none, &next));
+    ck_assert_uint_gt(change_moving(&next), 2);
+    configuration_release(&now);
+    configuration_release(&next);
+}
+
+static void check_sets(const struct configuration *now, unsigned count, unsigned r, unsigned w)
+{
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        uint8_t got_r, got_w;
+        configuration_shape(now, &now->partitions[p].new, &got_r, &got_w);
+        ck_assert_uint_eq(now->partitions[p].new.count, count);
+        ck_assert_uint_eq(got_r, r);
+        ck_assert_uint_eq(got_w, w);
+    }
+}
+
+TEST(what_is_paused_begins_nothing_until_it_is_resumed)
+{
+    struct change_wish pause = {.kind = CHANGE_PAUSE}, resume = {.kind = CHANGE_RESUME};
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 7);
+    first(&now, 3, 3);
+    (void)go_on(&now, pause, &prng, STEPS_MAX);
+    ck_assert(wish_is_granted(&now, &pause));
+    ck_assert_uint_eq(go_on(&now, wish_of(CHANGE_JOIN, 4), &prng, STEPS_MAX), 0);
+    ck_assert_uint_eq(now.copies, PARTITIONS * 3 / 4);
+    ck_assert_int_eq((int)now.members[3].standing, STANDING_ACTIVE);
+    ck_assert_uint_eq(settle(&now, resume, &prng), PARTITIONS * 3 / 4);
+    check_loads(&now, 4, 3);
+    configuration_release(&now);
+}
+
+TEST(a_change_that_is_cancelled_half_way_leaves_nothing)
+{
+    const struct change_wish cancel = {.kind = CHANGE_CANCEL};
+    struct prng prng;
+
+    prng_init(&prng, 8);
+    for (unsigned steps = 1; steps < 5; steps++) {
+        struct configuration now;
+        first(&now, 4, 3);
+        ck_assert(wish_is_granted(&now, &cancel));
+        (void)go_on(&now, wish_of(CHANGE_JOIN, 5), &prng, steps);
+        ck_assert_uint_eq(now.members[4].settled, 0);
+        (void)go_on(&now, wish_of(CHANGE_LEAVE, 2), &prng, 1);
+        struct change_wish more = {.kind = CHANGE_SHAPE, .shape = {4, 3, 2}};
+        (void)go_on(&now, more, &prng, steps);
+        ck_assert(!wish_is_granted(&now, &cancel));
+        ck_assert_ptr_null(wish_problem(&now, &cancel));
+        (void)settle(&now, cancel, &prng);
+        ck_assert(wish_is_granted(&now, &cancel));
+        ck_assert_int_eq((int)now.members[1].standing, STANDING_ACTIVE);
+        ck_assert_int_eq((int)now.members[4].standing, STANDING_GONE);
+        check_loads(&now, 4, 3);
+        check_sets(&now, 3, 2, 2);
+        configuration_release(&now);
+    }
+}
+
+TEST(who_is_given_another_weight_gets_that_share)
+{
+    struct change_wish wish = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 9);
+    first(&now, 4, 1);
+    ck_assert_uint_eq(settle(&now, wish, &prng), PARTITIONS / 2 - PARTITIONS / 4);
+    for (uint16_t m = 0; m < 4; m++) {
+        unsigned load = 0;
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            load += configured_set_has(&now.partitions[p].new, m);
+        }
+        ck_assert_uint_ge(load, m == 1 ? PARTITIONS / 2 : PARTITIONS / 6);
+    }
+    ck_assert(wish_is_granted(&now, &wish));
+    wish.weights[9] = 1;
+    ck_assert_ptr_nonnull(wish_problem(&now, &wish));
+    configuration_release(&now);
+}
+
+TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then)
+{
+    struct change_wish wish = {.kind = CHANGE_SHAPE, .shape = {5, 3, 3}};
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 10);
+    first(&now, 5, 3);
+    (void)go_on(&now, wish, &prng, 1);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        const struct configured_partition *partition = &now.partitions[p];
+        uint8_t r, w;
+        const struct configured_set *is =
+            partition->old.count > 0 ? &partition->old : &partition->new;
+        configuration_shape(&now, is, &r, &w);
+        ck_assert_uint_eq(is->count, 3);
+        ck_assert_uint_eq(r, 2);
+        ck_assert_uint_eq(w, 2);
+    }
+    (void)settle(&now, wish, &prng);
+    check_sets(&now, 5, 3, 3);
+    wish.shape = (struct configured_shape){5, 2, 4}; /* Nobody new: all join one another. */
+    ck_assert_uint_eq(settle(&now, wish, &prng), 0);
+    check_sets(&now, 5, 2, 4);
+    wish.shape = (struct configured_shape){1, 1, 1};
+    (void)settle(&now, wish, &prng);
+    check_sets(&now, 1, 1, 1);
+    configuration_release(&now);
+}
+
+TEST(only_what_contradicts_a_change_under_way_waits_for_it)
+{
+    const struct change_wish five = {.kind = CHANGE_SHAPE, .shape = {5, 3, 3}};
+    const struct change_wish four = {.kind = CHANGE_SHAPE, .shape = {4, 3, 3}};
+    const struct change_wish heavy = {.kind = CHANGE_WEIGHTS, .weights = {2}};
+    const struct change_wish heavier = {.kind = CHANGE_WEIGHTS, .weights = {3}};
+    const struct change_wish other = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 11);
+    first(&now, 5, 3);
+    (void)go_on(&now, five, &prng, 2);
+    (void)go_on(&now, heavy, &prng, 1);
+    ck_assert_ptr_null(wish_waits(&now, &five));
+    ck_assert_ptr_nonnull(wish_waits(&now, &four));
+    ck_assert_ptr_nonnull(wish_waits(&now, &heavier));
+    ck_assert_ptr_null(wish_waits(&now, &other));
+    (void)go_on(&now, four, &prng, 1); /* Nobody may grant it. */
+    ck_assert(wish_is_granted(&now, &five));
+    ck_assert_uint_gt(change_left_of_shape(&now), 0);
+    (void)settle(&now, other, &prng);
+    ck_assert_uint_eq(change_left_of_shape(&now), 0);
+    ck_assert(wish_is_granted(&now, &heavy) && wish_is_granted(&now, &other));
+    ck_assert_ptr_null(wish_waits(&now, &four));
+    ck_assert_ptr_null(wish_waits(&now, &heavier));
+    configuration_release(&now);
+}
+
+UNIT_MAIN(
+    of_two_concurrent_leaves_only_one_takes_the_spare_member,
+    few_partitions_move_at_a_time_where_that_is_wanted,
+    a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others,
+    who_joined_and_leaves_again_is_sent_nothing_more,
+    who_leaves_with_a_full_disk_is_handed_nothing_over,
+    the_last_owner_may_leave_while_others_hand_over, who_is_removed_is_waited_for_no_more,
+    only_what_contradicts_a_change_under_way_waits_for_it,
+    what_is_paused_begins_nothing_until_it_is_resumed,
+    a_change_that_is_cancelled_half_way_leaves_nothing, who_is_given_another_weight_gets_that_share,
+    with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then,
+    who_replaces_another_gets_what_that_one_had, who_is_replaced_is_waited_for_unless_it_is_dead,
+    who_could_answer_reads_alone_is_given_up_by_an_operator_only,
+    racks_and_weights_do_not_make_a_table_restless, a_dead_member_is_replaced_without_a_word_of_it,
+    a_newcomer_that_dies_on_the_way_is_given_up, a_table_that_is_as_wanted_stays,
+    a_fourth_member_takes_its_share_and_nothing_else_is_copied,
+    from_one_member_to_seven_and_back_to_one, who_has_not_been_heard_gets_nothing_and_has_no_vote)

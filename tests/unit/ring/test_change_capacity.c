@@ -1,0 +1,142 @@
+/* tests/unit/ring/test_change_capacity.c - a disk that is too small for what its node is to get. */
+#include "ring/change.h"
+
+#include "base/prng.h"
+#include "tests/lib/change_fake.h"
+#include "tests/lib/unit.h"
+
+/* The fifth member joins, and has at once what it is given: return how many partitions. */
+static unsigned join_with_room(struct configuration *now, struct change_wish wish,
+                               const uint32_t *takes, unsigned coming_max)
+{
+    struct members members = {.live = {true, true, true, true, true}};
+    struct change_report reports[PARTITIONS] = {0};
+    const struct change_facts facts = {CONFIGURATION_MEMBERS_MAX,
+                                       members.live,
+                                       members.epochs,
+                                       reports,
+                                       NULL,
+                                       NULL,
+                                       0,
+                                       takes,
+                                       {0}};
+    struct configuration next;
+    unsigned has = 0;
+
+    for (unsigned step = 0; change_next(now, &facts, &wish, &next); step++) {
+        configuration_release(now);
+        *now = next;
+        wish.kind = CHANGE_NONE;
+        unsigned coming = 0;
+        for (uint32_t p = 0; p < PARTITIONS; p++) {
+            coming += now->partitions[p].old.count > 0;
+        }
+        ck_assert_uint_le(coming, coming_max);
+        ck_assert_uint_lt(step, STEPS_MAX);
+        memset(reports, 0xff, sizeof(reports));
+    }
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        has += configured_set_has(&now->partitions[p].new, 4);
+    }
+    return has;
+}
+
+TEST(who_has_no_room_is_given_nothing_more_until_it_has)
+{
+    uint32_t takes[CONFIGURATION_MEMBERS_MAX], incoming[CONFIGURATION_MEMBERS_MAX];
+    struct configuration now;
+
+    memset(takes, 0xff, sizeof(takes));
+    takes[4] = 0;
+    first(&now, 4, 3);
+    ck_assert_uint_eq(join_with_room(&now, wish_of(CHANGE_JOIN, 5), takes, 0), 0);
+    ck_assert_int_eq((int)now.members[4].standing, STANDING_ACTIVE);
+    change_incoming(&now, incoming);
+    ck_assert_uint_eq(incoming[4], now.copies);
+    ck_assert_uint_ge(incoming[4], PARTITIONS * 3 / 5);
+    ck_assert_uint_eq(incoming[0], 0);
+    takes[4] = 2; /* At a time: what it has got is no more in the way here. */
+    unsigned has = join_with_room(&now, wish_of(CHANGE_NONE, 5), takes, 2);
+    ck_assert_uint_ge(has, PARTITIONS * 3 / 5);
+    ck_assert_uint_eq(change_left(&now), 0);
+    configuration_release(&now);
+}
+
+/* What is on its way to it waits, and may for days. */
+TEST(who_has_no_room_does_not_hold_up_the_others)
+{
+    struct members members = {.live = {true, true, true, true, true}};
+    struct change_report reports[PARTITIONS] = {0};
+    uint32_t takes[CONFIGURATION_MEMBERS_MAX];
+    struct change_facts facts = {CONFIGURATION_MEMBERS_MAX,
+                                 members.live,
+                                 members.epochs,
+                                 reports,
+                                 NULL,
+                                 NULL,
+                                 2,
+                                 takes,
+                                 {0}};
+    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    const struct change_wish leave = wish_of(CHANGE_LEAVE, 1);
+    struct configuration now, next, more;
+
+    memset(takes, 0xff, sizeof(takes));
+    first(&now, 4, 2);
+    ck_assert(change_next(&now, &facts, &join, &next));
+    ck_assert_uint_eq(change_moving(&next), 2);
+    takes[4] = 0;
+    ck_assert(!change_next(&next, &facts, &none, &more));
+    ck_assert(change_next(&next, &facts, &leave, &more));
+    /* Most that the first one has is to go there, too. */
+    ck_assert_uint_gt(change_moving(&more), 2);
+    configuration_release(&now);
+    configuration_release(&next);
+    configuration_release(&more);
+}
+
+/* How many partitions the member that has most of them to hand over does. */
+static unsigned handed_over_at_most(const struct configuration *now)
+{
+    unsigned counts[CONFIGURATION_MEMBERS_MAX] = {0}, most = 0;
+
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        const struct configured_partition *partition = &now->partitions[p];
+        for (uint16_t m = 0; m < now->members_count; m++) {
+            counts[m] +=
+                configured_partition_has(partition, m) && !configured_set_has(&partition->new, m);
+            most = MAX(most, counts[m]);
+        }
+    }
+    return most;
+}
+
+TEST(all_members_share_the_work_of_handing_over)
+{
+    struct members members = {.live = {true, true, true, true, true}};
+    struct change_report reports[PARTITIONS] = {0};
+    struct change_facts facts = {
+        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 8, NULL, {0}};
+    struct change_wish wish = wish_of(CHANGE_JOIN, 5);
+    struct configuration now, next;
+    struct prng prng;
+
+    prng_init(&prng, 3);
+    first(&now, 4, 3);
+    for (unsigned step = 0; step < 5000 && (step == 0 || now.copies > PARTITIONS / 4); step++) {
+        if (change_next(&now, &facts, &wish, &next)) {
+            configuration_release(&now);
+            now = next;
+            memset(reports, 0, sizeof(reports));
+            ck_assert_uint_le(handed_over_at_most(&now), 3);
+        }
+        wish.kind = CHANGE_NONE;
+        uint64_t p = prng_below(&prng, PARTITIONS);
+        reports[p] = (struct change_report){.joined = 0xff, .drained = 0xffff};
+    }
+    ck_assert_uint_le(now.copies, PARTITIONS / 4);
+    configuration_release(&now);
+}
+
+UNIT_MAIN(who_has_no_room_is_given_nothing_more_until_it_has,
+          all_members_share_the_work_of_handing_over, who_has_no_room_does_not_hold_up_the_others)

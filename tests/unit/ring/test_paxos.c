@@ -1,0 +1,162 @@
+/* tests/unit/ring/test_paxos.c - one value for a number, whatever is lost, repeated or forgotten.
+ */
+#include "ring/paxos.h"
+
+#include "base/prng.h"
+#include "tests/lib/unit.h"
+
+#include <string.h>
+
+enum { VOTERS = 3, PROPOSERS = 3, LETTERS_MAX = 4096 };
+
+/* A message on its way: to a voter, or back to a proposer. */
+struct letter {
+    struct paxos_message message;
+    unsigned voter, proposer;
+    bool back;
+    char value[8];
+};
+
+struct world {
+    struct prng prng;
+    struct voter voters[VOTERS];
+    struct buf durable[VOTERS];
+    struct proposal proposals[PROPOSERS];
+    uint64_t lives;
+    struct letter letters[LETTERS_MAX];
+    unsigned letters_count;
+    char chosen[8];
+};
+
+static void post(struct world *world, const struct paxos_message *message, unsigned voter,
+                 unsigned proposer, bool back)
+{
+    if (world->letters_count < LETTERS_MAX) {
+        struct letter *letter = &world->letters[world->letters_count++];
+        *letter = (struct letter){*message, voter, proposer, back, ""};
+        if (message->value.size > 0) {
+            memcpy(letter->value, message->value.data, message->value.size);
+        }
+    }
+}
+
+static void ask(struct world *world, unsigned proposer, enum paxos_kind kind)
+{
+    const struct proposal *proposal = &world->proposals[proposer];
+    struct paxos_message message = {
+        .kind = kind, .number = proposal->number, .ballot = proposal->ballot};
+
+    if (kind == PAXOS_ACCEPT) {
+        message.value = buf_bytes(&proposal->value);
+    }
+    for (unsigned i = 0; i < VOTERS; i++) {
+        post(world, &message, i, proposer, false);
+    }
+}
+
+static void deliver(struct world *world, struct letter letter)
+{
+    letter.message.value = bytes_of(letter.value);
+    if (!letter.back) {
+        struct paxos_message answer;
+        struct voter *voter = &world->voters[letter.voter];
+        if (voter_on_message(voter, &letter.message, &answer)) {
+            buf_clear(&world->durable[letter.voter]);
+            voter_encode(voter, &world->durable[letter.voter]);
+        }
+        post(world, &answer, letter.voter, letter.proposer, true);
+        return;
+    }
+    struct proposal *proposal = &world->proposals[letter.proposer];
+    enum proposal_step step = proposal_on_answer(proposal, letter.voter, &letter.message);
+    if (step == PROPOSAL_ASKS) {
+        ask(world, letter.proposer, PAXOS_ACCEPT);
+    } else if (step == PROPOSAL_CHOSEN) {
+        char value[8] = "";
+        memcpy(value, proposal->value.data, proposal->value.size);
+        if (world->chosen[0] == '\0') {
+            memcpy(world->chosen, value, sizeof(value));
+        }
+        ck_assert_str_eq(value, world->chosen);
+    }
+}
+
+static void world_step(struct world *world)
+{
+    struct prng *prng = &world->prng;
+    unsigned act = (unsigned)prng_below(prng, 100);
+
+    if (act < 4 || world->letters_count == 0) {
+        unsigned proposer = (unsigned)prng_below(prng, PROPOSERS);
+        char value[8];
+        snprintf(value, sizeof(value), "v%u", (unsigned)prng_below(prng, 1000));
+        proposal_begin(&world->proposals[proposer], 2, 10 + proposer + 10 * world->lives, VOTERS,
+                       bytes_of(value));
+        ask(world, proposer, PAXOS_PREPARE);
+    } else if (act < 6) { /* A voter starts again from what it had stored. */
+        unsigned voter = (unsigned)prng_below(prng, VOTERS);
+        voter_release(&world->voters[voter]);
+        voter_init(&world->voters[voter]);
+        voter_begin(&world->voters[voter], 2);
+        if (world->durable[voter].size > 0) {
+            ck_assert_int_eq(voter_decode(&world->voters[voter], buf_bytes(&world->durable[voter])),
+                             OK);
+        }
+    } else if (act < 7) { /* And a proposer, which remembers nothing. */
+        unsigned proposer = (unsigned)prng_below(prng, PROPOSERS);
+        proposal_release(&world->proposals[proposer]);
+        proposal_init(&world->proposals[proposer]);
+        world->lives++;
+    } else {
+        unsigned at = (unsigned)prng_below(prng, world->letters_count);
+        struct letter letter = world->letters[at];
+        if (prng_below(prng, 10) != 0) {
+            world->letters[at] = world->letters[--world->letters_count];
+        }
+        if (prng_below(prng, 10) != 0) {
+            deliver(world, letter);
+        }
+    }
+}
+
+TEST(one_value_is_chosen_whatever_is_lost_repeated_or_started_again)
+{
+    unsigned decided = 0;
+    struct world *world = mem_alloc_zero(1, sizeof(*world));
+
+    for (uint64_t seed = 1; seed <= 3000; seed++) {
+        prng_init(&world->prng, seed);
+        world->letters_count = 0;
+        world->chosen[0] = '\0';
+        for (unsigned i = 0; i < VOTERS; i++) {
+            voter_init(&world->voters[i]);
+            voter_begin(&world->voters[i], 2);
+            buf_init(&world->durable[i], SIZE_MAX);
+            proposal_init(&world->proposals[i]);
+        }
+        for (unsigned i = 0; i < 200; i++) {
+            world_step(world);
+        }
+        decided += world->chosen[0] != '\0';
+        for (unsigned i = 0; i < VOTERS; i++) {
+            voter_release(&world->voters[i]);
+            buf_release(&world->durable[i]);
+            proposal_release(&world->proposals[i]);
+        }
+    }
+    ck_assert_uint_gt(decided, 1500);
+    mem_free(world);
+}
+
+TEST(a_damaged_record_of_a_voter_is_refused)
+{
+    struct voter voter;
+
+    voter_init(&voter);
+    ck_assert_int_eq(voter_decode(&voter, BYTES_LITERAL("")), ERR_MALFORMED);
+    ck_assert_int_eq(voter_decode(&voter, BYTES_LITERAL("\1too short")), ERR_MALFORMED);
+    voter_release(&voter);
+}
+
+UNIT_MAIN(one_value_is_chosen_whatever_is_lost_repeated_or_started_again,
+          a_damaged_record_of_a_voter_is_refused)

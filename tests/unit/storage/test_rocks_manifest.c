@@ -1,0 +1,232 @@
+/* tests/unit/storage/test_rocks_manifest.c - a MANIFEST whose last record a power failure tore.
+ *
+ * The real library judges: what it calls a corruption must be found torn, and open once it is cut.
+ */
+#include "storage/rocks_manifest.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "storage/rocks.h"
+#include "tests/lib/unit.h"
+
+enum { RECORD = 600, CUTS = 40 };
+
+static char parent[64], directory[128], kept[128], manifest[PATH_MAX];
+static uint64_t cut_at;
+
+static void remove_files(const char *path)
+{
+    char name[PATH_MAX];
+    DIR *dir = opendir(path);
+    for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL;
+         entry = readdir(dir)) {
+        (void)snprintf(name, sizeof(name), "%s/%s", path, entry->d_name);
+        (void)unlink(name); /* "." and ".." stay. */
+    }
+    if (dir != NULL) {
+        closedir(dir);
+    }
+    (void)rmdir(path);
+}
+
+static enum err try_open(struct storage **storage)
+{
+    struct rocks_options options = {
+        .directory = directory, .cache_bytes = 1 << 20, .sync = true, .create = true};
+    struct buf words;
+    buf_init(&words, 2 * ROCKS_WORDS_SIZE_MIN);
+    enum err err = rocks_open(&options, storage, &words);
+    buf_release(&words);
+    return err;
+}
+
+static void put_and_close(const char *key)
+{
+    struct storage *storage = NULL;
+    ck_assert_int_eq(try_open(&storage), OK);
+    struct bytes name = bytes_of(key);
+    storage_put(storage, STORAGE_DATA, name, BYTES_LITERAL("value"));
+    ck_assert_int_eq(storage_commit(storage), OK);
+    ck_assert_int_eq(storage_sync(storage), OK);
+    storage_close(storage);
+}
+
+static void begin(void)
+{
+    (void)snprintf(parent, sizeof(parent), "/tmp/ringfort-manifest-XXXXXX");
+    ck_assert_ptr_nonnull(mkdtemp(parent));
+    (void)snprintf(directory, sizeof(directory), "%s/store", parent);
+    (void)snprintf(kept, sizeof(kept), "%s/kept", parent);
+    put_and_close("before");
+}
+
+static void end(void)
+{
+    remove_files(directory);
+    remove_files(kept);
+    ck_assert_int_eq(rmdir(parent), 0);
+}
+
+static off_t size_of(const char *path)
+{
+    struct stat status;
+    ck_assert_int_eq(stat(path, &status), 0);
+    return status.st_size;
+}
+
+/* Find out the MANIFEST's name by tearing it: append what only looks like a record. */
+static void append(const uint8_t *data, size_t size)
+{
+    char current[PATH_MAX], name[64] = "";
+    (void)snprintf(current, sizeof(current), "%s/CURRENT", directory);
+    FILE *file = fopen(current, "re");
+    ck_assert_ptr_nonnull(file);
+    ck_assert_ptr_nonnull(fgets(name, sizeof(name), file));
+    (void)fclose(file);
+    name[strcspn(name, "\n")] = '\0';
+    (void)snprintf(manifest, sizeof(manifest), "%s/%s", directory, name);
+    int fd = open(manifest, O_WRONLY | O_APPEND);
+    ck_assert_int_ge(fd, 0);
+    ck_assert_int_eq(write(fd, data, size), (ssize_t)size);
+    close(fd);
+}
+
+/* Header of a full record of this length, and a payload whose middle is not what was written. */
+static void torn_record(uint8_t *out)
+{
+    memset(out, 'x', RECORD);
+    memset(out + 7 + 100, 0, 200);
+    out[4] = (RECORD - 7) & 0xff;
+    out[5] = (RECORD - 7) >> 8;
+    out[6] = 1;
+}
+
+TEST(a_whole_file_is_not_torn)
+{
+    begin();
+    char path[PATH_MAX];
+    ck_assert(!rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
+    end();
+}
+
+TEST(a_torn_end_is_cut_off_and_the_store_opens)
+{
+    begin();
+    uint8_t record[RECORD];
+    torn_record(record);
+    append(record, sizeof(record));
+    off_t before = size_of(manifest) - RECORD;
+    struct storage *storage = NULL;
+    ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
+    char path[PATH_MAX];
+    ck_assert(rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
+    ck_assert_str_eq(path, manifest);
+    ck_assert_uint_eq(cut_at, (uint64_t)before);
+    ck_assert_int_eq(rocks_manifest_keep(directory, kept), 0);
+    ck_assert_int_eq(rocks_manifest_cut(path, cut_at), 0);
+    ck_assert_int_eq(size_of(manifest), before);
+    put_and_close("after"); /* It opens, and can be written. */
+    end();
+}
+
+TEST(what_is_kept_has_the_torn_end_still)
+{
+    begin();
+    uint8_t record[RECORD];
+    torn_record(record);
+    append(record, sizeof(record));
+    off_t whole = size_of(manifest);
+    ck_assert_int_eq(rocks_manifest_keep(directory, kept), 0);
+    ck_assert_int_eq(rocks_manifest_cut(manifest, (uint64_t)(whole - RECORD)), 0);
+    char copy[PATH_MAX];
+    (void)snprintf(copy, sizeof(copy), "%s%s", kept, strrchr(manifest, '/'));
+    ck_assert_int_eq(size_of(copy), whole);
+    end();
+}
+
+/* Any cut of the last record short is no tear: RocksDB opens such a file by itself. */
+TEST(a_file_that_ends_early_is_left_to_rocksdb)
+{
+    begin();
+    uint8_t record[RECORD];
+    torn_record(record);
+    for (size_t i = 1; i <= CUTS; i++) {
+        size_t size = i * (RECORD - 1) / CUTS;
+        append(record, size);
+        char path[PATH_MAX];
+        ck_assert(!rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
+        put_and_close("again"); /* Begins another MANIFEST. */
+    }
+    end();
+}
+
+TEST(a_file_without_one_whole_record_is_not_cut)
+{
+    begin();
+    uint8_t byte = 0;
+    append(&byte, 0);
+    int fd = open(manifest, O_WRONLY);
+    ck_assert_int_eq(pwrite(fd, "damage", 6, 9), 6);
+    close(fd);
+    char path[PATH_MAX];
+    ck_assert(!rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
+    end();
+}
+
+static void write_current(const char *name)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof(path), "%s/CURRENT", directory);
+    FILE *file = fopen(path, "we");
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_gt(fprintf(file, "%s\n", name), 0);
+    ck_assert_int_eq(fclose(file), 0);
+}
+
+/* CURRENT names a MANIFEST that is not there, or is nothing that RocksDB can read. */
+static void check_the_one_before_counts(bool there)
+{
+    begin();
+    append((const uint8_t *)"", 0); /* Says which there is. */
+    char path[PATH_MAX], next[PATH_MAX];
+    ck_assert(!rocks_manifest_has_before(directory, path, sizeof(path)));
+    write_current("MANIFEST-000999");
+    (void)snprintf(next, sizeof(next), "%s/MANIFEST-000999", directory);
+    int fd = there ? open(next, O_WRONLY | O_CREAT, 0600) : -1;
+    ck_assert(!there || write(fd, "nothing of this was ever a record", 30) == 30);
+    close(fd);
+    struct storage *storage = NULL;
+    ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
+    ck_assert(rocks_manifest_has_before(directory, path, sizeof(path)));
+    ck_assert_str_eq(path, manifest);
+    ck_assert_int_eq(rocks_manifest_choose(directory, path), 0);
+    ck_assert_int_eq(try_open(&storage), OK);
+    struct buf out;
+    buf_init(&out, 16);
+    ck_assert_int_eq(
+        storage_get(storage, STORAGE_DATA, BYTES_LITERAL("before"), STORAGE_TIER_ALL, &out), OK);
+    buf_release(&out);
+    storage_close(storage);
+    end();
+}
+
+TEST(the_file_before_the_one_whose_name_is_lost_counts)
+{
+    check_the_one_before_counts(false);
+}
+
+TEST(the_file_before_one_that_does_not_open_counts)
+{
+    check_the_one_before_counts(true);
+}
+
+UNIT_MAIN(the_file_before_the_one_whose_name_is_lost_counts,
+          the_file_before_one_that_does_not_open_counts, a_whole_file_is_not_torn,
+          a_torn_end_is_cut_off_and_the_store_opens, what_is_kept_has_the_torn_end_still,
+          a_file_that_ends_early_is_left_to_rocksdb, a_file_without_one_whole_record_is_not_cut)
