@@ -48,7 +48,7 @@ def documents():
 def source():
     """All that is written in C and Python."""
     return "\n".join(path.read_text() for folder in FOLDERS for path in (ROOT / folder).rglob("*.*")
-                     if path.suffix in (".c", ".h", ".py"))
+                     if path.suffix in (".c", ".h", ".py") and path.name != "tidy_test.py")
 
 
 def missing_files(text, build):
