@@ -10,14 +10,14 @@ static void on_phase(struct node *node, struct connection *connection, uint16_t 
 {
     struct node_member *member = &node->members[connection->member];
     enum phase phase = (enum phase)MIN(flags & SAYS_PHASE, PHASE_SERVING);
-    bool amnesiac = (flags & SAYS_AMNESIAC) != 0;
+    bool rebuilding = (flags & SAYS_AMNESIAC) != 0;
 
-    if (amnesiac != member->amnesiac) {
-        member->amnesiac = amnesiac;
+    if (rebuilding != member->rebuilding) {
+        member->rebuilding = rebuilding;
         node->view_dirty = true;
         node_log(node, LOG_INFO, "%s %s", member->ring.name,
-                 amnesiac ? "is amnesiac: it serves nothing until it has caught up"
-                          : "has caught up");
+                 rebuilding ? "is amnesiac: it serves nothing until it has caught up"
+                            : "has caught up");
     }
     if (phase != member->phase) {
         member->phase = phase;

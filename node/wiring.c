@@ -271,9 +271,9 @@ static void client_pass(void *context, uint64_t client, struct share *share, str
     keep_share(node_of(context), share);
 }
 
-static uint64_t client_publish(void *context, const struct letter *letter)
+static uint64_t client_publish(void *context, const struct publication *publication)
 {
-    return publish_send(node_of(context), letter);
+    return publish_send(node_of(context), publication);
 }
 
 static bool client_may_publish(void *context, size_t size, uint64_t last)
@@ -281,7 +281,7 @@ static bool client_may_publish(void *context, size_t size, uint64_t last)
     return publish_has_room(node_of(context), size, last);
 }
 
-static void client_listeners(void *context, const struct listeners_query *query, uint64_t token)
+static void client_listeners(void *context, const struct subscribers_query *query, uint64_t token)
 {
     listeners_ask(node_of(context), query, token);
 }
@@ -412,7 +412,7 @@ struct clients_io io_of_clients(struct node *node)
         .pass = client_pass,
         .publish = client_publish,
         .may_publish = client_may_publish,
-        .listeners = client_listeners,
+        .count_subscribers = client_listeners,
         .close = client_close,
         .pause = client_pause,
         .start = client_start,

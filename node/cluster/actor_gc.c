@@ -120,7 +120,7 @@ static void promise(struct node *node)
         topology->regrets = quorum_regrets(node->quorum);
         return;
     }
-    bool could = node->state == NODE_SERVING && !node->memory.amnesiac &&
+    bool could = node->state == NODE_SERVING && !node->memory.rebuilding &&
                  topology->obeyed == topology->known.number &&
                  quorum_may_promise(node->quorum, node->now, topology->known.generation);
     topology->tell |= could != topology->could_promise;

@@ -207,7 +207,7 @@ static void take_identity_back(struct node *node, const struct form *form, const
     memcpy(node->members[node->self].id, node->id, NODE_ID_SIZE);
     meta_put(node, BYTES_LITERAL("node"), node->id, NODE_ID_SIZE);
     memcpy(node->memory.anchor.node_id, node->id, NODE_ID_SIZE);
-    if (node->memory.amnesiac) {
+    if (node->memory.rebuilding) {
         return; /* It knew already: its anchor said so. */
     }
     if (node->members[node->self].standing == STANDING_JOINING) {
@@ -326,7 +326,7 @@ static void serve(struct node *node)
     node->view_dirty = true;
     quorum_serve(node->quorum, node->now);
     node_log(node, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",
-             node->memory.amnesiac ? "catching up" : "serving", place, count, node->cluster_id[0],
+             node->memory.rebuilding ? "catching up" : "serving", place, count, node->cluster_id[0],
              node->cluster_id[1], node->cluster_id[2], node->cluster_id[3]);
 }
 
@@ -353,7 +353,7 @@ void form_step(struct node *node)
             }
             serve(node);
         }
-    } else if (node->phase == PHASE_EMPTY && founder && !node->memory.amnesiac &&
+    } else if (node->phase == PHASE_EMPTY && founder && !node->memory.rebuilding &&
                all_others(node, PHASE_EMPTY, PHASE_EMPTY) &&
                (!known_waits(node) || node->now.ns >= node->memory.hear_until_ns)) {
         node_random(node, node->cluster_id, sizeof(node->cluster_id));

@@ -64,7 +64,7 @@ static void put_votes(const struct node *node, const struct losses *losses, stru
                losses->voters_left, losses->voters);
     for (uint16_t i = 0; i < node->members_count; i++) {
         if (!losses->lost[i] &&
-            (i == node->self ? node->memory.amnesiac : node->members[i].amnesiac)) {
+            (i == node->self ? node->memory.rebuilding : node->members[i].rebuilding)) {
             buf_printf(out,
                        "%s is amnesiac: if it is not filled from others, see ONE NODE in `ringfort "
                        "help recover`\n",

@@ -100,7 +100,7 @@ static bool may_vote(const struct node *node)
     for (unsigned i = 0; i < count; i++) {
         named = named || voters[i] == node->self;
     }
-    return named && node->phase == PHASE_SERVING && !node->memory.amnesiac &&
+    return named && node->phase == PHASE_SERVING && !node->memory.rebuilding &&
            known->members[node->self].epoch == quorum_epoch_of(node->quorum, node->self);
 }
 
@@ -252,7 +252,7 @@ static bool is_driver(const struct node *node)
 {
     for (uint16_t i = 0; i < node->self; i++) {
         const struct node_member *member = &node->members[i];
-        if (member->live && member->standing == STANDING_ACTIVE && !member->amnesiac) {
+        if (member->live && member->standing == STANDING_ACTIVE && !member->rebuilding) {
             return false;
         }
     }
@@ -353,7 +353,7 @@ void vote_on_timer(struct node *node)
     bool wishes = topology->wish.kind != CHANGE_NONE;
     bool settled =
         topology->in_force == topology->known.number && topology->stored == topology->known.number;
-    if (node->state != NODE_SERVING || node->memory.amnesiac || !settled ||
+    if (node->state != NODE_SERVING || node->memory.rebuilding || !settled ||
         node->now.ns < topology->propose_at_ns ||
         (!wishes && !topology->renews && !is_driver(node))) {
         return;

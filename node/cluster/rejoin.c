@@ -27,7 +27,7 @@ enum { KNOCKED_MS = 8000, YOUNG_MS = 60000 };
 static bool is_first_start(const struct node *node)
 {
     return (node->boot == 1 || node->phase == PHASE_EMPTY) && node->members_count == 1 &&
-           node->topology.known.number == 1 && !node->memory.amnesiac && !node->memory.lost;
+           node->topology.known.number == 1 && !node->memory.rebuilding && !node->memory.lost;
 }
 
 void known_listen(struct node *node)

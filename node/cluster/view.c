@@ -82,23 +82,23 @@ static void fill_member(struct node *node, uint16_t index, uint64_t each)
     split_address(peer, view->peer_host, &view->peer_port);
     view->weight = member->ring.weight;
     view->wall_ahead_ms = member->wall_ahead_ms;
-    view->wall_far = member->wall_far;
+    view->clock_skewed = member->clock_skewed;
     view->standing = member->standing;
     view->self = self;
-    view->amnesiac = self ? node->memory.amnesiac : member->amnesiac;
+    view->rebuilding = self ? node->memory.rebuilding : member->rebuilding;
     view->live = self || member->live;
     view->stops = self ? node->state == NODE_STOPPING : member->stops;
-    view->twins = !self && twin_is_held(node, index);
+    view->duplicated = !self && twin_is_held(node, index);
     view->refuses = node->now.ns < member->refuses_until_ns;
     view->room = self ? node->room : member->room;
     view->incoming = share_incoming(node)[index];
     view->missing = share_missing(node, index, view->incoming, each);
-    view->takes_none = share_room(node, index) < each;
+    view->at_capacity = share_room(node, index) < each;
     /* Of a first start only HELLO has told. */
     view->boot = self ? node->boot : MAX(member->boot, member->recall.boot);
     view->connected = self || connection != NULL;
     view->ended = member->ended;
-    view->forming =
+    view->bootstrapping =
         !view->live && connection != NULL && member->phase == PHASE_EMPTY &&
         node->now.ns - connection->heard_ns < (uint64_t)options->peer_alive_ms * 1000000;
     detect_verdict(node, index, &view->verdict);
@@ -141,7 +141,7 @@ static const char *waiting_words(struct node *node)
                             node->memory.twin_at[0] != '\0' ? ", the other is at " : "",
                             node->memory.twin_at);
     }
-    if (node->memory.amnesiac) {
+    if (node->memory.rebuilding) {
         return amnesiac_words(node); /* A copy of a store that is in use often is that, too. */
     }
     if (node->state < NODE_FORMING) {
@@ -157,15 +157,15 @@ static const char *waiting_words(struct node *node)
     size = (size_t)snprintf(words, 512, "waiting for members");
     for (unsigned i = 0; i < node->members_count && size < 400; i++) {
         const struct node_member *member = &node->members[i];
-        bool forming = node->phase == PHASE_EMPTY || member->phase != PHASE_EMPTY;
+        bool bootstrapping = node->phase == PHASE_EMPTY || member->phase != PHASE_EMPTY;
         bool missing = i != node->self && member->standing != STANDING_GONE &&
-                       (member->connection == NULL || !forming);
-        bool amnesiac = i != node->self && !missing && member->amnesiac;
-        if (missing || amnesiac) {
+                       (member->connection == NULL || !bootstrapping);
+        bool rebuilding = i != node->self && !missing && member->rebuilding;
+        if (missing || rebuilding) {
             named++;
             dialers += i < node->self && member->connection == NULL;
             size += (size_t)snprintf(words + size, 512 - size, " %s%s", member->ring.name,
-                                     amnesiac ? " (amnesiac)" : "");
+                                     rebuilding ? " (amnesiac)" : "");
         }
     }
     if (named > 0 && dialers == named) { /* The address that they know of us may be an old one. */
@@ -204,7 +204,7 @@ static bool is_to_hear(const struct node *node)
 
     for (unsigned i = 0; i < node->members_count; i++) {
         const struct node_member *member = &node->members[i];
-        is_new = is_new || (member->amnesiac && member->connection != NULL &&
+        is_new = is_new || (member->rebuilding && member->connection != NULL &&
                             node->now.ns - member->changed_ns < (uint64_t)HEARD_MS * 1000000);
     }
     return is_new;
@@ -251,10 +251,10 @@ const struct view *view_of(struct node *node)
     if (node->view_dirty || stale || view->members == NULL) {
         refresh(node);
     }
-    view->twin = node->now.ns < node->memory.twin_until_ns;
-    view->serving = node->state == NODE_SERVING && !node->memory.amnesiac && !view->twin;
-    view->amnesiac = node->memory.amnesiac;
-    view->needs_recovery = node->memory.amnesiac && (node->memory.lost || node->memory.stuck);
+    view->has_duplicate = node->now.ns < node->memory.twin_until_ns;
+    view->serving = node->state == NODE_SERVING && !node->memory.rebuilding && !view->has_duplicate;
+    view->rebuilding = node->memory.rebuilding;
+    view->needs_recovery = node->memory.rebuilding && (node->memory.lost || node->memory.stuck);
     view->store_epoch = node->memory.anchor.epoch;
     view->ready = view->serving && node->was_reachable;
     view->waiting = view->ready ? NULL : waiting_words(node);

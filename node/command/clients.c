@@ -428,10 +428,11 @@ uint64_t clients_listeners(const struct clients *clients, enum channel_kind kind
     return pubsub_count(&clients->pubsub, kind, channel);
 }
 
-void clients_on_published(struct clients *clients, struct now now, const struct letter *letter)
+void clients_on_published(struct clients *clients, struct now now,
+                          const struct publication *publication)
 {
     enter(clients, now);
-    pubsub_deliver(clients, letter);
+    pubsub_deliver(clients, publication);
     leave(clients);
 }
 

@@ -47,7 +47,8 @@ void clients_on_listeners(struct clients *clients, struct now now, uint64_t toke
 uint64_t clients_listeners(const struct clients *clients, enum channel_kind kind,
                            struct bytes channel);
 /* Something was published on another node. */
-void clients_on_published(struct clients *clients, struct now now, const struct letter *letter);
+void clients_on_published(struct clients *clients, struct now now,
+                          const struct publication *publication);
 /* io.may_publish may have another answer now. */
 void clients_on_room(struct clients *clients, struct now now);
 /* What the notify-keyspace-events of the other nodes ask for: it is published here too. */

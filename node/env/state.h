@@ -136,7 +136,7 @@ struct memory {
     uint64_t counted;     /* and the last that holds more than notes about other members. */
     bool batch_counts, noting;
     uint64_t life;           /* Drawn at the start: this process. */
-    bool amnesiac;           /* Until all vnodes have caught up. */
+    bool rebuilding;         /* Until all vnodes have caught up. */
     bool lost;               /* There is nobody to catch up from. */
     bool stuck;              /* So many have forgotten at once that they cannot fill each other. */
     uint64_t twin_until_ns;  /* Another process has our identity: so long that counts. */
@@ -220,7 +220,7 @@ struct node_member {
     bool id_known, id_durable;
     enum phase phase; /* As it last said. */
     uint64_t boot, actor;
-    bool amnesiac;       /* It serves nothing; as it last said. */
+    bool rebuilding;     /* It serves nothing; as it last said. */
     bool stops;          /* In good order; as it last said. */
     bool late;           /* It has much to do beside its transfers; as it last said. */
     bool ended;          /* Its process, as its machine says: no client reaches it either. */
@@ -247,7 +247,7 @@ struct node_member {
     uint64_t heard_ns, pinged_ns;
     int64_t wall_ms;       /* Its wall clock less our monotonic one, */
     bool wall_known;       /* as far as it has said so. */
-    bool wall_far;         /* It is further than max-clock-drift-ms from the median of all, */
+    bool clock_skewed;     /* It is further than max-clock-drift-ms from the median of all, */
     int64_t wall_ahead_ms; /* by this much. */
     char refused[160];     /* Why it would not talk to us, already logged. */
 };
@@ -550,7 +550,7 @@ void peers_on_bytes(struct node *node, const struct event *event);
 
 /* -- node/peer/pubsub_bus.c */
 /* As clients_io.publish and .may_publish. */
-uint64_t publish_send(struct node *node, const struct letter *letter);
+uint64_t publish_send(struct node *node, const struct publication *publication);
 bool publish_has_room(struct node *node, size_t size, uint64_t last);
 /* False: malformed. */
 MUST_CHECK bool publish_on_frame(struct node *node, struct connection *connection,
@@ -665,7 +665,7 @@ void operator_change(struct node *node, const struct change_wish *wish, struct c
 int64_t wall_now_ms(struct node *node, const struct event *event);
 void wall_on_message(struct node *node, const struct message *message); /* It may tell the time. */
 /* A member says what time it is there; the PING that it answers was sent at `sent_ns`. Now and then
- * all that are known are compared: see wall_far. */
+ * all that are known are compared: see clock_skewed. */
 void wall_on_pong(struct node *node, uint16_t index, uint64_t sent_ns, int64_t wall_ms);
 
 /* -- node/cluster/liveness.c */

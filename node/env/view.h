@@ -13,170 +13,181 @@
 
 struct share;
 
-/* What the members agree on about one of them. */
+/* The state of one member according to gossip. */
 struct verdict {
-    bool is_known; /* Something was heard of it. */
+    bool is_known; /* Gossip has reported on the member at least once. */
     enum rumor_state state;
-    uint64_t incarnation; /* Higher after each restart, and each time that it had to refute. */
-    uint64_t since_ms;
-    char accusers[RUMOR_WORDS_MAX * 64]; /* Names, with a space between. */
+    uint64_t incarnation;                /* Grows with each restart and each refuted suspicion. */
+    uint64_t since_ms;                   /* Time spent in `state`. */
+    char accusers[RUMOR_WORDS_MAX * 64]; /* Members that reported the failure, space-separated. */
 };
 
-/* One member of the cluster as clients may see it. Strings are NUL-terminated. */
+/* One member of the cluster. Strings are NUL-terminated. */
 struct view_member {
     char name[64], rack[64];
-    char id[41]; /* 40 hex: node id (32) and store epoch (8); all '0' while unknown. */
+    char id[41]; /* 40 hex digits: node id (32) and store epoch (8). All '0' while unknown. */
     char client_host[128], cluster_host[128], peer_host[128]; /* As advertised; "" while unknown. */
-    /* cluster_host in digits; itself while they are not known. */
-    char cluster_ip[128];
-    uint16_t client_port, cluster_port, peer_port; /* 0: that face is off or unknown. */
+    char cluster_ip[128]; /* The IP address of cluster_host, or cluster_host if that is unknown. */
+    uint16_t client_port, cluster_port, peer_port; /* 0 if the listener is off or unknown. */
     unsigned weight;
-    enum standing standing;              /* Who is GONE keeps its place, and is not shown. */
-    bool self, live, connected, forming; /* `forming`: there, and in no cluster yet. */
-    bool ended;                          /* No cut hides it: nobody listens there any more. */
-    bool twins;                          /* Two processes have its identity: none is let in. */
-    bool refuses;                        /* It does not let us in: we are one of two ourselves. */
-    bool amnesiac;                       /* It serves nothing until it has caught up. */
-    bool stops;                          /* In good order: its clients shall go on elsewhere. */
+    enum standing standing; /* A STANDING_GONE member keeps its index but is not displayed. */
+    bool self, live, connected;
+    bool bootstrapping; /* The member is reachable but has no cluster id yet. */
+    bool ended;         /* The process has exited, as opposed to being partitioned away. */
+    bool duplicated;    /* Two processes use the member's node id, and both are refused. */
+    bool refuses;       /* The member refuses this node, because this node has a duplicate. */
+    bool rebuilding;    /* The member lost data and serves nothing until it has caught up. */
+    bool stops;         /* The member is shutting down gracefully. */
     struct verdict verdict;
-    enum room room;             /* On its disk. */
-    uint32_t incoming;          /* Partitions that it has still to get, */
-    uint64_t missing;           /* and how many bytes of them find no room there, about. */
-    bool takes_none;            /* Not one more. */
-    uint64_t boot;              /* Its count of starts, as last heard. */
-    uint64_t since_ms;          /* How long it has been in this state. */
-    bool waits_for_pong, heard; /* Since our last ping; ever. */
+    enum room room;      /* The level of free space on the member's disk. */
+    uint32_t incoming;   /* Partitions that the member has yet to receive. */
+    uint64_t missing;    /* Estimated bytes of those partitions that do not fit on its disk. */
+    bool at_capacity;    /* Not even one more partition fits on the member's disk. */
+    uint64_t boot;       /* The member's number of starts, as last reported. */
+    uint64_t since_ms;   /* Time since `live` last changed. */
+    bool waits_for_pong; /* Nothing was received since the last PING. */
+    bool heard;          /* Something was received at least once, so pong_ms_ago is valid. */
     uint64_t ping_ms_ago, pong_ms_ago;
-    int64_t wall_ahead_ms; /* Of most wall clocks, as far as it is known; behind them if below 0. */
-    bool wall_far;         /* By more than max-clock-drift-ms. */
+    int64_t wall_ahead_ms; /* Offset of the member's wall clock from the cluster's median. */
+    bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
 };
 
+/* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */
 enum { VIEW_QUORUM = '.', VIEW_MOVES = '>', VIEW_LOST = '!' };
 
-/* What a node knows of its cluster; owned by node.c, valid during a call. */
+/* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
+ * points to; a caller must not keep it beyond the current step. */
 struct view {
     const struct view_member *members;
     unsigned members_count, self;
-    unsigned present_count;    /* Of them, who has not left. */
-    unsigned stuck;            /* Partitions that cannot move: too few of their owners are alive. */
-    bool can_agree;            /* On changes of members: enough of those that choose them can. */
-    uint32_t copies_eta_s;     /* Until agreed->copies are made, or ETA_UNKNOWN. */
-    unsigned moving;           /* Partitions that are on their way to other owners. */
-    const struct place *place; /* NULL until the cluster has formed. */
-    const struct configuration *agreed; /* The newest that this node knows. */
-    uint64_t configuration; /* Its number; the epoch of every partition while it never moved. */
-    uint64_t newest_epoch;  /* Of any partition. */
-    bool serving, amnesiac;
+    unsigned present_count;    /* Members that have not left. */
+    unsigned stuck;            /* Partitions with too few live replicas for a handoff. */
+    bool can_agree;            /* A majority of the voters is available for membership changes. */
+    uint32_t copies_eta_s;     /* Estimated time until copies_left is 0, or ETA_UNKNOWN. */
+    unsigned moving;           /* Partitions in handoff. */
+    const struct place *place; /* The replicas of each partition, as shown to clients. */
+    const struct configuration *agreed; /* The latest configuration that this node knows. */
+    uint64_t configuration;             /* The number of the configuration in effect. */
+    uint64_t newest_epoch;              /* The highest epoch of any partition. */
+    bool serving;
+    bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
     bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
-    bool twin;           /* Another process has our identity. */
+    bool has_duplicate;  /* Another process uses this node's id. */
     uint32_t store_epoch;
-    /* Serving, and since the start a quorum of the owners of some partition has been live at once.
-     * Commands are tried before that: some need no quorum. */
+    /* The node is serving, and some partition has had a live quorum since the start. Commands are
+     * attempted before that, because some of them need no quorum. */
     bool ready;
-    const char *waiting; /* Words why not, e.g. "waiting for members n2 n3"; NULL when ready. */
+    const char *waiting; /* Why the node is not ready ("waiting for members n2 n3"), or NULL. */
     uint8_t cluster_id[16];
-    uint8_t context_key[16]; /* SipHash key of the cluster: authenticates contexts. */
+    uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */
     char cluster_name[64];
-    uint64_t boot; /* Count of starts of this node. */
+    uint64_t boot; /* This node's number of starts. */
     uint64_t actor;
-    enum room room;                                  /* On our own disk. */
-    unsigned n, r, w;                                /* Effective. */
-    unsigned partitions_count, partitions_reachable; /* Own partitions with a live quorum. */
-    unsigned partitions_behind; /* Own partitions that have not caught up with their replicas. */
-    /* Of each partition of the cluster, as far as this node sees: VIEW_QUORUM, VIEW_MOVES or
-     * VIEW_LOST. NUL-terminated. */
-    const char *map;
-    unsigned lost;        /* Of them, those without a quorum. */
-    uint32_t copies_left; /* While partitions move: the copies that are still to be made. */
+    enum room room;   /* The level of free space on this node's disk. */
+    unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
+    unsigned partitions_count;     /* Partitions of which this node is a replica. */
+    unsigned partitions_reachable; /* Local partitions that have a live quorum. */
+    unsigned partitions_behind;    /* Local partitions that are catching up. */
+    const char *map;      /* One VIEW_* character per partition of the cluster, NUL-terminated. */
+    unsigned lost;        /* Partitions of the cluster that have no quorum. */
+    uint32_t copies_left; /* Partition replicas that handoff has yet to create. */
     uint64_t peer_messages_sent, peer_messages_received, peer_bytes_sent, peer_bytes_received;
     uint64_t peer_deltas_dropped, peer_publishes_dropped;
     struct gossip_stats gossip;
 };
 
+/* The three namespaces of Redis pub/sub. */
 enum channel_kind {
-    CHANNEL_NAME, /* SUBSCRIBE, PUBLISH */
-    CHANNEL_PATTERN,
-    CHANNEL_SHARD, /* SSUBSCRIBE, SPUBLISH: a world of their own. */
+    CHANNEL_NAME,    /* SUBSCRIBE, PUBLISH */
+    CHANNEL_PATTERN, /* PSUBSCRIBE */
+    CHANNEL_SHARD,   /* SSUBSCRIBE, SPUBLISH */
     CHANNEL_KINDS_COUNT,
 };
 
-/* Something that was published. */
-struct letter {
+/* A published message and its channel. */
+struct publication {
     enum channel_kind kind; /* CHANNEL_NAME or CHANNEL_SHARD. */
     struct bytes channel, message;
-    struct share *share; /* Where a large message lies; else NULL. */
+    struct share *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
 };
 
-enum { LETTER_LARGE = 256 * 1024 }; /* Above so many bytes of channel and message. */
+/* A publication is large if its channel and message together exceed this many bytes. */
+enum { PUBLICATION_LARGE_SIZE = 256 * 1024 };
 
-/* How far a change of the members is. */
+/* The status of a membership change. */
 struct change_result {
-    const char *problem;        /* It cannot be; NULL: it can. */
-    const char *waits;          /* For what it has to wait before it is agreed; NULL: nothing. */
-    bool proposed;              /* This call has started the vote on it. */
-    bool agreed;                /* The configuration in force says so; else ask again. */
-    bool done;                  /* Nothing is left to do for it. */
-    bool paused;                /* What is left waits for RESUME. */
-    uint32_t left;              /* Partitions that who leaves has still to hand over, or copies. */
-    struct bytes configuration; /* JOIN: what the new member begins with. */
+    const char *problem;        /* Why the change is refused, or NULL. */
+    const char *waits;          /* What must finish before the change is proposed, or NULL. */
+    bool proposed;              /* This call submitted the change for a vote. */
+    bool agreed;                /* The configuration contains the change. If false, ask again. */
+    bool done;                  /* The change is complete, including handoff. */
+    bool paused;                /* Handoff is paused until RESUME. */
+    uint32_t left;              /* Partitions or replicas that handoff has yet to move. */
+    struct bytes configuration; /* For a join: the new member's first configuration, encoded. */
 };
 
-struct listeners_query {
+/* The channels whose subscribers are to be counted. */
+struct subscribers_query {
     enum channel_kind kind;
     const struct bytes *names;
     uint32_t names_count;
 };
 
+/* What the client side can ask of its node. A request with a `token` gets exactly one answer
+ * through node/command/clients.h with that token, possibly before the request returns. */
 struct clients_io {
     void *context;
-    /* Append to the client's stream; copied before the call returns. */
+    /* Append a copy of `bytes` to the client's output. */
     void (*send)(void *context, uint64_t client, struct bytes bytes);
-    /* For messages with many receivers: a copy that lasts until this step's effects are done. */
+    /* Return a copy of `bytes` that stays valid until the effects of this step are carried out. */
     struct bytes (*keep)(void *context, struct bytes bytes);
-    /* Append what `keep` returned, with which a message of so many bytes more begins. A client that
-     * leaves too much of these unread is closed. */
+    /* Begin a pub/sub message with bytes that `keep` returned; `more` further bytes will follow.
+     * A client that leaves too many such messages unread is disconnected. */
     void (*push)(void *context, uint64_t client, struct bytes kept, size_t more);
-    /* Append bytes that lie in `share`, without a copy. */
+    /* Append bytes that lie in a refcounted buffer to the client's output, without copying them. */
     void (*pass)(void *context, uint64_t client, struct share *share, struct bytes bytes);
-    /* Hand a message to the other nodes, whose clients_on_published gets it, or nobody. Return 0,
-     * or the number of a large one, which is on its way for a while. */
-    uint64_t (*publish)(void *context, const struct letter *letter);
-    /* Whether channel and message of so many bytes may be published now, by who has got the number
-     * `last`. If not, clients_on_room tells when to ask again. What is published all the same is
-     * dropped where it finds no room. */
+    /* Send a publication to the other nodes, at most once. Return the serial number of a large
+     * publication, which stays in flight for some time, and otherwise 0. */
+    uint64_t (*publish)(void *context, const struct publication *publication);
+    /* Return whether a client may publish `size` bytes now; `last` is the result of that client's
+     * last `publish`. After a false result, the client side is notified when to try again. */
     bool (*may_publish)(void *context, size_t size, uint64_t last);
-    /* How many clients of the other nodes listen to these channels; answered once by
-     * clients_on_listeners. */
-    void (*listeners)(void *context, const struct listeners_query *query, uint64_t token);
+    /* Count the subscribers of some channels on the other nodes. */
+    void (*count_subscribers)(void *context, const struct subscribers_query *query, uint64_t token);
+    /* Close the client's connection once its output is sent. */
     void (*close)(void *context, uint64_t client);
+    /* Stop or resume reading from the client. */
     void (*pause)(void *context, uint64_t client, bool on);
-    /* Start one operation, list or count; answered once by clients_on_op / _listed / _counted with
-     * `token`, possibly during this call. Forwarding to an owner is node.c's business. */
+    /* Start an operation on one key. The quorum layer forwards it to a replica if necessary. */
     void (*start)(void *context, const struct op *op, uint64_t token);
-    /* For quorum_blob_*, whose answers clients_on_piece gets. NULL: every value is small. */
+    /* Return the quorum layer, for access to large values. If NULL, every value is small. */
     struct quorum *(*quorum)(void *context);
+    /* Fetch a page of keys. */
     void (*list)(void *context, const struct list_query *query, uint64_t token);
+    /* Count the keys of the cluster. */
     void (*count)(void *context, uint32_t timeout_ms, uint64_t token);
-    /* See quorum_stamp; answered once by clients_on_stamped. */
+    /* Obtain a timestamp for a multi-key write; see quorum_stamp. */
     void (*stamp)(void *context, const struct stamp_query *query, uint64_t token);
-    /* What is known of whether the owners' copies of slots first..last are the same. */
+    /* Report whether the replicas of the slots first..last are known to be identical. */
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);
-    /* Read these partitions again; see quorum_scrub. */
+    /* Scrub the partitions first..last; see quorum_scrub. */
     uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
-    /* Have this node's copy of a partition made anew; false where there is none. */
+    /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
-    /* Have the members changed as wished, or see how far that is. */
-    void (*change)(void *context, const struct change_wish *wish, struct change_result *out);
-    /* Or only say what it would come to. Return words when it cannot be. */
-    const char *(*plan)(void *context, const struct change_wish *wish, struct buf *out);
-    /* Go on without members that are lost for good; unless `accept` only say what that would lose.
-     * Return words when it cannot be. */
+    /* Request a membership change, or report its status. */
+    void (*change)(void *context, const struct change_wish *request, struct change_result *out);
+    /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */
+    const char *(*plan)(void *context, const struct change_wish *request, struct buf *out);
+    /* Describe the data loss of a forced reconfiguration, and carry it out if `accept` is set.
+     * Return why it is refused, or NULL. */
     const char *(*recover)(void *context, bool accept, struct buf *out);
     const struct view *(*view)(void *context);
     void (*quorum_stats)(void *context, struct quorum_stats *out);
     const struct shell_stats *(*shell_stats)(void *context);
-    void (*random)(void *context, uint8_t *out, size_t size); /* Nobody can guess it. */
+    /* Write cryptographically secure random bytes. */
+    void (*random)(void *context, uint8_t *out, size_t size);
     void (*log)(void *context, enum log_level level, const char *text);
-    void (*stop)(void *context); /* SHUTDOWN */
-    uint64_t (*clock_ns)(void);  /* See node_set_clock. May be NULL. */
+    /* Begin a graceful shutdown. */
+    void (*stop)(void *context);
+    uint64_t (*clock_ns)(void); /* See node_set_clock. May be NULL. */
 };

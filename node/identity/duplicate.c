@@ -85,17 +85,17 @@ static bool is_alive(const struct node *node, const struct sighting *it)
 
 static bool has_twins(const struct node *node, const struct node_member *member)
 {
-    bool twins = false;
+    bool duplicated = false;
 
     for (unsigned i = 1; i < ARRAY_COUNT(member->sightings); i++) {
         const struct sighting *a = &member->sightings[i];
         for (unsigned j = 0; j < i && is_alive(node, a); j++) {
             const struct sighting *b = &member->sightings[j];
-            twins = twins ||
-                    (is_alive(node, b) && a->last_ns >= b->first_ns && b->last_ns >= a->first_ns);
+            duplicated = duplicated || (is_alive(node, b) && a->last_ns >= b->first_ns &&
+                                        b->last_ns >= a->first_ns);
         }
     }
-    return twins && !MUTANT(clone_accepted);
+    return duplicated && !MUTANT(clone_accepted);
 }
 
 void twin_gone(struct node *node, const struct connection *connection)
@@ -368,7 +368,7 @@ static void forget(struct node *node)
     uint8_t n, r, w;
 
     quorum_effective(node->quorum, &n, &r, &w);
-    if (memory->amnesiac || n == 1 || MUTANT(twin_proven) ||
+    if (memory->rebuilding || n == 1 || MUTANT(twin_proven) ||
         memory->twin_since_ns > ago_ns(node, TWIN_SURE_MS)) {
         return;
     }

@@ -198,7 +198,7 @@ void memory_forget(struct node *node, uint32_t epoch, const char *words)
     uint8_t n, r, w;
 
     quorum_effective(node->quorum, &n, &r, &w);
-    memory->amnesiac = true;
+    memory->rebuilding = true;
     memory->lost = n == 1;
     node_log(node, LOG_ERROR,
              "amnesiac: %s. This node cannot prove that it remembers every write "
@@ -292,8 +292,8 @@ void memory_settle(struct node *node)
                  epoch + 1);
         return;
     }
-    memory->amnesiac = quorum_is_amnesiac(node->quorum);
-    if (memory->amnesiac) {
+    memory->rebuilding = quorum_is_amnesiac(node->quorum);
+    if (memory->rebuilding) {
         (void)snprintf(memory->words, sizeof(memory->words),
                        "it began to catch up before its last "
                        "stop");
@@ -321,20 +321,20 @@ void memory_on_durable(struct node *node, uint64_t sequence)
  * transfer_joins_needed says; who has forgotten as well is none of them. */
 static bool is_stuck(const struct node *node)
 {
-    unsigned amnesiac = 0;
+    unsigned rebuilding = 0;
     uint8_t n, r, w;
 
     quorum_effective(node->quorum, &n, &r, &w);
     for (uint16_t i = 0; i < node->members_count; i++) {
-        amnesiac += i == node->self || (node->members[i].live && node->members[i].amnesiac);
+        rebuilding += i == node->self || (node->members[i].live && node->members[i].rebuilding);
     }
-    return amnesiac > 1 && amnesiac >= MIN(r, w);
+    return rebuilding > 1 && rebuilding >= MIN(r, w);
 }
 
 void memory_step(struct node *node)
 {
     struct memory *memory = &node->memory;
-    bool stuck = memory->amnesiac && !memory->lost && is_stuck(node);
+    bool stuck = memory->rebuilding && !memory->lost && is_stuck(node);
 
     node->view_dirty = node->view_dirty || stuck != memory->stuck;
     if (stuck && !memory->stuck) {
@@ -343,8 +343,8 @@ void memory_step(struct node *node)
                  "have lost, or see `ringfort help recover`");
     }
     memory->stuck = stuck;
-    if (memory->amnesiac && !memory->lost && !quorum_is_amnesiac(node->quorum)) {
-        memory->amnesiac = false;
+    if (memory->rebuilding && !memory->lost && !quorum_is_amnesiac(node->quorum)) {
+        memory->rebuilding = false;
         node->view_dirty = true;
         node_log(node, LOG_INFO, "healed: all partitions have caught up, this node serves again");
     }

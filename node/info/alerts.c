@@ -99,8 +99,8 @@ static void check_local_data(struct collector *to)
     const struct view *view = to->view;
     struct quorum_stats stats;
 
-    if (view->twin || view->needs_recovery) {
-        add(to, view->twin ? ALERT_DUPLICATE_NODE : ALERT_NEEDS_RECOVERY,
+    if (view->has_duplicate || view->needs_recovery) {
+        add(to, view->has_duplicate ? ALERT_DUPLICATE_NODE : ALERT_NEEDS_RECOVERY,
             arena_printf(to->arena, "this node is %s", view->waiting));
     }
     to->clients->io.quorum_stats(to->clients->io.context, &stats);
@@ -129,10 +129,10 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
     const struct view_member *member = &to->view->members[index];
     const char *advice = "start it, or if it is dead for good run";
 
-    if (member->twins || member->refuses) {
+    if (member->duplicated || member->refuses) {
         add(to, ALERT_DUPLICATE_NODE,
             arena_printf(to->arena, "two processes run as %s: stop the copy",
-                         to->view->members[member->twins ? index : to->view->self].name));
+                         to->view->members[member->duplicated ? index : to->view->self].name));
         return;
     }
     add(to, ALERT_MEMBER_DOWN,
@@ -151,7 +151,7 @@ static void check_space(struct collector *to, const struct view_member *member, 
     const struct shell_stats *shell = to->clients->io.shell_stats(to->clients->io.context);
     ull missing_mb = (ull)(member->missing >> 20) + 1;
 
-    if (member->missing > 0 && member->takes_none) {
+    if (member->missing > 0 && member->at_capacity) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena,
                          "for %s, whose disk has no room for the %u partitions that it is still to "
@@ -195,7 +195,7 @@ static void check_member(struct collector *to, uint16_t index)
     } else {
         check_down(to, index, awaited);
     }
-    if (member->wall_far) {
+    if (member->clock_skewed) {
         bool ahead = member->wall_ahead_ms > 0;
         char age[24];
         info_age_text((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);

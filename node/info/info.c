@@ -284,7 +284,7 @@ static void put_ringfort(struct clients *clients, enum face face, struct buf *ou
                alerts_why_not_ready(clients) == NULL, view->partitions_behind,
                alerts_count(alerts_list(clients), ALERT_KINDS_COUNT));
     buf_printf(out, "waiting:%s\r\n", view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, "amnesiac:%d\r\nstore_epoch:%u\r\n", view->amnesiac, view->store_epoch);
+    buf_printf(out, "amnesiac:%d\r\nstore_epoch:%u\r\n", view->rebuilding, view->store_epoch);
     buf_printf(out, "members:%u\r\nmembers_live:%u\r\npartitions:%u\r\npartitions_reachable:%u\r\n",
                view->present_count, info_count_live(view), view->partitions_count,
                view->partitions_reachable);

@@ -11,7 +11,7 @@ typedef unsigned long long ull;
 
 const char *info_member_state(const struct view_member *member)
 {
-    if (member->amnesiac && (member->live || member->self)) {
+    if (member->rebuilding && (member->live || member->self)) {
         return "amnesiac";
     }
     if (member->standing != STANDING_ACTIVE) {
@@ -19,13 +19,13 @@ const char *info_member_state(const struct view_member *member)
                : member->standing == STANDING_LEAVING ? "leaving"
                                                       : "removed";
     }
-    if (member->twins || member->refuses) {
-        return member->twins ? "twins" : "refuses";
+    if (member->duplicated || member->refuses) {
+        return member->duplicated ? "twins" : "refuses";
     }
     return member->self                                  ? "self"
            : member->live && member->room != ROOM_ENOUGH ? "full"
            : member->live                                ? "live"
-           : member->forming                             ? "forming"
+           : member->bootstrapping                       ? "forming"
            : member->connected                           ? "silent"
                                                          : "down";
 }
@@ -309,7 +309,7 @@ void info_put_status_json(struct clients *clients, struct buf *out)
     buf_printf(out, ",\"uptime_ms\":%llu,\"serving\":%s,",
                (ull)((clients->now.ns - clients->started_ns) / 1000000), json_bool(view->ready));
     info_put_json_text(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, ",\"amnesiac\":%s,\"store_epoch\":%u", json_bool(view->amnesiac),
+    buf_printf(out, ",\"amnesiac\":%s,\"store_epoch\":%u", json_bool(view->rebuilding),
                view->store_epoch);
     buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
                view->n, view->r, view->w);

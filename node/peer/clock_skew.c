@@ -75,7 +75,7 @@ static bool most_agree(const struct node *node, int64_t middle_ms)
  */
 static int64_t far_limit_ms(const struct node *node, const struct node_member *member)
 {
-    return node->options.max_clock_drift_ms / (member->wall_far ? 2 : 1);
+    return node->options.max_clock_drift_ms / (member->clock_skewed ? 2 : 1);
 }
 
 /* What time it has been for anybody, it is for all: so nobody is shown what has expired for another
@@ -141,10 +141,10 @@ static void judge(struct node *node, uint16_t index, int64_t middle_ms)
     member->wall_ahead_ms = is_known(node, index) ? member->wall_ms - middle_ms : 0;
     long long off_ms = llabs(member->wall_ahead_ms);
     bool far = off_ms > far_limit_ms(node, member);
-    if (far == member->wall_far) {
+    if (far == member->clock_skewed) {
         return;
     }
-    member->wall_far = far;
+    member->clock_skewed = far;
     node->view_dirty = true;
     if (far) {
         node_log(node, LOG_WARNING,
@@ -192,7 +192,7 @@ void wall_on_pong(struct node *node, uint16_t index, uint64_t sent_ns, int64_t w
     if (node->now.ns >= node->wall_judge_ns || news) {
         compare_all(node, member->wall_known);
     }
-    if (member->wall_known && !member->wall_far) { /* Where nobody asks nothing else tells. */
+    if (member->wall_known && !member->clock_skewed) { /* Where nobody asks nothing else tells. */
         hear(node, wall_ms, node->now.ns);
     }
 }

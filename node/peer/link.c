@@ -30,7 +30,7 @@ void peers_send_request(struct node *node, struct connection *connection, enum w
         .type = (uint8_t)type,
         .request = request,
         .flags =
-            (uint16_t)((unsigned)node->phase | (node->memory.amnesiac ? SAYS_AMNESIAC : 0U) |
+            (uint16_t)((unsigned)node->phase | (node->memory.rebuilding ? SAYS_AMNESIAC : 0U) |
                        (node->state == NODE_STOPPING ? SAYS_STOPPING : 0U) |
                        (node->quorum != NULL && quorum_is_late(node->quorum) ? SAYS_LATE : 0U) |
                        (unsigned)node->room << ROOM_SHIFT),

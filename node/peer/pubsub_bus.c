@@ -59,7 +59,7 @@ static void wait_for(struct node *node, struct connection *connection)
 
 bool publish_has_room(struct node *node, size_t size, uint64_t last)
 {
-    bool is_large = size > LETTER_LARGE;
+    bool is_large = size > PUBLICATION_LARGE_SIZE;
     bool has = true;
 
     if (node->large.size > 0 && (is_large || last == node->large.number)) {
@@ -147,15 +147,16 @@ static bool large_step(struct node *node)
     return has_left;
 }
 
-static uint64_t large_begin(struct node *node, struct buf *head, const struct letter *letter)
+static uint64_t large_begin(struct node *node, struct buf *head,
+                            const struct publication *publication)
 {
     ASSERT(node->large.size == 0); /* publish_has_room has said so. */
     node->large = (struct large){
         .number = node->large.number + 1,
-        .size = head->size + letter->message.size,
+        .size = head->size + publication->message.size,
         .head = *head,
-        .message = letter->message,
-        .share = share_use(letter->share),
+        .message = publication->message,
+        .share = share_use(publication->share),
     };
     for (unsigned i = 0; i < node->members_count; i++) {
         struct connection *connection = node->members[i].connection;
@@ -191,7 +192,7 @@ bool publish_is_busy(const struct node *node)
 
 /* ---- Sending ---- */
 
-uint64_t publish_send(struct node *node, const struct letter *letter)
+uint64_t publish_send(struct node *node, const struct publication *publication)
 {
     struct buf body;
 
@@ -201,15 +202,15 @@ uint64_t publish_send(struct node *node, const struct letter *letter)
     buf_init(&body, SIZE_MAX);
     pack_map(&body, PUBLISH_FIELDS_COUNT);
     pack_u64(&body, PUBLISH_KIND);
-    pack_u64(&body, letter->kind);
+    pack_u64(&body, publication->kind);
     pack_u64(&body, PUBLISH_CHANNEL);
-    pack_bin(&body, letter->channel);
+    pack_bin(&body, publication->channel);
     pack_u64(&body, PUBLISH_MESSAGE);
-    if (letter->share != NULL) {
-        pack_bin_head(&body, letter->message.size);
-        return large_begin(node, &body, letter);
+    if (publication->share != NULL) {
+        pack_bin_head(&body, publication->message.size);
+        return large_begin(node, &body, publication);
     }
-    pack_bin(&body, letter->message);
+    pack_bin(&body, publication->message);
     for (unsigned i = 0; i < node->members_count; i++) {
         struct connection *connection = node->members[i].connection;
         if (!is_told(node, i)) {
@@ -285,7 +286,7 @@ static bool deliver(struct node *node, struct bytes body, struct share *share)
     struct unpack in = unpack_of(body, &node->step);
     uint32_t fields = unpack_map(&in);
     uint64_t kind = CHANNEL_KINDS_COUNT;
-    struct letter letter = {.share = share};
+    struct publication publication = {.share = share};
 
     for (uint32_t i = 0; i < fields && !in.failed; i++) {
         switch (unpack_u64(&in)) {
@@ -293,21 +294,21 @@ static bool deliver(struct node *node, struct bytes body, struct share *share)
             kind = unpack_u64(&in);
             break;
         case PUBLISH_CHANNEL:
-            letter.channel = unpack_bin(&in);
+            publication.channel = unpack_bin(&in);
             break;
         case PUBLISH_MESSAGE:
-            letter.message = unpack_bin(&in);
+            publication.message = unpack_bin(&in);
             break;
         default:
             unpack_skip(&in);
         }
     }
     if (!unpack_done(&in) || (kind != CHANNEL_NAME && kind != CHANNEL_SHARD) ||
-        (share != NULL && !share_holds(share, letter.message))) {
+        (share != NULL && !share_holds(share, publication.message))) {
         return false;
     }
-    letter.kind = (enum channel_kind)kind;
-    clients_on_published(node->clients, node->now, &letter);
+    publication.kind = (enum channel_kind)kind;
+    clients_on_published(node->clients, node->now, &publication);
     return true;
 }
 

@@ -42,7 +42,7 @@ static void answer_due(struct node *node)
     }
 }
 
-void listeners_ask(struct node *node, const struct listeners_query *query, uint64_t token)
+void listeners_ask(struct node *node, const struct subscribers_query *query, uint64_t token)
 {
     struct asking *asking = mem_alloc_zero(1, sizeof(*asking));
     struct buf body;

@@ -9,7 +9,7 @@
 #include "node/env/state.h"
 
 /* As clients_io.listeners. */
-void listeners_ask(struct node *node, const struct listeners_query *query, uint64_t token);
+void listeners_ask(struct node *node, const struct subscribers_query *query, uint64_t token);
 /* False: malformed. */
 MUST_CHECK bool listeners_on_frame(struct node *node, struct connection *connection,
                                    const struct frame *frame);

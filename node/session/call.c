@@ -385,7 +385,7 @@ void call_stamp(struct call *call, const struct stamp_query *query)
     clients->io.stamp(clients->io.context, query, token);
 }
 
-void call_ask_listeners(struct call *call, const struct listeners_query *query)
+void call_ask_listeners(struct call *call, const struct subscribers_query *query)
 {
     struct clients *clients = call->clients;
     uint64_t token;
@@ -395,5 +395,5 @@ void call_ask_listeners(struct call *call, const struct listeners_query *query)
         call->on_listeners(call, NULL);
         return;
     }
-    clients->io.listeners(clients->io.context, query, token);
+    clients->io.count_subscribers(clients->io.context, query, token);
 }

@@ -13,7 +13,7 @@ static const uint64_t FINISH_NS = 2500000000; /* Then a stop begins nothing more
 
 bool hold_is_start(const struct clients *clients, const struct view *view)
 {
-    return !clients->draining && !view->amnesiac && !view->twin &&
+    return !clients->draining && !view->rebuilding && !view->has_duplicate &&
            clients->now.ns < clients->started_ns + START_NS;
 }
 

@@ -28,8 +28,9 @@ uint32_t notice_events(const struct clients *clients)
 
 static void tell_one(struct clients *clients, struct bytes channel, struct bytes message)
 {
-    pubsub_publish(clients, NULL,
-                   &(struct letter){.kind = CHANNEL_NAME, .channel = channel, .message = message});
+    pubsub_publish(
+        clients, NULL,
+        &(struct publication){.kind = CHANNEL_NAME, .channel = channel, .message = message});
 }
 
 /* __keyspace@0__:key event, and __keyevent@0__:event key. */

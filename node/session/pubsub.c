@@ -227,14 +227,14 @@ static struct bytes parcel_for(struct parcel *parcel, const struct session *sess
 }
 
 static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
-                           const struct letter *letter)
+                           const struct publication *publication)
 {
-    size_t size = letter->message.size;
+    size_t size = publication->message.size;
     bool matched = topic->kind == CHANNEL_PATTERN;
     struct parcel parcel = {.clients = clients};
     struct reply reply = {.buf = &parcel.buf, .resp = 2};
 
-    buf_init(&parcel.buf, topic->size + letter->channel.size + size + MESSAGE_SLACK);
+    buf_init(&parcel.buf, topic->size + publication->channel.size + size + MESSAGE_SLACK);
     reply_array(&reply, matched ? 4 : 3);
     reply_bulk_text(&reply, matched                        ? "pmessage"
                             : topic->kind == CHANNEL_SHARD ? "smessage"
@@ -242,9 +242,9 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     if (matched) {
         reply_bulk(&reply, (struct bytes){topic->name, topic->size});
     }
-    reply_bulk(&reply, letter->channel);
-    if (letter->share == NULL) {
-        reply_bulk(&reply, letter->message);
+    reply_bulk(&reply, publication->channel);
+    if (publication->share == NULL) {
+        reply_bulk(&reply, publication->message);
         size = 0;
     } else {
         buf_printf(&parcel.buf, "$%zu\r\n", size);
@@ -252,7 +252,7 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, of_topic)->session;
         if (session_takes(session, parcel.buf.size + size)) {
-            session_publish(session, parcel_for(&parcel, session), letter);
+            session_publish(session, parcel_for(&parcel, session), publication);
         }
     }
     buf_release(&parcel.buf);
@@ -262,7 +262,7 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
 
 /* Each pattern may use what is left of the message's budget, and at least an equal part of a
  * reserve, so that an expensive pattern does not starve the cheap ones after it. */
-static uint32_t deliver_to_patterns(struct clients *clients, const struct letter *letter)
+static uint32_t deliver_to_patterns(struct clients *clients, const struct publication *publication)
 {
     struct pubsub *pubsub = &clients->pubsub;
     uint32_t receivers = 0;
@@ -275,17 +275,18 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct letter
     uint64_t end = pubsub->spent_steps + steps;
     uint64_t reserve =
         MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) / pubsub->counts[CHANNEL_PATTERN];
-    size_t size = letter->channel.size + (letter->share == NULL ? letter->message.size : 0);
+    size_t size =
+        publication->channel.size + (publication->share == NULL ? publication->message.size : 0);
     LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
         const struct topic *topic = CONTAINER_OF(item, struct topic, link);
         uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
         uint64_t budget = granted - MIN(granted, (uint64_t)VISIT_STEPS);
         uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
         enum glob_result result =
-            glob_match((struct bytes){topic->name, topic->size}, letter->channel, &budget);
+            glob_match((struct bytes){topic->name, topic->size}, publication->channel, &budget);
         if (result == GLOB_MATCH && copy_steps <= budget) {
             budget -= copy_steps;
-            receivers += deliver_to(clients, topic, letter);
+            receivers += deliver_to(clients, topic, publication);
         } else if (result != GLOB_MISMATCH) {
             LIST_FOR (link, &topic->subscriptions) {
                 session_evict_subscriber(
@@ -297,29 +298,29 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct letter
     return receivers;
 }
 
-uint32_t pubsub_deliver(struct clients *clients, const struct letter *letter)
+uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
 {
     struct pubsub *pubsub = &clients->pubsub;
-    const struct topic *topic = topic_find(pubsub, letter->kind, letter->channel);
+    const struct topic *topic = topic_find(pubsub, publication->kind, publication->channel);
     uint32_t receivers = 0;
 
-    ASSERT(letter->kind != CHANNEL_PATTERN);
+    ASSERT(publication->kind != CHANNEL_PATTERN);
     if (topic != NULL) {
-        receivers += deliver_to(clients, topic, letter);
+        receivers += deliver_to(clients, topic, publication);
     }
-    if (letter->kind == CHANNEL_NAME && pubsub->counts[CHANNEL_PATTERN] > 0) {
-        receivers += deliver_to_patterns(clients, letter);
+    if (publication->kind == CHANNEL_NAME && pubsub->counts[CHANNEL_PATTERN] > 0) {
+        receivers += deliver_to_patterns(clients, publication);
     }
     return receivers;
 }
 
 uint32_t pubsub_publish(struct clients *clients, struct session *session,
-                        const struct letter *letter)
+                        const struct publication *publication)
 {
     clients->pubsub.published++;
-    uint64_t large = clients->io.publish(clients->io.context, letter);
+    uint64_t large = clients->io.publish(clients->io.context, publication);
     if (session != NULL && large != 0) {
         session->published = large;
     }
-    return pubsub_deliver(clients, letter);
+    return pubsub_deliver(clients, publication);
 }

@@ -68,7 +68,7 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
  * then to patterns. Not while a reply is being written. Return to how many it went; who listens
  * twice counts twice. The work for patterns is bounded: the subscribers of a pattern that exceeds
  * the bound are disconnected, like subscribers that exceed their output limit. */
-uint32_t pubsub_deliver(struct clients *clients, const struct letter *letter);
+uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
 /* The same, and to the other nodes: PUBLISH. `session`: whose message it is, or NULL. */
 uint32_t pubsub_publish(struct clients *clients, struct session *session,
-                        const struct letter *letter);
+                        const struct publication *publication);

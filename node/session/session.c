@@ -199,17 +199,18 @@ void session_push(struct session *session, struct bytes bytes)
     }
 }
 
-void session_publish(struct session *session, struct bytes kept, const struct letter *letter)
+void session_publish(struct session *session, struct bytes kept,
+                     const struct publication *publication)
 {
     static const struct bytes END = {(const uint8_t *)"\r\n", 2};
     const struct clients_io *io = &session->clients->io;
-    size_t more = letter->share != NULL ? letter->message.size + END.size : 0;
+    size_t more = publication->share != NULL ? publication->message.size + END.size : 0;
 
     ASSERT(!session->dead);
     make_way(session, kept.size + more);
     io->push(io->context, session->id, kept, more);
-    if (letter->share != NULL) {
-        io->pass(io->context, session->id, letter->share, letter->message);
+    if (publication->share != NULL) {
+        io->pass(io->context, session->id, publication->share, publication->message);
         io->send(io->context, session->id, END);
     }
 }

@@ -388,7 +388,8 @@ void session_kill(struct session *session);
 void session_push(struct session *session, struct bytes bytes);
 /* The same for a message that many get. `kept` is from io.keep: all of it, or what comes before a
  * large one, which lies in a share. */
-void session_publish(struct session *session, struct bytes kept, const struct letter *letter);
+void session_publish(struct session *session, struct bytes kept,
+                     const struct publication *publication);
 /* An argument of the request that is being carried out, or a copy: the caller is its user. */
 struct share *session_share(struct session *session, struct bytes *argument);
 /* Whether so many bytes more may be pushed during this call. If not, the session will be closed:
@@ -456,7 +457,7 @@ void call_count(struct call *call, uint32_t timeout_ms);
 /* The same for one timestamp for several writes (quorum_stamp). NULL: the table is full. */
 void call_stamp(struct call *call, const struct stamp_query *query);
 /* `on_listeners` gets NULL where too much is in flight. */
-void call_ask_listeners(struct call *call, const struct listeners_query *query);
+void call_ask_listeners(struct call *call, const struct subscribers_query *query);
 /* When `wake_ns` has come, continue a multi-key call, or answer +OK to any other call. */
 void call_sleep(struct call *call, uint64_t wake_ns);
 /* Wake calls whose time has come; all of them when `all`. */

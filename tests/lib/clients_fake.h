@@ -130,13 +130,14 @@ static inline void fake_io_pass(void *context, uint64_t client, struct share *sh
     fake_io_send(context, client, bytes);
 }
 
-static inline uint64_t fake_io_publish(void *context, const struct letter *letter)
+static inline uint64_t fake_io_publish(void *context, const struct publication *publication)
 {
     struct fake *fake = context;
     fake->published++;
-    buf_printf(&fake->other_nodes, "%d:%.*s=%.*s ", (int)letter->kind, (int)letter->channel.size,
-               letter->channel.data, (int)letter->message.size, letter->message.data);
-    return letter->message.size >= FAKE_LARGE ? ++fake->large_number : 0;
+    buf_printf(&fake->other_nodes, "%d:%.*s=%.*s ", (int)publication->kind,
+               (int)publication->channel.size, publication->channel.data,
+               (int)publication->message.size, publication->message.data);
+    return publication->message.size >= FAKE_LARGE ? ++fake->large_number : 0;
 }
 
 static inline bool fake_io_may_publish(void *context, size_t size, uint64_t last)
@@ -420,7 +421,7 @@ static inline void fake_io_stamp(void *context, const struct stamp_query *query,
 }
 
 /* Each channel has as many listeners elsewhere as `elsewhere` says. */
-static inline void fake_io_listeners(void *context, const struct listeners_query *query,
+static inline void fake_io_listeners(void *context, const struct subscribers_query *query,
                                      uint64_t token)
 {
     struct fake *fake = context;
@@ -590,7 +591,7 @@ static inline void fake_start(struct fake *fake)
         .list = fake_io_list,
         .count = fake_io_count,
         .stamp = fake_io_stamp,
-        .listeners = fake_io_listeners,
+        .count_subscribers = fake_io_listeners,
         .view = fake_io_view,
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,

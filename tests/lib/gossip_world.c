@@ -7,7 +7,7 @@
 enum { PUSH_MS = 30000 };
 
 /* One datagram on its way. */
-struct letter {
+struct packet {
     struct heap_item item;
     uint16_t from, to;
     size_t size;
@@ -25,10 +25,10 @@ static bool is_timer(const struct gossip_world *world, const struct heap_item *i
 void gossip_world_deliver(struct gossip_world *world, uint16_t from, uint16_t to,
                           struct bytes datagram, uint64_t delay_ns)
 {
-    struct letter *letter = mem_alloc(sizeof(*letter) + datagram.size);
-    *letter = (struct letter){.from = from, .to = to, .size = datagram.size};
-    memcpy(letter->data, datagram.data, datagram.size);
-    heap_insert(&world->queue, &letter->item, world->now_ns + delay_ns);
+    struct packet *packet = mem_alloc(sizeof(*packet) + datagram.size);
+    *packet = (struct packet){.from = from, .to = to, .size = datagram.size};
+    memcpy(packet->data, datagram.data, datagram.size);
+    heap_insert(&world->queue, &packet->item, world->now_ns + delay_ns);
 }
 
 static void on_send(void *context, uint16_t member, const char *address, struct bytes datagram)
@@ -100,22 +100,22 @@ static void set_timer(struct gossip_node *node)
     }
 }
 
-static void deliver(struct gossip_world *world, struct letter *letter)
+static void deliver(struct gossip_world *world, struct packet *packet)
 {
-    struct gossip_node *node = &world->nodes[letter->to];
+    struct gossip_node *node = &world->nodes[packet->to];
 
     if (node->gossip != NULL && node->paused_until_ns > world->now_ns) {
         /* It waits in the socket; timers come first. */
-        heap_insert(&world->queue, &letter->item, node->paused_until_ns + 1);
+        heap_insert(&world->queue, &packet->item, node->paused_until_ns + 1);
         return;
     }
     if (node->gossip != NULL) {
-        world->heard_from = letter->from;
-        gossip_on_datagram(node->gossip, world->now_ns, world->nodes[letter->from].address,
-                           (struct bytes){letter->data, letter->size});
+        world->heard_from = packet->from;
+        gossip_on_datagram(node->gossip, world->now_ns, world->nodes[packet->from].address,
+                           (struct bytes){packet->data, packet->size});
         set_timer(node);
     }
-    mem_free(letter);
+    mem_free(packet);
 }
 
 static void push_pull(struct gossip_world *world, struct gossip_node *node)
@@ -174,7 +174,7 @@ void gossip_world_run(struct gossip_world *world, uint64_t ms)
             gossip_on_timer(node->gossip, world->now_ns);
             set_timer(node);
         } else {
-            deliver(world, CONTAINER_OF(first, struct letter, item));
+            deliver(world, CONTAINER_OF(first, struct packet, item));
         }
     }
 }
@@ -286,7 +286,7 @@ void gossip_world_release(struct gossip_world *world)
     }
     for (struct heap_item *item; (item = heap_first(&world->queue)) != NULL;) {
         heap_remove(&world->queue, item);
-        mem_free(CONTAINER_OF(item, struct letter, item));
+        mem_free(CONTAINER_OF(item, struct packet, item));
     }
     heap_release(&world->queue);
     roster_release(&world->roster);

@@ -308,14 +308,14 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
  * nobody dials it. */
 static void start_twin(struct world *world, unsigned node)
 {
-    struct world_node *it = &world->nodes[node], *twin = &world->nodes[world->nodes_count];
+    struct world_node *it = &world->nodes[node], *copy = &world->nodes[world->nodes_count];
 
     world_disk_copy(it);
-    (void)snprintf(twin->name, sizeof(twin->name), "n%u'", node + 1);
-    (void)snprintf(twin->member, sizeof(twin->member), "n%u", node + 1);
+    (void)snprintf(copy->name, sizeof(copy->name), "n%u'", node + 1);
+    (void)snprintf(copy->member, sizeof(copy->member), "n%u", node + 1);
     init_process(world, world->nodes_count++);
-    world_disk_restore(twin, it);
-    tell(world, "%s, a copy of %s, starts beside it", twin->name, it->name);
+    world_disk_restore(copy, it);
+    tell(world, "%s, a copy of %s, starts beside it", copy->name, it->name);
     world_start(world, world->nodes_count - 1);
 }
 

@@ -14,7 +14,7 @@ static bool can_be_shown(const struct view *view, unsigned index)
     const struct view_member *member = view->members + index;
 
     /* Clients could not use an unknown one. */
-    return member->live && !member->stops && !member->amnesiac && member->cluster_port != 0;
+    return member->live && !member->stops && !member->rebuilding && member->cluster_port != 0;
 }
 
 unsigned slot_primary(const struct view *view, unsigned slot)
@@ -58,7 +58,7 @@ int slot_beyond(const struct view *view, unsigned slot)
         place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
     for (unsigned i = place_owners_count(place); i-- > 0;) {
         const struct view_member *member = view->members + owners[i];
-        bool away = !member->live && !member->ended && !member->stops && !member->amnesiac;
+        bool away = !member->live && !member->ended && !member->stops && !member->rebuilding;
         if (away && member->cluster_port != 0) {
             first = owners[i];
             count++;
@@ -307,7 +307,7 @@ enum run run_cluster_shards(struct invocation *in)
         reply_integer(reply, 0);
         reply_bulk_text(reply, "health");
         bool there = member->live && member->cluster_port != 0; /* Clients go to who is online. */
-        reply_bulk_text(reply, !there ? "fail" : member->amnesiac ? "loading" : "online");
+        reply_bulk_text(reply, !there ? "fail" : member->rebuilding ? "loading" : "online");
     }
     return RUN_REPLIED;
 }
@@ -328,7 +328,7 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
     buf_printf(text, "%s %s:%u@%u%s%s %smaster%s%s - %lld %lld %llu %s", member->id,
                member->cluster_ip, member->cluster_port, known ? member->peer_port : 0,
                named ? "," : "", named ? member->cluster_host : "", member->self ? "myself," : "",
-               (member->live || member->self) && !member->amnesiac ? "" : ",fail",
+               (member->live || member->self) && !member->rebuilding ? "" : ",fail",
                known ? "" : ",noaddr", /* Clients skip it then; port 0 is an error to them. */
                (long long)ping_ms, (long long)pong_ms, (unsigned long long)view->configuration,
                member->connected || member->self ? "connected" : "disconnected");

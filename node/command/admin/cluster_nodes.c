@@ -103,7 +103,7 @@ enum run run_cluster_myshardid(struct invocation *in)
 
 static bool member_takes_over(const struct view_member *member)
 {
-    return !member->self && member->live && !member->stops && !member->amnesiac &&
+    return !member->self && member->live && !member->stops && !member->rebuilding &&
            member->cluster_port != 0 && member->standing != STANDING_GONE;
 }
 

@@ -140,13 +140,13 @@ enum run run_publish(struct invocation *in)
         reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
         return RUN_REPLIED;
     }
-    struct letter letter = {
+    struct publication publication = {
         .kind = in->command->variant, .channel = in->argv[1], .message = in->argv[2]};
-    if (letter.channel.size + letter.message.size > LETTER_LARGE) {
-        letter.share = session_share(in->session, &letter.message);
+    if (publication.channel.size + publication.message.size > PUBLICATION_LARGE_SIZE) {
+        publication.share = session_share(in->session, &publication.message);
     }
-    uint32_t receivers = pubsub_publish(in->clients, in->session, &letter);
-    share_drop(letter.share);
+    uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
+    share_drop(publication.share);
     in->reply = call_reply(in->call); /* Whoever listens to itself has been told before. */
     reply_integer(&in->reply, receivers);
     return RUN_REPLIED;
@@ -210,7 +210,7 @@ static void on_listeners(struct call *call, const uint64_t *others)
 enum run run_pubsub_numsub(struct invocation *in)
 {
     struct call *call = in->call;
-    struct listeners_query query = {
+    struct subscribers_query query = {
         .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
 
     call->variant = in->command->variant;

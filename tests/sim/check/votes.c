@@ -8,7 +8,7 @@
 enum { VOTERS_MAX = 5, PROPOSERS_MAX = 3, POST_MAX = 48, STEPS = 250, NUMBER = 2, ROUNDS = 8 };
 
 /* To a voter, or back to the proposer who asked. */
-struct letter {
+struct packet {
     unsigned voter, proposer;
     struct paxos_message message;
     uint8_t value; /* 0: none. */
@@ -20,7 +20,7 @@ struct votes {
     struct voter voters[VOTERS_MAX];
     struct proposal proposals[PROPOSERS_MAX];
     uint64_t lives[PROPOSERS_MAX];
-    struct letter post[POST_MAX];
+    struct packet post[POST_MAX];
     uint8_t values, chosen; /* How many were proposed; 0: none was chosen. */
     bool disagree;
 };
@@ -31,7 +31,7 @@ static void post(struct votes *votes, unsigned voter, unsigned proposer,
     unsigned at = votes->post_count < POST_MAX ? votes->post_count++
                                                : (unsigned)prng_below(&votes->prng, POST_MAX);
 
-    votes->post[at] = (struct letter){voter, proposer, *message, 0};
+    votes->post[at] = (struct packet){voter, proposer, *message, 0};
     if (message->value.size > 0) {
         votes->post[at].value = message->value.data[0];
     }
@@ -66,29 +66,29 @@ static void propose(struct votes *votes, unsigned proposer)
 }
 
 /* What it answers is durable, as node/cluster/paxos.c has it. */
-static void on_question(struct votes *votes, const struct letter *letter)
+static void on_question(struct votes *votes, const struct packet *packet)
 {
     struct paxos_message answer;
     struct buf record;
 
-    (void)voter_on_message(&votes->voters[letter->voter], &letter->message, &answer);
-    post(votes, letter->voter, letter->proposer, &answer);
+    (void)voter_on_message(&votes->voters[packet->voter], &packet->message, &answer);
+    post(votes, packet->voter, packet->proposer, &answer);
     if (prng_chance(&votes->prng, 8)) { /* It restarts. */
         buf_init(&record, 1024);
-        voter_encode(&votes->voters[letter->voter], &record);
-        enum err err = voter_decode(&votes->voters[letter->voter], buf_bytes(&record));
+        voter_encode(&votes->voters[packet->voter], &record);
+        enum err err = voter_decode(&votes->voters[packet->voter], buf_bytes(&record));
         ASSERT(err == OK);
         buf_release(&record);
     }
 }
 
-static void on_answer(struct votes *votes, const struct letter *letter)
+static void on_answer(struct votes *votes, const struct packet *packet)
 {
-    struct proposal *proposal = &votes->proposals[letter->proposer];
-    enum proposal_step step = proposal_on_answer(proposal, letter->voter, &letter->message);
+    struct proposal *proposal = &votes->proposals[packet->proposer];
+    enum proposal_step step = proposal_on_answer(proposal, packet->voter, &packet->message);
 
     if (step == PROPOSAL_ASKS) {
-        ask(votes, letter->proposer, PAXOS_ACCEPT);
+        ask(votes, packet->proposer, PAXOS_ACCEPT);
     } else if (step == PROPOSAL_CHOSEN) {
         uint8_t value = proposal->value.data[0];
         votes->disagree |= votes->chosen != 0 && votes->chosen != value;
@@ -99,7 +99,7 @@ static void on_answer(struct votes *votes, const struct letter *letter)
 static void deliver(struct votes *votes)
 {
     unsigned at = (unsigned)prng_below(&votes->prng, votes->post_count);
-    struct letter letter = votes->post[at];
+    struct packet packet = votes->post[at];
 
     if (!prng_chance(&votes->prng, 8)) { /* Else it comes again. */
         votes->post[at] = votes->post[--votes->post_count];
@@ -107,11 +107,11 @@ static void deliver(struct votes *votes)
     if (prng_chance(&votes->prng, 8)) {
         return; /* Lost. */
     }
-    letter.message.value = (struct bytes){&letter.value, letter.value != 0};
-    if (letter.message.kind == PAXOS_PREPARE || letter.message.kind == PAXOS_ACCEPT) {
-        on_question(votes, &letter);
+    packet.message.value = (struct bytes){&packet.value, packet.value != 0};
+    if (packet.message.kind == PAXOS_PREPARE || packet.message.kind == PAXOS_ACCEPT) {
+        on_question(votes, &packet);
     } else {
-        on_answer(votes, &letter);
+        on_answer(votes, &packet);
     }
 }
 

@@ -117,7 +117,7 @@ static bool serves(const struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
 
-    return core != NULL && core->state == NODE_SERVING && !core->memory.amnesiac &&
+    return core != NULL && core->state == NODE_SERVING && !core->memory.rebuilding &&
            !is_told(sim, index);
 }
 

@@ -74,7 +74,7 @@ void forget_strike(struct sim *sim)
     enum forget kind = (enum forget)prng_below(&sim->prng, FORGETS_COUNT);
     struct sim_node *node = &sim->nodes[index];
     bool serves = node->core != NULL && node->state == MACHINE_UP &&
-                  node->core->state == NODE_SERVING && !node->core->memory.amnesiac;
+                  node->core->state == NODE_SERVING && !node->core->memory.rebuilding;
 
     if (node->damaged || !serves || !members_can_lose_one(sim) || !forget_has_room(sim)) {
         return;
@@ -121,19 +121,20 @@ void forget_check(struct sim *sim, unsigned index)
     if (core == NULL || core->state < NODE_FORMING || clone_has_two(sim, index)) {
         return;
     }
-    bool amnesiac = core->memory.amnesiac;
+    bool rebuilding = core->memory.rebuilding;
     uint32_t epoch = quorum_epoch_of(core->quorum, (uint16_t)index);
-    if (amnesiac && !node->damaged) {
+    if (rebuilding && !node->damaged) {
         sim_fail(sim, CHECK_AMNESIA, "%s says that it forgot, its disk has not: %s", node->name,
                  core->memory.words);
     }
-    if (amnesiac && !node->amnesiac) {
+    if (rebuilding && !node->rebuilding) {
         sim_mark(sim, MARK_AMNESIAC);
     }
-    node->amnesiac = amnesiac;
+    node->rebuilding = rebuilding;
     /* It may have learnt only then what it owned, from a configuration that its disk had lost. */
-    if (!node->damaged || amnesiac || core->state != NODE_SERVING || epoch <= node->damaged_epoch ||
-        core->phase != PHASE_SERVING || quorum_is_amnesiac(core->quorum)) {
+    if (!node->damaged || rebuilding || core->state != NODE_SERVING ||
+        epoch <= node->damaged_epoch || core->phase != PHASE_SERVING ||
+        quorum_is_amnesiac(core->quorum)) {
         node->healed_sequence = 0;
         return;
     }

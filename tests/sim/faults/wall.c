@@ -38,7 +38,7 @@ static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
         const struct node *core = sim->nodes[*by].core;
         for (*whom = 0; core != NULL && *whom < core->members_count; (*whom)++) {
             int64_t off_ms = llabs(node_wall_ms(sim, *whom) - median);
-            bool far = core->members[*whom].wall_far;
+            bool far = core->members[*whom].clock_skewed;
             if (member_has_left(sim, *by) || member_has_left(sim, *whom)) {
                 continue;
             }
@@ -59,14 +59,14 @@ void wall_check(struct sim *sim)
             const struct node_member *member = &sim->nodes[by].core->members[whom];
             sim_fail(sim, CHECK_WALL,
                      "n%u %s the wall clock of n%u, which is %" PRId64 " ms from the median",
-                     by + 1, member->wall_far ? "complains of" : "does not complain of", whom + 1,
-                     node_wall_ms(sim, whom) - median_ms(sim));
+                     by + 1, member->clock_skewed ? "complains of" : "does not complain of",
+                     whom + 1, node_wall_ms(sim, whom) - median_ms(sim));
             return;
         }
         sim_until(sim, sim->now_ns + (uint64_t)LOOK_MS * MILLI);
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        if (sim->nodes[i].core != NULL && sim->nodes[i].core->members[i].wall_far) {
+        if (sim->nodes[i].core != NULL && sim->nodes[i].core->members[i].clock_skewed) {
             sim_mark(sim, MARK_CLOCK_NAMED);
         }
     }

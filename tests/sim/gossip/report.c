@@ -142,9 +142,9 @@ static struct line report(uint16_t members, const struct arguments *arguments)
     return line;
 }
 
-static void mark(char *row, double at, double scale, char letter)
+static void mark(char *row, double at, double scale, char packet)
 {
-    row[MIN((size_t)(at * scale), (size_t)PLOT_WIDTH - 1)] = letter;
+    row[MIN((size_t)(at * scale), (size_t)PLOT_WIDTH - 1)] = packet;
 }
 
 /* What was measured in letters, what the papers say below it. */

@@ -56,7 +56,7 @@ struct sim_node {
     bool vanished;     /* A record has, since the start. */
     bool hole;         /* A power failure has once taken some commits and left later ones. */
     bool damaged;      /* The disk lost what was synced, and the node has not healed since. */
-    bool amnesiac;     /* As it last said. */
+    bool rebuilding;   /* As it last said. */
     uint32_t damaged_epoch;
     bool left;                /* The cluster, for good. */
     struct buf configuration; /* That it was taken in with. */

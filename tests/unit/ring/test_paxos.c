@@ -10,7 +10,7 @@
 enum { VOTERS = 3, PROPOSERS = 3, LETTERS_MAX = 4096 };
 
 /* A message on its way: to a voter, or back to a proposer. */
-struct letter {
+struct packet {
     struct paxos_message message;
     unsigned voter, proposer;
     bool back;
@@ -23,7 +23,7 @@ struct world {
     struct buf durable[VOTERS];
     struct proposal proposals[PROPOSERS];
     uint64_t lives;
-    struct letter letters[LETTERS_MAX];
+    struct packet letters[LETTERS_MAX];
     unsigned letters_count;
     char chosen[8];
 };
@@ -32,10 +32,10 @@ static void post(struct world *world, const struct paxos_message *message, unsig
                  unsigned proposer, bool back)
 {
     if (world->letters_count < LETTERS_MAX) {
-        struct letter *letter = &world->letters[world->letters_count++];
-        *letter = (struct letter){*message, voter, proposer, back, ""};
+        struct packet *packet = &world->letters[world->letters_count++];
+        *packet = (struct packet){*message, voter, proposer, back, ""};
         if (message->value.size > 0) {
-            memcpy(letter->value, message->value.data, message->value.size);
+            memcpy(packet->value, message->value.data, message->value.size);
         }
     }
 }
@@ -54,23 +54,23 @@ static void ask(struct world *world, unsigned proposer, enum paxos_kind kind)
     }
 }
 
-static void deliver(struct world *world, struct letter letter)
+static void deliver(struct world *world, struct packet packet)
 {
-    letter.message.value = bytes_of(letter.value);
-    if (!letter.back) {
+    packet.message.value = bytes_of(packet.value);
+    if (!packet.back) {
         struct paxos_message answer;
-        struct voter *voter = &world->voters[letter.voter];
-        if (voter_on_message(voter, &letter.message, &answer)) {
-            buf_clear(&world->durable[letter.voter]);
-            voter_encode(voter, &world->durable[letter.voter]);
+        struct voter *voter = &world->voters[packet.voter];
+        if (voter_on_message(voter, &packet.message, &answer)) {
+            buf_clear(&world->durable[packet.voter]);
+            voter_encode(voter, &world->durable[packet.voter]);
         }
-        post(world, &answer, letter.voter, letter.proposer, true);
+        post(world, &answer, packet.voter, packet.proposer, true);
         return;
     }
-    struct proposal *proposal = &world->proposals[letter.proposer];
-    enum proposal_step step = proposal_on_answer(proposal, letter.voter, &letter.message);
+    struct proposal *proposal = &world->proposals[packet.proposer];
+    enum proposal_step step = proposal_on_answer(proposal, packet.voter, &packet.message);
     if (step == PROPOSAL_ASKS) {
-        ask(world, letter.proposer, PAXOS_ACCEPT);
+        ask(world, packet.proposer, PAXOS_ACCEPT);
     } else if (step == PROPOSAL_CHOSEN) {
         char value[8] = "";
         memcpy(value, proposal->value.data, proposal->value.size);
@@ -109,12 +109,12 @@ static void world_step(struct world *world)
         world->lives++;
     } else {
         unsigned at = (unsigned)prng_below(prng, world->letters_count);
-        struct letter letter = world->letters[at];
+        struct packet packet = world->letters[at];
         if (prng_below(prng, 10) != 0) {
             world->letters[at] = world->letters[--world->letters_count];
         }
         if (prng_below(prng, 10) != 0) {
-            deliver(world, letter);
+            deliver(world, packet);
         }
     }
 }

@@ -67,18 +67,18 @@ TEST(a_burst_of_messages_shares_a_budget)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
     char channel[2001] = "";
-    const struct letter letter = {.channel = bytes_of(memset(channel, 'a', 2000))};
+    const struct publication publication = {.channel = bytes_of(memset(channel, 'a', 2000))};
 
     fake_open(fake, 2, FACE_PLAIN);
     ask_repeated(fake, 2, "PSUBSCRIBE *", "a", 1000, "b"); /* A million steps per message. */
     for (unsigned i = 0; i < 150; i++) {
         fake->now.ns += 10000000;
-        clients_on_published(fake->clients, fake->now, &letter);
+        clients_on_published(fake->clients, fake->now, &publication);
     }
     ck_assert(!fake->of[2].closed);
     for (unsigned i = 0; i < 150; i++) {
         fake->now.ns += 1000;
-        clients_on_published(fake->clients, fake->now, &letter);
+        clients_on_published(fake->clients, fake->now, &publication);
     }
     ck_assert(fake->of[2].closed);
     fake_free(fake);

@@ -93,9 +93,9 @@ TEST(a_large_message_reaches_all_who_listen)
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    buf_printf(&text, "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$%d\r\n", LETTER_LARGE);
+    buf_printf(&text, "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$%d\r\n", PUBLICATION_LARGE_SIZE);
     size_t begin = text.size - sizeof("$262144\r\n") + 1;
-    memset(buf_reserve(&text, LETTER_LARGE), 'x', LETTER_LARGE);
+    memset(buf_reserve(&text, PUBLICATION_LARGE_SIZE), 'x', PUBLICATION_LARGE_SIZE);
     buf_printf(&text, "\r\n");
     size_t size = text.size - begin;
     buf_printf(&text, "PING\r\nGET ");
@@ -113,7 +113,7 @@ TEST(a_large_message_reaches_all_who_listen)
         got = fake_read(fake, 3);
         ck_assert_mem_eq(got, ">4\r\n$8\r\npmessage\r\n$2\r\nc*\r\n$1\r\nc\r\n", 33);
         ck_assert_mem_eq(got + strlen(got) - size, text.data + begin, size);
-        ck_assert_uint_eq(fake->pushed_more, LETTER_LARGE + 2);
+        ck_assert_uint_eq(fake->pushed_more, PUBLICATION_LARGE_SIZE + 2);
     }
     buf_release(&text);
     fake_free(fake);

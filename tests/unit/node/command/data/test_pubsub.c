@@ -283,9 +283,9 @@ TEST(a_conversation_goes_as_with_redis)
 static void hear(struct fake *fake, enum channel_kind kind, const char *channel,
                  const char *message)
 {
-    struct letter letter = {
+    struct publication publication = {
         .kind = kind, .channel = bytes_of(channel), .message = bytes_of(message)};
-    clients_on_published(fake->clients, fake->now, &letter);
+    clients_on_published(fake->clients, fake->now, &publication);
 }
 
 TEST(other_nodes_are_told_and_tell)
