@@ -133,7 +133,7 @@ static bool ask_progress(const struct repair *repair, redisContext *redis, struc
         .unknown = field(reply, "unknown"),
         .elsewhere = field(reply, "elsewhere"),
         .oldest_ms = field(reply, "oldest-ms"),
-        .reading = field(reply, "reading"),
+        .reading = field(reply, "scrubbing"),
         .damaged = field(reply, "damaged"),
     };
     freeReplyObject(reply);

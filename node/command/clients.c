@@ -63,7 +63,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     ASSERT(good); /* config_finish has read them, too. */
     buf_release(&words);
     clients->uses = mem_alloc_zero(USES_COUNT, sizeof(*clients->uses));
-    redis_settings_init(&clients->redis_settings);
+    redis_settings_init(&clients->redis_settings, options);
     return clients;
 }
 

@@ -1,6 +1,6 @@
-/* node/command/table_bitmap.h - rows of the table of commands: strings as rows of bits.
+/* node/command/table_bitmap.h - table rows for bitmap commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"bitcount", -2, USE, "readonly", "read bitmap slow", 1, 1, 1, "RO access", "", "2.6.0",
      "bitmap",

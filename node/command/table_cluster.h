@@ -1,6 +1,6 @@
-/* node/command/table_cluster.h - rows of the table of commands: the cluster.
+/* node/command/table_cluster.h - table rows for Redis Cluster commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"asking", 1, 0, "fast", "fast connection", 0, 0, 0, NULL, "", "3.0.0", "cluster",
      "Has no effect: every node serves every slot.",

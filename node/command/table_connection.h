@@ -1,6 +1,6 @@
-/* node/command/table_connection.h - rows of the table of commands: the connection itself.
+/* node/command/table_connection.h - table rows for connection commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"auth", -2, ALONE | STRANGER, "noscript loading stale fast no_auth allow_busy",
      "fast connection", 0, 0, 0, NULL, "", "1.0.0", "connection",

@@ -1,6 +1,6 @@
-/* node/command/table_generic.h - rows of the table of commands: keys of any type.
+/* node/command/table_generic.h - table rows for commands for keys of any type.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"del", -2, WRITE, "write", "keyspace write slow", 1, -1, 1, "RM delete",
      "request_policy:multi_shard response_policy:agg_sum", "1.0.0", "generic",
@@ -80,7 +80,7 @@
      "", run_randomkey, 0},
     {"restore", -4, WRITE, "write denyoom", "keyspace write slow dangerous", 1, 1, 1, "OW update",
      "", "2.6.0", "generic",
-     "Writes a key from the output of DUMP.",
+     "Writes a key from the output of DUMP. Requires REPLACE.",
      "key:key ttl:integer serialized-value:string [=replace:REPLACE@3.0.0] "
      "[=absttl:ABSTTL@5.0.0] [IDLETIME=seconds:integer@5.0.0] [FREQ=frequency:integer@5.0.0]",
      run_restore, 0},
@@ -102,7 +102,7 @@
      "key:key", run_type, 0},
     {"unlink", -2, WRITE, "write fast", "keyspace write fast", 1, -1, 1, "RM delete",
      "request_policy:multi_shard response_policy:agg_sum", "4.0.0", "generic",
-     "The same as DEL.",
+     "An alias of DEL.",
      "key:key...", run_del, 0},
     {"wait", 3, ALONE, "noscript", "slow connection", 0, 0, 0, NULL,
      "request_policy:all_shards response_policy:agg_min", "3.0.0", "generic",

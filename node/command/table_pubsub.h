@@ -1,6 +1,6 @@
-/* node/command/table_pubsub.h - rows of the table of commands: publish and subscribe.
+/* node/command/table_pubsub.h - table rows for publish and subscribe commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"psubscribe", -2, ALONE | LISTENER | MEETS, "pubsub noscript loading stale", "pubsub slow", 0,
      0, 0, NULL, "", "2.0.0", "pubsub",

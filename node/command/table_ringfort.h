@@ -1,6 +1,6 @@
-/* node/command/table_ringfort.h - rows of the table of commands: what Redis does not have.
+/* node/command/table_ringfort.h - table rows for Ringfort's own RF.* commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"rf.cancel", -1, ALONE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Cancels the membership or replication factor change that is in progress.",

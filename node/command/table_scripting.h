@@ -1,6 +1,6 @@
-/* node/command/table_scripting.h - rows of the table of commands: scripts and functions.
+/* node/command/table_scripting.h - table rows for script and function commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"function", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "7.0.0", "scripting",
      "Exists for compatibility. Ringfort does not run functions.",

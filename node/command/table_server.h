@@ -1,6 +1,6 @@
-/* node/command/table_server.h - rows of the table of commands: the server.
+/* node/command/table_server.h - table rows for server commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"acl", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "6.0.0", "server",
      "Manages users and their permissions on this node.",
@@ -55,11 +55,11 @@
      "", run_acl_whoami, 0},
     {"bgrewriteaof", 1, 0, "admin noscript no_async_loading", "admin slow dangerous", 0, 0, 0, NULL,
      "", "1.0.0", "server",
-     "Has no effect: the store compacts its own files.",
+     "Not supported: there is no append-only file to rewrite.",
      "", run_save, 2},
     {"bgsave", -1, 0, "admin noscript no_async_loading", "admin slow dangerous", 0, 0, 0, NULL, "",
      "1.0.0", "server",
-     "Has no effect: acknowledged writes are already stored.",
+     "Not supported: Ringfort writes no snapshots. Acknowledged writes are already stored.",
      "[=schedule:SCHEDULE@3.2.2]", run_save, 1},
     {"command", -1, CONTAINER, "loading stale", "slow connection", 0, 0, 0, NULL,
      "nondeterministic_output_order", "2.8.13", "server",
@@ -137,7 +137,7 @@
      "[section:string...]", run_info, 0},
     {"lastsave", 1, 0, "loading stale fast", "admin fast dangerous", 0, 0, 0, NULL,
      "nondeterministic_output", "1.0.0", "server",
-     "Returns a Unix time for tools that expect snapshots. Ringfort takes none.",
+     "Returns 0, because Ringfort writes no snapshots.",
      "", run_lastsave, 0},
     {"latency", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "2.8.13", "server",
      "Reports how long commands take on this node.",
@@ -231,7 +231,7 @@
      "", run_role, 0},
     {"save", 1, 0, "admin noscript no_async_loading no_multi", "admin slow dangerous", 0, 0, 0,
      NULL, "", "1.0.0", "server",
-     "Has no effect: acknowledged writes are already stored.",
+     "Not supported: Ringfort writes no snapshots. Acknowledged writes are already stored.",
      "", run_save, 0},
     {"shutdown", -1, ALONE, "admin noscript loading stale no_multi allow_busy",
      "admin slow dangerous", 0, 0, 0, NULL, "", "1.0.0", "server",

@@ -1,6 +1,6 @@
-/* node/command/table_string.h - rows of the table of commands: strings.
+/* node/command/table_string.h - table rows for string commands.
  *
- * Part of the initializer in node/command/table.c, which describes the columns. */
+ * This file is part of the initializer in node/command/table.c, which describes the columns. */
 /* clang-format off */
     {"decr", 2, WRITE, "write denyoom fast", "write string fast", 1, 1, 1, "RW access update", "",
      "1.0.0", "string",
@@ -58,7 +58,7 @@
      "key:key milliseconds:integer value:string", run_setex, 1},
     {"set", -3, WRITE, "write denyoom", "write string slow", 1, 1, 1,
      "RW access update variable_flags", "", "1.0.0", "string",
-     "Writes a key, optionally with a TTL.",
+     "Writes a key, optionally with a TTL. NX and XX are not supported.",
      "key:key value:string [condition<=nx:NX|=xx:XX>@2.6.12] [=get:GET@6.2.0] "
      "[expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|"
      "EXAT=unix-time-seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|"

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/config/options.h"
+
 /* The first REDIS_SETTINGS_IGNORED_COUNT rows are the ignored settings. */
 static const struct redis_setting SETTINGS[] = {
     /* Ignored. */
@@ -17,12 +19,9 @@ static const struct redis_setting SETTINGS[] = {
     {"zset-max-listpack-entries", "zset-max-ziplist-entries", "128", SETTING_INT64, 0},
     {"zset-max-listpack-value", "zset-max-ziplist-value", "64", SETTING_MEMORY, 0},
     {"activerehashing", NULL, "yes", SETTING_BOOL, 0},
-    {"aof-load-truncated", NULL, "yes", SETTING_BOOL, 0},
     {"aof-rewrite-incremental-fsync", NULL, "yes", SETTING_BOOL, 0},
     {"aof-timestamp-enabled", NULL, "no", SETTING_BOOL, 0},
     {"aof-use-rdb-preamble", NULL, "yes", SETTING_BOOL, 0},
-    {"appendfsync", NULL, "always", SETTING_FSYNC, 0},
-    {"appendonly", NULL, "yes", SETTING_BOOL, 0},
     {"auto-aof-rewrite-percentage", NULL, "100", SETTING_INT32, 0},
     {"dbfilename", NULL, "dump.rdb", SETTING_FILE_NAME, 0},
     {"dynamic-hz", NULL, "yes", SETTING_BOOL, 0},
@@ -37,7 +36,6 @@ static const struct redis_setting SETTINGS[] = {
     {"masterauth", NULL, "", SETTING_SECRET, 0},
     {"masteruser", NULL, "", SETTING_TEXT, 0},
     {"maxmemory-samples", NULL, "5", SETTING_INT32, 1},
-    {"no-appendfsync-on-rewrite", NULL, "no", SETTING_BOOL, 0},
     {"rdb-del-sync-files", NULL, "no", SETTING_BOOL, 0},
     {"rdb-save-incremental-fsync", NULL, "yes", SETTING_BOOL, 0},
     {"rdbcompression", NULL, "yes", SETTING_BOOL, 0},
@@ -55,6 +53,10 @@ static const struct redis_setting SETTINGS[] = {
     {"save", NULL, "", SETTING_SAVE, 0},
     {"stop-writes-on-bgsave-error", NULL, "yes", SETTING_BOOL, 0},
     /* Read-only. */
+    {"aof-load-truncated", NULL, "yes", SETTING_DURABILITY, 0},
+    {"appendfsync", NULL, "always", SETTING_FSYNC, 0},
+    {"appendonly", NULL, "yes", SETTING_DURABILITY, 0},
+    {"no-appendfsync-on-rewrite", NULL, "no", SETTING_DURABILITY, 0},
     {"acl-pubsub-default", NULL, "resetchannels", SETTING_READ_ONLY, 0},
     {"aclfile", NULL, "", SETTING_IMMUTABLE, 0},
     {"acllog-max-len", NULL, "128", SETTING_READ_ONLY, 0},
@@ -201,8 +203,13 @@ bool redis_setting_is_ignored(const struct redis_setting *setting)
     return ignored;
 }
 
-void redis_settings_init(struct redis_settings *settings)
+void redis_settings_init(struct redis_settings *settings, const struct options *options)
 {
+    bool every_second = options->sync == SYNC_INTERVAL && options->sync_interval_ms <= 1000;
+
+    settings->appendfsync = options->sync == SYNC_ALWAYS ? "always"
+                            : every_second               ? "everysec"
+                                                         : "no";
     for (size_t i = 0; i < ARRAY_COUNT(SETTINGS); i++) {
         if (redis_setting_is_ignored(&SETTINGS[i])) {
             snprintf(settings->values[i], sizeof(settings->values[i]), "%s", SETTINGS[i].value);
@@ -213,6 +220,9 @@ void redis_settings_init(struct redis_settings *settings)
 const char *redis_settings_get(const struct redis_settings *settings,
                                const struct redis_setting *setting)
 {
+    if (setting->kind == SETTING_FSYNC) {
+        return settings->appendfsync;
+    }
     return redis_setting_is_ignored(setting) ? settings->values[setting - SETTINGS]
                                              : setting->value;
 }
@@ -243,6 +253,7 @@ static const char *problem_with(enum redis_setting_kind kind, struct bytes text)
 {
     switch (kind) {
     case SETTING_BOOL:
+    case SETTING_DURABILITY:
         return is_one_of(text, "yes", "no", NULL) ? NULL : "argument must be 'yes' or 'no'";
     case SETTING_FSYNC:
         return is_one_of(text, "everysec", "always", "no")
@@ -321,13 +332,24 @@ const char *redis_settings_set(struct redis_settings *settings, const struct red
 {
     enum redis_setting_kind kind = setting->kind;
 
+    if (kind == SETTING_DURABILITY || kind == SETTING_FSYNC) {
+        const char *current = redis_settings_get(settings, setting);
+        const char *invalid = problem_with(kind, text);
+        if (invalid != NULL || bytes_equal_nocase(text, current)) {
+            return invalid;
+        }
+        return arena_printf(
+            arena,
+            "this node only supports '%s'; durability is set at startup by the 'sync' option",
+            current);
+    }
     if (!redis_setting_is_ignored(setting)) {
         if (bytes_equal(text, bytes_of(setting->value))) {
             return NULL;
         }
         return kind == SETTING_IMMUTABLE
                    ? "can't set immutable config"
-                   : arena_printf(arena, "Ringfort keeps it at '%s'", setting->value);
+                   : arena_printf(arena, "the only supported value is '%s'", setting->value);
     }
     char *value = settings->values[setting - SETTINGS];
     if (kind == SETTING_INT64 || kind == SETTING_INT32 || kind == SETTING_MEMORY) {

@@ -3,14 +3,16 @@
  *
  * Tools and frameworks read and set Redis's settings. One table lists those without a counterpart
  * among the node's options. An *ignored* setting accepts any valid value and reports it until the
- * node stops; these settings describe Redis's memory encodings, persistence and replication. A
+ * node stops; these settings describe Redis's memory encodings, file formats and replication. A
  * *read-only* setting accepts only the value that it reports. Pure. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
 
-enum { REDIS_SETTINGS_IGNORED_COUNT = 48, REDIS_SETTING_VALUE_SIZE = 64 };
+struct options;
+
+enum { REDIS_SETTINGS_IGNORED_COUNT = 44, REDIS_SETTING_VALUE_SIZE = 64 };
 
 enum redis_setting_kind {
     /* Ignored settings, by the values that they accept. */
@@ -18,7 +20,6 @@ enum redis_setting_kind {
     SETTING_INT32,
     SETTING_MEMORY, /* Bytes, with an optional unit such as 4kb. */
     SETTING_BOOL,
-    SETTING_FSYNC,
     SETTING_LOAD,
     SETTING_FILE_NAME,
     SETTING_SAVE,
@@ -26,8 +27,11 @@ enum redis_setting_kind {
     SETTING_SECRET, /* Reported as "(set)". */
     /* Read-only settings. */
     SETTING_READ_ONLY,
-    SETTING_IMMUTABLE, /* Also read-only in Redis, so the error text is Redis's. */
-    SETTING_HIDDEN,    /* CONFIG GET reports it only when it is named without wildcards. */
+    SETTING_DURABILITY, /* A boolean that describes durability. The error names the `sync` option.
+                         */
+    SETTING_FSYNC,      /* appendfsync, whose value follows the `sync` option. */
+    SETTING_IMMUTABLE,  /* Also read-only in Redis, so the error text is Redis's. */
+    SETTING_HIDDEN,     /* CONFIG GET reports it only when it is named without wildcards. */
 };
 
 struct redis_setting {
@@ -41,6 +45,7 @@ struct redis_setting {
 /* The current values of the ignored settings. May be copied by assignment. */
 struct redis_settings {
     char values[REDIS_SETTINGS_IGNORED_COUNT][REDIS_SETTING_VALUE_SIZE];
+    const char *appendfsync; /* A string constant. */
 };
 
 /* Return row `index` of the table, or NULL past its end. */
@@ -50,8 +55,8 @@ const struct redis_setting *redis_setting_find(const char *name);
 /* Return true for an ignored setting and false for a read-only one. */
 bool redis_setting_is_ignored(const struct redis_setting *setting);
 
-/* Give every ignored setting its startup value. */
-void redis_settings_init(struct redis_settings *settings);
+/* Give every ignored setting its startup value, and derive appendfsync from `options`. */
+void redis_settings_init(struct redis_settings *settings, const struct options *options);
 /* Return the current value, which is valid until `settings` changes. */
 const char *redis_settings_get(const struct redis_settings *settings,
                                const struct redis_setting *setting);

@@ -48,9 +48,9 @@ class Finding:
 def versions_of(reply):
     """What each owner holds, from an RF.EXPLAIN: {member: sorted (dot, kind)}; None for a silent one."""
     owners = {}
-    for owner in map(fields, fields(reply)["owners"]):
+    for owner in map(fields, fields(reply)["replicas"]):
         held = sorted((fields(version)["dot"], fields(version)["kind"]) for version in owner["versions"])
-        owners[owner["member"].decode()] = held if owner["answer"] == b"read" else None
+        owners[owner["member"].decode()] = held if owner["response"] == b"read" else None
     return owners
 
 

@@ -269,8 +269,8 @@ enum run run_client_tracking(struct invocation *in)
     }
     if (on) {
         reply_error_printf(&in->reply,
-                           "ERR CLIENT TRACKING ON is not in Ringfort %s: a node does not see what "
-                           "is written through others; set an expiry on what clients cache",
+                           "ERR CLIENT TRACKING ON is not in Ringfort %s: a node does not see "
+                           "writes made through other nodes; use a TTL in the client's cache",
                            RINGFORT_VERSION);
     } else if (bytes_word_is(in->argv[2], "OFF")) {
         reply_ok(&in->reply);

@@ -103,21 +103,21 @@ static bool refused_here(struct invocation *in)
 static const struct {
     const char *name, *instead;
 } REFUSED[] = {
-    {"cluster|failover", "nothing to do: each owner of a slot reads and writes it"},
-    {"cluster|forget", "use RF.REMOVE for a member that is dead, RF.LEAVE for one that is alive"},
+    {"cluster|failover", "no failover is needed, because every replica accepts reads and writes"},
+    {"cluster|forget", "use RF.REMOVE for a dead node, or RF.LEAVE for a live one"},
     {"cluster|meet", "use RF.JOIN, or 'ringfort join'"},
-    {"cluster|replicate", "use RF.SETN to keep more copies of every key"},
+    {"cluster|replicate", "use RF.SETN to change the replication factor"},
     {"cluster|reset", "use RF.LEAVE"},
-    {"cluster|bumpepoch", "they agree on a configuration by themselves"},
-    {"cluster|saveconfig", "they keep their configuration by themselves"},
-    {"cluster|set-config-epoch", "they agree on a configuration by themselves"},
+    {"cluster|bumpepoch", "epochs advance automatically"},
+    {"cluster|saveconfig", "the configuration is saved automatically"},
+    {"cluster|set-config-epoch", "epochs advance automatically"},
 };
 
 /* Slots are the ring's to give: refuse whatever would move them. */
 enum run run_cluster_refused(struct invocation *in)
 {
     const char *name = in->command->name;
-    const char *instead = "use RF.REBALANCE to give a member another share";
+    const char *instead = "use RF.REBALANCE to change node weights";
 
     if (refused_here(in)) {
         return RUN_REPLIED;
@@ -128,7 +128,7 @@ enum run run_cluster_refused(struct invocation *in)
         }
     }
     reply_error_printf(&in->reply,
-                       "ERR CLUSTER %s is not possible: members and slots are managed by the ring; "
+                       "ERR CLUSTER %s is not possible: Ringfort manages nodes and slots itself; "
                        "%s",
                        strchr(name, '|') + 1, instead);
     return RUN_REPLIED;
@@ -207,8 +207,8 @@ bool command_knows_nobody(struct invocation *in, const struct view *view)
     }
     if (nobody) {
         /* redis-py 4 looks for the word itself, without the prefix. */
-        reply_error(&in->reply, "CLUSTERDOWN this node answers CLUSTERDOWN until it has met enough "
-                                "others after its start: ask one of them");
+        reply_error(&in->reply, "CLUSTERDOWN this node has not reached enough peers since it "
+                                "started (CLUSTERDOWN); try another node");
     }
     return nobody;
 }

@@ -263,14 +263,14 @@ static bool is_above_start(struct invocation *in, const struct options *changed,
     if (strcmp(key_of_name(name), "max-clients") == 0 &&
         changed->max_clients > clients->max_clients_start) {
         words = arena_printf(&in->clients->arena,
-                             "at most %u, for which this node reserved file descriptors when it "
-                             "started; a higher one needs a restart",
+                             "the maximum is %u, because file descriptors are reserved at startup; "
+                             "restart the node to raise it",
                              clients->max_clients_start);
     } else if (strcmp(name, "max-value-bytes") == 0 &&
                changed->max_value_bytes > clients->max_value_start) {
         words = arena_printf(&in->clients->arena,
-                             "at most %llu, for which the messages between nodes were sized when "
-                             "this node started; a higher one needs a restart of every node",
+                             "the maximum is %llu, because peer messages are sized at startup; "
+                             "restart every node to raise it",
                              (unsigned long long)clients->max_value_start);
     }
     if (words != NULL) {
@@ -294,8 +294,9 @@ static bool keep_value(struct invocation *in, const char *name, const char *valu
     }
     refuse_set(in, name,
                strcmp(name, "dir") == 0 ? "can't set protected config"
-               : immutable              ? "can't set immutable config"
-                           : arena_printf(&in->clients->arena, "Ringfort keeps it at '%s'", has));
+               : immutable
+                   ? "can't set immutable config"
+                   : arena_printf(&in->clients->arena, "the only supported value is '%s'", has));
     return false;
 }
 
@@ -340,7 +341,7 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
     const struct redis_setting *setting = redis_setting_find(name);
 
     if (value_bytes.size > 0 && memchr(value_bytes.data, '\0', value_bytes.size) != NULL) {
-        refuse_set(in, name, "a value cannot hold a zero byte"); /* It would be cut there. */
+        refuse_set(in, name, "the value must not contain a NUL byte"); /* It would be cut there. */
         return false;
     }
     if (strcmp(name, "client-output-buffer-limit") == 0) {
@@ -460,7 +461,7 @@ enum run run_config_set(struct invocation *in)
 enum run run_config_rewrite(struct invocation *in)
 {
     reply_error(&in->reply, "ERR The server is running without a config file that it may write: "
-                            "put what CONFIG SET has changed into the file yourself");
+                            "edit the file to make CONFIG SET changes permanent");
     return RUN_REPLIED;
 }
 

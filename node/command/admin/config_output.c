@@ -111,7 +111,7 @@ const char *output_limits_set(struct options *options, struct bytes text, struct
         limits[class] = one;
     }
     if (limits[NORMAL].soft > 0) {
-        return "Ringfort has a hard limit for normal clients only: give 0 0 for the soft one";
+        return "normal clients have no soft limit; use 0 0";
     }
     if (limits[NORMAL].given) {
         problem = set_key(options, "client-output-max-bytes", limits[NORMAL].hard, true, arena);

@@ -18,7 +18,9 @@ const struct command DEBUG_SUBCOMMANDS[] = {
      .syntax = "message:string",
      .summary = "Replies with the message as an error."},
     {.name = "debug|help", .syntax = "", .summary = "Lists the subcommands."},
-    {.name = "debug|loadaof", .syntax = "", .summary = "Has no effect."},
+    {.name = "debug|loadaof",
+     .syntax = "",
+     .summary = "Does nothing. Redis's test suite requires it."},
     {.name = "debug|log",
      .syntax = "message:string",
      .summary = "Writes the message to this node's log."},
@@ -28,10 +30,9 @@ const struct command DEBUG_SUBCOMMANDS[] = {
     {.name = "debug|protocol",
      .syntax = "type:string",
      .summary = "Replies with a sample of a RESP type, such as map, double or push."},
-    {.name = "debug|reload",
-     .syntax = "[=merge:MERGE] [=noflush:NOFLUSH] [=nosave:NOSAVE]",
-     .summary = "Has no effect."},
-    {.name = "debug|set-active-expire", .syntax = "enabled:integer", .summary = "Has no effect."},
+    {.name = "debug|set-active-expire",
+     .syntax = "enabled:integer",
+     .summary = "Does nothing. Redis's test suite requires it."},
     {.name = "debug|sleep",
      .syntax = "seconds:double",
      .summary = "Delays this connection. Other connections are still served."},
@@ -136,7 +137,7 @@ bool debug_may_read(struct invocation *in)
         }
     }
     if (!clients_view(in->clients)->serving) {
-        reply_error(&in->reply, "LOADING this node does not serve yet");
+        reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
     return terms_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
@@ -172,21 +173,6 @@ static enum run debug_object(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* DEBUG RELOAD, LOADAOF: save, forget and load again. What is acknowledged is on disk already, and
- * nothing else is shown, so there is nothing to do. */
-static void debug_reload(struct invocation *in)
-{
-    for (uint32_t i = 2; i < in->argc; i++) {
-        if (!bytes_word_is(in->argv[i], "MERGE") && !bytes_word_is(in->argv[i], "NOFLUSH") &&
-            !bytes_word_is(in->argv[i], "NOSAVE")) {
-            reply_error(&in->reply,
-                        "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.");
-            return;
-        }
-    }
-    reply_ok(&in->reply);
-}
-
 /* ---- DEBUG ---- */
 
 enum run run_debug(struct invocation *in)
@@ -215,8 +201,6 @@ enum run run_debug(struct invocation *in)
     }
     if (one && bytes_word_is(sub, "PROTOCOL")) {
         debug_protocol(in, in->argv[2]);
-    } else if (bytes_word_is(sub, "RELOAD")) {
-        debug_reload(in);
     } else if ((one && bytes_word_is(sub, "SET-ACTIVE-EXPIRE")) || bytes_word_is(sub, "LOADAOF")) {
         reply_ok(&in->reply);
     } else if (one && bytes_word_is(sub, "ERROR")) {

@@ -170,7 +170,8 @@ void config_reference(struct buf *out)
     buf_printf(out, "\n## Ignored Redis settings\n\n`CONFIG SET` accepts these settings and "
                     "`CONFIG GET` reports them, but they have no effect.\n\n");
     put_redis_settings(out, true /* ignored */);
-    buf_printf(out,
-               "\n## Read-only Redis settings\n\n`CONFIG SET` accepts only the value shown.\n\n");
+    buf_printf(out, "\n## Read-only Redis settings\n\n`CONFIG SET` accepts only the value shown.\n"
+                    "`appendfsync` follows the `sync` option: `always` for `always`, `everysec` "
+                    "for an `interval` of at most one second, otherwise `no`.\n\n");
     put_redis_settings(out, false /* ignored */);
 }

@@ -51,7 +51,7 @@ static bool change(struct invocation *in, struct change_wish *wish, unsigned wor
         return false;
     }
     if (!clients_view(in->clients)->serving) {
-        reply_error(&in->reply, "LOADING this node does not serve yet");
+        reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
     if (!plans) {
@@ -90,14 +90,14 @@ enum run run_rf_join(struct invocation *in)
     }
     if (member->ring.name[0] == '\0' || !options_address(member->address, host, &port) ||
         weight < 1 || weight > RING_WEIGHT_MAX) {
-        reply_error(&in->reply, "ERR RF.JOIN needs a node-name, the host:port of its peer port, a "
-                                "rack and a weight from 1 to 1000");
+        reply_error(&in->reply, "ERR RF.JOIN needs a node name, a peer address (host:port), a rack "
+                                "and a weight from 1 to 1000");
         return RUN_REPLIED;
     }
     member->ring.weight = (unsigned)weight;
     bool replaces = in->argc > 6 && bytes_equal_nocase(in->argv[5], "replace");
     if (replaces && !text_fits(in, in->argv[6], wish.replaces, sizeof(wish.replaces),
-                               "the other name", CONFIGURATION_NAME_CHARACTERS)) {
+                               "the name of the replaced node", CONFIGURATION_NAME_CHARACTERS)) {
         return RUN_REPLIED;
     }
     unsigned words = replaces ? 7 : 5;
@@ -142,7 +142,7 @@ static enum run change_and_tell(struct invocation *in, struct change_wish *wish,
     } else if (result.agreed) {
         reply_integer(&in->reply, result.left);
     } else if (result.waits != NULL) {
-        reply_error_printf(&in->reply, "TRYAGAIN %s: this waits until that has ended",
+        reply_error_printf(&in->reply, "TRYAGAIN %s; retry when that change has finished",
                            result.waits);
     } else {
         reply_null(&in->reply);
@@ -205,7 +205,7 @@ static bool take_weight(struct invocation *in, unsigned at, struct change_wish *
         return false;
     }
     if (weight < 1 || weight > RING_WEIGHT_MAX) {
-        reply_error_printf(&in->reply, "ERR %s: a weight is from 1 to %d, not %lld", name,
+        reply_error_printf(&in->reply, "ERR %s: the weight must be from 1 to %d, not %lld", name,
                            RING_WEIGHT_MAX, (long long)weight);
         return false;
     }
@@ -261,7 +261,7 @@ enum run run_rf_setn(struct invocation *in)
         return RUN_REPLIED;
     }
     if (n < 1 || n > CONFIGURATION_OWNERS_MAX || r < 1 || r > n || w < 1 || w > n) {
-        reply_error_printf(&in->reply, "ERR n is from 1 to %d, r and w from 1 to n",
+        reply_error_printf(&in->reply, "ERR N must be from 1 to %d, and R and W from 1 to N",
                            CONFIGURATION_OWNERS_MAX);
         return RUN_REPLIED;
     }

@@ -22,11 +22,11 @@ static bool slots_parse(struct invocation *in, uint32_t *first, uint32_t *last)
         return false;
     }
     if (from < 0 || to >= SLOTS_COUNT || from > to) {
-        reply_error(&in->reply, "ERR slots are 0 to 16383, the first not above the last");
+        reply_error(&in->reply, "ERR slots must be from 0 to 16383, with first <= last");
         return false;
     }
     if (!clients_view(in->clients)->serving) {
-        reply_error(&in->reply, "LOADING this node does not serve yet");
+        reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
     *first = (uint32_t)from;
@@ -69,8 +69,8 @@ enum run run_rf_verify(struct invocation *in)
     put_number(&in->reply, "unknown", result.unknown);
     put_number(&in->reply, "elsewhere", result.elsewhere);
     put_number(&in->reply, "oldest-ms", result.oldest_ms);
-    put_number(&in->reply, "unread-ms", result.unread_ms);
-    put_number(&in->reply, "reading", result.reading);
+    put_number(&in->reply, "since-scrub-ms", result.unread_ms);
+    put_number(&in->reply, "scrubbing", result.reading);
     put_number(&in->reply, "damaged", result.damaged);
     uint32_t named = MIN(result.differing, (uint32_t)VERIFY_SLOTS_MAX);
     reply_bulk_text(&in->reply, "differing-slots");

@@ -204,7 +204,7 @@ static void reply_owner(struct reply *reply, const struct view *view,
     reply_bulk_text(reply, known ? view->members[owner->member].name : "?");
     reply_bulk_text(reply, "live");
     reply_bool(reply, owner->live);
-    reply_bulk_text(reply, "answer");
+    reply_bulk_text(reply, "response");
     reply_bulk_text(reply, !owner->answered ? "none" : owner->unreadable ? "unreadable" : "read");
     reply_bulk_text(reply, "versions");
     reply_array(reply, owner->versions_count);
@@ -235,7 +235,7 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
         reply_integer(&reply, call->terms.w);
         reply_bulk_text(&reply, "consistency");
         reply_bulk_text(&reply, call->terms.one_round ? "quorum" : "linearizable");
-        reply_bulk_text(&reply, "owners");
+        reply_bulk_text(&reply, "replicas");
         reply_array(&reply, result->owners_count);
         for (uint32_t i = 0; i < result->owners_count; i++) {
             reply_owner(&reply, view, result->owners + i, call->clients->now.wall_ms);

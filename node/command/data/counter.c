@@ -19,7 +19,7 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
         } else if (bytes_to_i64(result->value, &number)) {
             reply_integer(&reply, number);
         } else { /* A peer that counts otherwise. */
-            reply_error(&reply, "ERR the coordinator's answer is no integer");
+            reply_error(&reply, "ERR the coordinator returned a value that is not an integer");
         }
     }
     call_finish(call);

@@ -50,7 +50,7 @@ static void reply_restore_error(struct reply *reply, enum restore_error error)
         [RESTORE_DAMAGED] = "ERR DUMP payload version or checksum are wrong",
         [RESTORE_MALFORMED] = "ERR Bad data format",
         [RESTORE_OTHER_TYPE] =
-            "ERR RESTORE takes strings only: other types are not in Ringfort " RINGFORT_VERSION
+            "ERR RESTORE accepts only strings: other types are not in Ringfort " RINGFORT_VERSION
             " yet; nothing was written",
         [RESTORE_TOO_LARGE] = "ERR string exceeds maximum allowed size (max-value-bytes)",
     };

@@ -118,8 +118,8 @@ static void on_end_lcs(struct call *call)
         struct bytes b = call->multi->parts[1].value;
         if ((a.size + 1) > LCS_CELLS_MAX / (b.size + 1)) {
             reply_error_printf(&reply,
-                               "ERR LCS of strings of %zu and %zu bytes would hold up this node: "
-                               "their product may be at most %d",
+                               "ERR LCS of strings of %zu and %zu bytes would block the node: the "
+                               "product of the sizes must be at most %d",
                                a.size, b.size, LCS_CELLS_MAX);
         } else {
             reply_lcs(call, &reply, a, b);

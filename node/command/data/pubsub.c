@@ -50,7 +50,8 @@ static bool may_join(struct invocation *in)
     for (uint32_t i = 1; i < in->argc; i++) {
         cost += pubsub_cost(in->argv[i]);
         if (in->argv[i].size > KEY_USER_MAX) {
-            reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
+            reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
+                               KEY_USER_MAX);
             return false;
         }
     }
@@ -74,10 +75,11 @@ static bool wants_invalidations(struct invocation *in)
 {
     for (uint32_t i = 1; i < in->argc; i++) {
         if (bytes_equal(in->argv[i], BYTES_LITERAL("__redis__:invalidate"))) {
-            reply_error_printf(&in->reply,
-                               "ERR __redis__:invalidate tells nothing: CLIENT TRACKING is not in "
-                               "Ringfort %s",
-                               RINGFORT_VERSION);
+            reply_error_printf(
+                &in->reply,
+                "ERR __redis__:invalidate never receives messages: CLIENT TRACKING is not in "
+                "Ringfort %s",
+                RINGFORT_VERSION);
             return true;
         }
     }
@@ -137,7 +139,8 @@ bool publish_waits(const struct invocation *in)
 enum run run_publish(struct invocation *in)
 {
     if (in->argv[1].size > KEY_USER_MAX) {
-        reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
+        reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
+                           KEY_USER_MAX);
         return RUN_REPLIED;
     }
     struct publication publication = {
@@ -219,8 +222,8 @@ enum run run_pubsub_numsub(struct invocation *in)
         buf_put_bytes(&call->request, query.names[i]);
     }
     if (call->request.size > NUMSUB_SIZE_MAX) {
-        reply_error(&in->reply, "ERR the names of these channels are too long together; ask for "
-                                "fewer at a time");
+        reply_error(&in->reply,
+                    "ERR the channel names are too long in total; send fewer at a time");
         return RUN_REPLIED;
     }
     call->on_listeners = on_listeners;

@@ -85,7 +85,7 @@ def healthy_copies_are_identical(cluster, _):
 def words_and_limits(cluster, _):
     with cluster[0].connect() as connection:
         for wrong in (("RF.VERIFY", -1), ("RF.VERIFY", 16384), ("RF.VERIFY", 2, 1), ("RF.REPAIR", 0, 16384)):
-            check_equal(connection.call(*wrong), "ERR slots are 0 to 16383, the first not above the last",
+            check_equal(connection.call(*wrong), "ERR slots must be from 0 to 16383, with first <= last",
                         f"{wrong}")
         check_equal(connection.call("RF.REPAIR"),
                     "ERR wrong number of arguments for 'rf.repair' command", "RF.REPAIR without slots")

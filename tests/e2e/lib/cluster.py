@@ -181,9 +181,9 @@ class Connection(Reader):
         """RF.EXPLAIN: per owner the kinds of the versions that it holds; None for a silent one."""
         reply = fields(self.call("RF.EXPLAIN", key))
         owners = {}
-        for owner in map(fields, reply["owners"]):
+        for owner in map(fields, reply["replicas"]):
             kinds = [fields(version)["kind"].decode() for version in owner["versions"]]
-            owners[owner["member"].decode()] = kinds if owner["answer"] == b"read" else None
+            owners[owner["member"].decode()] = kinds if owner["response"] == b"read" else None
         return owners
 
 

@@ -59,7 +59,7 @@ TEST(the_cluster_face_keeps_the_rules_of_redis_cluster)
     fake->view.self = 0;
     expect(fake, "CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid slot\r\n");
     expect(fake, "CLUSTER MEET 1.2.3.4 5",
-           "-ERR CLUSTER meet is not possible: members and slots are managed by the ring; use "
+           "-ERR CLUSTER meet is not possible: Ringfort manages nodes and slots itself; use "
            "RF.JOIN, or 'ringfort join'\r\n");
     expect_prefix(fake, "CLUSTER FAILOVER", "-ERR CLUSTER failover is not possible: ");
     static const char *const VERBS[][2] = {{"ADDSLOTS 1", "RF.REBALANCE"},
@@ -258,16 +258,16 @@ TEST(config_set_raises_nothing_above_what_the_start_made)
     expect(fake, "CONFIG SET max-clients 9999", "+OK\r\n");
     expect(fake, "CONFIG SET max-clients 10000", "+OK\r\n");
     expect(fake, "CONFIG SET max-clients 10001",
-           "-ERR CONFIG SET failed (possibly related to argument 'max-clients') - at most 10000, "
-           "for which this node reserved file descriptors when it started; a higher one needs a "
-           "restart\r\n");
+           "-ERR CONFIG SET failed (possibly related to argument 'max-clients') - the maximum is "
+           "10000, because file descriptors are reserved at startup; restart the node to raise "
+           "it\r\n");
     expect_prefix(fake, "CONFIG SET maxclients 10001", "-ERR CONFIG SET failed");
     expect(fake, "CONFIG SET max-value-bytes 67108863", "+OK\r\n");
     expect(fake, "CONFIG SET max-value-bytes 67108864", "+OK\r\n");
-    expect(fake, "CONFIG SET max-value-bytes 67108865",
-           "-ERR CONFIG SET failed (possibly related to argument 'max-value-bytes') - at most "
-           "67108864, for which the messages between nodes were sized when this node started; a "
-           "higher one needs a restart of every node\r\n");
+    expect(
+        fake, "CONFIG SET max-value-bytes 67108865",
+        "-ERR CONFIG SET failed (possibly related to argument 'max-value-bytes') - the maximum is "
+        "67108864, because peer messages are sized at startup; restart every node to raise it\r\n");
     expect(fake, "CONFIG SET peer-queue-max-bytes 1mb",
            "-ERR CONFIG SET failed (possibly related to argument 'peer-queue-max-bytes') - "
            "can't set immutable config\r\n");
@@ -275,7 +275,7 @@ TEST(config_set_raises_nothing_above_what_the_start_made)
     expect(fake, "CONFIG SET client-output-max-bytes 1mb", "+OK\r\n");
     expect(fake, "CONFIG SET client-output-buffer-limit \"normal 1mb 1mb 1\"",
            "-ERR CONFIG SET failed (possibly related to argument 'client-output-buffer-limit') - "
-           "Ringfort has a hard limit for normal clients only: give 0 0 for the soft one\r\n");
+           "normal clients have no soft limit; use 0 0\r\n");
     expect(fake, "CONFIG SET client-output-buffer-limit \"normal 0 0 0\"", "+OK\r\n");
     ck_assert_uint_eq(fake->options.client_output_max_bytes, OPTIONS_OUTPUT_MAX);
     ck_assert_uint_eq(fake->options.max_clients, 10000);
@@ -303,10 +303,9 @@ TEST(config_set_is_all_or_nothing)
            "-ERR CONFIG SET failed (possibly related to argument 'max-clients') - duplicate "
            "parameter\r\n");
     ck_assert_uint_eq(fake->options.max_clients, 7);
-    expect(
-        fake, "CONFIG SET requirepass \"abc\\x00def\"",
-        "-ERR CONFIG SET failed (possibly related to argument 'requirepass') - a value cannot hold "
-        "a zero byte\r\n");
+    expect(fake, "CONFIG SET requirepass \"abc\\x00def\"",
+           "-ERR CONFIG SET failed (possibly related to argument 'requirepass') - the value must "
+           "not contain a NUL byte\r\n");
     expect(fake, "CONFIG SET n 3 port 6379 hash-max-ziplist-entries 20", "+OK\r\n"); /* As it is. */
     expect(fake, "CONFIG GET hash-max-listpack-entries",
            "*2\r\n$25\r\nhash-max-listpack-entries\r\n$2\r\n20\r\n");
@@ -320,12 +319,15 @@ TEST(config_set_is_all_or_nothing)
            "-ERR CONFIG SET failed (possibly related to argument 'n') - can't set immutable "
            "config\r\n");
     expect(fake, "CONFIG SET save \"\"", "+OK\r\n");
-    expect_prefix(fake, "CONFIG SET appendonly no maxmemory 1", "-ERR CONFIG SET failed");
+    expect_prefix(fake, "CONFIG SET hz 20 maxmemory 1", "-ERR CONFIG SET failed");
     expect_prefix(fake, "CONFIG SET appendonly maybe", "-ERR CONFIG SET failed");
     expect(fake, "CONFIG GET save appendonly",
            "*4\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$4\r\nsave\r\n$0\r\n\r\n");
-    expect(fake, "CONFIG SET appendonly NO", "+OK\r\n"); /* It changes nothing, and shows. */
-    expect(fake, "CONFIG GET appendonly", "*2\r\n$10\r\nappendonly\r\n$2\r\nno\r\n");
+    expect(fake, "CONFIG SET appendonly YES appendfsync always", "+OK\r\n");
+    expect(fake, "CONFIG SET appendonly no",
+           "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - this node only "
+           "supports 'yes'; durability is set at startup by the 'sync' option\r\n");
+    expect_prefix(fake, "CONFIG SET appendfsync everysec", "-ERR CONFIG SET failed");
     fake_free(fake);
 }
 END_TEST

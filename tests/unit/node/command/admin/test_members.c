@@ -1,9 +1,9 @@
-/* What RF.JOIN, RF.LEAVE and RF.REMOVE say while members change, and who is shown then. */
+/* Tests of the membership commands, and of how CLUSTER shows members during a change. */
 #include "node/command/dispatch.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-TEST(a_change_is_asked_for_until_it_is_agreed_and_done)
+TEST(a_change_reports_null_then_progress_then_ok)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
 
@@ -20,7 +20,7 @@ TEST(a_change_is_asked_for_until_it_is_agreed_and_done)
     fake_free(fake);
 }
 
-TEST(who_joins_is_told_the_configuration)
+TEST(a_joining_node_receives_the_configuration)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
 
@@ -34,9 +34,8 @@ TEST(who_joins_is_told_the_configuration)
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE n2", "$9\r\nall of it\r\n");
     ck_assert_str_eq(fake->wished.replaces, "n2");
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 REPLACE", "-ERR syntax error\r\n");
-    const char *wrong =
-        "-ERR RF.JOIN needs a node-name, the host:port of its peer port, a rack and "
-        "a weight from 1 to 1000\r\n";
+    const char *wrong = "-ERR RF.JOIN needs a node name, a peer address (host:port), a rack and "
+                        "a weight from 1 to 1000\r\n";
     expect(fake, "RF.JOIN n4 127.0.0.1 r1 2", wrong);
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 0", wrong);
     expect(fake, "RF.JOIN n/4 127.0.0.1:8004 r1 1",
@@ -58,7 +57,7 @@ TEST(a_plan_changes_nothing)
     fake_free(fake);
 }
 
-TEST(what_is_under_way_is_paused_resumed_and_cancelled)
+TEST(a_change_in_progress_can_be_paused_resumed_and_cancelled)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
 
@@ -87,13 +86,13 @@ TEST(members_are_given_weights_by_name)
     ck_assert_uint_eq(fake->wished.weights[0], 2);
     ck_assert_uint_eq(fake->wished.weights[1], 0);
     expect(fake, "RF.REBALANCE", ":5\r\n");
-    expect(fake, "RF.REBALANCE n3 0", "-ERR n3: a weight is from 1 to 1000, not 0\r\n");
+    expect(fake, "RF.REBALANCE n3 0", "-ERR n3: the weight must be from 1 to 1000, not 0\r\n");
     expect(fake, "RF.REBALANCE n9 1", "-ERR n9: no member has this name\r\n");
     expect(fake, "RF.REBALANCE n3", "-ERR syntax error\r\n");
     fake_free(fake);
 }
 
-TEST(another_n_brings_majorities_unless_they_are_given)
+TEST(setn_defaults_r_and_w_to_majorities)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
 
@@ -103,19 +102,19 @@ TEST(another_n_brings_majorities_unless_they_are_given)
     expect(fake, "RF.SETN 3 1 3", "$-1\r\n");
     ck_assert_uint_eq(fake->wished.shape.r, 1);
     ck_assert_uint_eq(fake->wished.shape.w, 3);
-    expect(fake, "RF.SETN 8", "-ERR n is from 1 to 7, r and w from 1 to n\r\n");
+    expect(fake, "RF.SETN 8", "-ERR N must be from 1 to 7, and R and W from 1 to N\r\n");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.SETN 3 1 1"), "needs r + w above n"));
     expect(fake, "RF.SETN 5 3", "-ERR syntax error\r\n");
     fake_free(fake);
 }
 
-TEST(who_follows_a_change_asks_for_nothing)
+TEST(follow_does_not_propose_a_change)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
 
     fake->change = (struct change_result){.waits = "n is being changed already"};
     expect(fake, "RF.SETN 5",
-           "-TRYAGAIN n is being changed already: this waits until that has ended\r\n");
+           "-TRYAGAIN n is being changed already; retry when that change has finished\r\n");
     ck_assert(!fake->wished.follows);
     fake->change = (struct change_result){.agreed = true, .left = 5};
     expect(fake, "RF.SETN 5 FOLLOW", ":5\r\n");
@@ -126,7 +125,7 @@ TEST(who_follows_a_change_asks_for_nothing)
     fake_free(fake);
 }
 
-TEST(members_are_given_up_only_by_who_says_so)
+TEST(recover_requires_accepting_data_loss)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
 
@@ -140,7 +139,7 @@ TEST(members_are_given_up_only_by_who_says_so)
     fake_free(fake);
 }
 
-TEST(who_has_left_is_not_shown)
+TEST(a_removed_member_is_not_shown)
 {
     struct fake *fake = fake_ready(FACE_CLUSTER);
 
@@ -169,7 +168,7 @@ TEST(who_has_left_is_not_shown)
     fake_free(fake);
 }
 
-TEST(a_cluster_client_of_who_has_left_is_sent_on)
+TEST(a_removed_node_redirects_its_cluster_clients)
 {
     struct fake *fake = fake_ready(FACE_CLUSTER);
 
@@ -178,13 +177,13 @@ TEST(a_cluster_client_of_who_has_left_is_sent_on)
     fake->members[1].live = false;
     expect(fake, "GET foo", "-MOVED 12182 127.0.0.1:7103\r\n");
     expect(fake, "PING", "+PONG\r\n");
-    fake->members[2].cluster_port = 0; /* There is nobody to go to. */
+    fake->members[2].cluster_port = 0; /* No node is left to redirect to. */
     clients_drain(fake->clients, fake->now, true);
     expect(fake, "GET foo", ""); /* The connection ends with the process. */
     fake_free(fake);
 }
 
-TEST(a_member_with_a_name_is_shown_with_it)
+TEST(a_member_is_shown_with_its_hostname)
 {
     struct fake *fake = fake_ready(FACE_CLUSTER);
     struct view_member *named = &fake->members[1];
@@ -201,7 +200,8 @@ TEST(a_member_with_a_name_is_shown_with_it)
     const char *nodes = fake_ask(fake, 1, "CLUSTER NODES");
     ck_assert_ptr_nonnull(strstr(nodes, " 127.0.0.1:7102@8002,n2.example master"));
     ck_assert_ptr_nonnull(strstr(nodes, " 127.0.0.1:7103@8003 master"));
-    snprintf(named->cluster_ip, sizeof(named->cluster_ip), "n2.example"); /* Nobody knows it. */
+    snprintf(named->cluster_ip, sizeof(named->cluster_ip),
+             "n2.example"); /* The name is unresolved. */
     nodes = fake_ask(fake, 1, "CLUSTER NODES");
     ck_assert_ptr_nonnull(strstr(nodes, " n2.example:7102@8002,n2.example master"));
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SLOTS"), "ip"));
@@ -209,9 +209,9 @@ TEST(a_member_with_a_name_is_shown_with_it)
 }
 END_TEST
 
-UNIT_MAIN(who_follows_a_change_asks_for_nothing, members_are_given_up_only_by_who_says_so,
-          what_is_under_way_is_paused_resumed_and_cancelled, members_are_given_weights_by_name,
-          another_n_brings_majorities_unless_they_are_given, a_plan_changes_nothing,
-          a_change_is_asked_for_until_it_is_agreed_and_done, who_joins_is_told_the_configuration,
-          who_has_left_is_not_shown, a_cluster_client_of_who_has_left_is_sent_on,
-          a_member_with_a_name_is_shown_with_it)
+UNIT_MAIN(follow_does_not_propose_a_change, recover_requires_accepting_data_loss,
+          a_change_in_progress_can_be_paused_resumed_and_cancelled,
+          members_are_given_weights_by_name, setn_defaults_r_and_w_to_majorities,
+          a_plan_changes_nothing, a_change_reports_null_then_progress_then_ok,
+          a_joining_node_receives_the_configuration, a_removed_member_is_not_shown,
+          a_removed_node_redirects_its_cluster_clients, a_member_is_shown_with_its_hostname)

@@ -1,10 +1,9 @@
-/* What RF.REPAIR and RF.SCRUB take for a range of slots, whatever this node owns of them, and what
- * RF.VERIFY says of it. */
+/* Tests of the slot ranges of RF.REPAIR and RF.SCRUB, and of the state that RF.VERIFY reports. */
 #include "node/command/dispatch.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-TEST(both_count_in_partitions_of_the_ring_not_of_this_node)
+TEST(repair_and_scrub_map_slots_to_partitions_of_the_whole_ring)
 {
     struct fake *fake = fake_new(1);
 
@@ -22,11 +21,13 @@ static void check_state(struct fake *fake, struct verify_result verified, const 
 {
     fake->verified = verified;
     const char *reply = fake_ask(fake, 1, "RF.VERIFY");
-    const char *told = strstr(reply, state);
-    ck_assert_msg(told != NULL && strncmp(told + strlen(state), "\r\n", 2) == 0, "%s", reply);
+    const char *published_count = strstr(reply, state);
+    ck_assert_msg(published_count != NULL &&
+                      strncmp(published_count + strlen(state), "\r\n", 2) == 0,
+                  "%s", reply);
 }
 
-TEST(copies_are_identical_as_far_as_this_node_owns_any)
+TEST(verify_reports_only_on_local_replicas)
 {
     struct fake *fake = fake_new(1);
 
@@ -42,5 +43,5 @@ TEST(copies_are_identical_as_far_as_this_node_owns_any)
     fake_free(fake);
 }
 
-UNIT_MAIN(both_count_in_partitions_of_the_ring_not_of_this_node,
-          copies_are_identical_as_far_as_this_node_owns_any)
+UNIT_MAIN(repair_and_scrub_map_slots_to_partitions_of_the_whole_ring,
+          verify_reports_only_on_local_replicas)

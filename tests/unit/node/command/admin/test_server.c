@@ -1,5 +1,5 @@
-/* What commands about the server do in time and between connections: pauses, sleeping calls,
- * MONITOR, SLOWLOG, histograms, pushes of moved slots, failed logins. */
+/* Tests of administrative commands that involve time or several connections: CLIENT PAUSE, DEBUG
+ * SLEEP, MONITOR, SLOWLOG, LATENCY, slot pushes and ACLs. */
 #include "node/command/admin/help.h"
 #include "node/command/dispatch.h"
 #include "tests/lib/clients_fake.h"
@@ -72,7 +72,7 @@ TEST(the_references_are_generated_from_the_tables)
 }
 END_TEST
 
-TEST(who_is_in_a_transaction_or_reads_only_is_shown)
+TEST(client_info_shows_multi_and_readonly)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     expect_of(fake, 1, "READONLY", "+OK\r\n");
@@ -83,13 +83,13 @@ TEST(who_is_in_a_transaction_or_reads_only_is_shown)
     fake_free(fake);
 }
 
-TEST(a_pause_of_writes_holds_writes_until_its_time)
+TEST(a_write_pause_delays_writes_until_it_ends)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "CLIENT PAUSE 100 WRITE", "+OK\r\n");
     expect_of(fake, 2, "GET k", "$-1\r\n");
     expect_of(fake, 2, "SET k v", "");
-    expect_of(fake, 2, "GET k", ""); /* It stands behind the write. */
+    expect_of(fake, 2, "GET k", ""); /* The read is queued behind the write. */
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO clients"), "blocked_clients:1\r\n"));
     const char *all = fake_ask(fake, 1, "CLIENT LIST");
     ck_assert_ptr_nonnull(strstr(all, "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=13 "));
@@ -103,12 +103,13 @@ TEST(a_pause_of_writes_holds_writes_until_its_time)
 }
 END_TEST
 
-TEST(a_pause_of_all_holds_even_unpause_and_is_not_made_shorter)
+TEST(a_full_pause_delays_unpause_and_cannot_be_shortened)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "CLIENT PAUSE 200", "+OK\r\n");
     expect_of(fake, 1, "CLIENT PAUSE 1 WRITE", "");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "RF.STATUS"), "n1")); /* At any time. */
+    ck_assert_ptr_nonnull(
+        strstr(fake_ask(fake, 2, "RF.STATUS"), "n1")); /* Exempt from the pause. */
     expect_of(fake, 2, "CLIENT UNPAUSE", "");
     pass_ms(fake, 100);
     ck_assert_str_eq(fake_read(fake, 2), "");
@@ -119,7 +120,7 @@ TEST(a_pause_of_all_holds_even_unpause_and_is_not_made_shorter)
 }
 END_TEST
 
-TEST(a_pause_beyond_the_end_of_time_holds_nothing)
+TEST(a_pause_whose_deadline_overflows_delays_nothing)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "CLIENT PAUSE 9223372036854775807", "+OK\r\n");
@@ -128,7 +129,7 @@ TEST(a_pause_beyond_the_end_of_time_holds_nothing)
 }
 END_TEST
 
-TEST(a_stop_ends_pauses_and_sleep)
+TEST(shutdown_ends_pauses_and_sleeps)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     fake_open(fake, 3, FACE_PLAIN);
@@ -148,12 +149,12 @@ TEST(sleepers_wake_in_the_order_of_their_times)
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "DEBUG SLEEP 0.5", "");
     expect_of(fake, 2, "DEBUG SLEEP 0.2", "");
-    expect_of(fake, 1, "PING", ""); /* Behind it. */
+    expect_of(fake, 1, "PING", ""); /* Queued behind the sleep. */
     ck_assert_uint_eq(clients_deadline_ns(fake->clients), fake->now.ns + 200000000);
     pass_ms(fake, 200);
     ck_assert_str_eq(fake_read(fake, 2), "+OK\r\n");
     ck_assert_str_eq(fake_read(fake, 1), "");
-    clients_on_closed(fake->clients, fake->now, 1); /* Nobody waits for it any more. */
+    clients_on_closed(fake->clients, fake->now, 1); /* The sleeping client disconnects. */
     pass_ms(fake, 300);
     ck_assert(clients_idle(fake->clients));
     fake_free(fake);
@@ -174,7 +175,7 @@ TEST(debug_is_refused_unless_allowed)
 }
 END_TEST
 
-TEST(a_monitor_that_is_killed_is_told_nothing_more)
+TEST(a_killed_monitor_receives_nothing_more)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
@@ -189,8 +190,8 @@ TEST(a_monitor_that_is_killed_is_told_nothing_more)
 }
 END_TEST
 
-/* Redis's words: to it a monitor is a kind of replica. */
-TEST(a_monitor_only_looks_on)
+/* The error text is Redis's, which treats a monitor as a replica. */
+TEST(a_monitor_cannot_access_the_keyspace)
 {
     static const char *const LINES[] = {"GET a", "SET a b", "DBSIZE", "PUBLISH a b", "FLUSHALL"};
     struct fake *fake = fake_pair(FACE_PLAIN);
@@ -204,7 +205,7 @@ TEST(a_monitor_only_looks_on)
 }
 END_TEST
 
-TEST(who_wants_no_replies_gets_none)
+TEST(client_reply_suppresses_replies)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
@@ -215,7 +216,7 @@ TEST(who_wants_no_replies_gets_none)
     expect_of(fake, 2, "CLIENT REPLY SKIP", "");
     expect_of(fake, 2, "RESET", "");
     expect_of(fake, 2, "CLIENT REPLY SKIP", "");
-    expect_of(fake, 2, "", ""); /* An empty request is the next one, too. */
+    expect_of(fake, 2, "", ""); /* SKIP also applies to an empty request. */
     expect_of(fake, 2, "PING", "+PONG\r\n");
     fake_free(fake);
 }
@@ -234,7 +235,7 @@ TEST(slow_and_only_slow_commands_are_kept)
         fake_answer_all(fake);
         ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n");
     }
-    expect_of(fake, 2, "SLOWLOG LEN", ":2\r\n"); /* Not the first; one is too many. */
+    expect_of(fake, 2, "SLOWLOG LEN", ":2\r\n"); /* One was fast, and one was evicted. */
     expect_of(fake, 2, "SLOWLOG GET 1",
               "*1\r\n*6\r\n:2\r\n:1700000000\r\n:12000\r\n*2\r\n$3\r\nGET\r\n$3\r\nk12\r\n"
               "$15\r\n127.0.0.1:50000\r\n$0\r\n\r\n");
@@ -273,19 +274,19 @@ TEST(the_latency_monitor_keeps_the_worst_of_each_second)
 }
 END_TEST
 
-/* Against a sorted array: no time is told as less than it was, nor as more than a sixteenth above.
- */
-TEST(percentiles_are_true_to_a_sixteenth)
+/* A percentile is at least the exact value from a sorted array, and at most a sixteenth above
+ * it. */
+TEST(percentiles_are_accurate_to_a_sixteenth)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     const struct command *get = command_find_full(fake->clients, bytes_of("get"));
     for (uint64_t us = 1; us < (uint64_t)1 << 45; us = us * 9 / 8 + 1) {
         latency_reset(fake->clients);
         latency_add(fake->clients, get, us);
-        double told = latency_percentile_us(fake->clients, get, 0.5);
+        double published_count = latency_percentile_us(fake->clients, get, 0.5);
         if (us < (uint64_t)1 << 39) {
-            ck_assert_msg(told >= (double)us && told <= (double)us * 17 / 16, "%f %f", told,
-                          (double)us);
+            ck_assert_msg(published_count >= (double)us && published_count <= (double)us * 17 / 16,
+                          "%f %f", published_count, (double)us);
         }
     }
     latency_reset(fake->clients);
@@ -303,7 +304,7 @@ TEST(percentiles_are_true_to_a_sixteenth)
 }
 END_TEST
 
-TEST(moved_slots_are_pushed_to_who_asked)
+TEST(moved_slots_are_pushed_to_subscribed_clients)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
@@ -318,19 +319,18 @@ TEST(moved_slots_are_pushed_to_who_asked)
     const char *push = fake_read(fake, 1);
     ck_assert_msg(starts_with(push, ">3\r\n$9\r\nSMIGRATED\r\n:"), "%s", push);
     ck_assert(strstr(push, "\r\n*3\r\n$14\r\n127.0.0.1:7102\r\n$14\r\n127.0.0.1:710") != NULL);
-    ck_assert(strstr(push, "$14\r\n127.0.0.1:7101\r\n$14") == NULL); /* Its slots stay. */
+    ck_assert(strstr(push, "$14\r\n127.0.0.1:7101\r\n$14") == NULL); /* Its slots have not moved. */
     char first[64];
     snprintf(first, sizeof(first), "%.40s", push);
     pass_ms(fake, 100);
     ck_assert_str_eq(fake_read(fake, 1), "");
     fake->members[1].live = true;
     pass_ms(fake, 100);
-    ck_assert_str_eq(fake_read(fake, 1), ""); /* It must stay first. */
+    ck_assert_str_eq(fake_read(fake, 1), ""); /* The node must stay up for a while first. */
     fake->members[1].since_ms = 5000;
     pass_ms(fake, 100);
     ck_assert_ptr_nonnull(strstr(fake_read(fake, 1), "SMIGRATED"));
-    for (unsigned i = 0; i < 3;
-         i++) { /* As told by others; after a restart; after another pause. */
+    for (unsigned i = 0; i < 3; i++) { /* The same event; after a restart; after another pause. */
         fake->members[1].boot = i > 0;
         fake->members[1].verdict.incarnation = i > 1;
         fake->members[1].live = false;
@@ -347,7 +347,7 @@ TEST(moved_slots_are_pushed_to_who_asked)
     fake_read(fake, 1);
     fake->members[1].live = true;
     fake->members[1].since_ms = 0;
-    pass_ms(fake, 100); /* Not told yet, but shown to who asks for the map now. */
+    pass_ms(fake, 100); /* Not pushed yet, but CLUSTER SLOTS shows it. */
     fake->members[1].live = false;
     pass_ms(fake, 100);
     ck_assert_ptr_nonnull(strstr(fake_read(fake, 1), "\r\n*3\r\n$14\r\n127.0.0.1:7102\r\n$14\r\n"));
@@ -357,8 +357,8 @@ TEST(moved_slots_are_pushed_to_who_asked)
 }
 END_TEST
 
-/* A node that is left alone shows slots at others, whom clients may reach where it does not. But a
- * client that is told so of a dead node's slots waits for the other dead one, and for ever. */
+/* An isolated node advertises slots at peers that clients may still reach. It must not push such a
+ * move, because the client would wait indefinitely for the second dead node. */
 TEST(no_slot_is_pushed_from_one_dead_node_to_another)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
@@ -383,8 +383,8 @@ TEST(no_slot_is_pushed_from_one_dead_node_to_another)
 }
 END_TEST
 
-/* Whose process has ended serves nobody: a client that is sent there may wait for its return. */
-TEST(nobody_is_sent_to_a_node_that_has_ended)
+/* A node whose process has exited is not merely cut off, so no client is redirected to it. */
+TEST(no_client_is_redirected_to_a_node_that_has_exited)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     char map[64];
@@ -395,15 +395,15 @@ TEST(nobody_is_sent_to_a_node_that_has_ended)
     expect_of(fake, 1, "SET foo 1", "-MOVED 12182 127.0.0.1:7102\r\n");
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SLOTS"), ":7101\r\n"));
     fake->members[1].ended = true;
-    expect_of(fake, 2, "SET foo 1", "+OK\r\n"); /* Tried here: this pair has no quorums. */
+    expect_of(fake, 2, "SET foo 1", "+OK\r\n"); /* The command runs locally. */
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "CLUSTER SLOTS"), ":7101\r\n"));
     fake_free(fake);
 }
 END_TEST
 
-/* None of the slot's owners is there: a node that is says so, where a dead one lets clients wait.
- */
-TEST(a_slot_without_a_live_owner_is_shown_at_a_live_node)
+/* If all replicas of a slot are down, a live node can report the error. Clients would hang on a
+ * dead one. */
+TEST(a_slot_without_a_live_replica_is_advertised_at_a_live_node)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     struct ring_member members[FAKE_MEMBERS];
@@ -421,8 +421,8 @@ TEST(a_slot_without_a_live_owner_is_shown_at_a_live_node)
 }
 END_TEST
 
-/* It would wait for itself: node/command/admin/client.c. */
-TEST(redis_py_is_pushed_nothing)
+/* redis-py deadlocks on pushes; see node/command/admin/client.c. */
+TEST(redis_py_receives_no_slot_pushes)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
@@ -436,7 +436,7 @@ TEST(redis_py_is_pushed_nothing)
 }
 END_TEST
 
-TEST(who_is_not_told_of_moved_slots_is_sent_to_another_node_once)
+TEST(a_client_without_pushes_is_redirected_once)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     fake_open(fake, 3, FACE_CLUSTER);
@@ -447,30 +447,31 @@ TEST(who_is_not_told_of_moved_slots_is_sent_to_another_node_once)
     fake->members[1].live = false;
     pass_ms(fake, 100);
     fake_read(fake, 1);
-    expect_of(fake, 1, "SET foo 2", "+OK\r\n"); /* It was told. */
+    expect_of(fake, 1, "SET foo 2", "+OK\r\n"); /* This client received the push. */
     fake_send(fake, 3, "PING\r\nSET foo 2\r\n");
-    ck_assert_str_eq(fake_read(fake, 3), "+PONG\r\n+OK\r\n"); /* Not within a pipeline, */
+    ck_assert_str_eq(fake_read(fake, 3), "+PONG\r\n+OK\r\n"); /* A pipeline is not redirected. */
     expect_of(fake, 2, "PING", "+PONG\r\n");
     expect_of(fake, 2, "SET foo 3", "-MOVED 12182 127.0.0.1:7103\r\n");
     expect_of(fake, 2, "SET foo 3", "+OK\r\n");
     pass_ms(fake, 500);
-    fake_send(fake, 3, "SET foo 4\r\nPING\r\n"); /* unless nothing else comes. */
+    fake_send(fake, 3, "SET foo 4\r\nPING\r\n"); /* After a delay it is. */
     ck_assert_str_eq(fake_read(fake, 3), "-MOVED 12182 127.0.0.1:7103\r\n+PONG\r\n");
     fake_open(fake, 4, FACE_CLUSTER);
-    expect_of(fake, 4, "SET foo 5", "+OK\r\n"); /* It has the new map. */
+    expect_of(fake, 4, "SET foo 5", "+OK\r\n"); /* A new client has the new map. */
     fake->members[1].live = true;
     fake->members[1].since_ms = 5000;
     pass_ms(fake, 100);
     fake_read(fake, 1);
     pass_ms(fake, 500);
-    fake_send(fake, 3, "SET foo 6\r\nPING\r\n"); /* Back again, nobody waits for a dead node: */
-    ck_assert_str_eq(fake_read(fake, 3), "+OK\r\n+PONG\r\n"); /* a pipeline stays whole. */
+    fake_send(fake, 3,
+              "SET foo 6\r\nPING\r\n"); /* The node has returned, so the redirect is not urgent. */
+    ck_assert_str_eq(fake_read(fake, 3), "+OK\r\n+PONG\r\n"); /* The pipeline is not redirected. */
     expect_of(fake, 3, "SET foo 7", "-MOVED 12182 127.0.0.1:7102\r\n");
     fake_free(fake);
 }
 END_TEST
 
-TEST(nobody_is_sent_to_another_node_within_a_transaction)
+TEST(a_transaction_is_never_redirected)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     pass_ms(fake, 100);
@@ -482,14 +483,15 @@ TEST(nobody_is_sent_to_another_node_within_a_transaction)
 }
 END_TEST
 
-/* Else who sends pipelines to a node that is silent would wait for the end of a rebalance. */
-TEST(a_pipeline_is_sent_to_another_node_though_slots_go_on_moving)
+/* Further moves must not postpone the redirect, or a pipelining client would use a dead node until
+ * a rebalance ends. */
+TEST(a_pipeline_is_redirected_while_slots_keep_moving)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     pass_ms(fake, 100);
     fake->members[1].live = false;
     fake->members[2].since_ms = 5000;
-    for (unsigned i = 0; i < 8; i++) { /* The third comes and goes. */
+    for (unsigned i = 0; i < 8; i++) { /* The third node fails and returns repeatedly. */
         pass_ms(fake, 100);
         fake->members[2].live = i % 2 != 0;
     }
@@ -516,7 +518,7 @@ TEST(failed_logins_are_logged_and_grouped)
 }
 END_TEST
 
-TEST(a_user_may_no_more_with_our_own_commands)
+TEST(rf_commands_do_not_bypass_acls)
 {
     static const char *const READS[] = {"TTL a1", "RF.GET a1", "RF.EXPLAIN a1",
                                         "RF.WITH R 1 RF.EXPLAIN a1"};
@@ -531,13 +533,13 @@ TEST(a_user_may_no_more_with_our_own_commands)
     expect_of(fake, 1, "ACL DRYRUN app RF.WITH R 1 GET b",
               "$50\r\nThis user has no permissions to access the 'b' key\r\n");
     expect_of(fake, 1, "ACL SETUSER app resetkeys %W~a*", "+OK\r\n");
-    for (size_t i = 0; i < ARRAY_COUNT(READS); i++) { /* Also when it was written, and its time. */
+    for (size_t i = 0; i < ARRAY_COUNT(READS); i++) { /* Metadata needs read permission too. */
         ck_assert(starts_with(fake_ask(fake, 2, READS[i]), "-NOPERM "));
     }
     fake_free(fake);
 }
 
-TEST(who_lost_its_channels_or_its_user_is_closed)
+TEST(a_client_that_loses_its_channels_or_user_is_closed)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "ACL SETUSER app on >p &a* +@all", "+OK\r\n");
@@ -554,7 +556,7 @@ TEST(who_lost_its_channels_or_its_user_is_closed)
     fake_free(fake);
 }
 
-TEST(what_waits_is_done_for_who_may_do_it_still)
+TEST(deferred_commands_are_checked_against_acls_again)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "ACL SETUSER app on nopass ~* +get +set", "+OK\r\n");
@@ -576,7 +578,7 @@ TEST(what_waits_is_done_for_who_may_do_it_still)
     fake_open(fake, 3, FACE_PLAIN);
     expect_of(fake, 3, "ACL SETUSER own on nopass ~* +set +acl", "+OK\r\n");
     expect_of(fake, 3, "AUTH own p", "+OK\r\n");
-    fake->later = true; /* What came before is allowed as it was then. */
+    fake->later = true; /* Earlier commands keep their earlier permissions. */
     fake_send(fake, 3, "SET a 1\r\nSET a 2\r\nACL SETUSER own -set\r\nSET a 3\r\n");
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 3),
@@ -585,11 +587,11 @@ TEST(what_waits_is_done_for_who_may_do_it_still)
     fake_free(fake);
 }
 
-TEST(who_sets_the_password_that_is_set_changes_no_user)
+TEST(setting_the_same_password_changes_no_user)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
     expect(fake, "ACL SETUSER default >p", "+OK\r\n");
-    expect(fake, "CONFIG SET requirepass \"\"", "+OK\r\n"); /* As it has been. */
+    expect(fake, "CONFIG SET requirepass \"\"", "+OK\r\n"); /* The value is unchanged. */
     fake_open(fake, 2, FACE_PLAIN);
     expect_of(fake, 2, "GET a", "-NOAUTH Authentication required.\r\n");
     expect(fake, "CONFIG SET requirepass q", "+OK\r\n");
@@ -633,8 +635,8 @@ TEST(the_password_is_shown_as_its_hash)
 }
 END_TEST
 
-/* Also few of them, which are shared out among many nodes. */
-TEST(what_all_nodes_say_of_the_keyspace_adds_up)
+/* The sum must be right even for a few keys spread over many nodes. */
+TEST(key_counts_of_all_nodes_add_up)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     for (unsigned keys = 1; keys <= 20; keys++) {
@@ -661,13 +663,13 @@ TEST(what_all_nodes_say_of_the_keyspace_adds_up)
 }
 END_TEST
 
-TEST(slots_tell_what_they_hold)
+TEST(keys_of_a_slot_are_counted_and_listed)
 {
     struct fake *fake = fake_pair(FACE_CLUSTER);
     unsigned slot = slot_of(bytes_of("{a}"));
     char line[96];
     for (unsigned member = 1; member < FAKE_MEMBERS; member++) {
-        fake->members[member].live = false; /* All slots are this node's to show. */
+        fake->members[member].live = false; /* This node becomes the primary of all slots. */
     }
     expect_of(fake, 1, "SET {a}1 v", "+OK\r\n");
     expect_of(fake, 1, "SET {a}2 v", "+OK\r\n");
@@ -696,13 +698,14 @@ TEST(members_have_links_and_no_replicas)
 }
 END_TEST
 
-TEST(who_is_silent_is_closed_but_not_who_waits)
+TEST(timeout_closes_idle_clients_but_not_waiting_ones)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     fake_open(fake, 3, FACE_PLAIN);
     expect_of(fake, 1, "CONFIG SET timeout 2", "+OK\r\n");
     fake_ask(fake, 2, "SUBSCRIBE news");
-    clients_on_blocked(fake->clients, fake->now, 3, 5000000); /* It reads a long reply. */
+    clients_on_blocked(fake->clients, fake->now, 3,
+                       5000000); /* The client is reading a long reply. */
     pass_ms(fake, 1900);
     ck_assert(!fake->of[1].closed);
     pass_ms(fake, 200);
@@ -714,11 +717,11 @@ TEST(who_is_silent_is_closed_but_not_who_waits)
 }
 END_TEST
 
-TEST(a_node_is_as_old_as_its_process)
+TEST(uptime_counts_from_process_start)
 {
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake->now.ns += 7000000000; /* Nobody asks it anything for seven seconds. */
+    fake->now.ns += 7000000000; /* The node is idle for seven seconds. */
     fake_open(fake, 1, FACE_PLAIN);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO server"), "uptime_in_seconds:7\r\n"));
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nuptime:7s\n"));
@@ -726,7 +729,7 @@ TEST(a_node_is_as_old_as_its_process)
 }
 END_TEST
 
-TEST(what_a_write_has_reached_is_told_without_waiting)
+TEST(wait_reports_acknowledgements_immediately)
 {
     struct fake *fake = fake_pair(FACE_PLAIN);
     expect_of(fake, 1, "WAITAOF 1 1 0", "*2\r\n:1\r\n:1\r\n");
@@ -742,25 +745,25 @@ TEST(what_a_write_has_reached_is_told_without_waiting)
 }
 END_TEST
 
-UNIT_MAIN(a_user_may_no_more_with_our_own_commands, what_waits_is_done_for_who_may_do_it_still,
-          who_sets_the_password_that_is_set_changes_no_user, names_and_rules_of_users_may_be_long,
-          who_lost_its_channels_or_its_user_is_closed,
+UNIT_MAIN(rf_commands_do_not_bypass_acls, deferred_commands_are_checked_against_acls_again,
+          setting_the_same_password_changes_no_user, names_and_rules_of_users_may_be_long,
+          a_client_that_loses_its_channels_or_user_is_closed,
           help_shows_usage_and_summary_of_each_subcommand,
-          the_references_are_generated_from_the_tables,
-          who_is_in_a_transaction_or_reads_only_is_shown,
-          a_pause_of_writes_holds_writes_until_its_time,
-          a_pause_of_all_holds_even_unpause_and_is_not_made_shorter, a_stop_ends_pauses_and_sleep,
-          a_pause_beyond_the_end_of_time_holds_nothing, sleepers_wake_in_the_order_of_their_times,
-          debug_is_refused_unless_allowed, a_monitor_that_is_killed_is_told_nothing_more,
-          a_monitor_only_looks_on, who_wants_no_replies_gets_none,
-          slow_and_only_slow_commands_are_kept, the_latency_monitor_keeps_the_worst_of_each_second,
-          percentiles_are_true_to_a_sixteenth, moved_slots_are_pushed_to_who_asked,
-          no_slot_is_pushed_from_one_dead_node_to_another, nobody_is_sent_to_a_node_that_has_ended,
-          a_slot_without_a_live_owner_is_shown_at_a_live_node, redis_py_is_pushed_nothing,
-          who_is_not_told_of_moved_slots_is_sent_to_another_node_once,
-          nobody_is_sent_to_another_node_within_a_transaction,
-          a_pipeline_is_sent_to_another_node_though_slots_go_on_moving,
-          what_all_nodes_say_of_the_keyspace_adds_up, slots_tell_what_they_hold,
-          members_have_links_and_no_replicas, who_is_silent_is_closed_but_not_who_waits,
-          a_node_is_as_old_as_its_process, what_a_write_has_reached_is_told_without_waiting,
+          the_references_are_generated_from_the_tables, client_info_shows_multi_and_readonly,
+          a_write_pause_delays_writes_until_it_ends,
+          a_full_pause_delays_unpause_and_cannot_be_shortened, shutdown_ends_pauses_and_sleeps,
+          a_pause_whose_deadline_overflows_delays_nothing,
+          sleepers_wake_in_the_order_of_their_times, debug_is_refused_unless_allowed,
+          a_killed_monitor_receives_nothing_more, a_monitor_cannot_access_the_keyspace,
+          client_reply_suppresses_replies, slow_and_only_slow_commands_are_kept,
+          the_latency_monitor_keeps_the_worst_of_each_second,
+          percentiles_are_accurate_to_a_sixteenth, moved_slots_are_pushed_to_subscribed_clients,
+          no_slot_is_pushed_from_one_dead_node_to_another,
+          no_client_is_redirected_to_a_node_that_has_exited,
+          a_slot_without_a_live_replica_is_advertised_at_a_live_node,
+          redis_py_receives_no_slot_pushes, a_client_without_pushes_is_redirected_once,
+          a_transaction_is_never_redirected, a_pipeline_is_redirected_while_slots_keep_moving,
+          key_counts_of_all_nodes_add_up, keys_of_a_slot_are_counted_and_listed,
+          members_have_links_and_no_replicas, timeout_closes_idle_clients_but_not_waiting_ones,
+          uptime_counts_from_process_start, wait_reports_acknowledgements_immediately,
           failed_logins_are_logged_and_grouped, the_password_is_shown_as_its_hash)

@@ -1,15 +1,15 @@
-/* Publish and subscribe: replies byte for byte as redis-server 7.0.15 gives them, order, bounds,
- * and what the other nodes are told. */
+/* Tests of publish and subscribe: replies (byte for byte as redis-server 7.0.15), ordering, limits
+ * and forwarding to other nodes. */
 #include "tests/lib/clients_fake.h"
 
 #include "tests/lib/unit.h"
 
-/* A conversation of two connections that redis-server 7.0.15 has had as well: who asks what, what
- * it reads then, and what the other one does. ~ stands for the end of a line. */
+/* An exchange on two connections, recorded from redis-server 7.0.15: the sender, its command, its
+ * reply, and what the other connection receives. ~ stands for CRLF. */
 static const struct {
     uint64_t client;
     const char *line, *reply, *other;
-} TALK[] = {
+} EXCHANGE[] = {
     /* clang-format off */
     {1, "UNSUBSCRIBE",
      "*3~$11~unsubscribe~$-1~:0~",
@@ -252,7 +252,7 @@ static struct fake *new_fake(void)
     return fake;
 }
 
-/* What was read, with every end of a line as ~. */
+/* Copy `text` to `out`, replacing each CRLF by ~. */
 static void shorten(const char *text, char *out)
 {
     while (*text != '\0') {
@@ -263,32 +263,34 @@ static void shorten(const char *text, char *out)
     *out = '\0';
 }
 
-TEST(a_conversation_goes_as_with_redis)
+TEST(replies_match_a_recorded_redis_exchange)
 {
     static char text[1 << 16];
     struct fake *fake = new_fake();
 
-    for (size_t i = 0; i < ARRAY_COUNT(TALK); i++) {
-        shorten(fake_ask(fake, TALK[i].client, TALK[i].line), text);
-        if (strncmp(TALK[i].line, "HELLO", 5) == 0 && text[0] != '-') {
-            strstr(text, "id~:")[0] = '\0'; /* Everybody has another number. */
+    for (size_t i = 0; i < ARRAY_COUNT(EXCHANGE); i++) {
+        shorten(fake_ask(fake, EXCHANGE[i].client, EXCHANGE[i].line), text);
+        if (strncmp(EXCHANGE[i].line, "HELLO", 5) == 0 && text[0] != '-') {
+            strstr(text, "id~:")[0] = '\0'; /* Client ids differ. */
         }
-        ck_assert_msg(strcmp(text, TALK[i].reply) == 0, "%zu %s: %s", i, TALK[i].line, text);
-        shorten(fake_read(fake, 3 - TALK[i].client), text);
-        ck_assert_msg(strcmp(text, TALK[i].other) == 0, "%zu %s, other: %s", i, TALK[i].line, text);
+        ck_assert_msg(strcmp(text, EXCHANGE[i].reply) == 0, "%zu %s: %s", i, EXCHANGE[i].line,
+                      text);
+        shorten(fake_read(fake, 3 - EXCHANGE[i].client), text);
+        ck_assert_msg(strcmp(text, EXCHANGE[i].other) == 0, "%zu %s, other: %s", i,
+                      EXCHANGE[i].line, text);
     }
     fake_free(fake);
 }
 
-static void hear(struct fake *fake, enum channel_kind kind, const char *channel,
-                 const char *message)
+static void receive_from_peer(struct fake *fake, enum channel_kind kind, const char *channel,
+                              const char *message)
 {
     struct publication publication = {
         .kind = kind, .channel = bytes_of(channel), .message = bytes_of(message)};
     clients_on_published(fake->clients, fake->now, &publication);
 }
 
-TEST(other_nodes_are_told_and_tell)
+TEST(messages_are_sent_to_and_received_from_peers)
 {
     struct fake *fake = new_fake();
 
@@ -299,12 +301,12 @@ TEST(other_nodes_are_told_and_tell)
     buf_put_u8(&fake->other_nodes, 0);
     ck_assert_str_eq((char *)fake->other_nodes.data, "0:c=m 2:nobody=m ");
     fake_read(fake, 1);
-    hear(fake, CHANNEL_NAME, "c", "far");
-    hear(fake, CHANNEL_SHARD, "c", "no");
-    hear(fake, CHANNEL_SHARD, "s", "sfar");
+    receive_from_peer(fake, CHANNEL_NAME, "c", "far");
+    receive_from_peer(fake, CHANNEL_SHARD, "c", "no");
+    receive_from_peer(fake, CHANNEL_SHARD, "s", "sfar");
     ck_assert_str_eq(fake_read(fake, 1), "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$3\r\nfar\r\n"
                                          "*3\r\n$8\r\nsmessage\r\n$1\r\ns\r\n$4\r\nsfar\r\n");
-    ck_assert_uint_eq(fake->published, 2); /* What came from afar goes no further. */
+    ck_assert_uint_eq(fake->published, 2); /* A peer's message is not forwarded again. */
     fake_free(fake);
 }
 
@@ -339,7 +341,7 @@ TEST(pushes_come_between_replies_that_wait)
     fake_free(fake);
 }
 
-TEST(who_has_gone_is_forgotten)
+TEST(disconnecting_removes_subscriptions)
 {
     struct fake *fake = new_fake();
 
@@ -355,8 +357,8 @@ TEST(who_has_gone_is_forgotten)
     fake_free(fake);
 }
 
-/* Sixty patterns make sixty messages of one, before the shell sees any. */
-TEST(who_is_flooded_within_one_call_is_closed)
+/* Sixty patterns turn one PUBLISH into sixty messages before the I/O layer can apply its limit. */
+TEST(a_subscriber_flooded_in_one_step_is_closed)
 {
     struct fake *fake = fake_new(1);
 
@@ -376,13 +378,13 @@ TEST(who_is_flooded_within_one_call_is_closed)
     ck_assert(fake->of[1].closed);
     ck_assert(!fake->of[2].closed);
     ck_assert_uint_gt(fake->pushed, 10);
-    ck_assert_uint_lt(fake->pushed, 45); /* 4096 bytes of them, of 60. */
+    ck_assert_uint_lt(fake->pushed, 45); /* 4096 bytes hold fewer than 45 of the 60. */
     ck_assert_str_eq(fake_ask(fake, 3, "PUBSUB NUMPAT"), ":0\r\n");
     ck_assert_str_eq(fake_ask(fake, 3, "GET k"), "$-1\r\n");
     fake_free(fake);
 }
 
-/* tot-mem of a connection, as CLIENT INFO tells it. */
+/* Return the tot-mem field of CLIENT INFO. */
 static unsigned long memory_of(struct fake *fake, unsigned client)
 {
     const char *field = strstr(fake_ask(fake, client, "CLIENT INFO"), "tot-mem=");
@@ -391,7 +393,7 @@ static unsigned long memory_of(struct fake *fake, unsigned client)
     return strtoul(field + strlen("tot-mem="), NULL, 10);
 }
 
-TEST(subscriptions_are_memory_of_their_connection)
+TEST(subscriptions_count_toward_connection_memory)
 {
     struct fake *fake = new_fake();
     char line[2048] = "SUBSCRIBE ";
@@ -420,14 +422,14 @@ TEST(subscriptions_have_a_bound)
     ck_assert_str_eq(fake_ask(fake, 3, "SUBSCRIBE a b"),
                      "-ERR the subscriptions of this node would need more than pubsub-max-bytes of "
                      "memory\r\n");
-    ck_assert_str_eq(fake_ask(fake, 3, "GET k"), "$-1\r\n"); /* Neither a nor b. */
+    ck_assert_str_eq(fake_ask(fake, 3, "GET k"), "$-1\r\n"); /* Subscribed to neither a nor b. */
     fake_ask(fake, 1, "UNSUBSCRIBE");
     ck_assert_str_eq(fake_ask(fake, 3, "SUBSCRIBE a"),
                      "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
     fake_free(fake);
 }
 
-TEST(the_cluster_face_wants_one_slot_of_shard_channels)
+TEST(cluster_mode_requires_shard_channels_in_one_slot)
 {
     struct fake *fake = new_fake();
 
@@ -439,7 +441,7 @@ TEST(the_cluster_face_wants_one_slot_of_shard_channels)
     fake_free(fake);
 }
 
-TEST(a_pause_of_writes_holds_messages_up)
+TEST(a_write_pause_delays_publish)
 {
     struct fake *fake = new_fake();
 
@@ -453,13 +455,14 @@ TEST(a_pause_of_writes_holds_messages_up)
     fake_free(fake);
 }
 
-TEST(who_waits_for_invalidations_is_told_that_none_come)
+TEST(subscribing_to_invalidations_is_refused)
 {
     struct fake *fake = new_fake();
 
-    ck_assert_str_eq(fake_ask(fake, 1, "SUBSCRIBE c __redis__:invalidate"),
-                     "-ERR __redis__:invalidate tells nothing: CLIENT TRACKING is not in Ringfort "
-                     "0.1.0\r\n");
+    ck_assert_str_eq(
+        fake_ask(fake, 1, "SUBSCRIBE c __redis__:invalidate"),
+        "-ERR __redis__:invalidate never receives messages: CLIENT TRACKING is not in Ringfort "
+        "0.1.0\r\n");
     ck_assert_str_eq(fake_ask(fake, 2, "PUBLISH c m"), ":0\r\n");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "CLIENT TRACKING ON REDIRECT 1"),
                                  "ERR CLIENT TRACKING ON is not"));
@@ -484,7 +487,7 @@ TEST(clients_and_statistics_show_subscriptions)
     fake_free(fake);
 }
 
-/* What redis-server 7.0.15 tells of each, with notify-keyspace-events KEAmn. */
+/* The events that redis-server 7.0.15 publishes with notify-keyspace-events KEAmn. */
 static const struct {
     const char *line, *events;
 } EVENTS[] = {
@@ -515,7 +518,7 @@ static const struct {
     {"INCRBYFLOAT a 1.5", "incrbyfloat"},
 };
 
-TEST(what_happens_to_keys_is_told_as_redis_tells_it)
+TEST(keyspace_events_match_redis)
 {
     struct fake *fake = new_fake();
 
@@ -539,7 +542,7 @@ TEST(what_happens_to_keys_is_told_as_redis_tells_it)
     fake_free(fake);
 }
 
-TEST(only_what_is_asked_for_is_told_and_never_what_failed)
+TEST(only_enabled_events_of_successful_writes_are_published)
 {
     struct fake *fake = new_fake();
 
@@ -559,8 +562,8 @@ TEST(only_what_is_asked_for_is_told_and_never_what_failed)
     fake_free(fake);
 }
 
-/* Requests that never end, for the sanitizer. */
-TEST(what_is_in_flight_at_the_end_is_forgotten)
+/* LeakSanitizer checks that requests in flight at shutdown are freed. */
+TEST(events_in_flight_at_shutdown_are_freed)
 {
     struct fake *fake = new_fake();
 
@@ -570,11 +573,11 @@ TEST(what_is_in_flight_at_the_end_is_forgotten)
     fake_free(fake);
 }
 
-TEST(the_primary_of_a_slot_tells_what_has_expired)
+TEST(the_primary_of_a_slot_publishes_its_expiry_events)
 {
     struct fake *fake = new_fake();
     struct arena arena;
-    unsigned told = 0;
+    unsigned published_count = 0;
 
     arena_init(&arena, 4096);
     fake_ask(fake, 2, "CONFIG SET notify-keyspace-events Ex");
@@ -584,10 +587,10 @@ TEST(the_primary_of_a_slot_tells_what_has_expired)
         fake->published = 0;
         clients_on_expired(fake->clients, fake->now, key_encode(&arena, 0, bytes_of(key)));
         ck_assert_uint_le(fake->published, 1);
-        told += fake->published;
+        published_count += fake->published;
     }
-    ck_assert_uint_gt(told, 50); /* About a third: of three members this is one. */
-    ck_assert_uint_lt(told, 150);
+    ck_assert_uint_gt(published_count, 50); /* About a third, with three members. */
+    ck_assert_uint_lt(published_count, 150);
     arena_release(&arena);
     fake_free(fake);
 }
@@ -614,8 +617,8 @@ TEST(classes_are_shown_as_redis_shows_them)
     fake_free(fake);
 }
 
-/* As Socket.IO's servers count each other. */
-TEST(numsub_counts_all_nodes_where_they_look_like_one)
+/* Socket.IO servers count each other with NUMSUB. */
+TEST(numsub_counts_all_nodes_in_standalone_mode)
 {
     struct fake *fake = fake_new(1);
     fake_start(fake);
@@ -631,14 +634,13 @@ TEST(numsub_counts_all_nodes_where_they_look_like_one)
 }
 END_TEST
 
-UNIT_MAIN(numsub_counts_all_nodes_where_they_look_like_one,
-          what_happens_to_keys_is_told_as_redis_tells_it,
-          only_what_is_asked_for_is_told_and_never_what_failed,
-          what_is_in_flight_at_the_end_is_forgotten, the_primary_of_a_slot_tells_what_has_expired,
-          classes_are_shown_as_redis_shows_them, a_conversation_goes_as_with_redis,
-          other_nodes_are_told_and_tell, a_message_follows_what_its_publisher_wrote_before,
-          pushes_come_between_replies_that_wait, who_has_gone_is_forgotten,
-          who_is_flooded_within_one_call_is_closed, subscriptions_are_memory_of_their_connection,
-          subscriptions_have_a_bound, the_cluster_face_wants_one_slot_of_shard_channels,
-          a_pause_of_writes_holds_messages_up, who_waits_for_invalidations_is_told_that_none_come,
-          clients_and_statistics_show_subscriptions)
+UNIT_MAIN(numsub_counts_all_nodes_in_standalone_mode, keyspace_events_match_redis,
+          only_enabled_events_of_successful_writes_are_published,
+          events_in_flight_at_shutdown_are_freed, the_primary_of_a_slot_publishes_its_expiry_events,
+          classes_are_shown_as_redis_shows_them, replies_match_a_recorded_redis_exchange,
+          messages_are_sent_to_and_received_from_peers,
+          a_message_follows_what_its_publisher_wrote_before, pushes_come_between_replies_that_wait,
+          disconnecting_removes_subscriptions, a_subscriber_flooded_in_one_step_is_closed,
+          subscriptions_count_toward_connection_memory, subscriptions_have_a_bound,
+          cluster_mode_requires_shard_channels_in_one_slot, a_write_pause_delays_publish,
+          subscribing_to_invalidations_is_refused, clients_and_statistics_show_subscriptions)

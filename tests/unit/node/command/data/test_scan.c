@@ -1,4 +1,4 @@
-/* Walks over keys: SCAN, KEYS and FLUSHALL, on both faces. */
+/* Tests of SCAN, KEYS and FLUSHALL in standalone mode and cluster mode. */
 #include "node/command/dispatch.h"
 #include "node/resp/causal_token.h"
 #include "tests/lib/clients_fake.h"
@@ -13,7 +13,7 @@ static void fill(struct fake *fake, unsigned count)
     }
 }
 
-/* SCAN to its end; count each key in `seen`. Return the calls it took. */
+/* Run SCAN to its end and count each key in `seen`. Return the number of calls. */
 static unsigned scan(struct fake *fake, uint64_t client, const char *options, unsigned seen[])
 {
     char cursor[32] = "0";
@@ -59,7 +59,7 @@ TEST(scan_gives_every_key_once)
 }
 END_TEST
 
-TEST(cluster_faces_of_all_nodes_share_the_keys_among_them)
+TEST(cluster_mode_scans_divide_the_keys_among_nodes)
 {
     unsigned seen[400] = {0};
     unsigned long sum = 0;
@@ -81,12 +81,12 @@ TEST(cluster_faces_of_all_nodes_share_the_keys_among_them)
 }
 END_TEST
 
-/* As behind many deleted keys, of which each page brings few. */
-TEST(a_scan_that_takes_long_ends_with_what_it_has)
+/* Pages are slow and nearly empty when many keys have been deleted. */
+TEST(a_slow_scan_returns_a_partial_page)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
     fill(fake, 400);
-    fake_open(fake, 2, FACE_CLUSTER); /* A page for each run of slots of this node. */
+    fake_open(fake, 2, FACE_CLUSTER); /* Cluster mode reads one page per slot range. */
     fake->later = true;
     ck_assert_str_eq(fake_ask(fake, 2, "SCAN 0 COUNT 1000"), "");
     fake->now.ns += 99000000;
@@ -96,7 +96,7 @@ TEST(a_scan_that_takes_long_ends_with_what_it_has)
     fake_answer(fake, 0);
     const char *reply = fake_read(fake, 2);
     ck_assert_int_eq(strncmp(reply, "*2\r\n$", 5), 0);
-    ck_assert_int_ne(strncmp(reply, "*2\r\n$1\r\n0", 10), 0); /* It can be gone on with. */
+    ck_assert_int_ne(strncmp(reply, "*2\r\n$1\r\n0", 10), 0); /* The cursor is not 0. */
     ck_assert_uint_eq(fake->pending_count, 0);
     fake_free(fake);
 }
@@ -125,7 +125,7 @@ TEST(flushdb_deletes_one_database_and_flushall_all)
 }
 END_TEST
 
-TEST(a_flush_that_fails_half_way_says_so)
+TEST(a_partial_flush_is_reported_as_uncertain)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
     char words[128];
@@ -135,7 +135,7 @@ TEST(a_flush_that_fails_half_way_says_so)
     fake->outcome = OUTCOME_DONE;
     fake->later = true;
     fake_send(fake, 1, "FLUSHALL\r\n");
-    fake_answer(fake, 0); /* One partition; in the others nobody knows. */
+    fake_answer(fake, 0); /* One partition succeeds; the others are uncertain. */
     fake->outcome = OUTCOME_UNCERTAIN;
     fake_answer_all(fake);
     snprintf(words, sizeof(words),
@@ -147,7 +147,7 @@ TEST(a_flush_that_fails_half_way_says_so)
 }
 END_TEST
 
-TEST(a_flush_asks_a_majority_whatever_the_database_asks)
+TEST(a_flush_always_uses_majority_quorums)
 {
     struct fake *fake = fake_ready(FACE_PLAIN);
     expect(fake, "RF.CONSISTENCY SET R 1 W 1 quorum", "+OK\r\n");
@@ -159,7 +159,6 @@ TEST(a_flush_asks_a_majority_whatever_the_database_asks)
 }
 END_TEST
 
-UNIT_MAIN(scan_gives_every_key_once, cluster_faces_of_all_nodes_share_the_keys_among_them,
-          a_scan_that_takes_long_ends_with_what_it_has,
-          flushdb_deletes_one_database_and_flushall_all, a_flush_that_fails_half_way_says_so,
-          a_flush_asks_a_majority_whatever_the_database_asks)
+UNIT_MAIN(scan_gives_every_key_once, cluster_mode_scans_divide_the_keys_among_nodes,
+          a_slow_scan_returns_a_partial_page, flushdb_deletes_one_database_and_flushall_all,
+          a_partial_flush_is_reported_as_uncertain, a_flush_always_uses_majority_quorums)
