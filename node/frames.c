@@ -230,7 +230,7 @@ static size_t consume_frames(struct node *node, struct connection *connection, s
     }
 }
 
-void peers_on_bytes(struct node *node, const struct event *event)
+void peers_on_bytes(struct node *node, const struct connection_bytes *event)
 {
     struct connection *connection = peers_find(node, event->id);
     struct bytes in = event->bytes;

@@ -153,7 +153,7 @@ void node_free(struct node *node)
     mem_free(node);
 }
 
-static void node_start(struct node *node, const struct event *event)
+static void node_start(struct node *node, const struct event_start *event)
 {
     const struct clients_io io = io_of_clients(node);
     uint64_t seed;
@@ -178,7 +178,7 @@ static void node_start(struct node *node, const struct event *event)
 
 /* -- The step. */
 
-static void on_scan(struct node *node, const struct event *event)
+static void on_scan(struct node *node, const struct event_disk_scan *event)
 {
     if (load_on_scan(node, event)) {
         return;
@@ -239,78 +239,83 @@ static void on_page(struct node *node, struct bytes path)
 
     buf_init(&page, SIZE_MAX);
     unsigned status = clients_page(node->clients, node->now, path, &page);
-    struct effect *effect = effect_add(node, EFFECT_PAGE);
-    effect->sequence = status;
-    effect->bytes = arena_copy_bytes(&node->step, buf_bytes(&page));
+    struct effect *effect = effect_add(node, EFFECT_HTTP_RESPONSE);
+    effect->http_response.status = status;
+    effect->http_response.body = arena_copy_bytes(&node->step, buf_bytes(&page));
     buf_release(&page);
 }
 
 static void dispatch(struct node *node, const struct event *event)
 {
-    if (node->stop_sequence != 0 && event->type != EVENT_TURN && event->type != EVENT_DURABLE) {
+    if (node->stop_sequence != 0 && event->type != EVENT_BATCH_END &&
+        event->type != EVENT_DURABLE) {
         return; /* The clean-stop mark is written: nothing may follow it. */
     }
     switch (event->type) {
     case EVENT_START:
-        node_start(node, event);
+        node_start(node, &event->start);
         return;
     case EVENT_STOP:
         stop_begin(node);
         return;
-    case EVENT_TURN:
+    case EVENT_BATCH_END:
         on_turn(node);
         return;
     case EVENT_TIMER:
         on_timer(node);
         return;
     case EVENT_CLIENT_OPEN:
-        clients_on_open(node->clients, node->now, event->id, event->face, event->address);
+        clients_on_open(node->clients, node->now, event->client_open.id,
+                        event->client_open.listener_mode, event->client_open.address);
         return;
     case EVENT_CLIENT_BYTES:
-        clients_on_bytes(node->clients, node->now, event->id, event->bytes);
+        clients_on_bytes(node->clients, node->now, event->client_bytes.id,
+                         event->client_bytes.bytes);
         return;
     case EVENT_CLIENT_BLOCKED:
-        clients_on_blocked(node->clients, node->now, event->id, event->sequence);
+        clients_on_blocked(node->clients, node->now, event->client_blocked.id,
+                           event->client_blocked.unsent_bytes);
         return;
-    case EVENT_CLIENT_ENDED:
-        clients_on_ended(node->clients, node->now, event->id);
+    case EVENT_CLIENT_EOF:
+        clients_on_ended(node->clients, node->now, event->client_eof.id);
         return;
     case EVENT_CLIENT_CLOSED:
-        clients_on_closed(node->clients, node->now, event->id);
+        clients_on_closed(node->clients, node->now, event->client_closed.id);
         stop_step(node);
         return;
     case EVENT_PEER_OPEN:
-        peers_on_open(node, event);
+        peers_on_open(node, &event->peer_open);
         return;
     case EVENT_PEER_FAILED:
-        peers_on_failed(node, event);
+        peers_on_failed(node, &event->peer_failed);
         return;
     case EVENT_PEER_BYTES:
-        peers_on_bytes(node, event);
+        peers_on_bytes(node, &event->peer_bytes);
         return;
     case EVENT_PEER_CLOSED:
-        peers_on_closed(node, event->id);
+        peers_on_closed(node, event->peer_closed.id);
         return;
     case EVENT_PEER_BLOCKED:
-        peers_on_blocked(node, event->id, event->on);
+        peers_on_blocked(node, event->peer_blocked.id, event->peer_blocked.blocked);
         return;
     case EVENT_PEER_UDP:
-        detect_on_datagram(node, event);
+        detect_on_datagram(node, &event->peer_udp);
         return;
-    case EVENT_PEER_PORT:
-        operator_on_port(node, event->err);
+    case EVENT_PEER_LISTEN:
+        operator_on_port(node, event->peer_listen.err);
         return;
-    case EVENT_PAGE:
-        on_page(node, event->bytes);
+    case EVENT_HTTP_REQUEST:
+        on_page(node, event->http_request.path);
         return;
     case EVENT_DISK_READ:
-        quorum_on_read(node->quorum, node->now, event->id, event->err, event->bytes);
+        quorum_on_read(node->quorum, node->now, event->disk_read.id, event->disk_read.err,
+                       event->disk_read.value);
         return;
     case EVENT_DISK_SCAN:
-        on_scan(node, event);
+        on_scan(node, &event->disk_scan);
         return;
     case EVENT_DURABLE:
-        on_durable(node, event->sequence);
+        on_durable(node, event->durable.sequence);
         return;
     case EVENT_STATS:
         node->shell = *event->stats;
@@ -365,7 +370,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
         .items = node->effects,
         .count = node->effects_count,
         .deadline_ns = node_deadline_ns(node),
-        .turn = turn_writes(node),
+        .batch_pending = turn_writes(node),
     };
 }
 

@@ -48,7 +48,7 @@ static void load_hlc_bound(struct node *node, uint64_t bound)
 /* The store is opened and yet not what was written: begin with an empty one. */
 static void damaged(struct node *node, const char *what)
 {
-    effect_add(node, EFFECT_DISK_DAMAGED)->text = what;
+    effect_add(node, EFFECT_DISK_CORRUPT)->disk_corrupt.what = what;
     node->state = NODE_STOPPED;
 }
 
@@ -149,7 +149,7 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
     }
 }
 
-static void load_entries(struct node *node, const struct event *event)
+static void load_entries(struct node *node, const struct event_disk_scan *event)
 {
     ASSERT(event->id == node->scan_id);
     if (event->err != OK) {
@@ -210,7 +210,7 @@ void load_begin(struct node *node)
     load_next(node, (struct bytes){NULL, 0});
 }
 
-bool load_on_scan(struct node *node, const struct event *event)
+bool load_on_scan(struct node *node, const struct event_disk_scan *event)
 {
     if (loading_family(node) == STORAGE_FAMILIES_COUNT) {
         return false;

@@ -25,7 +25,8 @@ struct effect *effect_add(struct node *node, enum effect_type type)
             mem_resize(node->effects, node->effects_capacity * sizeof(node->effects[0]));
     }
     struct effect *effect = &node->effects[node->effects_count++];
-    *effect = (struct effect){.type = type};
+    memset(effect, 0, sizeof(*effect));
+    effect->type = type;
     return effect;
 }
 
@@ -43,8 +44,8 @@ void node_log(struct node *node, enum log_level level, const char *format, ...)
 
     va_start(arguments, format);
     struct effect *effect = effect_add(node, EFFECT_LOG);
-    effect->level = level;
-    effect->text = step_text(node, format, arguments);
+    effect->log.level = level;
+    effect->log.text = step_text(node, format, arguments);
     va_end(arguments);
 }
 
@@ -54,9 +55,9 @@ void node_log_change(struct node *node, enum log_level level, const char *format
 
     va_start(arguments, format);
     struct effect *effect = effect_add(node, EFFECT_LOG);
-    effect->level = level;
-    effect->on = true;
-    effect->text = step_text(node, format, arguments);
+    effect->log.level = level;
+    effect->log.is_state_change = true;
+    effect->log.text = step_text(node, format, arguments);
     va_end(arguments);
 }
 
@@ -65,7 +66,7 @@ void node_fatal(struct node *node, const char *format, ...)
     va_list arguments;
 
     va_start(arguments, format);
-    effect_add(node, EFFECT_FATAL)->text = step_text(node, format, arguments);
+    effect_add(node, EFFECT_FATAL)->fatal.text = step_text(node, format, arguments);
     va_end(arguments);
     node->state = NODE_STOPPED;
 }
@@ -90,10 +91,13 @@ void node_put(void *context, int family, struct bytes key, const struct bytes *v
     if (value != NULL) {
         value_copy = arena_copy_bytes(&node->step, *value);
     }
-    struct effect *effect = effect_add(node, value != NULL ? EFFECT_DISK_PUT : EFFECT_DISK_DELETE);
-    effect->family = (enum storage_family)family;
-    effect->key = key_copy;
-    effect->bytes = value_copy;
+    if (value != NULL) {
+        effect_add(node, EFFECT_DISK_PUT)->disk_put =
+            (struct effect_disk_put){(enum storage_family)family, key_copy, value_copy};
+    } else {
+        effect_add(node, EFFECT_DISK_DELETE)->disk_delete =
+            (struct effect_disk_delete){(enum storage_family)family, key_copy};
+    }
     memory_on_put(node, family, key_copy, value != NULL ? &value_copy : NULL);
 }
 
@@ -105,9 +109,9 @@ static void io_put_piece(void *context, struct bytes key, struct bytes checksum,
 
     memcpy(stored, checksum.data, checksum.size);
     memcpy(stored + checksum.size, piece.data, piece.size);
-    effect->family = STORAGE_BLOB;
-    effect->key = arena_copy_bytes(&node->step, key);
-    effect->bytes = (struct bytes){stored, checksum.size + piece.size};
+    effect->disk_put.family = STORAGE_BLOB;
+    effect->disk_put.key = arena_copy_bytes(&node->step, key);
+    effect->disk_put.value = (struct bytes){stored, checksum.size + piece.size};
 }
 
 static void io_read(void *context, uint64_t id, int family, struct bytes key)
@@ -116,9 +120,9 @@ static void io_read(void *context, uint64_t id, int family, struct bytes key)
     struct bytes copy = arena_copy_bytes(&node->step, key);
     struct effect *effect = effect_add(node, EFFECT_DISK_READ);
 
-    effect->id = id;
-    effect->family = (enum storage_family)family;
-    effect->key = copy;
+    effect->disk_read.id = id;
+    effect->disk_read.family = (enum storage_family)family;
+    effect->disk_read.key = copy;
 }
 
 void node_scan(struct node *node, uint64_t id, const struct storage_range *range)
@@ -127,8 +131,8 @@ void node_scan(struct node *node, uint64_t id, const struct storage_range *range
     struct bytes to = arena_copy_bytes(&node->step, range->to);
     struct effect *effect = effect_add(node, EFFECT_DISK_SCAN);
 
-    effect->id = id;
-    effect->range =
+    effect->disk_scan.id = id;
+    effect->disk_scan.range =
         (struct storage_range){range->family, from, to, range->entries_max, range->bytes_max};
 }
 
@@ -153,10 +157,10 @@ static void io_log(void *context, int level, const char *text)
 
 static void io_rotten(void *context)
 {
-    struct effect *effect = effect_add(node_of(context), EFFECT_DISK_DAMAGED);
+    struct effect *effect = effect_add(node_of(context), EFFECT_DISK_CORRUPT);
 
-    effect->text = "a table file";
-    effect->on = true;
+    effect->disk_corrupt.what = "a table file";
+    effect->disk_corrupt.stop_first = true;
 }
 
 static void io_done(void *context, uint64_t token, const struct op_result *result)
@@ -225,8 +229,8 @@ static void client_send(void *context, uint64_t client, struct bytes bytes)
     struct bytes copy = arena_copy_bytes(&node->step, bytes);
     struct effect *effect = effect_add(node, EFFECT_CLIENT_SEND);
 
-    effect->id = client;
-    effect->bytes = copy;
+    effect->client_send.id = client;
+    effect->client_send.bytes = copy;
 }
 
 static struct bytes client_keep(void *context, struct bytes bytes)
@@ -238,10 +242,9 @@ static void client_push(void *context, uint64_t client, struct bytes kept, size_
 {
     struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_SEND);
 
-    effect->id = client;
-    effect->bytes = kept;
-    effect->on = true;
-    effect->sequence = more;
+    effect->client_send.id = client;
+    effect->client_send.bytes = kept;
+    effect->client_send.message_size = kept.size + more;
 }
 
 /* The effects of this step use it. */
@@ -265,9 +268,9 @@ static void client_pass(void *context, uint64_t client, struct share *share, str
 {
     struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_SEND);
 
-    effect->id = client;
-    effect->bytes = bytes;
-    effect->share = share;
+    effect->client_send.id = client;
+    effect->client_send.bytes = bytes;
+    effect->client_send.share = share;
     keep_share(node_of(context), share);
 }
 
@@ -288,15 +291,15 @@ static void client_listeners(void *context, const struct listeners_query *query,
 
 static void client_close(void *context, uint64_t client)
 {
-    effect_add(node_of(context), EFFECT_CLIENT_CLOSE)->id = client;
+    effect_add(node_of(context), EFFECT_CLIENT_CLOSE)->client_close.id = client;
 }
 
 static void client_pause(void *context, uint64_t client, bool on)
 {
     struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_PAUSE);
 
-    effect->id = client;
-    effect->on = on;
+    effect->client_pause.id = client;
+    effect->client_pause.paused = on;
 }
 
 static void client_start(void *context, const struct op *op, uint64_t token)

@@ -14,8 +14,8 @@ struct recover {
     const char *host;
     int port;
     bool is_accepted, is_plan;
-    struct anchor store; /* What the store says; no name: nothing. */
-    char problem[512];   /* Why the store cannot be opened. */
+    struct commit_marker store; /* What the store says; no name: nothing. */
+    char problem[512];          /* Why the store cannot be opened. */
 };
 
 static bool recover_parse(struct recover *recover, int count, char **arguments)
@@ -107,7 +107,7 @@ static bool meta(struct storage *storage, struct bytes name, struct buf *out)
 
 static void read_store(struct recover *recover, struct storage *storage)
 {
-    struct anchor *store = &recover->store;
+    struct commit_marker *store = &recover->store;
     struct buf value;
 
     buf_init(&value, 64 * 1024);
@@ -119,7 +119,7 @@ static void read_store(struct recover *recover, struct storage *storage)
     }
     if (meta(storage, BYTES_LITERAL("cluster"), &value) && value.size > 16) {
         memcpy(store->cluster_id, value.data, 16);
-        store->formed = true;
+        store->bootstrapped = true;
     }
     if (meta(storage, BYTES_LITERAL("boot"), &value) && value.size == 8) {
         store->boot = be64_at(value.data);
@@ -159,14 +159,14 @@ static bool open_store(struct recover *recover)
     return true;
 }
 
-static void explain(const struct recover *recover, const struct anchor *anchor)
+static void explain(const struct recover *recover, const struct commit_marker *commit_marker)
 {
-    const struct anchor *store = &recover->store;
+    const struct commit_marker *store = &recover->store;
 
     printf("%s\n", recover->directory);
-    if (anchor != NULL) {
-        printf("  anchor: node %s, commit %llu was durable\n", anchor->name,
-               (unsigned long long)anchor->commit);
+    if (commit_marker != NULL) {
+        printf("  anchor: node %s, commit %llu was durable\n", commit_marker->name,
+               (unsigned long long)commit_marker->commit);
     } else {
         printf("  anchor: missing or damaged\n");
     }
@@ -179,29 +179,29 @@ static void explain(const struct recover *recover, const struct anchor *anchor)
 }
 
 /* Write the mark. Return 0 or errno. */
-static int accept_loss(struct anchor_file *file, struct anchor *anchor)
+static int accept_loss(struct anchor_file *file, struct commit_marker *commit_marker)
 {
-    anchor->accepted = true;
-    int error = anchor_write(file, anchor);
+    commit_marker->recovered = true;
+    int error = anchor_write(file, commit_marker);
     return error != 0 ? error : anchor_sync(file, 0);
 }
 
 static int recover_run(struct recover *recover)
 {
     struct anchor_file file;
-    struct anchor anchor;
+    struct commit_marker commit_marker;
     bool is_found = false;
 
     if (!open_store(recover)) {
         return 1;
     }
-    int error = anchor_open(&file, recover->directory, &anchor, &is_found);
+    int error = anchor_open(&file, recover->directory, &commit_marker, &is_found);
     if (error != 0) {
         fprintf(stderr, "ringfort recover: %s/anchor cannot be used: %s\n", recover->directory,
                 strerror(error));
         return 1;
     }
-    explain(recover, is_found ? &anchor : NULL);
+    explain(recover, is_found ? &commit_marker : NULL);
     int status = 1;
     if (!is_found && recover->store.name[0] == '\0') {
         fprintf(stderr,
@@ -213,7 +213,7 @@ static int recover_run(struct recover *recover)
                "file can be put back: ringfort recover --data-dir %s --i-accept-data-loss\n",
                recover->directory);
     } else {
-        struct anchor *from = is_found ? &anchor : &recover->store;
+        struct commit_marker *from = is_found ? &commit_marker : &recover->store;
         error = accept_loss(&file, from);
         status = error != 0;
         if (error != 0) {

@@ -200,13 +200,13 @@ static bool get_form(struct node *node, const struct frame *frame, struct form *
  * back, and nothing else. */
 static void take_identity_back(struct node *node, const struct form *form, const char *from)
 {
-    uint64_t epoch = MAX(form->epochs[node->self], (uint64_t)node->memory.anchor.epoch);
+    uint64_t epoch = MAX(form->epochs[node->self], (uint64_t)node->memory.commit_marker.epoch);
     char words[256];
 
     memcpy(node->id, form->ids[node->self].data, NODE_ID_SIZE);
     memcpy(node->members[node->self].id, node->id, NODE_ID_SIZE);
     meta_put(node, BYTES_LITERAL("node"), node->id, NODE_ID_SIZE);
-    memcpy(node->memory.anchor.node_id, node->id, NODE_ID_SIZE);
+    memcpy(node->memory.commit_marker.node_id, node->id, NODE_ID_SIZE);
     if (node->memory.amnesiac) {
         return; /* It knew already: its anchor said so. */
     }

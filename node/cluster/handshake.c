@@ -190,7 +190,7 @@ void hello_send(struct node *node, struct connection *connection)
     pack_text(body, HELLO_CLUSTER, own_advertise(node, 1));
     pack_text(body, HELLO_PEER, own_advertise(node, 2));
     pack_number(body, HELLO_VALUE_MAX, node->value_max);
-    pack_number(body, HELLO_EPOCH, node->memory.anchor.epoch);
+    pack_number(body, HELLO_EPOCH, node->memory.commit_marker.epoch);
     pack_number(body, HELLO_LIFE, node->memory.life);
     pack_number(body, HELLO_RECOVERED, node->memory.recovered);
     pack_number(body, HELLO_DURABLE, memory_durable(node));

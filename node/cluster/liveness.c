@@ -30,9 +30,9 @@ static void io_send(void *context, uint16_t member, const char *address, struct 
     struct effect *effect = effect_add(node, EFFECT_PEER_UDP);
     const char *to = address != NULL ? address : detect_address(node, member);
 
-    effect->member = member;
-    effect->text = arena_copy(&node->step, to, strlen(to) + 1);
-    effect->bytes = arena_copy_bytes(&node->step, datagram);
+    effect->peer_udp.member = member;
+    effect->peer_udp.address = arena_copy(&node->step, to, strlen(to) + 1);
+    effect->peer_udp.bytes = arena_copy_bytes(&node->step, datagram);
 }
 
 /* It was away, and is back: who has tried in vain for longer and longer need not wait any more. */
@@ -209,7 +209,7 @@ static void push_one(struct node *node)
 
 void detect_step(struct node *node)
 {
-    uint64_t incarnation = rumor_incarnation(node->memory.anchor.epoch, node->boot);
+    uint64_t incarnation = rumor_incarnation(node->memory.commit_marker.epoch, node->boot);
     bool formed = node->phase >= PHASE_STORED && node->members_count > 1 &&
                   (node->state == NODE_FORMING || node->state == NODE_SERVING);
 
@@ -247,7 +247,7 @@ bool detect_on_rumors(struct node *node, struct connection *connection, const st
     return true;
 }
 
-void detect_on_datagram(struct node *node, const struct event *event)
+void detect_on_datagram(struct node *node, const struct event_peer_udp *event)
 {
     if (node->gossip != NULL) {
         gossip_on_datagram(node->gossip, node->now.ns, event->address, event->bytes);

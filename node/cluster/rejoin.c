@@ -34,7 +34,7 @@ void known_listen(struct node *node)
 {
     if (is_first_start(node) && node->port == PORT_CLOSED && node->options.peer_listen[0] != '\0') {
         node->port = PORT_ASKED;
-        effect_add(node, EFFECT_PEER_LISTEN)->on = true;
+        effect_add(node, EFFECT_PEER_LISTEN)->peer_listen.only_if_free = true;
     }
 }
 
@@ -123,5 +123,6 @@ void known_begin_anew(struct node *node, const char *peer, struct bytes name, st
              "%.*s knows this node as a member of its cluster, whose data directory must have been "
              "lost: this node joins it again, and catches up from the others",
              size, name.data);
-    effect_add(node, EFFECT_JOIN)->text = arena_copy(&node->step, address, strlen(address) + 1);
+    effect_add(node, EFFECT_REJOIN)->rejoin.address =
+        arena_copy(&node->step, address, strlen(address) + 1);
 }

@@ -255,7 +255,7 @@ const struct view *view_of(struct node *node)
     view->serving = node->state == NODE_SERVING && !node->memory.amnesiac && !view->twin;
     view->amnesiac = node->memory.amnesiac;
     view->needs_recovery = node->memory.amnesiac && (node->memory.lost || node->memory.stuck);
-    view->store_epoch = node->memory.anchor.epoch;
+    view->store_epoch = node->memory.commit_marker.epoch;
     view->ready = view->serving && node->was_reachable;
     view->waiting = view->ready ? NULL : waiting_words(node);
     memcpy(view->cluster_id, node->cluster_id, sizeof(view->cluster_id));

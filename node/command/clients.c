@@ -195,8 +195,8 @@ static void leave(struct clients *clients)
     clients->depth--;
 }
 
-void clients_on_open(struct clients *clients, struct now now, uint64_t client, enum face face,
-                     const char *address)
+void clients_on_open(struct clients *clients, struct now now, uint64_t client,
+                     enum listener_mode listener_mode, const char *address)
 {
     enter(clients, now);
     ASSERT(map_get(&clients->sessions, client) == NULL);
@@ -205,7 +205,7 @@ void clients_on_open(struct clients *clients, struct now now, uint64_t client, e
         clients->io.send(clients->io.context, client, BYTES_LITERAL("-" CLIENTS_FULL_ERROR "\r\n"));
         clients->io.close(clients->io.context, client);
     } else {
-        struct session *session = session_new(clients, client, face, address);
+        struct session *session = session_new(clients, client, listener_mode, address);
         map_set(&clients->sessions, client, session);
         clients->sessions_count++;
         clients->stats.connections++;
@@ -515,7 +515,7 @@ void clients_close_plain(struct clients *clients, struct now now)
     enter(clients, now);
     LIST_FOR_SAFE (item, after, &clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        if (session->face == FACE_PLAIN && !session->closing) {
+        if (session->listener_mode == LISTENER_STANDALONE && !session->closing) {
             session_close_later(session);
         }
     }

@@ -21,8 +21,8 @@ void clients_free(struct clients *clients);
 #define CLIENTS_OWN_ADDRESS "127.255.82.70"
 enum { CLIENTS_OWN_MORE = 8 };
 
-void clients_on_open(struct clients *clients, struct now now, uint64_t client, enum face face,
-                     const char *address);
+void clients_on_open(struct clients *clients, struct now now, uint64_t client,
+                     enum listener_mode listener_mode, const char *address);
 void clients_on_bytes(struct clients *clients, struct now now, uint64_t client, struct bytes bytes);
 /* Replies that the client has not read: as EVENT_CLIENT_BLOCKED tells. */
 void clients_on_blocked(struct clients *clients, struct now now, uint64_t client,

@@ -228,7 +228,7 @@ static bool admit_room(struct invocation *in, const struct view *view)
 /* Keys: their size, and on the cluster face one slot for all. False: answered. */
 static bool admit_keys(struct invocation *in, uint32_t first, uint32_t step, uint32_t count)
 {
-    bool one_slot = in->session->face == FACE_CLUSTER && count > 1;
+    bool one_slot = in->session->listener_mode == LISTENER_CLUSTER && count > 1;
     unsigned slot = 0;
 
     for (uint32_t i = 0; i < count; i++) {

@@ -232,8 +232,8 @@ static bool is_sent_on(struct invocation *in)
     struct transaction *transaction = in->session->transaction;
     size_t at = 0;
 
-    while (in->session->face == FACE_CLUSTER && !transaction->running && !transaction->sent_on &&
-           at < transaction->requests.size) {
+    while (in->session->listener_mode == LISTENER_CLUSTER && !transaction->running &&
+           !transaction->sent_on && at < transaction->requests.size) {
         struct invocation one = *in;
         one.argv = words_at(in->session, &at, &one.argc);
         one.command = command_find_called(in->clients, one.argv, one.argc);

@@ -1,163 +1,366 @@
 /* node/env/event.h - the events that enter a step of the node, and the effects that leave it.
  *
- * node/node.h states the contract of a step. */
+ * The shell (node/io) or the simulator turns everything that happens into an event, passes it to
+ * node_step(), and executes the effects that the step returns. Both types are tagged unions: only
+ * the member named after `type` is valid. The memory behind an event is borrowed for one step, and
+ * the memory behind an effect is valid until the next step. node/node.h has the full contract.
+ *
+ * The shell chooses connection ids and the core chooses disk request ids. No id is reused while
+ * the process runs. */
 #pragma once
 
 #include "base/bytes.h"
 #include "node/config/options.h"
 #include "storage/storage.h"
 
-enum face {
-    FACE_PLAIN,   /* client-listen: what a standalone Redis looks like. */
-    FACE_CLUSTER, /* cluster-listen: what a Redis Cluster looks like. */
-};
-
-/* What the shell knows and the core reports (INFO, status). Sent about once a second. */
-struct shell_stats {
-    uint64_t resident_bytes, cpu_user_us, cpu_system_us, disk_free_bytes;
-    uint64_t machine_bytes; /* Memory of the machine. */
-    uint32_t process_id;
-    uint64_t syscalls_read, syscalls_write, syncs; /* Issued by the shell since the start. */
-    uint64_t slice_us_max; /* For so long nobody was answered or heard, at most. */
-    struct storage_stats storage;
-};
-
-/* What the file `anchor` beside the store says: the store must be at least there. Made by the core
- * with every commit, written by the shell once that commit is durable. See
- * node/identity/durability_check.c. */
-struct anchor {
-    uint8_t node_id[16], cluster_id[16];
-    char name[64];
-    bool formed;   /* cluster_id is set: something may have been acknowledged. */
-    bool accepted; /* By `ringfort recover`: what is there is the truth. */
-    uint32_t epoch;
-    uint64_t boot;
-    uint64_t commit, hash; /* The last commit, and the hash over all of them. */
-    uint8_t machine[16];   /* The machine's boot id, all 0 if unknown. */
-};
-
-/* The last commit that a process made, as it noted it outside of the store (node/io/commit_shm.h).
- */
-struct witness {
-    uint64_t commit, hash; /* As in the anchor; 0: nothing is known. */
-};
-
-/* The agreed configuration in the meta family. The name sorts first: all else is read in its light.
- */
-#define NODE_CONFIGURATION_RECORD "CONFIGURATION"
-
-enum event_type {
-    EVENT_START,          /* First, once. Uses seed, anchor, witness, machine, configuration. */
-    EVENT_STOP,           /* Orderly stop: finish what runs, mark the directory clean. */
-    EVENT_TURN,           /* The loop's turn ends: close the open batch. */
-    EVENT_TIMER,          /* effects->deadline_ns has come. */
-    EVENT_CLIENT_OPEN,    /* id, face, address. */
-    EVENT_CLIENT_BYTES,   /* id, bytes: the next piece of the client's stream, any size. */
-    EVENT_CLIENT_ENDED,   /* id: it sends nothing more, and may still read replies. */
-    EVENT_CLIENT_CLOSED,  /* id. Not sent for a client that the core closed. */
-    EVENT_CLIENT_BLOCKED, /* id, sequence: so many bytes of replies are unread, more than
-                             client-pause-bytes; 0: less than half of that. */
-    EVENT_PEER_OPEN,      /* id, member (dialed) or MEMBER_NONE (accepted), address, own. */
-    EVENT_PEER_FAILED,    /* member, words: a dial did not succeed. On: its machine says that nobody
-                             listens there. */
-    EVENT_PEER_BYTES,     /* id, bytes. */
-    EVENT_PEER_CLOSED,    /* id. Not sent for a connection that the core closed. */
-    EVENT_PEER_BLOCKED, /* id, on: the connection's out-queue passed its bound, or fell below half.
-                         */
-    EVENT_PEER_PORT,    /* err: what came of a PEER_LISTEN; ERR_NOT_FOUND: it was not free. */
-    EVENT_PEER_UDP,     /* address, bytes: came by UDP, from anybody. */
-    EVENT_PAGE,         /* bytes: the path that somebody asks for by HTTP. */
-    EVENT_DISK_READ,    /* id, err, bytes: a DISK_READ is done. */
-    EVENT_DISK_SCAN,    /* id, err, entries, entries_count, more. */
-    EVENT_DURABLE,      /* sequence: every commit up to it is durable. */
-    EVENT_STATS,        /* stats. */
-};
+struct share;
 
 enum {
     MEMBER_NONE = 0xffff,
-    /* Of the data directory. 1 had pieces of large values in the store itself; what it says of
-     * anything else is the same. */
+    /* Format version of the data directory. Version 1 differs only in that it kept the chunks of
+     * large values in RocksDB. */
     NODE_FORMAT_VERSION = 2,
-    /* Accepted connections of peers that have not proved yet who they are; one more and the oldest
-     * goes. The shell leaves room for all of them. */
-    PEER_STRANGERS_MAX = 64,
+    /* Accepted peer connections that have not authenticated yet. Above this limit the core closes
+     * the oldest one. The shell reserves file descriptors for all of them. */
+    PEER_UNAUTHENTICATED_MAX = 64,
 };
 
-struct event {
-    enum event_type type;
-    uint64_t now_ns; /* Monotonic; never falls. */
-    int64_t wall_ms; /* Unix time; may jump. */
-    uint64_t id;     /* Client, peer connection or disk request. Never reused in one run. */
-    enum face face;
-    uint16_t member;
-    bool on;
-    bool more;
-    enum err err; /* Disk: OK, ERR_NOT_FOUND, ERR_IO or ERR_CORRUPT. */
-    uint64_t sequence;
-    struct bytes bytes;
-    const char *address; /* "127.0.0.1:51234" of the other end. */
-    const char *own;     /* The same of this end; NULL: unknown. */
-    const char *words;   /* Why, for the log; a constant, or NULL. */
-    const struct storage_entry *entries;
-    size_t entries_count;
-    const uint8_t *seed; /* 32 random bytes from getrandom(2). */
-    const struct shell_stats *stats;
-    const struct anchor *anchor;   /* NULL: there is none, or it is damaged. */
-    const struct witness *witness; /* NULL: there is none. */
-    const uint8_t *machine;        /* 16 bytes that change when the machine boots; NULL: unknown. */
-    struct bytes configuration; /* Of the cluster that takes us in; empty: what the store says, or
-                                   the options. */
-};
+/* Key of the agreed cluster configuration in the meta column family. The key sorts first, because
+ * the node needs the configuration to interpret the other records. */
+#define NODE_CONFIGURATION_RECORD "CONFIGURATION"
 
-enum effect_type {
-    /* id, bytes: append to the client's stream. On: a message of what it subscribed to begins, and
-     * sequence bytes of it come with the next effects. */
-    EFFECT_CLIENT_SEND,
-    EFFECT_CLIENT_CLOSE, /* id: close once everything sent before has left. */
-    EFFECT_CLIENT_PAUSE, /* id, on: stop (or go on) reading from this client. */
-    EFFECT_PEER_LISTEN,  /* Open the peer port, which was not needed so far: EVENT_PEER_PORT. On: if
-                            it is free. */
-    EFFECT_PEER_DIAL,    /* member, address: answered by EVENT_PEER_OPEN or EVENT_PEER_FAILED. */
-    EFFECT_PEER_SEND,    /* id, bytes. */
-    EFFECT_PEER_UDP,     /* member, address, bytes: a datagram; may get lost, nobody is told. */
-    EFFECT_PEER_CLOSE,   /* id; on: at once, even if something is unsent. */
-    EFFECT_PAGE,         /* sequence: the status, bytes: answer the EVENT_PAGE of this step. */
-    EFFECT_DISK_READ,    /* id, family, key: read one record. */
-    EFFECT_DISK_SCAN,    /* id, range. Sees all commits emitted before it. */
-    EFFECT_DISK_PUT,     /* family, key, bytes: into the open batch. */
-    EFFECT_DISK_DELETE,  /* family, key: into the open batch. */
-    EFFECT_DISK_COMMIT,  /* sequence, anchor: write the batch, sync, write the anchor, then
-                            EVENT_DURABLE. */
-    EFFECT_DISK_DAMAGED, /* text: what cannot be read. Put the store aside and start again with an
-                            empty one: at once, while loading; on: after an orderly stop. */
-    /* text: where a member serves clients. After an orderly stop start again, as with `join`. */
-    EFFECT_JOIN,
-    EFFECT_LOG,     /* level, text; on: a change of state, not to be merged with the same words. */
-    EFFECT_STOPPED, /* After EVENT_STOP: nothing is left to do; close and exit 0. */
-    EFFECT_FATAL,   /* text: the node must not go on; print and exit 1. */
+/* The kind of Redis server that a client port presents. */
+enum listener_mode {
+    LISTENER_STANDALONE, /* client-listen: a standalone Redis server. */
+    LISTENER_CLUSTER,    /* cluster-listen: a Redis Cluster node. */
 };
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR };
 
-struct effect {
-    enum effect_type type;
-    enum storage_family family;
-    enum log_level level;
-    uint16_t member;
-    bool on;
-    uint64_t id;
-    uint64_t sequence;
-    struct bytes key;
-    struct bytes bytes;
-    struct storage_range range;
-    const struct anchor *anchor;
-    const char *text;    /* A log line, a fatal error, or an address to dial. */
-    struct share *share; /* CLIENT_SEND: where `bytes` lie, and may stay; or NULL. */
+/* Process statistics that the shell measures and the core reports in INFO and `status`. */
+struct shell_stats {
+    uint64_t resident_bytes, cpu_user_us, cpu_system_us, disk_free_bytes;
+    uint64_t machine_bytes; /* Physical memory of the machine. */
+    uint32_t process_id;
+    uint64_t syscalls_read, syscalls_write, syncs; /* Totals since the process started. */
+    uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
+    struct storage_stats storage;
 };
 
+/* The commit marker records, outside the store, a commit that the store must contain. The core
+ * builds one for every commit, and the shell writes it to the file `anchor` once that commit is
+ * durable. node/identity/durability_check.c compares it with the store at startup. */
+struct commit_marker {
+    uint8_t node_id[16], cluster_id[16];
+    char name[64];         /* Name of the node. */
+    bool bootstrapped;     /* cluster_id is set, so the node may have acknowledged writes. */
+    bool recovered;        /* `ringfort recover` declared the content of the store authoritative. */
+    uint32_t epoch;        /* Epoch of the cluster configuration. */
+    uint64_t boot;         /* Number of times the node has started. */
+    uint64_t commit, hash; /* Number of the last commit, and the running hash of all commits. */
+    uint8_t boot_id[16];   /* Boot id of the operating system; all zero if unknown. */
+};
+
+/* The last commit of the previous process, durable or not (see node/io/commit_shm.h). */
+struct last_commit {
+    uint64_t commit, hash; /* As in struct commit_marker; zero if unknown. */
+};
+
+/* --- Events ----------------------------------------------------------------------------------- */
+
+enum event_type {
+    EVENT_START,     /* The first event, delivered once. */
+    EVENT_STOP,      /* Shut down gracefully: finish running requests and mark the store clean. */
+    EVENT_BATCH_END, /* An iteration of the event loop ends: commit the open write batch. */
+    EVENT_TIMER,     /* effects.deadline_ns has passed. */
+    EVENT_CLIENT_OPEN,
+    EVENT_CLIENT_BYTES,
+    EVENT_CLIENT_EOF,    /* The client has closed its sending side and may still read replies. */
+    EVENT_CLIENT_CLOSED, /* Not delivered for a connection that the core closed. */
+    EVENT_CLIENT_BLOCKED,
+    EVENT_PEER_OPEN,
+    EVENT_PEER_FAILED,
+    EVENT_PEER_BYTES,
+    EVENT_PEER_CLOSED, /* Not delivered for a connection that the core closed. */
+    EVENT_PEER_BLOCKED,
+    EVENT_PEER_LISTEN,
+    EVENT_PEER_UDP,
+    EVENT_HTTP_REQUEST,
+    EVENT_DISK_READ,
+    EVENT_DISK_SCAN,
+    EVENT_DURABLE,
+    EVENT_STATS, /* Delivered about once a second. */
+};
+
+struct event_start {
+    const uint8_t *seed;                       /* 32 random bytes. */
+    const struct commit_marker *commit_marker; /* NULL if it is missing or corrupt. */
+    const struct last_commit *last_commit;     /* NULL if unknown. */
+    const uint8_t *boot_id; /* 16 bytes that change when the machine reboots; NULL if unknown. */
+    /* Encoded configuration of the cluster that the node has just joined. If it is empty, the node
+     * takes the configuration from its store or from the options. */
+    struct bytes configuration;
+};
+
+struct event_client_open {
+    uint64_t id;
+    enum listener_mode listener_mode;
+    const char *address; /* Remote address, such as "127.0.0.1:51234". */
+};
+
+/* Identifies a client or peer connection. */
+struct connection_id {
+    uint64_t id;
+};
+
+/* The next bytes of a client or peer connection, split at arbitrary positions. */
+struct connection_bytes {
+    uint64_t id;
+    struct bytes bytes;
+};
+
+/* The unsent replies of a client rose above client-pause-bytes, or fell below half of it. */
+struct event_client_blocked {
+    uint64_t id;
+    uint64_t unsent_bytes; /* 0 if the client is no longer blocked. */
+};
+
+struct event_peer_open {
+    uint64_t id;
+    uint16_t member;           /* The dialed member, or MEMBER_NONE for an accepted connection. */
+    const char *address;       /* Remote address. */
+    const char *local_address; /* NULL if unknown. */
+};
+
+/* An EFFECT_PEER_DIAL failed. */
+struct event_peer_failed {
+    uint16_t member;
+    bool refused;       /* The host is up and refused the connection: the process is not running. */
+    const char *reason; /* A string constant for the log, or NULL. */
+};
+
+/* The send queue of a peer rose above peer-queue-max-bytes, or fell below half of it. */
+struct event_peer_blocked {
+    uint64_t id;
+    bool blocked;
+};
+
+/* The result of an EFFECT_PEER_LISTEN. */
+struct event_peer_listen {
+    enum err err; /* ERR_NOT_FOUND if `only_if_free` was set and the port is in use. */
+};
+
+/* A datagram from any sender; it has not been authenticated. */
+struct event_peer_udp {
+    const char *address;
+    struct bytes bytes;
+};
+
+/* An HTTP GET. The same step answers it with EFFECT_HTTP_RESPONSE. */
+struct event_http_request {
+    struct bytes path;
+};
+
+/* The result of an EFFECT_DISK_READ. */
+struct event_disk_read {
+    uint64_t id;
+    enum err err; /* OK, ERR_NOT_FOUND, ERR_IO or ERR_CORRUPT. */
+    struct bytes value;
+};
+
+/* The result of an EFFECT_DISK_SCAN. */
+struct event_disk_scan {
+    uint64_t id;
+    enum err err; /* OK, ERR_IO or ERR_CORRUPT. */
+    bool more;    /* The scan stopped at a limit before the end of the range. */
+    const struct storage_entry *entries;
+    size_t entries_count;
+};
+
+struct event_durable {
+    uint64_t sequence; /* All commits up to and including this one are durable. */
+};
+
+struct event {
+    enum event_type type;
+    uint64_t now_ns; /* Monotonic time. */
+    int64_t wall_ms; /* Unix time; it may jump in either direction. */
+    union {
+        struct event_start start;
+        struct event_client_open client_open;
+        struct connection_bytes client_bytes;
+        struct connection_id client_eof;
+        struct connection_id client_closed;
+        struct event_client_blocked client_blocked;
+        struct event_peer_open peer_open;
+        struct event_peer_failed peer_failed;
+        struct connection_bytes peer_bytes;
+        struct connection_id peer_closed;
+        struct event_peer_blocked peer_blocked;
+        struct event_peer_listen peer_listen;
+        struct event_peer_udp peer_udp;
+        struct event_http_request http_request;
+        struct event_disk_read disk_read;
+        struct event_disk_scan disk_scan;
+        struct event_durable durable;
+        const struct shell_stats *stats;
+    };
+};
+
+/* --- Effects ---------------------------------------------------------------------------------- */
+
+enum effect_type {
+    EFFECT_CLIENT_SEND,
+    EFFECT_CLIENT_CLOSE, /* Close the connection after all queued bytes have been sent. */
+    EFFECT_CLIENT_PAUSE,
+    EFFECT_PEER_LISTEN,
+    EFFECT_PEER_DIAL,
+    EFFECT_PEER_SEND,
+    EFFECT_PEER_UDP,
+    EFFECT_PEER_CLOSE,
+    EFFECT_HTTP_RESPONSE,
+    EFFECT_DISK_READ,
+    EFFECT_DISK_SCAN,
+    EFFECT_DISK_PUT,
+    EFFECT_DISK_DELETE,
+    EFFECT_DISK_COMMIT,
+    EFFECT_DISK_CORRUPT,
+    EFFECT_REJOIN,
+    EFFECT_LOG,
+    EFFECT_STOPPED, /* The shutdown after EVENT_STOP is complete: exit with status 0. */
+    EFFECT_FATAL,
+};
+
+/* Append bytes to the output of a client. */
+struct effect_client_send {
+    uint64_t id;
+    struct bytes bytes;
+    /* The refcounted buffer that contains `bytes`, or NULL. The shell may take a reference to it
+     * instead of copying. */
+    struct share *share;
+    /* If a pub/sub message starts here, its total size, which later effects may complete; else 0.
+     * Messages count against the pubsub-output-* limits instead of client-output-max-bytes. */
+    uint64_t message_size;
+};
+
+/* Stop or resume reading from a client. */
+struct effect_client_pause {
+    uint64_t id;
+    bool paused;
+};
+
+/* Open the peer port, which a single-node store leaves closed. Answered by EVENT_PEER_LISTEN. */
+struct effect_peer_listen {
+    bool only_if_free; /* A port that is in use is expected, and is not logged as an error. */
+};
+
+/* Connect to a member. Answered by EVENT_PEER_OPEN or EVENT_PEER_FAILED. */
+struct effect_peer_dial {
+    uint16_t member;
+    const char *address; /* host:port */
+};
+
+/* Send a datagram to a member. A lost datagram is not reported. */
+struct effect_peer_udp {
+    uint16_t member;
+    const char *address; /* host:port */
+    struct bytes bytes;
+};
+
+struct effect_peer_close {
+    uint64_t id;
+    bool discard_unsent; /* Close now instead of after sending the queued bytes. */
+};
+
+struct effect_http_response {
+    unsigned status;
+    struct bytes body;
+};
+
+/* Read one record. Answered by EVENT_DISK_READ with the same id. */
+struct effect_disk_read {
+    uint64_t id;
+    enum storage_family family;
+    struct bytes key;
+};
+
+/* Read a range, including all earlier commits. Answered by EVENT_DISK_SCAN with the same id. */
+struct effect_disk_scan {
+    uint64_t id;
+    struct storage_range range;
+};
+
+/* Add a record to the open write batch. */
+struct effect_disk_put {
+    enum storage_family family;
+    struct bytes key, value;
+};
+
+/* Add a deletion to the open write batch. */
+struct effect_disk_delete {
+    enum storage_family family;
+    struct bytes key;
+};
+
+/* Write the open batch, sync it, write the commit marker, and then deliver EVENT_DURABLE. */
+struct effect_disk_commit {
+    uint64_t sequence;
+    const struct commit_marker *commit_marker;
+};
+
+/* The store is corrupt: move it aside and restart the node with an empty store. */
+struct effect_disk_corrupt {
+    const char *what; /* A string constant that names the unreadable part. */
+    /* The node is serving and must shut down gracefully first. If false, it is still loading. */
+    bool stop_first;
+};
+
+/* Shut down gracefully and restart as if the `join` option had been given. */
+struct effect_rejoin {
+    const char *address; /* Client address of a member. */
+};
+
+struct effect_log {
+    enum log_level level;
+    bool is_state_change; /* The line is never suppressed as a repetition of an earlier one. */
+    const char *text;
+};
+
+/* The node cannot continue: log the text and exit with status 1. */
+struct effect_fatal {
+    const char *text;
+};
+
+struct effect {
+    enum effect_type type;
+    union {
+        struct effect_client_send client_send;
+        struct connection_id client_close;
+        struct effect_client_pause client_pause;
+        struct effect_peer_listen peer_listen;
+        struct effect_peer_dial peer_dial;
+        struct connection_bytes peer_send;
+        struct effect_peer_udp peer_udp;
+        struct effect_peer_close peer_close;
+        struct effect_http_response http_response;
+        struct effect_disk_read disk_read;
+        struct effect_disk_scan disk_scan;
+        struct effect_disk_put disk_put;
+        struct effect_disk_delete disk_delete;
+        struct effect_disk_commit disk_commit;
+        struct effect_disk_corrupt disk_corrupt;
+        struct effect_rejoin rejoin;
+        struct effect_log log;
+        struct effect_fatal fatal;
+    };
+};
+
+_Static_assert(sizeof(struct effect) <= 72, "every request emits effects, so they must stay small");
+
+/* The output of one step. */
 struct effects {
-    const struct effect *items; /* In the order in which they must be carried out. */
+    const struct effect *items; /* The shell must execute them in this order. */
     size_t count;
-    uint64_t deadline_ns; /* When EVENT_TIMER is wanted; UINT64_MAX: never. */
-    bool turn;            /* EVENT_TURN will write something; else it may be left out. */
+    uint64_t deadline_ns; /* Time of the next EVENT_TIMER; UINT64_MAX if none is needed. */
+    bool batch_pending;   /* EVENT_BATCH_END has something to write; otherwise it may be skipped. */
 };

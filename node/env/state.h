@@ -125,15 +125,15 @@ enum memory_verdict {
 };
 
 struct memory {
-    struct anchor store, found; /* What the store says at the start; what the file says. */
+    struct commit_marker store, found; /* What the store says at the start; what the file says. */
     bool has_found;
-    struct witness witness; /* The last commit of the process before this one. */
+    struct last_commit last_commit; /* The last commit of the process before this one. */
     enum memory_verdict verdict;
-    struct anchor anchor; /* For the next commit. */
-    uint64_t hash;        /* Over all commits and what is in the open batch. */
-    uint64_t recovered;   /* The last commit that was found at the start. */
-    uint64_t durable;     /* The last commit that is durable, */
-    uint64_t counted;     /* and the last that holds more than notes about other members. */
+    struct commit_marker commit_marker; /* For the next commit. */
+    uint64_t hash;                      /* Over all commits and what is in the open batch. */
+    uint64_t recovered;                 /* The last commit that was found at the start. */
+    uint64_t durable;                   /* The last commit that is durable, */
+    uint64_t counted; /* and the last that holds more than notes about other members. */
     bool batch_counts, noting;
     uint64_t life;           /* Drawn at the start: this process. */
     bool amnesiac;           /* Until all vnodes have caught up. */
@@ -404,7 +404,7 @@ void share_on_stats(struct node *node);
 void share_on_ping(struct node *node, uint16_t member, uint64_t held_mb, uint64_t room_mb);
 
 /* -- node/identity/actor.c */
-void start_on_start(struct node *node, const struct event *event);
+void start_on_start(struct node *node, const struct event_start *event);
 /* Everything is loaded: settle who we are for this run, durably, before any dot is issued. */
 void start_identify(struct node *node);
 void start_on_durable(struct node *node, uint64_t sequence);
@@ -421,7 +421,7 @@ void meta_put_u64(struct node *node, struct bytes name, uint64_t value);
 /* -- node/startup.c */
 void load_begin(struct node *node);
 /* False: all is loaded, and this answers somebody else. */
-bool load_on_scan(struct node *node, const struct event *event);
+bool load_on_scan(struct node *node, const struct event_disk_scan *event);
 /* What the cluster has agreed on since counts, not what the options say. */
 void load_configuration(struct node *node, struct bytes configuration);
 
@@ -446,15 +446,16 @@ void stop_step(struct node *node);
 void stop_on_durable(struct node *node, uint64_t sequence);
 
 /* -- node/identity/durability_check.c */
-void memory_on_start(struct node *node, const struct event *event);
+void memory_on_start(struct node *node, const struct event_start *event);
 /* The store ends with the last commit that the process before this one made: nothing is lost. */
 bool memory_is_whole(const struct node *node);
 /* The store's record "commit". */
 MUST_CHECK enum err memory_load(struct node *node, struct bytes value);
 /* Compare what the store and the anchor say, of a member of the same name each or with an empty
  * name: nothing there. `words` tell what is wrong. */
-enum memory_verdict memory_judge(const struct anchor *store, const struct anchor *anchor,
-                                 char *words, size_t size);
+enum memory_verdict memory_judge(const struct commit_marker *store,
+                                 const struct commit_marker *commit_marker, char *words,
+                                 size_t size);
 /* All is loaded: find the verdict, and take over what the anchor knows better. False: fatal. */
 bool memory_identify(struct node *node);
 /* Node id and boot are settled: act on the verdict. */
@@ -519,8 +520,8 @@ enum {
     SAYS_LATE = 0x400, /* It has much to do beside its transfers. */
     ROOM_SHIFT = 12,   /* From this bit on: enum room. */
 };
-void peers_on_open(struct node *node, const struct event *event);
-void peers_on_failed(struct node *node, const struct event *event);
+void peers_on_open(struct node *node, const struct event_peer_open *event);
+void peers_on_failed(struct node *node, const struct event_peer_failed *event);
 void peers_on_closed(struct node *node, uint64_t id);
 void peers_on_blocked(struct node *node, uint64_t id, bool on);
 void peers_on_timer(struct node *node);
@@ -546,7 +547,7 @@ void peers_set_live(struct node *node, uint16_t index);
 size_t peers_frame_size_max(const struct node *node);
 
 /* -- node/frames.c */
-void peers_on_bytes(struct node *node, const struct event *event);
+void peers_on_bytes(struct node *node, const struct connection_bytes *event);
 
 /* -- node/peer/pubsub_bus.c */
 /* As clients_io.publish and .may_publish. */
@@ -675,7 +676,7 @@ void detect_release(struct node *node);
 /* Where to dial a member. */
 const char *detect_address(const struct node *node, uint16_t member);
 void detect_on_connected(struct node *node, struct connection *connection);
-void detect_on_datagram(struct node *node, const struct event *event);
+void detect_on_datagram(struct node *node, const struct event_peer_udp *event);
 /* Return false when the frame is malformed. */
 MUST_CHECK bool detect_on_rumors(struct node *node, struct connection *connection,
                                  const struct frame *frame);

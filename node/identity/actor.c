@@ -16,9 +16,9 @@ enum {
     HEAR_MS = 1500, /* So long a start waits to hear what its peers remember. */
 };
 
-void start_on_start(struct node *node, const struct event *event)
+void start_on_start(struct node *node, const struct event_start *event)
 {
-    MAYBE(event->wall_ms > 0);
+
     form_genesis(node, node->genesis);
     form_draw_key(node);
     node->peers_at_ns = UINT64_MAX;
@@ -61,7 +61,7 @@ void start_new_actor(struct node *node)
     quorum_set_identity(node->quorum, node->actor, MUTANT(hlc_falls_restart) ? 0 : hlc);
     meta_put_u64(node, BYTES_LITERAL("actor"), node->actor);
     meta_put_u64(node, BYTES_LITERAL("boot"), node->boot); /* A peer may have known a higher one. */
-    node->memory.anchor.boot = node->boot;
+    node->memory.commit_marker.boot = node->boot;
 }
 
 void start_identify(struct node *node)

@@ -373,7 +373,7 @@ static void forget(struct node *node)
         return;
     }
     memory->twin_since_ns = UINT64_MAX; /* Once is enough, until it is let in. */
-    memory_forget(node, memory->anchor.epoch + 1,
+    memory_forget(node, memory->commit_marker.epoch + 1,
                   "another process has run with this node's name and id");
     start_new_actor(node);
 }

@@ -41,17 +41,19 @@ static bool same_id(const uint8_t a[16], const uint8_t b[16])
 
 /* -- The verdict. */
 
-enum memory_verdict memory_judge(const struct anchor *store, const struct anchor *anchor,
-                                 char *words, size_t size)
+enum memory_verdict memory_judge(const struct commit_marker *store,
+                                 const struct commit_marker *commit_marker, char *words,
+                                 size_t size)
 {
     bool no_store = store->name[0] == '\0';
 
     words[0] = '\0';
-    if (MUTANT(anchor_ignored) || (no_store && (anchor == NULL || !anchor->formed))) {
+    if (MUTANT(anchor_ignored) ||
+        (no_store && (commit_marker == NULL || !commit_marker->bootstrapped))) {
         return no_store ? MEMORY_NEW : MEMORY_PROVEN;
     }
-    if (anchor == NULL) {
-        if (!store->formed || store->commit == 0) {
+    if (commit_marker == NULL) {
+        if (!store->bootstrapped || store->commit == 0) {
             return MEMORY_PROVEN; /* Nothing was promised; or written before there were anchors. */
         }
         (void)snprintf(words, size, "the file anchor is missing or damaged");
@@ -59,32 +61,32 @@ enum memory_verdict memory_judge(const struct anchor *store, const struct anchor
     }
     if (no_store) {
         (void)snprintf(words, size, "the store is empty, %llu commits are missing",
-                       (unsigned long long)anchor->commit);
-        return anchor->accepted ? MEMORY_ACCEPTED : MEMORY_AMNESIAC;
+                       (unsigned long long)commit_marker->commit);
+        return commit_marker->recovered ? MEMORY_ACCEPTED : MEMORY_AMNESIAC;
     }
-    bool both = store->formed && anchor->formed;
-    if (strcmp(store->name, anchor->name) != 0 ||
-        (both && (!same_id(store->node_id, anchor->node_id) ||
-                  !same_id(store->cluster_id, anchor->cluster_id)))) {
+    bool both = store->bootstrapped && commit_marker->bootstrapped;
+    if (strcmp(store->name, commit_marker->name) != 0 ||
+        (both && (!same_id(store->node_id, commit_marker->node_id) ||
+                  !same_id(store->cluster_id, commit_marker->cluster_id)))) {
         (void)snprintf(words, size,
                        "its store belongs to node '%s' and its file anchor to node '%s' of another "
                        "formation",
-                       store->name, anchor->name);
+                       store->name, commit_marker->name);
         return MEMORY_REFUSED;
     }
-    if (anchor->accepted) {
+    if (commit_marker->recovered) {
         return MEMORY_ACCEPTED;
     }
-    if (store->commit < anchor->commit) {
+    if (store->commit < commit_marker->commit) {
         (void)snprintf(words, size,
                        "the store ends at commit %llu, the last %llu synced ones are missing",
                        (unsigned long long)store->commit,
-                       (unsigned long long)(anchor->commit - store->commit));
+                       (unsigned long long)(commit_marker->commit - store->commit));
         return MEMORY_AMNESIAC;
     }
-    if ((anchor->formed && !store->formed) || store->epoch < anchor->epoch ||
-        store->boot < anchor->boot ||
-        (store->commit == anchor->commit && store->hash != anchor->hash)) {
+    if ((commit_marker->bootstrapped && !store->bootstrapped) ||
+        store->epoch < commit_marker->epoch || store->boot < commit_marker->boot ||
+        (store->commit == commit_marker->commit && store->hash != commit_marker->hash)) {
         (void)snprintf(words, size,
                        "the store is not the one that the file anchor was written for");
         return MEMORY_AMNESIAC;
@@ -116,8 +118,8 @@ void memory_on_turn(struct node *node, uint64_t sequence)
 
     memory->counted = memory->batch_counts ? sequence : memory->counted;
     memory->batch_counts = false;
-    memory->anchor.commit = sequence;
-    memory->anchor.hash = hash;
+    memory->commit_marker.commit = sequence;
+    memory->commit_marker.hash = hash;
     be64_set(record, sequence);
     be64_set(record + 8, hash);
     if (quorum_content(node->quorum, &content)) {
@@ -128,8 +130,9 @@ void memory_on_turn(struct node *node, uint64_t sequence)
     memory->hash = hash;
     memory->batch_counts = false;
     struct effect *effect = effect_add(node, EFFECT_DISK_COMMIT);
-    effect->sequence = sequence;
-    effect->anchor = arena_copy(&node->step, &memory->anchor, sizeof(memory->anchor));
+    effect->disk_commit.sequence = sequence;
+    effect->disk_commit.commit_marker =
+        arena_copy(&node->step, &memory->commit_marker, sizeof(memory->commit_marker));
 }
 
 uint64_t memory_durable(const struct node *node)
@@ -139,20 +142,23 @@ uint64_t memory_durable(const struct node *node)
 
 /* -- The start. */
 
-void memory_on_start(struct node *node, const struct event *event)
+void memory_on_start(struct node *node, const struct event_start *event)
 {
     struct memory *memory = &node->memory;
 
-    memory->has_found = event->anchor != NULL;
+    memory->has_found = event->commit_marker != NULL;
     if (memory->has_found) {
-        memory->found = *event->anchor;
+        memory->found = *event->commit_marker;
     }
-    memory->witness = event->witness != NULL ? *event->witness : (struct witness){0};
-    memory->store = (struct anchor){0};
-    memory->anchor = (struct anchor){0};
-    (void)snprintf(memory->anchor.name, sizeof(memory->anchor.name), "%s", node->options.node_name);
-    if (event->machine != NULL) {
-        memcpy(memory->anchor.machine, event->machine, sizeof(memory->anchor.machine));
+    memory->last_commit =
+        event->last_commit != NULL ? *event->last_commit : (struct last_commit){0};
+    memory->store = (struct commit_marker){0};
+    memory->commit_marker = (struct commit_marker){0};
+    (void)snprintf(memory->commit_marker.name, sizeof(memory->commit_marker.name), "%s",
+                   node->options.node_name);
+    if (event->boot_id != NULL) {
+        memcpy(memory->commit_marker.boot_id, event->boot_id,
+               sizeof(memory->commit_marker.boot_id));
     }
     memory->life = prng_next(&node->prng) | 1; /* 0 says: unknown. */
 }
@@ -160,7 +166,7 @@ void memory_on_start(struct node *node, const struct event *event)
 bool memory_is_whole(const struct node *node)
 {
     const struct memory *memory = &node->memory;
-    const struct witness *last = &memory->witness;
+    const struct last_commit *last = &memory->last_commit;
     bool same = last->commit == memory->store.commit && last->hash == memory->store.hash;
 
     return last->commit != 0 && (same || MUTANT(witness_unread));
@@ -214,21 +220,21 @@ void memory_forget(struct node *node, uint32_t epoch, const char *words)
     if (!MUTANT(amnesiac_serves)) {
         quorum_set_amnesiac(node->quorum, node->now, epoch);
     }
-    memory->anchor.epoch = epoch;
+    memory->commit_marker.epoch = epoch;
 }
 
 /* Join the verdict with what else is known, once everything is loaded. Return false: refused. */
 bool memory_identify(struct node *node)
 {
     struct memory *memory = &node->memory;
-    struct anchor *store = &memory->store;
-    const struct anchor *found = memory->has_found ? &memory->found : NULL;
+    struct commit_marker *store = &memory->store;
+    const struct commit_marker *found = memory->has_found ? &memory->found : NULL;
 
     if (node->known) {
         memcpy(store->node_id, node->id, NODE_ID_SIZE);
         (void)snprintf(store->name, sizeof(store->name), "%s", node->options.node_name);
     }
-    store->formed = node->phase >= PHASE_STORED;
+    store->bootstrapped = node->phase >= PHASE_STORED;
     memcpy(store->cluster_id, node->cluster_id, sizeof(store->cluster_id));
     store->boot = node->boot;
     store->epoch = quorum_epoch_of(node->quorum, node->self);
@@ -248,7 +254,7 @@ bool memory_identify(struct node *node)
         return false;
     }
     /* A store from before the cluster gave this member its id back has another one. */
-    if (found != NULL && (!node->known || (found->formed && !store->formed))) {
+    if (found != NULL && (!node->known || (found->bootstrapped && !store->bootstrapped))) {
         memcpy(node->id, found->node_id, NODE_ID_SIZE);
         node->known = true;
     }
@@ -271,13 +277,13 @@ void memory_settle(struct node *node)
     struct memory *memory = &node->memory;
     uint32_t epoch = quorum_epoch_of(node->quorum, node->self);
 
-    memcpy(memory->anchor.node_id, node->id, NODE_ID_SIZE);
-    memory->anchor.boot = node->boot;
+    memcpy(memory->commit_marker.node_id, node->id, NODE_ID_SIZE);
+    memory->commit_marker.boot = node->boot;
     memory_formed(node);
     if (memory->has_found) {
         epoch = MAX(epoch, memory->found.epoch);
     }
-    memory->anchor.epoch = epoch;
+    memory->commit_marker.epoch = epoch;
     if (memory->verdict == MEMORY_AMNESIAC) {
         memory_forget(node, epoch + 1, memory->words);
         return;
@@ -285,7 +291,7 @@ void memory_settle(struct node *node)
     if (memory->verdict == MEMORY_ACCEPTED) {
         quorum_accept_loss(node->quorum, node->now);
         quorum_member_epoch(node->quorum, node->now, node->self, epoch + 1);
-        memory->anchor.epoch = epoch + 1;
+        memory->commit_marker.epoch = epoch + 1;
         node_log(node, LOG_WARNING,
                  "recover: what this directory holds is taken as the truth, as "
                  "an operator has accepted (store epoch %u)",
@@ -308,8 +314,9 @@ void memory_formed(struct node *node)
     /* An empty store beside the anchor of a member is still a member's. */
     const uint8_t *id = !formed && memory->has_found ? memory->found.cluster_id : node->cluster_id;
 
-    memory->anchor.formed = formed || (memory->has_found && memory->found.formed);
-    memcpy(memory->anchor.cluster_id, id, sizeof(memory->anchor.cluster_id));
+    memory->commit_marker.bootstrapped =
+        formed || (memory->has_found && memory->found.bootstrapped);
+    memcpy(memory->commit_marker.cluster_id, id, sizeof(memory->commit_marker.cluster_id));
 }
 
 void memory_on_durable(struct node *node, uint64_t sequence)

@@ -164,7 +164,7 @@ bool recall_on_forgot(struct node *node, struct connection *connection, const st
             unpack_skip(&in);
         }
     }
-    uint32_t own = node->memory.anchor.epoch;
+    uint32_t own = node->memory.commit_marker.epoch;
     if (!unpack_done(&in) || said[FORGOT_EPOCH] < own || said[FORGOT_EPOCH] >= UINT32_MAX) {
         return true;
     }

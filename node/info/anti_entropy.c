@@ -5,11 +5,11 @@
 
 typedef unsigned long long ull;
 
-void info_put_repair(struct clients *clients, enum face face, struct buf *out)
+void info_put_repair(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     struct quorum_stats s;
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     clients->io.quorum_stats(clients->io.context, &s);
     const struct {
         const char *name;

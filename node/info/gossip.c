@@ -45,7 +45,7 @@ void info_put_verdict_json(const struct verdict *verdict, struct buf *out)
     buf_printf(out, "]");
 }
 
-void info_put_gossip(struct clients *clients, enum face face, struct buf *out)
+void info_put_gossip(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     const struct view *view = clients_view(clients);
     const struct gossip_stats *stats = &view->gossip;
@@ -67,7 +67,7 @@ void info_put_gossip(struct clients *clients, enum face face, struct buf *out)
         {"gossip_replayed", stats->replayed},
     };
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
         buf_printf(out, "%s:%llu\r\n", FIELDS[i].name, (ull)FIELDS[i].value);
     }

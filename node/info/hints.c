@@ -2,12 +2,12 @@
  * how many of the writes that it coordinated fallbacks helped to finish. */
 #include "node/info/info.h"
 
-void info_put_hints(struct clients *clients, enum face face, struct buf *out)
+void info_put_hints(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     struct quorum_stats s;
     int64_t age_ms = 0;
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     clients->io.quorum_stats(clients->io.context, &s);
     if (s.hints_oldest_ms != 0 && s.hints_oldest_ms < clients->now.wall_ms) {
         age_ms = clients->now.wall_ms - s.hints_oldest_ms;

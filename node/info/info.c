@@ -16,12 +16,12 @@ static const struct view_member *self_of(const struct view *view)
     return view->members_count > 0 ? view->members + view->self : NULL;
 }
 
-static void put_server(struct clients *clients, enum face face, struct buf *out)
+static void put_server(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     const struct view_member *self = self_of(clients_view(clients));
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
     uint64_t up_s = (clients->now.ns - clients->started_ns) / ONE_S_NS;
-    bool cluster = face == FACE_CLUSTER;
+    bool cluster = listener_mode == LISTENER_CLUSTER;
     unsigned port = self == NULL ? 0 : cluster ? self->cluster_port : self->client_port;
 
     buf_printf(out, "redis_version:%s\r\nredis_git_sha1:00000000\r\nredis_git_dirty:0\r\n",
@@ -43,9 +43,9 @@ static void put_server(struct clients *clients, enum face face, struct buf *out)
     buf_printf(out, "executable:ringfort\r\nconfig_file:\r\nio_threads_active:0\r\n");
 }
 
-static void put_clients(struct clients *clients, enum face face, struct buf *out)
+static void put_clients(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     buf_printf(out, "connected_clients:%u\r\ncluster_connections:0\r\nmaxclients:%u\r\n",
                clients->sessions_count, clients->options->max_clients);
     size_t input_max = 0;
@@ -66,11 +66,12 @@ static void put_clients(struct clients *clients, enum face face, struct buf *out
                clients->stats.clients_peak);
 }
 
-static void put_replication(struct clients *clients, enum face face, struct buf *out)
+static void put_replication(struct clients *clients, enum listener_mode listener_mode,
+                            struct buf *out)
 {
     const struct view_member *self = self_of(clients_view(clients));
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     buf_printf(out, "role:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
     buf_printf(out,
                "master_replid:%s\r\nmaster_replid2:%040d\r\nmaster_repl_offset:0\r\nsecond_repl_"
@@ -80,13 +81,13 @@ static void put_replication(struct clients *clients, enum face face, struct buf 
                     "repl_backlog_first_byte_offset:0\r\nrepl_backlog_histlen:0\r\n");
 }
 
-static void put_cpu(struct clients *clients, enum face face, struct buf *out)
+static void put_cpu(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
     uint64_t system_us = shell == NULL ? 0 : shell->cpu_system_us;
     uint64_t user_us = shell == NULL ? 0 : shell->cpu_user_us;
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     buf_printf(out, "used_cpu_sys:%llu.%06llu\r\nused_cpu_user:%llu.%06llu\r\n",
                (ull)(system_us / 1000000), (ull)(system_us % 1000000), (ull)(user_us / 1000000),
                (ull)(user_us % 1000000));
@@ -97,17 +98,18 @@ static void put_cpu(struct clients *clients, enum face face, struct buf *out)
                (ull)(user_us % 1000000));
 }
 
-static void put_modules(struct clients *clients, enum face face, struct buf *out)
+static void put_modules(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     MAYBE(clients->draining);
     MAYBE(out->size > 0); /* There are none; the header stands alone, as in Redis. */
 }
 
 /* usec is the time from the request to its reply, which includes other nodes and the disk. */
-static void put_commandstats(struct clients *clients, enum face face, struct buf *out)
+static void put_commandstats(struct clients *clients, enum listener_mode listener_mode,
+                             struct buf *out)
 {
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
         const struct command_stats *stats = clients->command_stats + i;
         if (stats->calls + stats->rejected > 0) {
@@ -121,9 +123,10 @@ static void put_commandstats(struct clients *clients, enum face face, struct buf
     }
 }
 
-static void put_latencystats(struct clients *clients, enum face face, struct buf *out)
+static void put_latencystats(struct clients *clients, enum listener_mode listener_mode,
+                             struct buf *out)
 {
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
         const char *percentile = clients->options->latency_percentiles;
         if (clients->latencies[i] == NULL || *percentile == '\0') {
@@ -145,19 +148,20 @@ static void put_latencystats(struct clients *clients, enum face face, struct buf
     }
 }
 
-static void put_errorstats(struct clients *clients, enum face face, struct buf *out)
+static void put_errorstats(struct clients *clients, enum listener_mode listener_mode,
+                           struct buf *out)
 {
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     for (unsigned i = 0; i < clients->errors.count; i++) {
         buf_printf(out, "errorstat_%s:count=%llu\r\n", clients->errors.items[i].prefix,
                    (ull)clients->errors.items[i].count);
     }
 }
 
-static void put_cluster(struct clients *clients, enum face face, struct buf *out)
+static void put_cluster(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     MAYBE(clients->draining);
-    buf_printf(out, "cluster_enabled:%d\r\n", face == FACE_CLUSTER);
+    buf_printf(out, "cluster_enabled:%d\r\n", listener_mode == LISTENER_CLUSTER);
 }
 
 /* ---- # Ringfort ---- */
@@ -267,12 +271,12 @@ static void put_member_states(const struct view *view, struct buf *out)
     }
 }
 
-static void put_ringfort(struct clients *clients, enum face face, struct buf *out)
+static void put_ringfort(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     const struct view *view = clients_view(clients);
     const struct view_member *self = self_of(view);
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     buf_printf(out, "ringfort_version:%s\r\ncluster_name:%s\r\nnode_name:%s\r\nnode_id:%s\r\n",
                RINGFORT_VERSION, view->cluster_name, self == NULL ? "" : self->name,
                self == NULL ? "" : self->id);
@@ -312,11 +316,11 @@ struct share {
     unsigned first, end;
 };
 
-static struct share share_of_node(const struct view *view, enum face face)
+static struct share share_of_node(const struct view *view, enum listener_mode listener_mode)
 {
     struct share share = {0, 0};
 
-    if (face == FACE_PLAIN || view->place == NULL) {
+    if (listener_mode == LISTENER_STANDALONE || view->place == NULL) {
         return (struct share){0, SLOTS_COUNT};
     }
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
@@ -342,10 +346,10 @@ static void put_database(unsigned database, uint64_t keys, uint64_t expires, uin
     }
 }
 
-static void put_keyspace(struct clients *clients, enum face face, const struct count_result *counts,
-                         struct buf *out)
+static void put_keyspace(struct clients *clients, enum listener_mode listener_mode,
+                         const struct count_result *counts, struct buf *out)
 {
-    struct share share = share_of_node(clients_view(clients), face);
+    struct share share = share_of_node(clients_view(clients), listener_mode);
     struct quorum_stats stats;
 
     if (counts == NULL || counts->outcome != OUTCOME_DONE) {
@@ -361,7 +365,7 @@ static void put_keyspace(struct clients *clients, enum face face, const struct c
 
 static const struct {
     const char *name, *title;
-    void (*put)(struct clients *, enum face, struct buf *);
+    void (*put)(struct clients *, enum listener_mode, struct buf *);
 } SECTIONS[] = {
     {"server", "Server", put_server},
     {"clients", "Clients", put_clients},
@@ -407,7 +411,7 @@ unsigned info_sections(const struct bytes *words, uint32_t count)
     return sections;
 }
 
-void info_put(struct clients *clients, enum face face, unsigned sections,
+void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out)
 {
     bool first = true;
@@ -419,9 +423,9 @@ void info_put(struct clients *clients, enum face face, unsigned sections,
         buf_printf(out, "%s# %s\r\n", first ? "" : "\r\n", SECTIONS[i].title);
         first = false;
         if (SECTIONS[i].put != NULL) {
-            SECTIONS[i].put(clients, face, out);
+            SECTIONS[i].put(clients, listener_mode, out);
         } else {
-            put_keyspace(clients, face, counts, out);
+            put_keyspace(clients, listener_mode, counts, out);
         }
     }
 }

@@ -31,19 +31,20 @@ enum info_section {
 /* The sections that words name ("default", "all", "everything" included); unknown ones are none. */
 unsigned info_sections(const struct bytes *words, uint32_t count);
 /* Append the sections. `counts` may be NULL: the keys are not known just now. */
-void info_put(struct clients *clients, enum face face, unsigned sections,
+void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out);
 /* # Memory, # Persistence, # Stats (node/info/process.c) */
-void info_put_memory(struct clients *clients, enum face face, struct buf *out);
-void info_put_persistence(struct clients *clients, enum face face, struct buf *out);
-void info_put_stats(struct clients *clients, enum face face, struct buf *out);
+void info_put_memory(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
+void info_put_persistence(struct clients *clients, enum listener_mode listener_mode,
+                          struct buf *out);
+void info_put_stats(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
 /* The section # Repair. */
-void info_put_repair(struct clients *clients, enum face face, struct buf *out);
+void info_put_repair(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
 /* # Hints (node/info/hints.c) */
-void info_put_hints(struct clients *clients, enum face face, struct buf *out);
+void info_put_hints(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
 /* # Gossip (node/info/gossip.c); and its verdict on one member, for people and as fields of JSON.
  */
-void info_put_gossip(struct clients *clients, enum face face, struct buf *out);
+void info_put_gossip(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
 void info_put_verdict(const struct verdict *verdict, struct buf *out);
 void info_put_verdict_json(const struct verdict *verdict, struct buf *out);
 /* "12s", "5m", "3h", "2d" */

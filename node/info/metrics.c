@@ -33,7 +33,7 @@ static void put_numbers(struct clients *clients, struct buf *out)
     struct buf info;
 
     buf_init(&info, SIZE_MAX);
-    info_put(clients, FACE_PLAIN, info_sections(&all, 1), NULL, &info);
+    info_put(clients, LISTENER_STANDALONE, info_sections(&all, 1), NULL, &info);
     for (size_t at = 0; at < info.size;) {
         const uint8_t *line = info.data + at;
         const uint8_t *end = memchr(line, '\n', info.size - at);

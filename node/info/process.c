@@ -73,7 +73,7 @@ static double ratio(uint64_t a, uint64_t b)
     return b == 0 ? 0 : (double)a / (double)b;
 }
 
-void info_put_memory(struct clients *clients, enum face face, struct buf *out)
+void info_put_memory(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
     uint64_t used = mem_used();
@@ -84,7 +84,7 @@ void info_put_memory(struct clients *clients, enum face face, struct buf *out)
     uint64_t of_clients = 0;
     struct quorum_stats quorum;
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     clients->io.quorum_stats(clients->io.context, &quorum);
     LIST_FOR (item, &clients->all) {
         of_clients += session_memory(CONTAINER_OF(item, struct session, link));
@@ -116,11 +116,12 @@ void info_put_memory(struct clients *clients, enum face face, struct buf *out)
     put_constants(out, MEMORY);
 }
 
-void info_put_persistence(struct clients *clients, enum face face, struct buf *out)
+void info_put_persistence(struct clients *clients, enum listener_mode listener_mode,
+                          struct buf *out)
 {
     const struct view *view = clients_view(clients);
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     /* ioredis sends nothing for a second where it reads loading:1. */
     bool loading = !view->ready && !hold_is_start(clients, view);
     buf_printf(out, "loading:%d\r\n", loading);
@@ -135,12 +136,12 @@ void info_put_persistence(struct clients *clients, enum face face, struct buf *o
     put_constants(out, PERSISTENCE);
 }
 
-void info_put_stats(struct clients *clients, enum face face, struct buf *out)
+void info_put_stats(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     const struct clients_stats *stats = &clients->stats;
     struct quorum_stats quorum;
 
-    MAYBE(face == FACE_PLAIN);
+    MAYBE(listener_mode == LISTENER_STANDALONE);
     clients->io.quorum_stats(clients->io.context, &quorum);
     buf_printf(out, "total_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n",
                (ull)stats->connections, (ull)stats->commands);

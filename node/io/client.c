@@ -42,7 +42,7 @@ static void on_broken(struct stream *stream, const char *reason)
     log_line(client->set->log, LOG_DEBUG, "client %s: %s", client->address, reason);
     (void)map_remove(&client->set->clients, client->id);
     late_leave(client);
-    struct event event = {.type = EVENT_CLIENT_CLOSED, .id = client->id};
+    struct event event = {.type = EVENT_CLIENT_CLOSED, .client_closed = {.id = client->id}};
     loop_event(stream->loop, &event);
     stream_close(stream);
 }
@@ -67,7 +67,8 @@ static void on_bytes(struct stream *stream, struct bytes bytes)
     if (late_keeps(client, bytes)) {
         return;
     }
-    struct event event = {.type = EVENT_CLIENT_BYTES, .id = client->id, .bytes = bytes};
+    struct event event = {.type = EVENT_CLIENT_BYTES,
+                          .client_bytes = {.id = client->id, .bytes = bytes}};
     loop_event(stream->loop, &event);
 }
 
@@ -77,7 +78,7 @@ static void on_ended(struct stream *stream)
     if (late_keeps_end(client)) {
         return;
     }
-    struct event event = {.type = EVENT_CLIENT_ENDED, .id = client->id};
+    struct event event = {.type = EVENT_CLIENT_EOF, .client_eof = {.id = client->id}};
     loop_event(stream->loop, &event);
 }
 
@@ -87,7 +88,7 @@ static void on_drained(struct stream *stream)
     if (client->is_overflowing && stream_pending(stream) < pause_bytes(client->set) / 2) {
         client->is_overflowing = client->is_stuck = false;
         client_read(client);
-        struct event event = {.type = EVENT_CLIENT_BLOCKED, .id = client->id};
+        struct event event = {.type = EVENT_CLIENT_BLOCKED, .client_blocked = {.id = client->id}};
         loop_event(stream->loop, &event);
     }
 }
@@ -138,8 +139,9 @@ static void on_accept(uv_stream_t *handle, int status)
         log_line(set->log, LOG_ERROR, "a client could not be accepted: %s", uv_strerror(status));
         return;
     }
-    enum face face =
-        handle == (uv_stream_t *)&set->listeners[FACE_PLAIN].tcp ? FACE_PLAIN : FACE_CLUSTER;
+    enum listener_mode listener_mode =
+        handle == (uv_stream_t *)&set->listeners[LISTENER_STANDALONE].tcp ? LISTENER_STANDALONE
+                                                                          : LISTENER_CLUSTER;
     struct client *client = mem_alloc_zero(1, sizeof(*client));
     client->set = set;
     client->id = set->id_next++;
@@ -156,8 +158,10 @@ static void on_accept(uv_stream_t *handle, int status)
     stream_address(&client->stream, client->address);
     (void)map_set(&set->clients, client->id, client);
     stream_start(&client->stream);
-    struct event event = {
-        .type = EVENT_CLIENT_OPEN, .id = client->id, .face = face, .address = client->address};
+    struct event event = {.type = EVENT_CLIENT_OPEN,
+                          .client_open = {.id = client->id,
+                                          .listener_mode = listener_mode,
+                                          .address = client->address}};
     loop_event(set->loop, &event);
     close_ending(set);
 }
@@ -180,18 +184,19 @@ enum err client_set_listen(struct client_set *set)
 {
     const char *const keys[] = {"client-listen", "cluster-listen"};
     const char *const addresses[] = {set->options->client_listen, set->options->cluster_listen};
-    for (int face = FACE_PLAIN; face <= FACE_CLUSTER; face++) {
-        if (addresses[face][0] == '\0') {
+    for (int listener_mode = LISTENER_STANDALONE; listener_mode <= LISTENER_CLUSTER;
+         listener_mode++) {
+        if (addresses[listener_mode][0] == '\0') {
             continue;
         }
-        struct client_listener *listener = &set->listeners[face];
+        struct client_listener *listener = &set->listeners[listener_mode];
         uv_tcp_init(&set->loop->uv, &listener->tcp);
         listener->is_open = true;
         listener->tcp.data = set;
-        int result = loop_listen(set->loop, &listener->tcp, addresses[face], on_accept);
+        int result = loop_listen(set->loop, &listener->tcp, addresses[listener_mode], on_accept);
         if (result != 0) {
-            log_line(set->log, LOG_ERROR, "%s %s cannot be opened: %s", keys[face], addresses[face],
-                     uv_strerror(result));
+            log_line(set->log, LOG_ERROR, "%s %s cannot be opened: %s", keys[listener_mode],
+                     addresses[listener_mode], uv_strerror(result));
             return ERR_IO;
         }
     }
@@ -225,23 +230,23 @@ void client_cut(struct client *client, const char *why)
     (void)map_remove(&set->clients, id);
     late_leave(client);
     stream_close(&client->stream);
-    loop_event_later(set->loop, EVENT_CLIENT_CLOSED, 1)->event.id = id;
+    loop_event_later(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = id;
 }
 
-static void client_send(struct client *client, const struct effect *effect)
+static void client_send(struct client *client, const struct effect_client_send *effect)
 {
     struct client_set *set = client->set;
     struct stream *stream = &client->stream;
 
     size_t pending = stream_pending(stream);
-    uint64_t message_bytes = effect->on ? effect->bytes.size + effect->sequence : 0;
-    if (effect->on && subscriber_is_slow(client, message_bytes)) {
+    uint64_t message_bytes = effect->message_size;
+    if (message_bytes > 0 && subscriber_is_slow(client, message_bytes)) {
         client_cut(client, "it does not read what it has subscribed to (pubsub-output-max-bytes, "
                            "pubsub-output-soft-bytes)");
         return;
     }
     client->message_bytes = pending == 0 ? 0 : client->message_bytes;
-    if (effect->on) { /* Within bounds of its own; client-output-max-bytes is for replies. */
+    if (message_bytes > 0) { /* Within bounds of its own; client-output-max-bytes is for replies. */
         client->message_bytes = MAX(client->message_bytes, pending + message_bytes);
     }
     stream_limit(stream, set->options->client_output_max_bytes + client->message_bytes);
@@ -256,26 +261,29 @@ static void client_send(struct client *client, const struct effect *effect)
         late_watch(client);
         client_read(client);
         struct loop_later *later = loop_event_later(set->loop, EVENT_CLIENT_BLOCKED, 1);
-        later->event.id = client->id;
-        later->event.sequence = stream_weight(stream);
+        later->event.client_blocked.id = client->id;
+        later->event.client_blocked.unsent_bytes = stream_weight(stream);
     }
 }
 
 void client_set_carry_out(struct client_set *set, const struct effect *effect)
 {
-    struct client *client = map_get(&set->clients, effect->id);
+    uint64_t id = effect->type == EFFECT_CLIENT_SEND    ? effect->client_send.id
+                  : effect->type == EFFECT_CLIENT_PAUSE ? effect->client_pause.id
+                                                        : effect->client_close.id;
+    struct client *client = map_get(&set->clients, id);
 
     if (client == NULL) {
         return;
     }
     if (effect->type == EFFECT_CLIENT_SEND) {
-        client_send(client, effect);
+        client_send(client, &effect->client_send);
     } else if (effect->type == EFFECT_CLIENT_PAUSE) {
-        client->is_paused = effect->on;
+        client->is_paused = effect->client_pause.paused;
         client_read(client);
     } else {
         ASSERT(effect->type == EFFECT_CLIENT_CLOSE);
-        (void)map_remove(&set->clients, effect->id);
+        (void)map_remove(&set->clients, id);
         late_leave(client);
         stream_end(&client->stream);
         list_push_back(&set->ending, &client->ending_link);

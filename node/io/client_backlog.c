@@ -44,11 +44,12 @@ static void take_late(struct client *client)
     struct client_set *set = client->set;
     uint64_t id = client->id;
     size_t size = MIN(client->late.size - client->late_at, (size_t)LOOP_READ_SIZE);
-    struct event event = {.type = EVENT_CLIENT_ENDED, .id = id};
+    struct event event = {.type = EVENT_CLIENT_EOF, .client_eof = {.id = id}};
 
     if (size > 0) {
         event.type = EVENT_CLIENT_BYTES;
-        event.bytes = (struct bytes){client->late.data + client->late_at, size};
+        event.client_bytes =
+            (struct connection_bytes){id, {client->late.data + client->late_at, size}};
         client->late_at += size;
     } else {
         client->has_ended = false;
@@ -105,9 +106,10 @@ static void look_at_late(struct client *client)
     client->late_pending = pending;
     if (client->is_stuck) {
         client_read(client);
-        struct event event = {.type = EVENT_CLIENT_BLOCKED,
-                              .id = client->id,
-                              .sequence = stream_weight(&client->stream) + client->late.size};
+        struct event event = {
+            .type = EVENT_CLIENT_BLOCKED,
+            .client_blocked = {.id = client->id,
+                               .unsent_bytes = stream_weight(&client->stream) + client->late.size}};
         loop_event(client->set->loop, &event);
     }
 }

@@ -21,33 +21,34 @@ enum {
     FILE_MODE = 0600,
 };
 
-void anchor_encode(const struct anchor *anchor, uint64_t serial, uint8_t out[ANCHOR_SLOT_SIZE])
+void anchor_encode(const struct commit_marker *commit_marker, uint64_t serial,
+                   uint8_t out[ANCHOR_SLOT_SIZE])
 {
     struct buf slot;
-    size_t name_size = strlen(anchor->name);
+    size_t name_size = strlen(commit_marker->name);
 
     buf_init(&slot, ANCHOR_SLOT_SIZE);
     buf_put(&slot, MAGIC, 8);
     buf_put_u8(&slot, FORMAT);
-    buf_put_u8(&slot, (uint8_t)((anchor->formed ? FLAG_FORMED : 0) |
-                                (anchor->accepted ? FLAG_ACCEPTED : 0)));
+    buf_put_u8(&slot, (uint8_t)((commit_marker->bootstrapped ? FLAG_FORMED : 0) |
+                                (commit_marker->recovered ? FLAG_ACCEPTED : 0)));
     buf_put_u8(&slot, (uint8_t)name_size);
     buf_put_be64(&slot, serial);
-    buf_put(&slot, anchor->node_id, sizeof(anchor->node_id));
-    buf_put(&slot, anchor->cluster_id, sizeof(anchor->cluster_id));
-    buf_put_be64(&slot, anchor->epoch);
-    buf_put_be64(&slot, anchor->boot);
-    buf_put_be64(&slot, anchor->commit);
-    buf_put_be64(&slot, anchor->hash);
-    buf_put(&slot, anchor->machine, sizeof(anchor->machine));
-    buf_put(&slot, anchor->name, name_size);
+    buf_put(&slot, commit_marker->node_id, sizeof(commit_marker->node_id));
+    buf_put(&slot, commit_marker->cluster_id, sizeof(commit_marker->cluster_id));
+    buf_put_be64(&slot, commit_marker->epoch);
+    buf_put_be64(&slot, commit_marker->boot);
+    buf_put_be64(&slot, commit_marker->commit);
+    buf_put_be64(&slot, commit_marker->hash);
+    buf_put(&slot, commit_marker->boot_id, sizeof(commit_marker->boot_id));
+    buf_put(&slot, commit_marker->name, name_size);
     memset(out, 0, ANCHOR_SLOT_SIZE);
     memcpy(out, slot.data, slot.size);
     buf_release(&slot);
     be64_set(out + CHECKSUM_AT, hash_xxh3((struct bytes){out, CHECKSUM_AT}));
 }
 
-enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct anchor *anchor,
+enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct commit_marker *commit_marker,
                        uint64_t *serial)
 {
     struct reader in = reader_of((struct bytes){slot, CHECKSUM_AT});
@@ -59,7 +60,7 @@ enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct anchor *anch
     if (reader_u8(&in) != FORMAT) {
         return ERR_UNSUPPORTED;
     }
-    struct anchor out = {0};
+    struct commit_marker out = {0};
     uint8_t flags = reader_u8(&in);
     size_t name_size = reader_u8(&in);
     uint64_t number = reader_be64(&in);
@@ -69,19 +70,19 @@ enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct anchor *anch
     out.boot = reader_be64(&in);
     out.commit = reader_be64(&in);
     out.hash = reader_be64(&in);
-    memcpy(out.machine, reader_bytes(&in, 16).data, 16);
+    memcpy(out.boot_id, reader_bytes(&in, 16).data, 16);
     if (name_size >= sizeof(out.name)) {
         return ERR_CORRUPT;
     }
     memcpy(out.name, reader_bytes(&in, name_size).data, name_size);
-    out.formed = (flags & FLAG_FORMED) != 0;
-    out.accepted = (flags & FLAG_ACCEPTED) != 0;
-    *anchor = out;
+    out.bootstrapped = (flags & FLAG_FORMED) != 0;
+    out.recovered = (flags & FLAG_ACCEPTED) != 0;
+    *commit_marker = out;
     *serial = number;
     return in.failed ? ERR_CORRUPT : OK;
 }
 
-int anchor_open(struct anchor_file *file, const char *directory, struct anchor *found,
+int anchor_open(struct anchor_file *file, const char *directory, struct commit_marker *found,
                 bool *is_found)
 {
     uint8_t slot[ANCHOR_SLOT_SIZE];
@@ -101,13 +102,13 @@ int anchor_open(struct anchor_file *file, const char *directory, struct anchor *
         return errno;
     }
     for (unsigned i = 0; i < ANCHOR_SLOTS; i++) {
-        struct anchor anchor;
+        struct commit_marker commit_marker;
         uint64_t serial;
         ssize_t size = pread(file->fd, slot, sizeof(slot), (off_t)i * ANCHOR_SLOT_SIZE);
-        if (size == ANCHOR_SLOT_SIZE && anchor_decode(slot, &anchor, &serial) == OK &&
+        if (size == ANCHOR_SLOT_SIZE && anchor_decode(slot, &commit_marker, &serial) == OK &&
             (!*is_found || serial > file->serial)) {
             *is_found = true;
-            *found = anchor;
+            *found = commit_marker;
             file->serial = serial;
             file->slot = 1 - i;
         }
@@ -115,12 +116,12 @@ int anchor_open(struct anchor_file *file, const char *directory, struct anchor *
     return 0;
 }
 
-int anchor_write(struct anchor_file *file, const struct anchor *anchor)
+int anchor_write(struct anchor_file *file, const struct commit_marker *commit_marker)
 {
     uint8_t slot[ANCHOR_SLOT_SIZE];
     off_t at = (off_t)file->slot * ANCHOR_SLOT_SIZE;
 
-    anchor_encode(anchor, ++file->serial, slot);
+    anchor_encode(commit_marker, ++file->serial, slot);
     ssize_t size = pwrite(file->fd, slot, sizeof(slot), at);
     if (size != ANCHOR_SLOT_SIZE) {
         return size < 0 ? errno : ENOSPC;

@@ -20,17 +20,18 @@ struct anchor_file {
 };
 
 /* A slot as it lies on the disk. */
-void anchor_encode(const struct anchor *anchor, uint64_t serial, uint8_t out[ANCHOR_SLOT_SIZE]);
+void anchor_encode(const struct commit_marker *commit_marker, uint64_t serial,
+                   uint8_t out[ANCHOR_SLOT_SIZE]);
 /* Return OK, ERR_CORRUPT, or ERR_UNSUPPORTED: of a later version. */
-MUST_CHECK enum err anchor_decode(const uint8_t in[ANCHOR_SLOT_SIZE], struct anchor *anchor,
-                                  uint64_t *serial);
+MUST_CHECK enum err anchor_decode(const uint8_t in[ANCHOR_SLOT_SIZE],
+                                  struct commit_marker *commit_marker, uint64_t *serial);
 
 /* Open DIRECTORY/anchor, or make it. *is_found: `found` was read from a valid slot. Return 0 or
  * errno. */
-int anchor_open(struct anchor_file *file, const char *directory, struct anchor *found,
+int anchor_open(struct anchor_file *file, const char *directory, struct commit_marker *found,
                 bool *is_found);
 /* Hand it to the operating system: kill -9 does not lose it. Return 0 or errno. */
-int anchor_write(struct anchor_file *file, const struct anchor *anchor);
+int anchor_write(struct anchor_file *file, const struct commit_marker *commit_marker);
 /* Make it durable. Return 0 or errno. */
 int anchor_sync(struct anchor_file *file, uint64_t now_ns);
 void anchor_close(struct anchor_file *file);

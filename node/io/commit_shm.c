@@ -35,12 +35,12 @@ static struct witness_words *map_words(const char *name)
     return words == MAP_FAILED ? NULL : words;
 }
 
-struct witness_page *witness_open(const char *directory, struct witness *found)
+struct witness_page *witness_open(const char *directory, struct last_commit *found)
 {
     struct stat status;
     char name[64];
 
-    *found = (struct witness){0};
+    *found = (struct last_commit){0};
     if (stat(directory, &status) != 0) {
         return NULL;
     }
@@ -50,7 +50,7 @@ struct witness_page *witness_open(const char *directory, struct witness *found)
     if (words == NULL) {
         return NULL;
     }
-    *found = (struct witness){atomic_load(&words->commit), atomic_load(&words->hash)};
+    *found = (struct last_commit){atomic_load(&words->commit), atomic_load(&words->hash)};
     struct witness_page *page = mem_alloc_zero(1, sizeof(*page));
     page->words = words;
     memcpy(page->name, name, sizeof(name));

@@ -12,7 +12,7 @@ struct witness_page;
 
 /* The page of a data directory that no other process uses. `found`: what it said, all 0 where it is
  * new. Return NULL where there is no such memory: the node goes on without. */
-struct witness_page *witness_open(const char *directory, struct witness *found);
+struct witness_page *witness_open(const char *directory, struct last_commit *found);
 /* Nothing happens without a page. */
 void witness_note(struct witness_page *page, uint64_t commit, uint64_t hash);
 /* After an orderly stop: the page goes. */

@@ -298,11 +298,11 @@ bool store_replace(struct store *store, struct log *log, const struct options *o
 static bool begin_anew(struct store *store, struct log *log, const struct options *options)
 {
     char path[PATH_SIZE], aside[PATH_SIZE];
-    struct stat anchor;
+    struct stat commit_marker;
 
     (void)snprintf(path, sizeof(path), "%s/store", options->data_dir);
     if (!rocks_manifest_is_first(path) || held_bytes(path, 1) > 0 ||
-        fstat(store->file.fd, &anchor) != 0 || anchor.st_size > 0 ||
+        fstat(store->file.fd, &commit_marker) != 0 || commit_marker.st_size > 0 ||
         !set_aside(log, options->data_dir, path, aside)) {
         return false;
     }
@@ -391,7 +391,8 @@ bool store_open(struct store *store, struct log *log, const struct options *opti
     enum err err = open_storage(store, options, &words);
     /* Only now: the store's lock keeps a second process from the anchor too. */
     if (err == OK || err == ERR_CORRUPT) {
-        error = anchor_open(&store->file, options->data_dir, &store->anchor, &store->has_anchor);
+        error =
+            anchor_open(&store->file, options->data_dir, &store->commit_marker, &store->has_anchor);
     }
     bool is_open = err == OK && error == 0;
     if (error != 0) {
@@ -411,7 +412,7 @@ bool store_open(struct store *store, struct log *log, const struct options *opti
     }
     buf_release(&words);
     if (is_open) {
-        store->witness = witness_open(options->data_dir, &store->last);
+        store->last_commit = witness_open(options->data_dir, &store->last);
     } else {
         anchor_close(&store->file);
     }

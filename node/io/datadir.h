@@ -19,15 +19,15 @@ struct store {
     const struct options *options;
     struct storage *storage;
     struct anchor_file file;
-    struct anchor anchor; /* What it said before the store was opened. */
+    struct commit_marker commit_marker; /* What it said before the store was opened. */
     bool has_anchor;
     bool is_full;           /* It did not open for want of room: see spare_try_again. */
     bool is_short;          /* No files are merged: there is too little room for it. */
     uint64_t merges_failed; /* For want of it, as of the last look. */
     unsigned short_looks;   /* At the disk, that found it nearly full. */
     struct merger merger;
-    struct witness_page *witness; /* NULL: there is none. */
-    struct witness last;          /* What it said. */
+    struct witness_page *last_commit; /* NULL: there is none. */
+    struct last_commit last;          /* What it said. */
 };
 
 /* Make the directory if need be, open anchor and store. A store that is damaged is put aside for an

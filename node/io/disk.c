@@ -115,10 +115,10 @@ static void keep_file(struct disk *disk, const uint8_t *id)
     }
 }
 
-static void piece_put(struct disk *disk, const struct effect *effect)
+static void piece_put(struct disk *disk, const struct effect_disk_put *effect)
 {
     keep_file(disk, effect->key.data);
-    piece_files_write(&disk->files, effect->key, effect->bytes);
+    piece_files_write(&disk->files, effect->key, effect->value);
 }
 
 /* The last piece to go takes the file with it. */
@@ -148,14 +148,14 @@ static void remove_unnamed(struct disk *disk, uint64_t synced)
 
 /* --- the open batch --------------------------------------------------------------------------- */
 
-void disk_put(struct disk *disk, const struct effect *effect)
+void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
     if (effect->family == STORAGE_BLOB) {
         piece_put(disk, effect);
         return;
     }
     disk->is_batch_open = true;
-    storage_put(disk->storage, effect->family, effect->key, effect->bytes);
+    storage_put(disk->storage, effect->family, effect->key, effect->value);
 }
 
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key)
@@ -174,7 +174,7 @@ static void want_sync(struct disk *disk)
 {
     uv_mutex_lock(&disk->mutex);
     disk->wanted = disk->committed;
-    disk->wanted_anchor = disk->anchor;
+    disk->wanted_anchor = disk->commit_marker;
     uv_cond_signal(&disk->wake_thread);
     uv_mutex_unlock(&disk->mutex);
 }
@@ -194,15 +194,15 @@ static void commit_in_time(struct disk *disk)
     }
 }
 
-void disk_commit(struct disk *disk, uint64_t sequence, const struct anchor *anchor)
+void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marker *commit_marker)
 {
     ASSERT(sequence > disk->committed);
     bool was_written = disk->is_batch_open;
     commit_in_time(disk);
-    witness_note(disk->witness, sequence, anchor->hash);
+    witness_note(disk->last_commit, sequence, commit_marker->hash);
     bool all_reported = disk->reported == disk->committed;
     disk->committed = sequence;
-    disk->anchor = *anchor;
+    disk->commit_marker = *commit_marker;
     while (!list_empty(&disk->scans_waiting)) {
         struct disk_task *task = CONTAINER_OF(disk->scans_waiting.next, struct disk_task, link);
         list_remove(&task->link);
@@ -211,7 +211,7 @@ void disk_commit(struct disk *disk, uint64_t sequence, const struct anchor *anch
     if (disk->options->sync != SYNC_ALWAYS || (!was_written && all_reported) ||
         MUTANT(disk_ack_unsynced)) {
         disk->reported = sequence;
-        loop_event_later(disk->loop, EVENT_DURABLE, 1)->event.sequence = sequence;
+        loop_event_later(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
     } else {
         want_sync(disk);
     }
@@ -226,8 +226,8 @@ static void tell_done(struct disk *disk, uint64_t request, enum err err)
 {
     struct event *event = &loop_event_later(disk->loop, EVENT_DISK_READ, 1)->event;
 
-    event->id = request;
-    event->err = err;
+    event->disk_read.id = request;
+    event->disk_read.err = err;
     disk->tasks_count--;
 }
 
@@ -245,7 +245,7 @@ static void on_synced(void *context)
     remove_unnamed(disk, synced);
     if (synced > disk->reported) {
         disk->reported = synced;
-        struct event event = {.type = EVENT_DURABLE, .sequence = synced};
+        struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = synced}};
         loop_event(disk->loop, &event);
     }
 }
@@ -281,10 +281,10 @@ static void sync_main(void *context)
             break;
         }
         uint64_t target = disk->wanted;
-        struct anchor anchor = disk->wanted_anchor;
+        struct commit_marker commit_marker = disk->wanted_anchor;
         uv_mutex_unlock(&disk->mutex);
         sync_or_die(disk);
-        anchor_or_die(disk, anchor_write(disk->anchor_file, &anchor));
+        anchor_or_die(disk, anchor_write(disk->anchor_file, &commit_marker));
         anchor_sync_if_due(disk);
         uv_mutex_lock(&disk->mutex);
         disk->synced = target;
@@ -373,9 +373,9 @@ static void read_done(uv_work_t *work, int status)
     struct disk_task *task = work->data;
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     struct event event = {.type = EVENT_DISK_READ,
-                          .id = task->id,
-                          .err = read_answer(task->err),
-                          .bytes = buf_bytes(&task->value)};
+                          .disk_read = {.id = task->id,
+                                        .err = read_answer(task->err),
+                                        .value = buf_bytes(&task->value)}};
     task_back(task->disk);
     loop_event(task->disk->loop, &event);
     task_free(task);
@@ -418,8 +418,8 @@ void disk_read_piece(struct disk *disk)
         task_start(task, read_work, read_done);
         return;
     }
-    struct event event = {
-        .type = EVENT_DISK_READ, .id = task->id, .bytes = buf_bytes(&task->value)};
+    struct event event = {.type = EVENT_DISK_READ,
+                          .disk_read = {.id = task->id, .value = buf_bytes(&task->value)}};
     loop_event(disk->loop, &event);
     task_free(task);
 }
@@ -438,8 +438,8 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
     struct loop_later *later = loop_event_later(disk->loop, EVENT_DISK_READ, disk->value_max);
     enum err err = storage_get(disk->storage, family, key, STORAGE_TIER_MEMORY, &later->value);
     if (err != ERR_WOULD_BLOCK) {
-        later->event.id = id;
-        later->event.err = read_answer(err);
+        later->event.disk_read.id = id;
+        later->event.disk_read.err = read_answer(err);
         return;
     }
     loop_event_undo(disk->loop);
@@ -457,11 +457,11 @@ static void scan_done(uv_work_t *work, int status)
 {
     struct disk_task *task = work->data;
     ASSERT(status == 0);
-    struct event event = {.type = EVENT_DISK_SCAN, .id = task->id, .err = task->err};
+    struct event event = {.type = EVENT_DISK_SCAN, .disk_scan = {.id = task->id, .err = task->err}};
     if (task->err == OK) {
-        event.entries = task->entries;
-        event.entries_count = task->entries_count;
-        event.more = task->more;
+        event.disk_scan.entries = task->entries;
+        event.disk_scan.entries_count = task->entries_count;
+        event.disk_scan.more = task->more;
     }
     task_back(task->disk);
     loop_event(task->disk->loop, &event);
@@ -510,9 +510,9 @@ bool disk_is_idle(const struct disk *disk)
 /* --- life cycle ------------------------------------------------------------------------------- */
 
 void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *anchor_file,
-                struct witness_page *witness)
+                struct witness_page *last_commit)
 {
-    disk->witness = witness;
+    disk->last_commit = last_commit;
     disk->anchor_file = anchor_file;
     disk->storage = storage;
     disk->is_batch_open = disk->is_stopping = false;
@@ -527,7 +527,7 @@ void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *
 
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
                struct storage *storage, struct anchor_file *anchor_file,
-               struct witness_page *witness)
+               struct witness_page *last_commit)
 {
     memset(disk, 0, sizeof(*disk));
     disk->loop = loop;
@@ -545,7 +545,7 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
         uv_timer_start(&disk->interval, on_interval, options->sync_interval_ms,
                        options->sync_interval_ms);
     }
-    disk_begin(disk, storage, anchor_file, witness);
+    disk_begin(disk, storage, anchor_file, last_commit);
 }
 
 void disk_end(struct disk *disk)
@@ -568,7 +568,7 @@ void disk_end(struct disk *disk)
     commit_or_die(disk);
     sync_or_die(disk);
     if (disk->committed > 0) {
-        anchor_or_die(disk, anchor_write(disk->anchor_file, &disk->anchor));
+        anchor_or_die(disk, anchor_write(disk->anchor_file, &disk->commit_marker));
         anchor_or_die(disk, anchor_sync(disk->anchor_file, uv_hrtime()));
     }
     storage_close(disk->storage);

@@ -31,31 +31,31 @@ struct disk {
     struct log *log;
     const struct options *options;
     struct storage *storage;
-    struct anchor_file *anchor_file; /* The sync thread's, while it runs. */
-    struct anchor anchor;            /* Of the last commit. */
-    struct witness_page *witness;    /* NULL: there is none. */
-    size_t value_max;                /* The largest record a read may return. */
-    bool is_batch_open;              /* Something was put since the last commit. */
-    uint64_t committed;              /* Sequence of the last commit. */
-    uint64_t reported;               /* ... and of the last EVENT_DURABLE. */
-    unsigned tasks_count;            /* Reads and scans that have not come back. */
-    unsigned running_count;          /* Of those, handed to libuv. */
-    struct list tasks_waiting;       /* The others. */
-    struct list pieces_waiting;      /* Reads of pieces, for disk_read_piece: */
-    unsigned pieces_count;           /* so many. */
-    struct list scans_waiting;       /* For the open batch. */
-    struct piece_files files;        /* Of large values, beside the store. */
-    uint64_t merges_failed;          /* Until the last look. */
-    uint64_t merge_words_ns;         /* From then on the log tells of more. */
-    struct list removals;            /* Files of them that go after a commit. */
-    uv_timer_t interval;             /* sync = interval. */
+    struct anchor_file *anchor_file;    /* The sync thread's, while it runs. */
+    struct commit_marker commit_marker; /* Of the last commit. */
+    struct witness_page *last_commit;   /* NULL: there is none. */
+    size_t value_max;                   /* The largest record a read may return. */
+    bool is_batch_open;                 /* Something was put since the last commit. */
+    uint64_t committed;                 /* Sequence of the last commit. */
+    uint64_t reported;                  /* ... and of the last EVENT_DURABLE. */
+    unsigned tasks_count;               /* Reads and scans that have not come back. */
+    unsigned running_count;             /* Of those, handed to libuv. */
+    struct list tasks_waiting;          /* The others. */
+    struct list pieces_waiting;         /* Reads of pieces, for disk_read_piece: */
+    unsigned pieces_count;              /* so many. */
+    struct list scans_waiting;          /* For the open batch. */
+    struct piece_files files;           /* Of large values, beside the store. */
+    uint64_t merges_failed;             /* Until the last look. */
+    uint64_t merge_words_ns;            /* From then on the log tells of more. */
+    struct list removals;               /* Files of them that go after a commit. */
+    uv_timer_t interval;                /* sync = interval. */
 
     uv_thread_t thread;
     struct wake wake_loop;
     uv_mutex_t mutex; /* Guards what follows. */
     uv_cond_t wake_thread;
     uint64_t wanted, synced; /* Sequences. */
-    struct anchor wanted_anchor;
+    struct commit_marker wanted_anchor;
     bool is_stopping;
 };
 
@@ -63,12 +63,12 @@ struct disk {
  * be NULL, are borrowed. */
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
                struct storage *storage, struct anchor_file *anchor_file,
-               struct witness_page *witness);
+               struct witness_page *last_commit);
 /* Carry out an EFFECT_DISK_PUT. */
-void disk_put(struct disk *disk, const struct effect *effect);
+void disk_put(struct disk *disk, const struct effect_disk_put *effect);
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key);
 /* Commit the open batch. EVENT_DURABLE follows, perhaps together with later ones. */
-void disk_commit(struct disk *disk, uint64_t sequence, const struct anchor *anchor);
+void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marker *commit_marker);
 /* Answered by EVENT_DISK_READ, in this turn when the record is in memory. */
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key);
 /* The end of a turn, once all that is small has left: read one of the pieces that were asked for. A
@@ -87,4 +87,4 @@ void disk_close(struct disk *disk);
 /* The same, and disk_begin goes on with another store: what the loop knows of stays as it is. */
 void disk_end(struct disk *disk);
 void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *anchor_file,
-                struct witness_page *witness);
+                struct witness_page *last_commit);

@@ -67,7 +67,7 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
         return answer(connection, MHD_HTTP_OK, type_of(url),
                       (struct bytes){DASHBOARD, sizeof(DASHBOARD)});
     }
-    struct event event = {.type = EVENT_PAGE, .bytes = bytes_of(url)};
+    struct event event = {.type = EVENT_HTTP_REQUEST, .http_request = {.path = bytes_of(url)}};
     http->status = 0;
     loop_event(http->loop, &event);
     if (http->status == 0) { /* The core is stopping. */

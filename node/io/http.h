@@ -25,7 +25,7 @@ struct http {
 void http_init(struct http *http, struct loop *loop, struct log *log);
 /* Listen on `address`; nothing when it is empty. Return OK, or ERR_IO after an error was logged. */
 MUST_CHECK enum err http_listen(struct http *http, const char *address);
-/* The answer to the EVENT_PAGE that is being carried out. */
+/* The answer to the EVENT_HTTP_REQUEST that is being carried out. */
 void http_on_page(struct http *http, unsigned status, struct bytes page);
 /* About once a second: connections that say nothing come to their end. */
 void http_tick(struct http *http);

@@ -183,7 +183,8 @@ struct event *loop_event_next(struct loop *loop)
     }
     struct loop_later *later = &loop->later[loop->later_next++];
     if (later->value.size > 0) {
-        later->event.bytes = buf_bytes(&later->value);
+        ASSERT(later->event.type == EVENT_DISK_READ);
+        later->event.disk_read.value = buf_bytes(&later->value);
     }
     return &later->event;
 }

@@ -48,7 +48,8 @@ static struct peer *peer_of(struct stream *stream)
 
 static void on_bytes(struct stream *stream, struct bytes bytes)
 {
-    struct event event = {.type = EVENT_PEER_BYTES, .id = peer_of(stream)->id, .bytes = bytes};
+    struct event event = {.type = EVENT_PEER_BYTES,
+                          .peer_bytes = {.id = peer_of(stream)->id, .bytes = bytes}};
     loop_event(stream->loop, &event);
 }
 
@@ -57,7 +58,7 @@ static void on_broken(struct stream *stream, const char *reason)
     struct peer *peer = peer_of(stream);
     log_line(peer->set->log, LOG_DEBUG, "peer connection %s: %s", peer->address, reason);
     (void)map_remove(&peer->set->peers, peer->id);
-    struct event event = {.type = EVENT_PEER_CLOSED, .id = peer->id};
+    struct event event = {.type = EVENT_PEER_CLOSED, .peer_closed = {.id = peer->id}};
     loop_event(stream->loop, &event);
     stream_close(stream);
 }
@@ -67,7 +68,8 @@ static void on_drained(struct stream *stream)
     struct peer *peer = peer_of(stream);
     if (peer->is_blocked && stream_pending(stream) < peer->set->options->peer_queue_max_bytes / 2) {
         peer->is_blocked = false;
-        struct event event = {.type = EVENT_PEER_BLOCKED, .id = peer->id, .on = false};
+        struct event event = {.type = EVENT_PEER_BLOCKED,
+                              .peer_blocked = {.id = peer->id, .blocked = false}};
         loop_event(stream->loop, &event);
     }
 }
@@ -123,11 +125,10 @@ static void peer_opened(struct peer *peer, uint16_t member)
     end_when_cut(peer);
     char own[64];
     stream_own_address(&peer->stream, own);
-    struct event event = {.type = EVENT_PEER_OPEN,
-                          .id = peer->id,
-                          .member = member,
-                          .address = peer->address,
-                          .own = own};
+    struct event event = {
+        .type = EVENT_PEER_OPEN,
+        .peer_open = {
+            .id = peer->id, .member = member, .address = peer->address, .local_address = own}};
     loop_event(peer->set->loop, &event);
 }
 
@@ -197,9 +198,9 @@ static void dial_end(struct dial *dial, const char *failure)
     dial_drop_stream(dial);
     /* Perhaps still inside the step that asked for the dial. */
     struct event *event = &loop_event_later(dial->set->loop, EVENT_PEER_FAILED, 1)->event;
-    event->member = dial->member;
-    event->words = failure;
-    event->on = dial->refused > 0 && dial->refused == dial->found.count;
+    event->peer_failed.member = dial->member;
+    event->peer_failed.reason = failure;
+    event->peer_failed.refused = dial->refused > 0 && dial->refused == dial->found.count;
 }
 
 static void on_deadline(uv_timer_t *handle)
@@ -329,14 +330,14 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
                  peer->address);
         (void)map_remove(&set->peers, id);
         stream_close(&peer->stream);
-        loop_event_later(set->loop, EVENT_PEER_CLOSED, 1)->event.id = id;
+        loop_event_later(set->loop, EVENT_PEER_CLOSED, 1)->event.peer_closed.id = id;
         return;
     }
     if (!peer->is_blocked && stream_pending(&peer->stream) > set->options->peer_queue_max_bytes) {
         peer->is_blocked = true;
         struct loop_later *later = loop_event_later(set->loop, EVENT_PEER_BLOCKED, 1);
-        later->event.id = id;
-        later->event.on = true;
+        later->event.peer_blocked.id = id;
+        later->event.peer_blocked.blocked = true;
     }
 }
 

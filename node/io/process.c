@@ -76,7 +76,7 @@ void process_stats(struct shell_stats *stats)
 
 unsigned process_fit_files(struct log *log, struct options *options)
 {
-    rlim_t reserved = FILES_OWN + PIECE_FILES_OPEN + HTTP_FILES_MAX + PEER_STRANGERS_MAX +
+    rlim_t reserved = FILES_OWN + PIECE_FILES_OPEN + HTTP_FILES_MAX + PEER_UNAUTHENTICATED_MAX +
                       FILES_PEERS_MORE + FILES_CLIENTS_MORE +
                       4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
     rlim_t needed =

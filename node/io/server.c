@@ -46,7 +46,7 @@ struct server {
     uv_timer_t second, stop_cap;
     uint64_t deadline_ns;
     bool is_stepping;
-    bool has_stepped;        /* Since the last EVENT_TURN. */
+    bool has_stepped;        /* Since the last EVENT_BATCH_END. */
     uint64_t unlooked_bytes; /* Written since the last look at the disk's free space. */
     uint64_t signal_ns;      /* When the first one asked for a stop. */
     bool is_stopping;        /* EVENT_STOP was sent. */
@@ -71,16 +71,16 @@ static void peers_on_listen(struct server *server, bool if_free)
 {
     bool can = !if_free || loop_is_free(&server->loop, server->options->peer_listen);
 
-    loop_event_later(&server->loop, EVENT_PEER_PORT, 1)->event.err =
+    loop_event_later(&server->loop, EVENT_PEER_LISTEN, 1)->event.peer_listen.err =
         can ? peers_listen(server) : ERR_NOT_FOUND;
 }
 
-static void on_damaged(struct server *server, const struct effect *effect)
+static void on_damaged(struct server *server, const struct effect_disk_corrupt *effect)
 {
-    if (effect->on) {
-        server->begins_anew = store_condemn(server->options->data_dir, effect->text) == 0;
+    if (effect->stop_first) {
+        server->begins_anew = store_condemn(server->options->data_dir, effect->what) == 0;
     } else {
-        server->damage = effect->text;
+        server->damage = effect->what;
     }
 }
 
@@ -88,20 +88,21 @@ static void carry_out_disk(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
     case EFFECT_DISK_READ:
-        disk_read(&server->disk, effect->id, effect->family, effect->key);
+        disk_read(&server->disk, effect->disk_read.id, effect->disk_read.family,
+                  effect->disk_read.key);
         break;
     case EFFECT_DISK_SCAN:
-        disk_scan(&server->disk, effect->id, &effect->range);
+        disk_scan(&server->disk, effect->disk_scan.id, &effect->disk_scan.range);
         break;
     case EFFECT_DISK_PUT:
-        server->unlooked_bytes += effect->key.size + effect->bytes.size;
-        disk_put(&server->disk, effect);
+        server->unlooked_bytes += effect->disk_put.key.size + effect->disk_put.value.size;
+        disk_put(&server->disk, &effect->disk_put);
         break;
     case EFFECT_DISK_DELETE:
-        disk_delete(&server->disk, effect->family, effect->key);
+        disk_delete(&server->disk, effect->disk_delete.family, effect->disk_delete.key);
         break;
     case EFFECT_DISK_COMMIT:
-        disk_commit(&server->disk, effect->sequence, effect->anchor);
+        disk_commit(&server->disk, effect->disk_commit.sequence, effect->disk_commit.commit_marker);
         break;
     default:
         ASSERT(false);
@@ -117,26 +118,26 @@ static void carry_out(struct server *server, const struct effect *effect)
         client_set_carry_out(&server->clients, effect);
         break;
     case EFFECT_PEER_LISTEN:
-        peers_on_listen(server, effect->on);
+        peers_on_listen(server, effect->peer_listen.only_if_free);
         break;
     case EFFECT_PEER_DIAL:
-        peer_set_dial(&server->peers, effect->member, effect->text);
+        peer_set_dial(&server->peers, effect->peer_dial.member, effect->peer_dial.address);
         break;
     case EFFECT_PEER_SEND:
-        peer_set_send(&server->peers, effect->id, effect->bytes);
+        peer_set_send(&server->peers, effect->peer_send.id, effect->peer_send.bytes);
         break;
     case EFFECT_PEER_UDP:
-        udp_send(&server->udp, effect->text, effect->bytes);
+        udp_send(&server->udp, effect->peer_udp.address, effect->peer_udp.bytes);
         break;
     case EFFECT_PEER_CLOSE:
-        if (effect->on) {
-            peer_set_drop(&server->peers, effect->id);
+        if (effect->peer_close.discard_unsent) {
+            peer_set_drop(&server->peers, effect->peer_close.id);
         } else {
-            peer_set_end(&server->peers, effect->id);
+            peer_set_end(&server->peers, effect->peer_close.id);
         }
         break;
-    case EFFECT_PAGE:
-        http_on_page(&server->http, (unsigned)effect->sequence, effect->bytes);
+    case EFFECT_HTTP_RESPONSE:
+        http_on_page(&server->http, effect->http_response.status, effect->http_response.body);
         break;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
@@ -145,18 +146,18 @@ static void carry_out(struct server *server, const struct effect *effect)
     case EFFECT_DISK_COMMIT:
         carry_out_disk(server, effect);
         break;
-    case EFFECT_DISK_DAMAGED:
-        on_damaged(server, effect);
+    case EFFECT_DISK_CORRUPT:
+        on_damaged(server, &effect->disk_corrupt);
         break;
-    case EFFECT_JOIN:
-        snprintf(server->joins, sizeof(server->joins), "%s", effect->text);
+    case EFFECT_REJOIN:
+        snprintf(server->joins, sizeof(server->joins), "%s", effect->rejoin.address);
         server->begins_anew = true;
         break;
     case EFFECT_LOG:
-        if (effect->on) {
-            log_change(&server->log, effect->level, "%s", effect->text);
+        if (effect->log.is_state_change) {
+            log_change(&server->log, effect->log.level, "%s", effect->log.text);
         } else {
-            log_line(&server->log, effect->level, "%s", effect->text);
+            log_line(&server->log, effect->log.level, "%s", effect->log.text);
         }
         break;
     case EFFECT_STOPPED:
@@ -164,7 +165,7 @@ static void carry_out(struct server *server, const struct effect *effect)
         break;
     case EFFECT_FATAL:
         log_tick(&server->log, true /* all */);
-        log_fatal(&server->log, "%s", effect->text);
+        log_fatal(&server->log, "%s", effect->fatal.text);
     }
 }
 
@@ -175,7 +176,7 @@ static void step(struct server *server, struct event *event)
     }
     ASSERT(!server->is_stepping);
     server->is_stepping = true;
-    server->has_stepped = event->type != EVENT_TURN;
+    server->has_stepped = event->type != EVENT_BATCH_END;
     loop_stamp(&server->loop, event);
     struct effects effects;
     node_step(server->node, event, &effects);
@@ -266,12 +267,13 @@ static void node_begin(struct server *server)
     ssize_t size = getrandom(seed, sizeof(seed), 0);
     ASSERT(size == (ssize_t)sizeof(seed));
     process_machine(machine);
-    struct event event = {.type = EVENT_START,
-                          .seed = seed,
-                          .machine = machine,
-                          .configuration = buf_bytes(&server->joined),
-                          .witness = &server->store.last,
-                          .anchor = server->store.has_anchor ? &server->store.anchor : NULL};
+    struct event event = {
+        .type = EVENT_START,
+        .start = {.seed = seed,
+                  .boot_id = machine,
+                  .configuration = buf_bytes(&server->joined),
+                  .last_commit = &server->store.last,
+                  .commit_marker = server->store.has_anchor ? &server->store.commit_marker : NULL}};
     step_all(server, &event);
 }
 
@@ -287,7 +289,8 @@ static void begin_empty(struct server *server)
         log_tick(&server->log, true /* all */);
         log_fatal(&server->log, "without a store this node cannot start");
     }
-    disk_begin(&server->disk, server->store.storage, &server->store.file, server->store.witness);
+    disk_begin(&server->disk, server->store.storage, &server->store.file,
+               server->store.last_commit);
     node_free(server->node);
     node_make(server);
     join_first(server);
@@ -322,11 +325,11 @@ static void end_batches(struct server *server)
         step_all(server, &event);
     }
     for (int round = 0; round < ROUNDS_MAX && server->has_stepped; round++) {
-        struct event event = {.type = EVENT_TURN};
+        struct event event = {.type = EVENT_BATCH_END};
         step_all(server, &event);
     }
     if (server->has_stepped) { /* Nothing may leave before what it is about is written. */
-        struct event event = {.type = EVENT_TURN};
+        struct event event = {.type = EVENT_BATCH_END};
         step(server, &event);
     }
     loop_flush(&server->loop);
@@ -427,7 +430,7 @@ static void server_finish(struct server *server)
     merger_end(&server->store.merger);
     disk_close(&server->disk);
     anchor_close(&server->store.file);
-    witness_close(server->store.witness);
+    witness_close(server->store.last_commit);
     client_set_close(&server->clients);
     peer_set_close(&server->peers);
     udp_close(&server->udp);
@@ -515,7 +518,7 @@ int server_run(struct options *options)
     client_set_init(&server->clients, loop, &server->log, options, open_max);
     peer_set_init(&server->peers, loop, &server->log, options,
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +
-                      PEER_STRANGERS_MAX + 16 /* Being closed. */);
+                      PEER_UNAUTHENTICATED_MAX + 16 /* Being closed. */);
     udp_init(&server->udp, loop, &server->log, &server->peers.resolver);
     http_init(&server->http, loop, &server->log);
     buf_init(&server->joined, SIZE_MAX);
@@ -528,7 +531,7 @@ int server_run(struct options *options)
         store_open(&server->store, &server->log, options) &&
         (has_peers || !knows_cluster(server) || peers_listen(server) == OK)) {
         disk_init(&server->disk, loop, &server->log, options, server->store.storage,
-                  &server->store.file, server->store.witness);
+                  &server->store.file, server->store.last_commit);
         node_make(server);
         server_start(server);
         loop_run(loop);

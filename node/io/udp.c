@@ -34,9 +34,9 @@ static void on_datagram(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
         return; /* Nothing, an error that the next datagram outlives, or one too long. */
     }
     address_text(from, address);
-    struct event event = {.type = EVENT_PEER_UDP,
-                          .address = address,
-                          .bytes = {(const uint8_t *)buffer->base, (size_t)size}};
+    struct event event = {
+        .type = EVENT_PEER_UDP,
+        .peer_udp = {.address = address, .bytes = {(const uint8_t *)buffer->base, (size_t)size}}};
     loop_event(udp->loop, &event);
 }
 

@@ -105,8 +105,8 @@ void peers_flush(struct node *node)
         struct connection *connection = node->connections[i];
         if (connection->out.size > 0) {
             struct effect *effect = effect_add(node, EFFECT_PEER_SEND);
-            effect->id = connection->id;
-            effect->bytes = arena_copy_bytes(&node->step, buf_bytes(&connection->out));
+            effect->peer_send.id = connection->id;
+            effect->peer_send.bytes = arena_copy_bytes(&node->step, buf_bytes(&connection->out));
             node->bytes_sent += connection->out.size;
             buf_clear_shrink(&connection->out, 1024 * 1024);
         }
@@ -199,10 +199,10 @@ void peers_close(struct node *node, struct connection *connection, bool tell)
     if (tell) {
         if (connection->out.size > 0) {
             struct effect *effect = effect_add(node, EFFECT_PEER_SEND);
-            effect->id = connection->id;
-            effect->bytes = arena_copy_bytes(&node->step, buf_bytes(&connection->out));
+            effect->peer_send.id = connection->id;
+            effect->peer_send.bytes = arena_copy_bytes(&node->step, buf_bytes(&connection->out));
         }
-        effect_add(node, EFFECT_PEER_CLOSE)->id = connection->id;
+        effect_add(node, EFFECT_PEER_CLOSE)->peer_close.id = connection->id;
     }
     if (index != MEMBER_NONE) {
         struct node_member *member = &node->members[index];
@@ -238,7 +238,7 @@ void peers_release(struct node *node)
             node->members[connection->member].connection = NULL;
         }
         if (node->state == NODE_STOPPING) {
-            effect_add(node, EFFECT_PEER_CLOSE)->id = connection->id;
+            effect_add(node, EFFECT_PEER_CLOSE)->peer_close.id = connection->id;
         }
         connection_free(node, connection);
     }
@@ -299,22 +299,22 @@ static void make_room_for_stranger(struct node *node)
     unsigned count;
     struct connection *stranger = next_stranger_out(node, &count);
 
-    if (count < PEER_STRANGERS_MAX) {
+    if (count < PEER_UNAUTHENTICATED_MAX) {
         return;
     }
     struct effect *effect = effect_add(node, EFFECT_PEER_CLOSE);
-    effect->id = stranger->id;
-    effect->on = true;
+    effect->peer_close.id = stranger->id;
+    effect->peer_close.discard_unsent = true;
     node->strangers++;
     peers_close(node, stranger, false);
 }
 
-void peers_on_open(struct node *node, const struct event *event)
+void peers_on_open(struct node *node, const struct event_peer_open *event)
 {
     bool dialed = event->member != MEMBER_NONE;
 
     if (node->state < NODE_FORMING || node->stop_sequence != 0) {
-        effect_add(node, EFFECT_PEER_CLOSE)->id = event->id;
+        effect_add(node, EFFECT_PEER_CLOSE)->peer_close.id = event->id;
         if (dialed) {
             node->members[event->member].dialing = false;
         }
@@ -328,7 +328,7 @@ void peers_on_open(struct node *node, const struct event *event)
     connection->member = event->member;
     connection->dialed = dialed;
     connection->opened_ns = connection->heard_ns = node->now.ns;
-    hello_note_own(connection, event->own);
+    hello_note_own(connection, event->local_address);
     buf_init(&connection->in, PEER_BEFORE_HELLO_MAX);
     buf_init(&connection->out, SIZE_MAX);
     buf_init(&connection->own_hello, PEER_BEFORE_HELLO_MAX);
@@ -361,15 +361,15 @@ static void tell_unreached(struct node *node, uint16_t index, const char *why)
     }
 }
 
-void peers_on_failed(struct node *node, const struct event *event)
+void peers_on_failed(struct node *node, const struct event_peer_failed *event)
 {
     ASSERT(event->member < node->members_count);
     struct node_member *member = &node->members[event->member];
 
-    tell_unreached(node, event->member, event->words);
+    tell_unreached(node, event->member, event->reason);
     member->dialing = false;
     member->unreachable = true;
-    member->ended = event->on;
+    member->ended = event->refused;
     member->moved_fails = !member->moved_fails;
     member->dial_at_ns = node->now.ns + (uint64_t)member->backoff_ms * 1000000 / 2 +
                          prng_below(&node->prng, (uint64_t)member->backoff_ms * 500000 + 1);
@@ -420,8 +420,8 @@ static void dial_members(struct node *node)
             member->dial_at_ns <= node->now.ns) {
             member->dialing = true;
             struct effect *effect = effect_add(node, EFFECT_PEER_DIAL);
-            effect->member = i;
-            effect->text = detect_address(node, i);
+            effect->peer_dial.member = i;
+            effect->peer_dial.address = detect_address(node, i);
         }
     }
 }

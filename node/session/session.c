@@ -19,7 +19,7 @@ enum {
     PIPELINE_SLICE_NS = 10 * 1000 * 1000, /* A pipeline yields to the loop after this long. */
 };
 
-struct session *session_new(struct clients *clients, uint64_t id, enum face face,
+struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address)
 {
     struct session *session = mem_alloc_zero(1, sizeof(*session));
@@ -27,7 +27,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum face face
     session->clients = clients;
     session->id = id;
     session->number = clients->number_next++;
-    session->face = face;
+    session->listener_mode = listener_mode;
     session->resp = 2;
     list_init(&session->unauthenticated_link);
     list_init(&session->delayed_link);
@@ -48,7 +48,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum face face
     resp_parser_init(&session->parser);
     buf_init(&session->in, (size_t)clients->options->max_request_bytes + IN_SLACK_SIZE);
     list_push_back(&clients->all, &session->link);
-    if (face == FACE_CLUSTER) {
+    if (listener_mode == LISTENER_CLUSTER) {
         migrations_on_open(clients);
     }
     return session;
@@ -164,7 +164,7 @@ void session_detach(struct session *session)
     clients->sessions_count--;
     clients->paused_count -= session->paused;
     clients->monitors_count -= session->monitor;
-    clients->cluster_count -= session->face == FACE_CLUSTER;
+    clients->cluster_count -= session->listener_mode == LISTENER_CLUSTER;
 }
 
 void session_kill(struct session *session)

@@ -109,7 +109,7 @@ struct session {
     size_t waiting_bytes;
     uint64_t id;     /* The shell's. */
     uint64_t number; /* CLIENT ID */
-    enum face face;
+    enum listener_mode listener_mode;
     uint8_t resp, database;
     bool authenticated; /* See session_is_known. */
     struct acl_user *user;
@@ -344,7 +344,7 @@ struct clients {
 
 /* ---- Sessions (session.c) ---- */
 
-struct session *session_new(struct clients *clients, uint64_t id, enum face face,
+struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address);
 /* Forget the client: its calls go on without it. Does not tell the shell. */
 void session_detach(struct session *session);

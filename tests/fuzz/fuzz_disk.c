@@ -61,7 +61,7 @@ static void ask(struct fuzz_node *node, uint64_t id, bool thorough)
         "SELECT 1\r\nGET a\r\nSCAN 0\r\nFLUSHDB\r\nSELECT 0\r\nECHO end\r\n");
     const struct bytes end = BYTES_LITERAL("$3\r\nend\r\n");
 
-    fuzz_client_open(node, id, FACE_PLAIN);
+    fuzz_client_open(node, id, LISTENER_STANDALONE);
     if (thorough) {
         fuzz_client_bytes(node, id, BYTES_LITERAL("DBSIZE\r\nINFO\r\nRF.STATUS\r\n"));
     }
@@ -88,11 +88,12 @@ static const struct options *disk_options(void)
 }
 
 /* Start, ask, crash, and once more. */
-static void start(struct storage *storage, const struct anchor *anchor, bool thorough, bool first)
+static void start(struct storage *storage, const struct commit_marker *commit_marker, bool thorough,
+                  bool first)
 {
     struct fuzz_node node;
 
-    fuzz_node_start(&node, disk_options(), storage, anchor, 0);
+    fuzz_node_start(&node, disk_options(), storage, commit_marker, 0);
     fuzz_mark(node.fatal ? MARK_REFUSED : first ? MARK_SERVES : MARK_AGAIN);
     ASSERT(first || !node.fatal);
     if (!node.fatal) {
@@ -103,7 +104,7 @@ static void start(struct storage *storage, const struct anchor *anchor, bool tho
     if (again) {
         (void)memory_crash(storage, MEMORY_CRASH_POWER, 0);
         memory_reopen(storage);
-        start(storage, &node.anchor, thorough, false);
+        start(storage, &node.commit_marker, thorough, false);
     }
 }
 

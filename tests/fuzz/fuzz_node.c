@@ -46,14 +46,15 @@ static void read_begin(struct fuzz_node *node, const struct effect *effect)
 
     arena_init(&read->arena, 512);
     read->is_scan = effect->type == EFFECT_DISK_SCAN;
-    read->id = effect->id;
     if (read->is_scan) {
-        read->range = effect->range;
-        read->range.from = arena_copy_bytes(&read->arena, effect->range.from);
-        read->range.to = arena_copy_bytes(&read->arena, effect->range.to);
+        read->id = effect->disk_scan.id;
+        read->range = effect->disk_scan.range;
+        read->range.from = arena_copy_bytes(&read->arena, effect->disk_scan.range.from);
+        read->range.to = arena_copy_bytes(&read->arena, effect->disk_scan.range.to);
     } else {
-        read->range.family = effect->family;
-        read->key = arena_copy_bytes(&read->arena, effect->key);
+        read->id = effect->disk_read.id;
+        read->range.family = effect->disk_read.family;
+        read->key = arena_copy_bytes(&read->arena, effect->disk_read.key);
     }
     if (node->reads_count == node->reads_capacity) {
         node->reads_capacity = MAX((size_t)16, node->reads_capacity * 2);
@@ -66,54 +67,58 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
 {
     switch (effect->type) {
     case EFFECT_CLIENT_SEND:
-        ASSERT(effect->share == NULL || share_holds(effect->share, effect->bytes));
-        buf_put_bytes(&stream_of(node->clients, effect->id)->out, effect->bytes);
+        ASSERT(effect->client_send.share == NULL ||
+               share_holds(effect->client_send.share, effect->client_send.bytes));
+        buf_put_bytes(&stream_of(node->clients, effect->client_send.id)->out,
+                      effect->client_send.bytes);
         return;
     case EFFECT_CLIENT_CLOSE:
-        stream_of(node->clients, effect->id)->closed = true;
+        stream_of(node->clients, effect->client_close.id)->closed = true;
         return;
     case EFFECT_CLIENT_PAUSE:
-        stream_of(node->clients, effect->id)->paused = effect->on;
+        stream_of(node->clients, effect->client_pause.id)->paused = effect->client_pause.paused;
         return;
     case EFFECT_PEER_SEND:
-        buf_put_bytes(&stream_of(node->peers, effect->id)->out, effect->bytes);
+        buf_put_bytes(&stream_of(node->peers, effect->peer_send.id)->out, effect->peer_send.bytes);
         return;
     case EFFECT_PEER_CLOSE:
-        stream_of(node->peers, effect->id)->closed = true;
+        stream_of(node->peers, effect->peer_close.id)->closed = true;
         return;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
         read_begin(node, effect);
         return;
     case EFFECT_DISK_PUT:
-        storage_put(node->storage, effect->family, effect->key, effect->bytes);
+        storage_put(node->storage, effect->disk_put.family, effect->disk_put.key,
+                    effect->disk_put.value);
         return;
     case EFFECT_DISK_DELETE:
-        storage_delete(node->storage, effect->family, effect->key);
+        storage_delete(node->storage, effect->disk_delete.family, effect->disk_delete.key);
         return;
     case EFFECT_DISK_COMMIT:
         ASSERT(storage_commit(node->storage) == OK);
-        ASSERT(effect->sequence > node->committed);
-        node->committed = effect->sequence;
-        node->anchor = *effect->anchor;
+        ASSERT(effect->disk_commit.sequence > node->committed);
+        node->committed = effect->disk_commit.sequence;
+        node->commit_marker = *effect->disk_commit.commit_marker;
         return;
-    case EFFECT_DISK_DAMAGED:
+    case EFFECT_DISK_CORRUPT:
         node->fatal = true;
         return;
     case EFFECT_LOG:
-        ASSERT(effect->text != NULL);
+        ASSERT(effect->log.text != NULL);
         node->logged++;
         return;
     case EFFECT_STOPPED:
         node->stopped = true;
         return;
-    case EFFECT_JOIN:
+    case EFFECT_REJOIN:
     case EFFECT_FATAL:
-        ASSERT(strlen(effect->text) > 0);
+        ASSERT(strlen(effect->type == EFFECT_FATAL ? effect->fatal.text : effect->rejoin.address) >
+               0);
         node->fatal = true;
         return;
     case EFFECT_PEER_UDP:
-    case EFFECT_PAGE:
+    case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_DIAL:
         return; /* Nobody is there, and silence is an answer. */
@@ -149,7 +154,7 @@ static void read_end(struct fuzz_node *node, size_t index)
 {
     struct fuzz_read *read = node->reads[index];
     struct storage_entry *entries = NULL;
-    struct event event = {.id = read->id};
+    struct event event;
     struct buf value;
 
     buf_init(&value, VALUE_MAX);
@@ -157,15 +162,15 @@ static void read_end(struct fuzz_node *node, size_t index)
     memmove(node->reads + index, node->reads + index + 1,
             (node->reads_count - index) * sizeof(struct fuzz_read *));
     if (read->is_scan) {
-        event.type = EVENT_DISK_SCAN;
-        event.err = storage_scan(node->storage, &read->range, &read->arena, &entries,
-                                 &event.entries_count, &event.more);
-        event.entries = entries;
+        event = (struct event){.type = EVENT_DISK_SCAN, .disk_scan = {.id = read->id}};
+        event.disk_scan.err = storage_scan(node->storage, &read->range, &read->arena, &entries,
+                                           &event.disk_scan.entries_count, &event.disk_scan.more);
+        event.disk_scan.entries = entries;
     } else {
-        event.type = EVENT_DISK_READ;
-        event.err =
+        event = (struct event){.type = EVENT_DISK_READ, .disk_read = {.id = read->id}};
+        event.disk_read.err =
             storage_get(node->storage, read->range.family, read->key, STORAGE_TIER_ALL, &value);
-        event.bytes = buf_bytes(&value);
+        event.disk_read.value = buf_bytes(&value);
     }
     fuzz_node_deliver(node, &event);
     buf_release(&value);
@@ -174,14 +179,15 @@ static void read_end(struct fuzz_node *node, size_t index)
 
 static void turn(struct fuzz_node *node)
 {
-    fuzz_node_deliver(node, &(struct event){.type = EVENT_TURN});
+    fuzz_node_deliver(node, &(struct event){.type = EVENT_BATCH_END});
 }
 
 static void sync(struct fuzz_node *node)
 {
     ASSERT(storage_sync(node->storage) == OK);
     node->durable = node->committed;
-    fuzz_node_deliver(node, &(struct event){.type = EVENT_DURABLE, .sequence = node->durable});
+    fuzz_node_deliver(
+        node, &(struct event){.type = EVENT_DURABLE, .durable = {.sequence = node->durable}});
 }
 
 bool fuzz_node_some(struct fuzz_node *node)
@@ -223,7 +229,7 @@ void fuzz_node_pass(struct fuzz_node *node, uint64_t ms)
 /* ---- Life ---- */
 
 void fuzz_node_start(struct fuzz_node *node, const struct options *options, struct storage *storage,
-                     const struct anchor *anchor, uint64_t seed)
+                     const struct commit_marker *commit_marker, uint64_t seed)
 {
     static const uint8_t SEED[32] = "the same for every run of a test";
 
@@ -235,7 +241,9 @@ void fuzz_node_start(struct fuzz_node *node, const struct options *options, stru
         buf_init(&node->peers[i].out, SIZE_MAX);
     }
     node->core = node_new(options);
-    fuzz_node_deliver(node, &(struct event){.type = EVENT_START, .seed = SEED, .anchor = anchor});
+    fuzz_node_deliver(node,
+                      &(struct event){.type = EVENT_START,
+                                      .start = {.seed = SEED, .commit_marker = commit_marker}});
     fuzz_node_settle(node);
 }
 
@@ -252,21 +260,22 @@ void fuzz_node_release(struct fuzz_node *node)
     node_free(node->core);
 }
 
-void fuzz_client_open(struct fuzz_node *node, uint64_t id, enum face face)
+void fuzz_client_open(struct fuzz_node *node, uint64_t id, enum listener_mode listener_mode)
 {
     ASSERT(!node->clients[id].open);
     node->clients[id].open = true;
-    fuzz_node_deliver(
-        node, &(struct event){
-                  .type = EVENT_CLIENT_OPEN, .id = id, .face = face, .address = "127.0.0.1:50000"});
+    fuzz_node_deliver(node, &(struct event){.type = EVENT_CLIENT_OPEN,
+                                            .client_open = {.id = id,
+                                                            .listener_mode = listener_mode,
+                                                            .address = "127.0.0.1:50000"}});
 }
 
 void fuzz_client_bytes(struct fuzz_node *node, uint64_t id, struct bytes bytes)
 {
     ASSERT(node->clients[id].open);
     if (!node->clients[id].closed) {
-        fuzz_node_deliver(node,
-                          &(struct event){.type = EVENT_CLIENT_BYTES, .id = id, .bytes = bytes});
+        fuzz_node_deliver(node, &(struct event){.type = EVENT_CLIENT_BYTES,
+                                                .client_bytes = {.id = id, .bytes = bytes}});
     }
 }
 
@@ -274,10 +283,12 @@ void fuzz_client_close(struct fuzz_node *node, uint64_t id)
 {
     ASSERT(node->clients[id].open);
     if (!node->clients[id].closed && id % 2 == 0) { /* It might still have read something. */
-        fuzz_node_deliver(node, &(struct event){.type = EVENT_CLIENT_ENDED, .id = id});
+        fuzz_node_deliver(node,
+                          &(struct event){.type = EVENT_CLIENT_EOF, .client_eof = {.id = id}});
     }
     if (!node->clients[id].closed) {
-        fuzz_node_deliver(node, &(struct event){.type = EVENT_CLIENT_CLOSED, .id = id});
+        fuzz_node_deliver(
+            node, &(struct event){.type = EVENT_CLIENT_CLOSED, .client_closed = {.id = id}});
     }
     buf_clear(&node->clients[id].out);
     node->clients[id].open = node->clients[id].closed = node->clients[id].paused = false;
@@ -287,18 +298,18 @@ void fuzz_peer_open(struct fuzz_node *node, uint64_t id)
 {
     ASSERT(!node->peers[id].open);
     node->peers[id].open = true;
-    fuzz_node_deliver(node, &(struct event){.type = EVENT_PEER_OPEN,
-                                            .id = id,
-                                            .member = MEMBER_NONE,
-                                            .address = "127.0.0.1:50001"});
+    fuzz_node_deliver(
+        node, &(struct event){
+                  .type = EVENT_PEER_OPEN,
+                  .peer_open = {.id = id, .member = MEMBER_NONE, .address = "127.0.0.1:50001"}});
 }
 
 void fuzz_peer_bytes(struct fuzz_node *node, uint64_t id, struct bytes bytes)
 {
     ASSERT(node->peers[id].open);
     if (!node->peers[id].closed) {
-        fuzz_node_deliver(node,
-                          &(struct event){.type = EVENT_PEER_BYTES, .id = id, .bytes = bytes});
+        fuzz_node_deliver(node, &(struct event){.type = EVENT_PEER_BYTES,
+                                                .peer_bytes = {.id = id, .bytes = bytes}});
     }
 }
 
@@ -306,7 +317,8 @@ void fuzz_peer_close(struct fuzz_node *node, uint64_t id)
 {
     ASSERT(node->peers[id].open);
     if (!node->peers[id].closed) {
-        fuzz_node_deliver(node, &(struct event){.type = EVENT_PEER_CLOSED, .id = id});
+        fuzz_node_deliver(node,
+                          &(struct event){.type = EVENT_PEER_CLOSED, .peer_closed = {.id = id}});
     }
     buf_clear(&node->peers[id].out);
     node->peers[id].open = node->peers[id].closed = false;

@@ -20,7 +20,7 @@ struct fuzz_stream {
 struct fuzz_read; /* Of the disk, under way. */
 
 struct fuzz_node {
-    struct anchor anchor; /* Of the last commit. */
+    struct commit_marker commit_marker; /* Of the last commit. */
     struct node *core;
     struct storage *storage; /* Borrowed. */
     struct prng prng;
@@ -38,7 +38,7 @@ struct fuzz_node {
 void fuzz_node_options(struct options *options);
 /* Start over `storage` and run until nothing is under way. `seed` 0: the disk is eager. */
 void fuzz_node_start(struct fuzz_node *node, const struct options *options, struct storage *storage,
-                     const struct anchor *anchor, uint64_t seed);
+                     const struct commit_marker *commit_marker, uint64_t seed);
 void fuzz_node_release(struct fuzz_node *node);
 /* Deliver one event, with the time filled in, and carry out what comes of it. */
 void fuzz_node_deliver(struct fuzz_node *node, struct event *event);
@@ -49,7 +49,7 @@ bool fuzz_node_some(struct fuzz_node *node);
 /* Let time pass and timers fire. */
 void fuzz_node_pass(struct fuzz_node *node, uint64_t ms);
 
-void fuzz_client_open(struct fuzz_node *node, uint64_t id, enum face face);
+void fuzz_client_open(struct fuzz_node *node, uint64_t id, enum listener_mode listener_mode);
 /* Bytes for a client that the node has closed are dropped, as by the network. */
 void fuzz_client_bytes(struct fuzz_node *node, uint64_t id, struct bytes bytes);
 void fuzz_peer_open(struct fuzz_node *node, uint64_t id);

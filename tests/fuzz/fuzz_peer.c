@@ -272,7 +272,8 @@ static void learn_genesis(struct scene *scene)
 {
     struct storage *storage = memory_new();
     struct fuzz_node other;
-    struct event open = {.type = EVENT_PEER_OPEN, .id = PEER, .member = 0, .address = "h:1"};
+    struct event open = {.type = EVENT_PEER_OPEN,
+                         .peer_open = {.id = PEER, .member = 0, .address = "h:1"}};
 
     fuzz_node_start(&other, options_of(), storage, NULL, 0);
     other.peers[PEER].open = true;
@@ -454,8 +455,8 @@ static void play_member(struct scene *scene, struct bytes script, const struct s
     memcpy(scene->genesis, genesis->genesis, ID_SIZE);
     join(scene);
     fuzz_mark(MARK_MEMBER);
-    fuzz_client_open(&scene->node, CLIENT, FACE_PLAIN);
-    fuzz_client_open(&scene->node, LISTENER, FACE_PLAIN);
+    fuzz_client_open(&scene->node, CLIENT, LISTENER_STANDALONE);
+    fuzz_client_open(&scene->node, LISTENER, LISTENER_STANDALONE);
     fuzz_client_bytes(&scene->node, LISTENER, BYTES_LITERAL("PSUBSCRIBE *\r\n"));
     play(scene, script);
     /* Commands on one key run in turn, and each may wait for a silent member until its deadline. */

@@ -208,7 +208,7 @@ static void check_pieces(struct bytes stream, unsigned options, const struct fuz
     start(&node, options_of((options & OPTION_PASSWORD) != 0), storage,
           1 + hash_xxh3(stream) % 1000);
     fuzz_client_open(&node, CLIENT,
-                     (options & OPTION_CLUSTER_FACE) != 0 ? FACE_CLUSTER : FACE_PLAIN);
+                     (options & OPTION_CLUSTER_FACE) != 0 ? LISTENER_CLUSTER : LISTENER_STANDALONE);
     run_pieces(&node, stream);
     const struct fuzz_stream *a = &whole->clients[CLIENT], *b = &node.clients[CLIENT];
     ASSERT(replies_count(buf_bytes(&b->out)) >= 0 || node.stopped);
@@ -267,7 +267,7 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
             put_command(&commands, READS[j], parts.user);
         }
     }
-    fuzz_client_open(node, PROBE, FACE_PLAIN);
+    fuzz_client_open(node, PROBE, LISTENER_STANDALONE);
     fuzz_client_bytes(node, PROBE, buf_bytes(&commands));
     fuzz_node_settle(node);
     buf_put_bytes(replies, buf_bytes(&node->clients[PROBE].out));
@@ -294,7 +294,7 @@ static void check_restart(struct fuzz_node *node)
     (void)memory_crash(storage, MEMORY_CRASH_POWER, 0);
     memory_reopen(storage);
     fuzz_mark(MARK_RESTART);
-    fuzz_node_start(&again, options_of(false), storage, &node->anchor, 0);
+    fuzz_node_start(&again, options_of(false), storage, &node->commit_marker, 0);
     ASSERT(!again.fatal);
     again.now_ns = node->now_ns;
     probe(&again, &probed, &after);
@@ -314,7 +314,7 @@ static void check_stream(struct bytes stream, unsigned options)
 
     start(&node, options_of(password), storage, 0);
     fuzz_client_open(&node, CLIENT,
-                     (options & OPTION_CLUSTER_FACE) != 0 ? FACE_CLUSTER : FACE_PLAIN);
+                     (options & OPTION_CLUSTER_FACE) != 0 ? LISTENER_CLUSTER : LISTENER_STANDALONE);
     size_t before = mem_used();
     run_whole(&node, stream);
     if (!password) {

@@ -99,7 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     fuzz_node_options(&options);
     fuzz_node_start(&node, &options, storage, NULL, 0);
-    fuzz_client_open(&node, CLIENT, FACE_PLAIN);
+    fuzz_client_open(&node, CLIENT, LISTENER_STANDALONE);
     (void)ask(&node, BYTES_LITERAL("SET k old\r\n"), 1);
     uint64_t began_ms = quorum_hlc(node_quorum(node.core)) >> 16;
     buf_init(&request, SIZE_MAX);

@@ -629,9 +629,9 @@ static inline void fake_free(struct fake *fake)
     mem_free(fake);
 }
 
-static inline void fake_open(struct fake *fake, uint64_t client, enum face face)
+static inline void fake_open(struct fake *fake, uint64_t client, enum listener_mode listener_mode)
 {
-    clients_on_open(fake->clients, fake->now, client, face, "127.0.0.1:50000");
+    clients_on_open(fake->clients, fake->now, client, listener_mode, "127.0.0.1:50000");
 }
 
 static inline void fake_send_bytes(struct fake *fake, uint64_t client, struct bytes bytes)
@@ -668,11 +668,11 @@ static inline const char *fake_ask(struct fake *fake, uint64_t client, const cha
 }
 
 /* A fake that serves, with client 1 on this face. */
-static inline struct fake *fake_ready(enum face face)
+static inline struct fake *fake_ready(enum listener_mode listener_mode)
 {
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake_open(fake, 1, face);
+    fake_open(fake, 1, listener_mode);
     return fake;
 }
 

@@ -81,8 +81,8 @@ static void init_process(struct world *world, unsigned index)
     node->sync_ns = 2 * MS;
     node->scan_ns = node->read_ns = MS / 10;
     buf_init(&node->written, SIZE_MAX);
-    for (unsigned face = 0; face < WORLD_FACES; face++) {
-        resp_client_init(&node->clients[face].parser, SIZE_MAX);
+    for (unsigned listener_mode = 0; listener_mode < WORLD_FACES; listener_mode++) {
+        resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
     }
     for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
         world->delay_ns[index][other] = world->delay_ns[other][index] = MS;
@@ -205,14 +205,14 @@ static struct bytes lengthened(struct world *world, struct bytes word)
 static bool do_command(struct world *world, const struct line *line)
 {
     struct bytes suffix = BYTES_LITERAL(":cluster"), name = line->words[0], args[WORDS_MAX];
-    enum face face = FACE_PLAIN;
+    enum listener_mode listener_mode = LISTENER_STANDALONE;
     size_t count = line->count - 1;
     unsigned node;
 
     if (name.size > suffix.size &&
         bytes_equal((struct bytes){name.data + name.size - suffix.size, suffix.size}, suffix)) {
         name.size -= suffix.size;
-        face = FACE_CLUSTER;
+        listener_mode = LISTENER_CLUSTER;
     }
     bool waits = !bytes_equal(line->words[line->count - 1], bytes_of("&"));
     count -= !waits;
@@ -232,8 +232,9 @@ static bool do_command(struct world *world, const struct line *line)
         args[i] = lengthened(world, args[i]);
     }
     uint64_t until_ns = world->now_ns + REPLY_MAX_MS * MS;
-    world_command(world, node, face, args, count);
-    while (waits && world->nodes[node].clients[face].waiting > 0 && world->now_ns < until_ns) {
+    world_command(world, node, listener_mode, args, count);
+    while (waits && world->nodes[node].clients[listener_mode].waiting > 0 &&
+           world->now_ns < until_ns) {
         world_step(world);
     }
     return true;
@@ -264,9 +265,9 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         return true;
     }
     if (line_is(line, "kill", 3) && bytes_equal(line->words[2], bytes_of("noted")) && up) {
-        struct witness last = {it->anchors[0].commit, it->anchors[0].hash};
+        struct last_commit last = {it->anchors[0].commit, it->anchors[0].hash};
         tell(world, "%s is killed; its last commit is noted", it->name);
-        it->witness = it->turn_open ? (struct witness){0} : last;
+        it->last_commit = it->turn_open ? (struct last_commit){0} : last;
         world_end(world, node, false);
         return true;
     }
@@ -349,10 +350,10 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         return true;
     }
     if ((all || store) && it->core == NULL && it->copy != NULL) {
-        struct anchor anchor = it->anchors[2];
+        struct commit_marker commit_marker = it->anchors[2];
         tell(world, "%s is given the copy of its %s", it->name, all ? "directory" : "store");
         world_disk_restore(it, it);
-        it->anchors[2] = store ? anchor : it->anchors[2];
+        it->anchors[2] = store ? commit_marker : it->anchors[2];
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor"))) {

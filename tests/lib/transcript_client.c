@@ -2,22 +2,23 @@
  */
 #include "tests/lib/transcript_world.h"
 
-static const char *client_name(struct world *world, unsigned index, unsigned face)
+static const char *client_name(struct world *world, unsigned index, unsigned listener_mode)
 {
     return arena_printf(&world->step, "%s%s", world->nodes[index].name,
-                        face == FACE_CLUSTER ? ":cluster" : "");
+                        listener_mode == LISTENER_CLUSTER ? ":cluster" : "");
 }
 
 /* Which face the client `id` is at. */
 static unsigned face_of(const struct world *world, unsigned index, uint64_t id)
 {
-    return world->nodes[index].clients[FACE_CLUSTER].id == id ? FACE_CLUSTER : FACE_PLAIN;
+    return world->nodes[index].clients[LISTENER_CLUSTER].id == id ? LISTENER_CLUSTER
+                                                                  : LISTENER_STANDALONE;
 }
 
 void world_client_bytes(struct world *world, unsigned index, uint64_t id, struct bytes bytes)
 {
-    unsigned face = face_of(world, index, id);
-    struct world_client *client = &world->nodes[index].clients[face];
+    unsigned listener_mode = face_of(world, index, id);
+    struct world_client *client = &world->nodes[index].clients[listener_mode];
     struct resp_value reply;
 
     if (world_load_bytes(world, id, bytes)) {
@@ -26,29 +27,29 @@ void world_client_bytes(struct world *world, unsigned index, uint64_t id, struct
     enum err err = resp_client_feed(&client->parser, bytes);
     while (err == OK && resp_client_next(&client->parser, &world->step, &reply) == OK) {
         client->waiting -= client->waiting > 0;
-        tell_reply(world, client_name(world, index, face), &reply);
+        tell_reply(world, client_name(world, index, listener_mode), &reply);
     }
     ASSERT(err == OK);
 }
 
 void world_client_closed(struct world *world, unsigned index, uint64_t id)
 {
-    unsigned face = face_of(world, index, id);
-    struct world_client *client = &world->nodes[index].clients[face];
+    unsigned listener_mode = face_of(world, index, id);
+    struct world_client *client = &world->nodes[index].clients[listener_mode];
 
     if (client->open && client->waiting > 0) {
-        tell(world, "%s > (closed)", client_name(world, index, face));
+        tell(world, "%s > (closed)", client_name(world, index, listener_mode));
     }
     client->open = false;
     client->waiting = 0;
     resp_client_clear(&client->parser);
 }
 
-void world_command(struct world *world, unsigned index, enum face face, const struct bytes *args,
-                   size_t count)
+void world_command(struct world *world, unsigned index, enum listener_mode listener_mode,
+                   const struct bytes *args, size_t count)
 {
     struct world_node *node = &world->nodes[index];
-    struct world_client *client = &node->clients[face];
+    struct world_client *client = &node->clients[listener_mode];
     struct buf bytes, words;
 
     buf_init(&bytes, SIZE_MAX);
@@ -60,22 +61,23 @@ void world_command(struct world *world, unsigned index, enum face face, const st
                    token ? "<context>" : (const char *)word.data);
     }
     resp_client_command(&bytes, args, count); /* To tell something ends what they are made of. */
-    tell(world, "%s <%.*s", client_name(world, index, face), (int)words.size, (char *)words.data);
+    tell(world, "%s <%.*s", client_name(world, index, listener_mode), (int)words.size,
+         (char *)words.data);
     if (node->core == NULL) {
-        tell(world, "%s > (refused)", client_name(world, index, face));
+        tell(world, "%s > (refused)", client_name(world, index, listener_mode));
     } else {
         if (!client->open) {
             client->open = true;
             client->id = ++world->client_last;
             struct event open = {.type = EVENT_CLIENT_OPEN,
-                                 .id = client->id,
-                                 .face = face,
-                                 .address = "10.0.1.1:50000"};
+                                 .client_open = {.id = client->id,
+                                                 .listener_mode = listener_mode,
+                                                 .address = "10.0.1.1:50000"}};
             world_deliver(world, index, &open);
         }
         client->waiting++;
-        struct event event = {
-            .type = EVENT_CLIENT_BYTES, .id = client->id, .bytes = buf_bytes(&bytes)};
+        struct event event = {.type = EVENT_CLIENT_BYTES,
+                              .client_bytes = {.id = client->id, .bytes = buf_bytes(&bytes)}};
         world_deliver(world, index, &event);
     }
     buf_release(&bytes);

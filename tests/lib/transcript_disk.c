@@ -23,7 +23,7 @@ void world_disk_sync(struct world *world, unsigned index)
 void world_disk_synced(struct world *world, unsigned index)
 {
     struct world_node *node = &world->nodes[index];
-    struct event event = {.type = EVENT_DURABLE, .sequence = node->syncing};
+    struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = node->syncing}};
 
     enum err err = storage_sync(node->storage);
     ASSERT(err == OK);
@@ -117,25 +117,27 @@ bool world_disk_age(struct world_node *node)
 
 void world_disk_read(struct world *world, const struct happening *happening)
 {
-    struct event event = {.type = EVENT_DISK_READ, .id = happening->id};
+    struct event event = {.type = EVENT_DISK_READ, .disk_read = {.id = happening->id}};
     struct buf value;
 
     buf_init(&value, SIZE_MAX);
-    event.err = storage_get(world->nodes[happening->node].storage, happening->range.family,
-                            happening->bytes, STORAGE_TIER_ALL, &value);
-    event.bytes = buf_bytes(&value);
+    event.disk_read.err =
+        storage_get(world->nodes[happening->node].storage, happening->range.family,
+                    happening->bytes, STORAGE_TIER_ALL, &value);
+    event.disk_read.value = buf_bytes(&value);
     world_deliver(world, happening->node, &event);
     buf_release(&value);
 }
 
 void world_disk_scan(struct world *world, struct happening *happening)
 {
-    struct event event = {.type = EVENT_DISK_SCAN, .id = happening->id};
+    struct event event = {.type = EVENT_DISK_SCAN, .disk_scan = {.id = happening->id}};
     struct storage_entry *entries = NULL;
 
-    event.err = storage_scan(world->nodes[happening->node].storage, &happening->range,
-                             &happening->arena, &entries, &event.entries_count, &event.more);
-    event.entries = entries;
+    event.disk_scan.err =
+        storage_scan(world->nodes[happening->node].storage, &happening->range, &happening->arena,
+                     &entries, &event.disk_scan.entries_count, &event.disk_scan.more);
+    event.disk_scan.entries = entries;
     world_deliver(world, happening->node, &event);
 }
 
@@ -146,25 +148,31 @@ void world_disk_request(struct world *world, unsigned index, const struct effect
     struct happening *happening =
         world_add(world, read ? HAPPENING_READ : HAPPENING_SCAN, index, world->now_ns + took_ns);
 
-    happening->id = effect->id;
-    happening->bytes = arena_copy_bytes(&happening->arena, effect->key);
-    happening->range = effect->range;
-    happening->range.family = read ? effect->family : effect->range.family;
-    happening->range.from = arena_copy_bytes(&happening->arena, effect->range.from);
-    happening->range.to = arena_copy_bytes(&happening->arena, effect->range.to);
+    if (read) {
+        happening->id = effect->disk_read.id;
+        happening->range.family = effect->disk_read.family;
+        happening->bytes = arena_copy_bytes(&happening->arena, effect->disk_read.key);
+        return;
+    }
+    ASSERT(effect->type == EFFECT_DISK_SCAN);
+    happening->id = effect->disk_scan.id;
+    happening->range = effect->disk_scan.range;
+    happening->range.from = arena_copy_bytes(&happening->arena, effect->disk_scan.range.from);
+    happening->range.to = arena_copy_bytes(&happening->arena, effect->disk_scan.range.to);
 }
 
 void world_disk_write(struct world *world, struct world_node *node, const struct effect *effect)
 {
     bool put = effect->type == EFFECT_DISK_PUT;
+    enum storage_family family = put ? effect->disk_put.family : effect->disk_delete.family;
+    struct bytes key = put ? effect->disk_put.key : effect->disk_delete.key;
 
     if (put) {
-        storage_put(node->storage, effect->family, effect->key, effect->bytes);
+        storage_put(node->storage, family, key, effect->disk_put.value);
     } else {
-        storage_delete(node->storage, effect->family, effect->key);
+        storage_delete(node->storage, family, key);
     }
-    if (effect->family == STORAGE_DATA) {
-        buf_printf(&node->written, " %s%s", put ? "" : "nothing of ",
-                   key_words(world, effect->key));
+    if (family == STORAGE_DATA) {
+        buf_printf(&node->written, " %s%s", put ? "" : "nothing of ", key_words(world, key));
     }
 }

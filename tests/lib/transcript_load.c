@@ -48,12 +48,15 @@ static void begin(struct world *world, struct load *load, unsigned node)
     uint64_t id = ++world->client_last;
     ASSERT(id == load->first + i);
     load->requests[i] = (struct load_request){.began_ns = world->now_ns, .node = node};
-    struct event open = {
-        .type = EVENT_CLIENT_OPEN, .id = id, .face = FACE_PLAIN, .address = "10.0.1.1:50000"};
+    struct event open = {.type = EVENT_CLIENT_OPEN,
+                         .client_open = {.id = id,
+                                         .listener_mode = LISTENER_STANDALONE,
+                                         .address = "10.0.1.1:50000"}};
     world_deliver(world, node, &open);
     buf_init(&bytes, SIZE_MAX);
     resp_client_command(&bytes, args, i / 7 % 2 == 0 ? 3 : 2);
-    struct event event = {.type = EVENT_CLIENT_BYTES, .id = id, .bytes = buf_bytes(&bytes)};
+    struct event event = {.type = EVENT_CLIENT_BYTES,
+                          .client_bytes = {.id = id, .bytes = buf_bytes(&bytes)}};
     world_deliver(world, node, &event);
     buf_release(&bytes);
 }
@@ -94,7 +97,8 @@ void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count
     }
     ASSERT(load.ended == load.begun);
     for (size_t i = 0; i < load.begun; i++) {
-        struct event closed = {.type = EVENT_CLIENT_CLOSED, .id = load.first + i};
+        struct event closed = {.type = EVENT_CLIENT_CLOSED,
+                               .client_closed = {.id = load.first + i}};
         world_deliver(world, load.requests[i].node, &closed);
     }
     world->quiet = false;

@@ -28,11 +28,11 @@ void world_net_dial(struct world *world, unsigned from, unsigned to)
 void world_net_dialed(struct world *world, const struct happening *happening)
 {
     unsigned from = happening->node, to = happening->other;
-    struct event open = {.type = EVENT_PEER_FAILED, .member = (uint16_t)to};
+    struct event open = {.type = EVENT_PEER_FAILED, .peer_failed = {.member = (uint16_t)to}};
 
     if (world->cut[from][to] || world->nodes[to].core == NULL) {
-        open.on = !world->cut[from][to];
-        open.words = world->cut[from][to] ? "no answer in time" : "connection refused";
+        open.peer_failed.refused = !world->cut[from][to];
+        open.peer_failed.reason = world->cut[from][to] ? "no answer in time" : "connection refused";
         world_deliver(world, from, &open);
         return;
     }
@@ -47,16 +47,16 @@ void world_net_dialed(struct world *world, const struct happening *happening)
     world->links = link;
     uint64_t id = link->id;
     struct event accepted = {.type = EVENT_PEER_OPEN,
-                             .id = id * 2 + 1,
-                             .member = MEMBER_NONE,
-                             .address = world->nodes[from].address,
-                             .own = world->nodes[to].address};
+                             .peer_open = {.id = id * 2 + 1,
+                                           .member = MEMBER_NONE,
+                                           .address = world->nodes[from].address,
+                                           .local_address = world->nodes[to].address}};
     world_deliver(world, to, &accepted);
     open = (struct event){.type = EVENT_PEER_OPEN,
-                          .id = id * 2,
-                          .member = (uint16_t)to,
-                          .address = world->nodes[to].address,
-                          .own = world->nodes[from].address};
+                          .peer_open = {.id = id * 2,
+                                        .member = (uint16_t)to,
+                                        .address = world->nodes[to].address,
+                                        .local_address = world->nodes[from].address}};
     world_deliver(world, from, &open);
 }
 
@@ -190,16 +190,16 @@ bool world_net_arrives(struct world *world, const struct happening *happening)
 
 void world_net_block(struct world *world, unsigned a, unsigned b, bool on)
 {
-    struct event event = {.type = EVENT_PEER_BLOCKED, .on = on};
+    struct event event = {.type = EVENT_PEER_BLOCKED, .peer_blocked = {.blocked = on}};
 
     for (struct world_link *link = world->links; link != NULL; link = link->next) {
         for (unsigned side = 0; side < 2; side++) {
             if (link->ends[side] == a && link->ends[1 - side] == b && link->open[side]) {
-                event.id = link->id * 2 + side;
+                event.peer_blocked.id = link->id * 2 + side;
             }
         }
     }
-    if (event.id != 0) {
+    if (event.peer_blocked.id != 0) {
         world_deliver(world, a, &event);
     }
 }

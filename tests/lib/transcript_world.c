@@ -79,7 +79,7 @@ void world_pause(struct world *world, unsigned index, uint64_t until_ns)
 
 /* -- Nodes. */
 
-static void on_log(struct world *world, struct world_node *node, const struct effect *effect)
+static void on_log(struct world *world, struct world_node *node, const struct effect_log *effect)
 {
     note_actor(world, effect->text);
     node->serving = node->serving || strncmp(effect->text, "serving", 7) == 0;
@@ -95,24 +95,24 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
 
     switch (effect->type) {
     case EFFECT_CLIENT_SEND:
-        world_client_bytes(world, index, effect->id, effect->bytes);
+        world_client_bytes(world, index, effect->client_send.id, effect->client_send.bytes);
         return true;
     case EFFECT_CLIENT_CLOSE:
-        world_client_closed(world, index, effect->id);
+        world_client_closed(world, index, effect->client_close.id);
         return true;
     case EFFECT_CLIENT_PAUSE:
-    case EFFECT_PAGE:
+    case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN:
     case EFFECT_PEER_UDP: /* Switched off: the stories are of connections. */
         return true;
     case EFFECT_PEER_DIAL:
-        world_net_dial(world, index, effect->member);
+        world_net_dial(world, index, effect->peer_dial.member);
         return true;
     case EFFECT_PEER_SEND:
-        world_net_send(world, index, effect->id, effect->bytes);
+        world_net_send(world, index, effect->peer_send.id, effect->peer_send.bytes);
         return true;
     case EFFECT_PEER_CLOSE:
-        world_net_close(world, index, effect->id);
+        world_net_close(world, index, effect->peer_close.id);
         return true;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
@@ -125,20 +125,20 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
     case EFFECT_DISK_COMMIT: {
         enum err err = storage_commit(node->storage);
         ASSERT(err == OK);
-        node->committed = effect->sequence;
-        node->anchors[0] = *effect->anchor;
+        node->committed = effect->disk_commit.sequence;
+        node->anchors[0] = *effect->disk_commit.commit_marker;
         world_disk_sync(world, index);
         return true;
     }
-    case EFFECT_DISK_DAMAGED:
+    case EFFECT_DISK_CORRUPT:
         tell(world, "%s: the store is damaged", node->name);
         world_end(world, index, false);
         return false;
     case EFFECT_LOG:
-        on_log(world, node, effect);
+        on_log(world, node, &effect->log);
         return true;
-    case EFFECT_JOIN:
-        tell(world, "%s begins anew by way of %s", node->name, effect->text);
+    case EFFECT_REJOIN:
+        tell(world, "%s begins anew by way of %s", node->name, effect->rejoin.address);
         world_end(world, index, false);
         return false;
     case EFFECT_STOPPED:
@@ -146,7 +146,7 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
         world_end(world, index, false);
         return false;
     case EFFECT_FATAL:
-        tell(world, "%s stops: %s", node->name, effect->text);
+        tell(world, "%s stops: %s", node->name, effect->fatal.text);
         world_end(world, index, false);
         return false;
     }
@@ -190,7 +190,7 @@ void world_deliver(struct world *world, unsigned index, struct event *event)
     event->wall_ms = WORLD_WALL_START_MS + (int64_t)(world->now_ns / MS) + node->skew_ms;
     node->deadline_ns = UINT64_MAX;
     node_step(node->core, event, &effects);
-    after_step(world, index, event->type == EVENT_TURN, &effects);
+    after_step(world, index, event->type == EVENT_BATCH_END, &effects);
 }
 
 void world_set_owners(struct world *world, unsigned index, const struct owners *owners)
@@ -236,11 +236,11 @@ void world_start(struct world *world, unsigned index)
     for (size_t i = 0; i < ARRAY_COUNT(seed); i++) {
         seed[i] = prng_next(&prng);
     }
-    event.seed = (const uint8_t *)seed;
-    event.anchor = node->has_anchor ? &node->anchors[2] : NULL;
-    struct witness witness = node->witness;
-    event.witness = &witness;
-    node->witness = (struct witness){0};
+    event.start.seed = (const uint8_t *)seed;
+    event.start.commit_marker = node->has_anchor ? &node->anchors[2] : NULL;
+    struct last_commit last_commit = node->last_commit;
+    event.start.last_commit = &last_commit;
+    node->last_commit = (struct last_commit){0};
     node->core = node_new(options);
     mem_free(options);
     world_deliver(world, index, &event);
@@ -252,8 +252,8 @@ void world_end(struct world *world, unsigned index, bool power)
 
     ASSERT(node->core != NULL);
     world_net_node_gone(world, index);
-    for (unsigned face = 0; face < WORLD_FACES; face++) {
-        world_client_closed(world, index, node->clients[face].id);
+    for (unsigned listener_mode = 0; listener_mode < WORLD_FACES; listener_mode++) {
+        world_client_closed(world, index, node->clients[listener_mode].id);
     }
     node_free(node->core);
     node->core = NULL;
@@ -269,8 +269,8 @@ void world_release(struct world *world)
         if (node->core != NULL) {
             node_free(node->core);
         }
-        for (unsigned face = 0; face < WORLD_FACES; face++) {
-            resp_client_release(&node->clients[face].parser);
+        for (unsigned listener_mode = 0; listener_mode < WORLD_FACES; listener_mode++) {
+            resp_client_release(&node->clients[listener_mode].parser);
         }
         storage_close(node->storage);
         if (node->copy != NULL) {
@@ -293,7 +293,7 @@ void world_release(struct world *world)
 
 static void happen(struct world *world, struct happening *happening)
 {
-    struct event event = {.type = EVENT_TURN, .id = happening->id, .bytes = happening->bytes};
+    struct event event = {.type = EVENT_BATCH_END};
 
     switch (happening->type) {
     case HAPPENING_TURN:
@@ -313,7 +313,12 @@ static void happen(struct world *world, struct happening *happening)
         return;
     case HAPPENING_BYTES:
     case HAPPENING_CLOSED:
-        event.type = happening->type == HAPPENING_BYTES ? EVENT_PEER_BYTES : EVENT_PEER_CLOSED;
+        if (happening->type == HAPPENING_BYTES) {
+            event = (struct event){.type = EVENT_PEER_BYTES,
+                                   .peer_bytes = {.id = happening->id, .bytes = happening->bytes}};
+        } else {
+            event = (struct event){.type = EVENT_PEER_CLOSED, .peer_closed = {.id = happening->id}};
+        }
         if (world_net_arrives(world, happening)) {
             world_deliver(world, happening->node, &event);
         }

@@ -54,15 +54,15 @@ struct world_node {
     struct storage *storage;
     char name[8], member[8], address[24], secret[32]; /* member: its node-name. */
     struct storage *copy;                             /* Of its directory; NULL: none. */
-    struct anchor copied_anchor;
+    struct commit_marker copied_anchor;
     uint64_t boot, deadline_ns, sync_ns, scan_ns, read_ns;
     uint64_t turn_ns;  /* It sees what has happened at multiples of this. 0: at once. */
     uint64_t timer_ns; /* Its last one. */
     uint64_t paused_until_ns;
     uint64_t committed, durable, syncing;
-    struct anchor anchors[3]; /* Of the last commit; of the sync that runs; in the file. */
+    struct commit_marker anchors[3]; /* Of the last commit; of the sync that runs; in the file. */
     bool has_anchor;
-    struct witness witness; /* What the next process finds of this one's last commit. */
+    struct last_commit last_commit; /* What the next process finds of this one's last commit. */
     int64_t skew_ms;
     bool turn_open, serving;
     bool deaf;  /* Is not told who the owners are. */
@@ -130,8 +130,8 @@ struct happening *world_add(struct world *world, enum happening_type type, unsig
 
 /* -- transcript_client.c */
 /* Send a command; its reply is told when it comes. */
-void world_command(struct world *world, unsigned node, enum face face, const struct bytes *args,
-                   size_t count);
+void world_command(struct world *world, unsigned node, enum listener_mode listener_mode,
+                   const struct bytes *args, size_t count);
 void world_client_bytes(struct world *world, unsigned node, uint64_t id, struct bytes bytes);
 /* The connection has ended; what was not answered never will be. */
 void world_client_closed(struct world *world, unsigned node, uint64_t id);

@@ -9,11 +9,11 @@
 static const char *const EVENT_NAMES[] = {
     [EVENT_START] = "start",
     [EVENT_STOP] = "stop",
-    [EVENT_TURN] = "turn",
+    [EVENT_BATCH_END] = "turn",
     [EVENT_TIMER] = "timer",
     [EVENT_CLIENT_OPEN] = "client open",
     [EVENT_CLIENT_BYTES] = "client bytes",
-    [EVENT_CLIENT_ENDED] = "client ended",
+    [EVENT_CLIENT_EOF] = "client ended",
     [EVENT_CLIENT_CLOSED] = "client closed",
     [EVENT_CLIENT_BLOCKED] = "client blocked",
     [EVENT_PEER_OPEN] = "peer open",
@@ -21,8 +21,8 @@ static const char *const EVENT_NAMES[] = {
     [EVENT_PEER_BYTES] = "peer bytes",
     [EVENT_PEER_CLOSED] = "peer closed",
     [EVENT_PEER_BLOCKED] = "peer blocked",
-    [EVENT_PAGE] = "page",
-    [EVENT_PEER_PORT] = "peer port",
+    [EVENT_HTTP_REQUEST] = "page",
+    [EVENT_PEER_LISTEN] = "peer port",
     [EVENT_PEER_UDP] = "peer datagram",
     [EVENT_DISK_READ] = "disk read",
     [EVENT_DISK_SCAN] = "disk scan",
@@ -46,11 +46,11 @@ static const char *const EFFECT_NAMES[] = {
     [EFFECT_LOG] = "log",
     [EFFECT_STOPPED] = "stopped",
     [EFFECT_FATAL] = "fatal",
-    [EFFECT_DISK_DAMAGED] = "disk damaged",
-    [EFFECT_PAGE] = "page",
+    [EFFECT_DISK_CORRUPT] = "disk damaged",
+    [EFFECT_HTTP_RESPONSE] = "page",
     [EFFECT_PEER_LISTEN] = "peer listen",
     [EFFECT_PEER_UDP] = "peer datagram",
-    [EFFECT_JOIN] = "join",
+    [EFFECT_REJOIN] = "join",
 };
 
 /* What goes into the hash beside the bytes; no padding, so every byte is set. */
@@ -122,84 +122,180 @@ static const char *shown(struct bytes bytes, char out[100])
     return out;
 }
 
+/* The parts of an event or effect that the trace hashes and prints. Unused parts are zero. */
+struct summary {
+    uint64_t id;
+    uint64_t number; /* A commit sequence, a byte count, a column family or an HTTP status. */
+    uint16_t member;
+    bool flag;
+    enum err err;
+    struct bytes key, bytes;
+    const char *text;
+};
+
+static struct summary event_summary(const struct event *e)
+{
+    switch (e->type) {
+    case EVENT_CLIENT_OPEN:
+        return (struct summary){.id = e->client_open.id, .number = e->client_open.listener_mode};
+    case EVENT_CLIENT_BYTES:
+        return (struct summary){.id = e->client_bytes.id, .bytes = e->client_bytes.bytes};
+    case EVENT_CLIENT_EOF:
+        return (struct summary){.id = e->client_eof.id};
+    case EVENT_CLIENT_CLOSED:
+        return (struct summary){.id = e->client_closed.id};
+    case EVENT_CLIENT_BLOCKED:
+        return (struct summary){.id = e->client_blocked.id,
+                                .number = e->client_blocked.unsent_bytes};
+    case EVENT_PEER_OPEN:
+        return (struct summary){.id = e->peer_open.id, .member = e->peer_open.member};
+    case EVENT_PEER_FAILED:
+        return (struct summary){.member = e->peer_failed.member, .flag = e->peer_failed.refused};
+    case EVENT_PEER_BYTES:
+        return (struct summary){.id = e->peer_bytes.id, .bytes = e->peer_bytes.bytes};
+    case EVENT_PEER_CLOSED:
+        return (struct summary){.id = e->peer_closed.id};
+    case EVENT_PEER_BLOCKED:
+        return (struct summary){.id = e->peer_blocked.id, .flag = e->peer_blocked.blocked};
+    case EVENT_PEER_UDP:
+        return (struct summary){.bytes = e->peer_udp.bytes};
+    case EVENT_DISK_READ:
+        return (struct summary){
+            .id = e->disk_read.id, .err = e->disk_read.err, .bytes = e->disk_read.value};
+    case EVENT_DISK_SCAN:
+        return (struct summary){
+            .id = e->disk_scan.id, .err = e->disk_scan.err, .flag = e->disk_scan.more};
+    case EVENT_DURABLE:
+        return (struct summary){.number = e->durable.sequence};
+    default:
+        return (struct summary){0};
+    }
+}
+
+static struct summary effect_summary(const struct effect *e)
+{
+    switch (e->type) {
+    case EFFECT_CLIENT_SEND:
+        return (struct summary){.id = e->client_send.id,
+                                .number = e->client_send.message_size,
+                                .bytes = e->client_send.bytes};
+    case EFFECT_CLIENT_CLOSE:
+        return (struct summary){.id = e->client_close.id};
+    case EFFECT_CLIENT_PAUSE:
+        return (struct summary){.id = e->client_pause.id, .flag = e->client_pause.paused};
+    case EFFECT_PEER_DIAL:
+        return (struct summary){.member = e->peer_dial.member, .text = e->peer_dial.address};
+    case EFFECT_PEER_SEND:
+        return (struct summary){.id = e->peer_send.id, .bytes = e->peer_send.bytes};
+    case EFFECT_PEER_UDP:
+        return (struct summary){.member = e->peer_udp.member, .bytes = e->peer_udp.bytes};
+    case EFFECT_PEER_CLOSE:
+        return (struct summary){.id = e->peer_close.id, .flag = e->peer_close.discard_unsent};
+    case EFFECT_DISK_READ:
+        return (struct summary){
+            .id = e->disk_read.id, .number = e->disk_read.family, .key = e->disk_read.key};
+    case EFFECT_DISK_SCAN:
+        return (struct summary){.id = e->disk_scan.id};
+    case EFFECT_DISK_PUT:
+        return (struct summary){
+            .number = e->disk_put.family, .key = e->disk_put.key, .bytes = e->disk_put.value};
+    case EFFECT_DISK_DELETE:
+        return (struct summary){.number = e->disk_delete.family, .key = e->disk_delete.key};
+    case EFFECT_DISK_COMMIT:
+        return (struct summary){.number = e->disk_commit.sequence};
+    case EFFECT_DISK_CORRUPT:
+        return (struct summary){.flag = e->disk_corrupt.stop_first, .text = e->disk_corrupt.what};
+    case EFFECT_REJOIN:
+        return (struct summary){.text = e->rejoin.address};
+    case EFFECT_LOG:
+        return (struct summary){.flag = e->log.is_state_change, .text = e->log.text};
+    case EFFECT_FATAL:
+        return (struct summary){.text = e->fatal.text};
+    default:
+        return (struct summary){0};
+    }
+}
+
 static void event_line(struct trace *trace, uint64_t at_ns, unsigned node,
                        const struct event *event)
 {
+    struct summary summary = event_summary(event);
     char text[100];
     switch (event->type) {
-    case EVENT_TURN:
+    case EVENT_BATCH_END:
     case EVENT_STATS:
         return;
     case EVENT_DURABLE:
-        trace_line(trace, at_ns, "n%u < durable %" PRIu64, node + 1, event->sequence);
+        trace_line(trace, at_ns, "n%u < durable %" PRIu64, node + 1, event->durable.sequence);
         return;
     case EVENT_DISK_SCAN:
-        trace_line(trace, at_ns, "n%u < disk scan %" PRIu64 " %s, %zu entries", node + 1, event->id,
-                   err_text(event->err), event->entries_count);
+        trace_line(trace, at_ns, "n%u < disk scan %" PRIu64 " %s, %zu entries", node + 1,
+                   summary.id, err_text(summary.err), event->disk_scan.entries_count);
         return;
     case EVENT_CLIENT_BYTES:
-        trace_line(trace, at_ns, "n%u < client %" PRIu64 ": %s", node + 1, event->id,
-                   shown(event->bytes, text));
+        trace_line(trace, at_ns, "n%u < client %" PRIu64 ": %s", node + 1, summary.id,
+                   shown(summary.bytes, text));
         return;
     default:
-        trace_line(trace, at_ns, "n%u < %s id %" PRIu64 " member %d on %d %s, %zu bytes", node + 1,
-                   EVENT_NAMES[event->type], event->id, (int)(int16_t)event->member, event->on,
-                   err_text(event->err), event->bytes.size);
+        trace_line(trace, at_ns, "n%u < %s id %" PRIu64 " member %d flag %d %s, %zu bytes",
+                   node + 1, EVENT_NAMES[event->type], summary.id, (int)(int16_t)summary.member,
+                   summary.flag, err_text(summary.err), summary.bytes.size);
     }
 }
 
 void trace_event(struct trace *trace, uint64_t at_ns, unsigned node, const struct event *event)
 {
+    struct summary summary = event_summary(event);
     struct chained chained = {
         .before = trace->hash,
         .at_ns = at_ns,
-        .id = event->id,
-        .sequence = event->sequence,
+        .id = summary.id,
+        .sequence = summary.number,
         .now_ns = event->now_ns,
         .wall_ms = event->wall_ms,
         .node = node,
         .type = event->type,
-        .member = event->member,
-        .flags = (uint32_t)event->on | (uint32_t)event->more << 1 | (uint32_t)event->face << 2,
-        .err = event->err,
-        .bytes = hash_xxh3(event->bytes),
+        .member = summary.member,
+        .flags = summary.flag,
+        .err = summary.err,
+        .bytes = hash_xxh3(summary.bytes),
     };
     trace->events++;
     trace->hash = hash_xxh3(bytes_of_chained(&chained));
-    for (size_t i = 0; i < event->entries_count; i++) {
-        trace_mix(trace, hash_xxh3(event->entries[i].key), hash_xxh3(event->entries[i].value));
+    for (size_t i = 0; event->type == EVENT_DISK_SCAN && i < event->disk_scan.entries_count; i++) {
+        const struct storage_entry *entry = &event->disk_scan.entries[i];
+        trace_mix(trace, hash_xxh3(entry->key), hash_xxh3(entry->value));
     }
     if (trace->on) {
         event_line(trace, at_ns, node, event);
     }
 }
 
-static void effect_line(struct trace *trace, uint64_t at_ns, unsigned node,
-                        const struct effect *effect)
+static void effect_line(struct trace *trace, uint64_t at_ns, unsigned node, enum effect_type type,
+                        const struct summary *summary)
 {
     char text[100];
-    switch (effect->type) {
+    switch (type) {
     case EFFECT_LOG:
     case EFFECT_FATAL:
-        trace_line(trace, at_ns, "n%u    > %s: %s", node + 1, EFFECT_NAMES[effect->type],
-                   effect->text);
+        trace_line(trace, at_ns, "n%u    > %s: %s", node + 1, EFFECT_NAMES[type], summary->text);
         return;
     case EFFECT_CLIENT_SEND:
-        trace_line(trace, at_ns, "n%u    > client %" PRIu64 ": %s", node + 1, effect->id,
-                   shown(effect->bytes, text));
+        trace_line(trace, at_ns, "n%u    > client %" PRIu64 ": %s", node + 1, summary->id,
+                   shown(summary->bytes, text));
         return;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
-        trace_line(trace, at_ns, "n%u    > %s %" PRIu64 " family %d key %s, %zu bytes", node + 1,
-                   EFFECT_NAMES[effect->type], effect->id, effect->family, shown(effect->key, text),
-                   effect->bytes.size);
+        trace_line(trace, at_ns, "n%u    > %s %" PRIu64 " family %" PRIu64 " key %s, %zu bytes",
+                   node + 1, EFFECT_NAMES[type], summary->id, summary->number,
+                   shown(summary->key, text), summary->bytes.size);
         return;
     default:
         trace_line(trace, at_ns,
-                   "n%u    > %s id %" PRIu64 " member %d on %d seq %" PRIu64 " %zu bytes", node + 1,
-                   EFFECT_NAMES[effect->type], effect->id, (int)(int16_t)effect->member, effect->on,
-                   effect->sequence, effect->bytes.size);
+                   "n%u    > %s id %" PRIu64 " member %d flag %d seq %" PRIu64 " %zu bytes",
+                   node + 1, EFFECT_NAMES[type], summary->id, (int)(int16_t)summary->member,
+                   summary->flag, summary->number, summary->bytes.size);
     }
 }
 
@@ -207,24 +303,25 @@ void trace_effects(struct trace *trace, uint64_t at_ns, unsigned node,
                    const struct effects *effects)
 {
     for (size_t i = 0; i < effects->count; i++) {
-        const struct effect *effect = &effects->items[i];
+        enum effect_type type = effects->items[i].type;
+        struct summary summary = effect_summary(&effects->items[i]);
         struct chained chained = {
             .before = trace->hash,
-            .id = effect->id,
-            .sequence = effect->sequence,
+            .id = summary.id,
+            .sequence = summary.number,
             .node = node,
-            .type = 0x100U + (uint32_t)effect->type,
-            .member = effect->member,
-            .flags = (uint32_t)effect->on | (uint32_t)effect->family << 1,
-            .bytes = hash_xxh3(effect->bytes),
+            .type = 0x100U + (uint32_t)type,
+            .member = summary.member,
+            .flags = summary.flag,
+            .bytes = hash_xxh3(summary.bytes),
         };
         trace->hash = hash_xxh3(bytes_of_chained(&chained));
-        trace->hash ^= hash_xxh3(effect->key);
-        if (effect->text != NULL) {
-            trace->hash ^= hash_xxh3(bytes_of(effect->text));
+        trace->hash ^= hash_xxh3(summary.key);
+        if (summary.text != NULL) {
+            trace->hash ^= hash_xxh3(bytes_of(summary.text));
         }
         if (trace->on) {
-            effect_line(trace, at_ns, node, effect);
+            effect_line(trace, at_ns, node, type, &summary);
         }
     }
     trace_mix(trace, effects->count, effects->deadline_ns);

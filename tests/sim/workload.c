@@ -446,7 +446,7 @@ static void send_one(struct sim *sim, struct sim_client *client)
         send_odd(sim, client);
         return;
     }
-    if (swarm->flush_percent > 0 && client->face == FACE_PLAIN &&
+    if (swarm->flush_percent > 0 && client->listener_mode == LISTENER_STANDALONE &&
         percent(&sim->prng, swarm->flush_percent)) {
         send_flush(sim, client);
         return;

@@ -120,7 +120,7 @@ void client_local(const struct session *session, char *out, size_t size)
 {
     const struct view *view = clients_view(session->clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
-    bool cluster = session->face == FACE_CLUSTER;
+    bool cluster = session->listener_mode == LISTENER_CLUSTER;
     const char *host = self == NULL ? "" : cluster ? self->cluster_ip : self->client_host;
     unsigned port = self == NULL ? 0 : cluster ? self->cluster_port : self->client_port;
 

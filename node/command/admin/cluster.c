@@ -91,7 +91,7 @@ static unsigned run_end(const struct view *view, unsigned first)
 /* True, answered, where there is no cluster to be seen. */
 static bool refused_here(struct invocation *in)
 {
-    if (in->session->face == FACE_PLAIN) {
+    if (in->session->listener_mode == LISTENER_STANDALONE) {
         reply_error(&in->reply, "ERR This instance has cluster support disabled");
         return true;
     }

@@ -10,7 +10,7 @@
 
 static bool refused_here(struct invocation *in)
 {
-    if (in->session->face == FACE_PLAIN) {
+    if (in->session->listener_mode == LISTENER_STANDALONE) {
         reply_error(&in->reply, "ERR This instance has cluster support disabled");
         return true;
     }
@@ -158,7 +158,8 @@ static bool is_early_to_hint(const struct session *session, const struct view *v
 
 bool command_is_sent_on(struct invocation *in)
 {
-    if (in->session->face != FACE_CLUSTER || transaction_replies(in->session) != NULL) {
+    if (in->session->listener_mode != LISTENER_CLUSTER ||
+        transaction_replies(in->session) != NULL) {
         return false; /* What has begun is done here. */
     }
     const struct view *view = clients_view(in->clients);

@@ -105,7 +105,7 @@ static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
 {
     const struct options *options = in->clients->options;
     struct arena *arena = &in->clients->arena;
-    bool cluster = in->session->face == FACE_CLUSTER;
+    bool cluster = in->session->listener_mode == LISTENER_CLUSTER;
     const char *listen = cluster ? options->cluster_listen : options->client_listen;
     const char *colon = strrchr(listen, ':');
     const struct view *view = clients_view(in->clients);

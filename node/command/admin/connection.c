@@ -72,7 +72,7 @@ enum run run_select(struct invocation *in)
     if (index < INT32_MIN || index > INT32_MAX) {
         reply_error(&in->reply, "ERR value is out of range, value must between -2147483648 and "
                                 "2147483647");
-    } else if (in->session->face == FACE_CLUSTER && index != 0) {
+    } else if (in->session->listener_mode == LISTENER_CLUSTER && index != 0) {
         reply_error(&in->reply, "ERR SELECT is not allowed in cluster mode");
     } else if (index < 0 || index >= OPTIONS_DATABASES_COUNT) {
         reply_error(&in->reply, "ERR DB index is out of range");
@@ -199,7 +199,8 @@ enum run run_hello(struct invocation *in)
     reply_bulk_text(&in->reply, "id");
     reply_integer(&in->reply, (int64_t)session->number);
     reply_bulk_text(&in->reply, "mode");
-    reply_bulk_text(&in->reply, session->face == FACE_CLUSTER ? "cluster" : "standalone");
+    reply_bulk_text(&in->reply,
+                    session->listener_mode == LISTENER_CLUSTER ? "cluster" : "standalone");
     reply_bulk_text(&in->reply, "role");
     reply_bulk_text(&in->reply, "master");
     reply_bulk_text(&in->reply, "modules");

@@ -50,7 +50,7 @@ enum run run_help(struct invocation *in)
     const struct command *subcommands = subcommands_of(name, size, &count);
     struct buf line;
 
-    if (strcmp(name, "cluster|help") == 0 && in->session->face == FACE_PLAIN) {
+    if (strcmp(name, "cluster|help") == 0 && in->session->listener_mode == LISTENER_STANDALONE) {
         return run_cluster_refused(in);
     }
     ASSERT(count > 0);

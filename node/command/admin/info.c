@@ -7,13 +7,14 @@
 
 enum { INFO_TEXT_MAX = 64 * 1024 * 1024 };
 
-static void reply_info(struct call *call, enum face face, const struct count_result *counts)
+static void reply_info(struct call *call, enum listener_mode listener_mode,
+                       const struct count_result *counts)
 {
     struct reply reply = call_reply(call);
     struct buf text;
 
     buf_init(&text, INFO_TEXT_MAX);
-    info_put(call->clients, face, call->sections, counts, &text);
+    info_put(call->clients, listener_mode, call->sections, counts, &text);
     reply_verbatim(&reply, buf_bytes(&text));
     buf_release(&text);
 }
@@ -21,7 +22,7 @@ static void reply_info(struct call *call, enum face face, const struct count_res
 static void on_counted(struct call *call, const struct count_result *result)
 {
     if (call->session != NULL) {
-        reply_info(call, call->session->face, result);
+        reply_info(call, call->session->listener_mode, result);
     }
     call_finish(call);
 }
@@ -36,7 +37,7 @@ enum run run_info(struct invocation *in)
         call_count(call, in->clients->options->request_timeout_ms);
         return RUN_STARTED;
     }
-    reply_info(call, in->session->face, NULL);
+    reply_info(call, in->session->listener_mode, NULL);
     return RUN_REPLIED;
 }
 

@@ -20,7 +20,7 @@ void hints_begin(struct clients *clients, bool from_dead)
         struct session *session = CONTAINER_OF(item, struct session, link);
         bool told = session->maint && session->resp >= 3;
         bool begins_to_press = from_dead && !session->hint_presses;
-        if (session->face == FACE_CLUSTER && !told) {
+        if (session->listener_mode == LISTENER_CLUSTER && !told) {
             /* While one change follows the other the first one counts: else it would wait on. */
             if (session->hint_ns == 0 || begins_to_press) {
                 session->hint_ns = clients->now.ns;

@@ -311,7 +311,8 @@ enum run run_client_maint_notifications(struct invocation *in)
     if (!known || (!on && !bytes_word_is(in->argv[2], "OFF"))) {
         return command_syntax_error(in);
     }
-    if (session->face == FACE_PLAIN) { /* Where no slots are shown none can move. */
+    if (session->listener_mode ==
+        LISTENER_STANDALONE) { /* Where no slots are shown none can move. */
         reply_ok(&in->reply);
         return RUN_REPLIED;
     }

@@ -47,7 +47,7 @@ enum run run_flush(struct invocation *in)
     struct multi *multi = multi_new(in->call, partitions);
     uint32_t count = 0;
     for (uint32_t i = 0; i < partitions; i++) {
-        if (in->session->face == FACE_PLAIN || partition_is_ours(view, i) ||
+        if (in->session->listener_mode == LISTENER_STANDALONE || partition_is_ours(view, i) ||
             partition_was_ours(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
             multi->parts[count++].key = key_encode_clear(&multi->arena, database, slot);

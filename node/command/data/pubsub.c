@@ -224,7 +224,7 @@ enum run run_pubsub_numsub(struct invocation *in)
         return RUN_REPLIED;
     }
     call->on_listeners = on_listeners;
-    if (query.names_count == 0 || in->session->face == FACE_CLUSTER ||
+    if (query.names_count == 0 || in->session->listener_mode == LISTENER_CLUSTER ||
         clients_view(in->clients)->members_count < 2) {
         on_listeners(call, arena_alloc_zero(&in->clients->arena,
                                             (query.names_count + 1) * sizeof(uint64_t)));

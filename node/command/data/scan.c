@@ -56,7 +56,7 @@ static bool is_walked(const struct call *call, uint32_t partition)
 static bool next_range(struct call *call, struct walk *walk)
 {
     const struct view *view = clients_view(call->clients);
-    bool whole = call->session->face == FACE_PLAIN;
+    bool whole = call->session->listener_mode == LISTENER_STANDALONE;
 
     if (walk->position >= walk->limit || (!whole && view->place == NULL)) {
         return false;
@@ -483,7 +483,7 @@ static void on_counted(struct call *call, const struct count_result *result)
 
 enum run run_dbsize(struct invocation *in)
 {
-    if (in->session->face == FACE_CLUSTER) { /* Of this node's slots only. */
+    if (in->session->listener_mode == LISTENER_CLUSTER) { /* Of this node's slots only. */
         walk_new(in, WALK_COUNT);
         walk_pump(in->call);
         return RUN_STARTED;
@@ -496,7 +496,7 @@ enum run run_dbsize(struct invocation *in)
 /* The slot of argv[2]. False: answered. */
 static bool slot_parse(struct invocation *in, int64_t *slot, const char *words)
 {
-    if (in->session->face == FACE_PLAIN) {
+    if (in->session->listener_mode == LISTENER_STANDALONE) {
         (void)run_cluster_refused(in);
         return false;
     }

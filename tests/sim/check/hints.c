@@ -68,12 +68,12 @@ static void check_durable(struct sim *sim, unsigned node, const struct sim_hint 
     }
 }
 
-void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect)
+void hints_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect)
 {
     struct hint kept;
     struct key_parts parts;
     arena_reset(&sim->invariants.scratch);
-    enum err err = hint_decode(effect->key, effect->bytes, &sim->invariants.scratch, &kept);
+    enum err err = hint_decode(effect->key, effect->value, &sim->invariants.scratch, &kept);
     if (err != OK || key_decode(kept.key, &parts) != OK) {
         sim_fail(sim, CHECK_HINT, "n%u keeps a hint that cannot be read", node + 1);
         return;
@@ -115,7 +115,7 @@ static bool is_carried(const struct sim *sim, const struct sim_hint *dropped, st
     return false;
 }
 
-void hints_on_delete(struct sim *sim, unsigned node, const struct effect *effect)
+void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect)
 {
     struct sim_hint *hint = map_get(&sim->hints.by_name, name_of(node, effect->key));
     if (clone_has_two(sim, node)) {

@@ -22,8 +22,8 @@ struct sim_hints {
 
 void hints_sim_init(struct sim *sim);
 void hints_sim_release(struct sim *sim);
-void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect);
-void hints_on_delete(struct sim *sim, unsigned node, const struct effect *effect);
+void hints_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect);
+void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect);
 /* The node's disk is open again: which hints are still there? */
 void hints_on_start(struct sim *sim, unsigned node);
 /* The node's process ends. */

@@ -224,11 +224,11 @@ static void note_logged(struct sim *sim, unsigned node, struct bytes segment)
     }
 }
 
-void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effect)
+void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect)
 {
     struct object object;
     if (effect->family == STORAGE_LOG) {
-        note_logged(sim, node, effect->bytes);
+        note_logged(sim, node, effect->value);
     }
     if (effect->family == STORAGE_HINT) {
         hints_on_put(sim, node, effect);
@@ -237,7 +237,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effe
         return;
     }
     arena_reset(&sim->invariants.scratch);
-    enum err err = object_decode(effect->bytes, effect->key, &sim->invariants.scratch, &object);
+    enum err err = object_decode(effect->value, effect->key, &sim->invariants.scratch, &object);
     if (err != OK) {
         sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be read: %s", node + 1,
                  err_text(err));
@@ -252,7 +252,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effe
     tombstones_on_change(sim, node, effect->key, &object);
 }
 
-void invariants_on_delete(struct sim *sim, unsigned node, const struct effect *effect)
+void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect)
 {
     struct object object;
     if (effect->family == STORAGE_DATA) {

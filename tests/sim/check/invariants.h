@@ -46,8 +46,8 @@ struct sim_invariants {
 void invariants_init(struct sim *sim);
 void invariants_release(struct sim *sim);
 /* A record is about to be stored. */
-void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effect);
-void invariants_on_delete(struct sim *sim, unsigned node, const struct effect *effect);
+void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect);
+void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect);
 /* What a dot was first stored as; NULL: it never was. */
 const struct sim_dot *invariants_dot(const struct sim *sim, unsigned partition, struct dot dot);
 /* It has no dot that nobody has issued. */

@@ -25,14 +25,14 @@ static void connect(struct sim *sim, struct sim_client *client)
     if (!is_audit(client) && (!sim->swarm.locality || prng_chance(&sim->prng, 4))) {
         client->node = (unsigned)prng_below(&sim->prng, nodes);
     }
-    client->face = FACE_PLAIN;
+    client->listener_mode = LISTENER_STANDALONE;
     if (!is_audit(client) && percent(&sim->prng, sim->swarm.cluster_face_percent)) {
-        client->face = FACE_CLUSTER;
+        client->listener_mode = LISTENER_CLUSTER;
     }
     client->resp3 = percent(&sim->prng, sim->swarm.resp3_percent);
     client->connecting = true;
     resp_client_clear(&client->parser);
-    client->conn = net_connect(sim, client->index, client->node, client->face);
+    client->conn = net_connect(sim, client->index, client->node, client->listener_mode);
 }
 
 void client_wake(struct sim *sim, unsigned index, uint64_t delay_ns)

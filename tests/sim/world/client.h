@@ -60,7 +60,7 @@ struct command {
 
 struct sim_client {
     unsigned index, node;
-    enum face face;
+    enum listener_mode listener_mode;
     bool open, connecting;
     bool resp3;
     uint64_t conn; /* Id of its end. */

@@ -11,7 +11,7 @@ struct sim_end {
     unsigned index; /* Of the node or client. */
     uint64_t id;
     uint16_t member;
-    enum face face;
+    enum listener_mode listener_mode;
     bool opening, open; /* Not yet told of; told of and not closed. */
     bool paused;        /* Takes no bytes. */
     bool blocked;       /* Was told that its out-queue is full. */

@@ -31,8 +31,8 @@ static void datagram_run(struct sim *sim, struct sim_event *event)
     }
     if (node_is_up(sim, to)) {
         struct event arrived = {.type = EVENT_PEER_UDP,
-                                .address = sim->nodes[datagram->from].address,
-                                .bytes = {datagram->data, datagram->size}};
+                                .peer_udp = {.address = sim->nodes[datagram->from].address,
+                                             .bytes = {datagram->data, datagram->size}}};
         node_deliver(sim, to, &arrived);
     }
     datagram_free(sim, datagram);

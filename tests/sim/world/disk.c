@@ -44,11 +44,12 @@ struct sim_disk {
     struct sim *sim;
     unsigned index;
     struct sim_event sync;
-    struct anchor anchors[ANCHOR_PLACES];
-    struct anchor old[ANCHORS_OLD]; /* A ring of those that were written. */
+    struct commit_marker anchors[ANCHOR_PLACES];
+    struct commit_marker old[ANCHORS_OLD]; /* A ring of those that were written. */
     unsigned old_count;
     bool has_anchor;
-    struct witness witness; /* Outlives some ends of a process; the disk may have lost more. */
+    struct last_commit
+        last_commit; /* Outlives some ends of a process; the disk may have lost more. */
 };
 
 static uint64_t slowed(const struct sim *sim, const struct sim_node *node, uint64_t delay_ns)
@@ -98,28 +99,31 @@ static void request_run(struct sim *sim, struct sim_event *at)
     if (!request->is_early) {
         request_do(sim, request);
     }
-    struct event event = {.id = request->id, .err = request->err};
+    struct event event;
     if (request->is_scan) {
-        event.type = EVENT_DISK_SCAN;
-        event.entries = request->entries;
-        event.entries_count = request->entries_count;
-        event.more = request->more;
+        event = (struct event){.type = EVENT_DISK_SCAN,
+                               .disk_scan = {.id = request->id, .err = request->err}};
+        event.disk_scan.entries = request->entries;
+        event.disk_scan.entries_count = request->entries_count;
+        event.disk_scan.more = request->more;
     } else {
-        event.type = EVENT_DISK_READ;
-        event.bytes = buf_bytes(&request->value);
+        event = (struct event){.type = EVENT_DISK_READ,
+                               .disk_read = {.id = request->id,
+                                             .err = request->err,
+                                             .value = buf_bytes(&request->value)}};
     }
     list_remove(&request->link); /* The node may end over it. */
     node_deliver(sim, request->index, &event);
     request_free(sim, request);
 }
 
-static struct sim_request *request_new(struct sim *sim, unsigned index, const struct effect *effect)
+static struct sim_request *request_new(struct sim *sim, unsigned index, uint64_t id)
 {
     struct sim_request *request = mem_alloc_zero(1, sizeof(*request));
     request->event.run = request_run;
     request->sim = sim;
     request->index = index;
-    request->id = effect->id;
+    request->id = id;
     arena_init(&request->arena, 512);
     buf_init(&request->value, DISK_VALUE_MAX);
     list_push_back(&sim->nodes[index].requests, &request->link);
@@ -141,17 +145,17 @@ static void request_begin(struct sim *sim, struct sim_request *request, bool mis
     sim_after(sim, &request->event, slowed(sim, node, delay_ns));
 }
 
-void disk_read(struct sim *sim, unsigned index, const struct effect *effect)
+void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *effect)
 {
-    struct sim_request *request = request_new(sim, index, effect);
+    struct sim_request *request = request_new(sim, index, effect->id);
     request->family = effect->family;
     request->key = arena_copy_bytes(&request->arena, effect->key);
     request_begin(sim, request, percent(&sim->prng, sim->swarm.disk_miss_percent));
 }
 
-void disk_scan(struct sim *sim, unsigned index, const struct effect *effect)
+void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect)
 {
-    struct sim_request *request = request_new(sim, index, effect);
+    struct sim_request *request = request_new(sim, index, effect->id);
     request->is_scan = true;
     request->range = effect->range;
     request->range.from = arena_copy_bytes(&request->arena, effect->range.from);
@@ -182,20 +186,20 @@ static void anchor_write(struct sim *sim, struct sim_disk *disk, enum anchor_pla
     disk->has_anchor = true;
 }
 
-const struct anchor *disk_anchor(const struct sim *sim, unsigned index)
+const struct commit_marker *disk_anchor(const struct sim *sim, unsigned index)
 {
     const struct sim_disk *disk = sim->nodes[index].disk;
     return disk->has_anchor ? &disk->anchors[ANCHOR_WRITTEN] : NULL;
 }
 
-const struct witness *disk_witness(const struct sim *sim, unsigned index)
+const struct last_commit *disk_witness(const struct sim *sim, unsigned index)
 {
-    return &sim->nodes[index].disk->witness;
+    return &sim->nodes[index].disk->last_commit;
 }
 
 void disk_witness_gone(struct sim *sim, unsigned index)
 {
-    sim->nodes[index].disk->witness = (struct witness){0};
+    sim->nodes[index].disk->last_commit = (struct last_commit){0};
 }
 
 static void sync_run(struct sim *sim, struct sim_event *at)
@@ -217,11 +221,11 @@ static void sync_run(struct sim *sim, struct sim_event *at)
     node->durable_max = node->syncing_max;
     node->syncing = 0;
     sync_begin(sim, node);
-    struct event event = {.type = EVENT_DURABLE, .sequence = node->durable};
+    struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = node->durable}};
     node_deliver(sim, node->index, &event);
 }
 
-bool disk_commit(struct sim *sim, unsigned index, const struct effect *effect)
+bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect)
 {
     struct sim_node *node = &sim->nodes[index];
     ASSERT(effect->sequence > node->committed);
@@ -229,8 +233,8 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect *effect)
         return false;
     }
     node->committed = effect->sequence;
-    node->disk->anchors[ANCHOR_COMMITTED] = *effect->anchor;
-    node->disk->witness = (struct witness){effect->sequence, effect->anchor->hash};
+    node->disk->anchors[ANCHOR_COMMITTED] = *effect->commit_marker;
+    node->disk->last_commit = (struct last_commit){effect->sequence, effect->commit_marker->hash};
     if (MUTANT(anchor_before_sync)) {
         anchor_write(sim, node->disk, ANCHOR_COMMITTED);
     }
@@ -258,7 +262,8 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     if (loss.behind_hole > 0) {
         sim_mark(sim, MARK_HOLE);
         node->hole = true;
-        node->disk->witness = (struct witness){0}; /* Memory does not outlive a power failure. */
+        node->disk->last_commit =
+            (struct last_commit){0}; /* Memory does not outlive a power failure. */
     }
     if (loss.lost > 0) {
         sim_mark(sim, MARK_COMMITS_LOST);
@@ -290,10 +295,11 @@ static uint64_t meta_number(struct storage *storage, struct bytes name)
 /* The last anchor that was written no later than the commit. */
 static bool anchor_turn_back(struct sim_disk *disk, uint64_t commit)
 {
-    const struct anchor *best = NULL;
+    const struct commit_marker *best = NULL;
     for (unsigned i = 0; i < MIN(disk->old_count, (unsigned)ANCHORS_OLD); i++) {
-        const struct anchor *old = &disk->old[i];
-        if (old->commit <= commit && old->formed && (best == NULL || old->commit > best->commit)) {
+        const struct commit_marker *old = &disk->old[i];
+        if (old->commit <= commit && old->bootstrapped &&
+            (best == NULL || old->commit > best->commit)) {
             best = old;
         }
     }

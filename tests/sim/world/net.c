@@ -21,11 +21,14 @@ static void open_run(struct sim *sim, struct sim_conn *conn, unsigned end)
         char address[32];
         (void)snprintf(address, sizeof(address), "10.%u.0.%u:%u", peer ? 0U : 1U,
                        conn->ends[1 - end].index + 1, 1024 + (unsigned)(at->id % 60000));
-        struct event event = {.type = peer ? EVENT_PEER_OPEN : EVENT_CLIENT_OPEN,
-                              .id = at->id,
-                              .member = at->member,
-                              .face = at->face,
-                              .address = address};
+        struct event event = {
+            .type = EVENT_CLIENT_OPEN,
+            .client_open = {.id = at->id, .listener_mode = at->listener_mode, .address = address}};
+        if (peer) {
+            event = (struct event){
+                .type = EVENT_PEER_OPEN,
+                .peer_open = {.id = at->id, .member = at->member, .address = address}};
+        }
         node_deliver(sim, at->index, &event);
     }
     if (at->open) {
@@ -59,14 +62,15 @@ static struct sim_conn *conn_new(struct sim *sim)
     return conn;
 }
 
-uint64_t net_connect(struct sim *sim, unsigned client, unsigned node, enum face face)
+uint64_t net_connect(struct sim *sim, unsigned client, unsigned node,
+                     enum listener_mode listener_mode)
 {
     struct sim_conn *conn = conn_new(sim);
     node = clone_reached(sim, node);
     conn->ends[0].is_client = true;
     conn->ends[0].index = client;
     conn->ends[1].index = node;
-    conn->ends[1].face = face;
+    conn->ends[1].listener_mode = listener_mode;
     if (!node_is_up(sim, node)) { /* Refused: the client is told, nobody else was there. */
         end_close(sim, conn, 1);
         end_notice(sim, conn, 0, conn_latency(sim, conn));
@@ -109,7 +113,8 @@ static void dial_run(struct sim *sim, struct sim_event *event)
     dial_free(sim, dial);
     if (refused || fails) {
         sim_mark(sim, refused ? MARK_DIAL_REFUSED : MARK_DIAL_TIMEOUT);
-        struct event failed = {.type = EVENT_PEER_FAILED, .member = member, .on = refused};
+        struct event failed = {.type = EVENT_PEER_FAILED,
+                               .peer_failed = {.member = member, .refused = refused}};
         node_deliver(sim, from, &failed);
         return;
     }

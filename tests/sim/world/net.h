@@ -41,7 +41,8 @@ void net_datagrams_release(struct sim *sim);
 void net_pause(struct sim *sim, uint64_t id, bool on);
 
 /* A client connects; answered by client_on_open or client_on_closed. Returns the id of its end. */
-uint64_t net_connect(struct sim *sim, unsigned client, unsigned node, enum face face);
+uint64_t net_connect(struct sim *sim, unsigned client, unsigned node,
+                     enum listener_mode listener_mode);
 
 /* All connections of a node end: its process died, or (silent) its machine did. */
 void net_node_gone(struct sim *sim, unsigned node, bool silent);

@@ -124,54 +124,57 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
 {
     switch (effect->type) {
     case EFFECT_PEER_SEND:
-        silence_on_send(sim, node->index, effect->id, effect->bytes);
-        net_send(sim, effect->id, effect->bytes);
+        silence_on_send(sim, node->index, effect->peer_send.id, effect->peer_send.bytes);
+        net_send(sim, effect->peer_send.id, effect->peer_send.bytes);
         break;
     case EFFECT_CLIENT_SEND:
-        net_send(sim, effect->id, effect->bytes);
+        net_send(sim, effect->client_send.id, effect->client_send.bytes);
         break;
     case EFFECT_CLIENT_CLOSE:
+        net_close(sim, effect->client_close.id);
+        break;
     case EFFECT_PEER_CLOSE:
-        net_close(sim, effect->id);
+        net_close(sim, effect->peer_close.id);
         break;
     case EFFECT_CLIENT_PAUSE:
         sim_mark(sim, MARK_CLIENT_PAUSED);
-        net_pause(sim, effect->id, effect->on);
+        net_pause(sim, effect->client_pause.id, effect->client_pause.paused);
         break;
     case EFFECT_PEER_DIAL:
-        net_dial(sim, node->index, effect->member, effect->text);
+        net_dial(sim, node->index, effect->peer_dial.member, effect->peer_dial.address);
         break;
     case EFFECT_PEER_UDP:
-        net_datagram(sim, node->index, effect->text, effect->bytes);
+        net_datagram(sim, node->index, effect->peer_udp.address, effect->peer_udp.bytes);
         break;
     case EFFECT_DISK_READ:
-        disk_read(sim, node->index, effect);
+        disk_read(sim, node->index, &effect->disk_read);
         break;
     case EFFECT_DISK_SCAN:
-        disk_scan(sim, node->index, effect);
+        disk_scan(sim, node->index, &effect->disk_scan);
         break;
     case EFFECT_DISK_PUT:
-        storage_put(node->storage, effect->family, effect->key, effect->bytes);
-        if (bytes_equal(effect->key, BYTES_LITERAL(NODE_CONFIGURATION_RECORD))) {
-            members_on_configuration(sim, node->index, effect->bytes);
+        storage_put(node->storage, effect->disk_put.family, effect->disk_put.key,
+                    effect->disk_put.value);
+        if (bytes_equal(effect->disk_put.key, BYTES_LITERAL(NODE_CONFIGURATION_RECORD))) {
+            members_on_configuration(sim, node->index, effect->disk_put.value);
         }
-        invariants_on_put(sim, node->index, effect);
+        invariants_on_put(sim, node->index, &effect->disk_put);
         break;
     case EFFECT_DISK_DELETE:
-        storage_delete(node->storage, effect->family, effect->key);
-        invariants_on_delete(sim, node->index, effect);
+        storage_delete(node->storage, effect->disk_delete.family, effect->disk_delete.key);
+        invariants_on_delete(sim, node->index, &effect->disk_delete);
         break;
     case EFFECT_DISK_COMMIT:
-        return disk_commit(sim, node->index, effect) ? GOES_ON : DISK_FAILED;
-    case EFFECT_DISK_DAMAGED:
+        return disk_commit(sim, node->index, &effect->disk_commit) ? GOES_ON : DISK_FAILED;
+    case EFFECT_DISK_CORRUPT:
         return FATAL; /* This disk has no damage that opens and cannot be read. */
     case EFFECT_LOG:
-    case EFFECT_PAGE:
+    case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN: /* Every node here has its port. */
         break;
     case EFFECT_STOPPED:
         return STOPPED;
-    case EFFECT_JOIN:
+    case EFFECT_REJOIN:
         return JOINS_ANEW;
     case EFFECT_FATAL:
         return FATAL;
@@ -286,7 +289,7 @@ static void turn_goes_on(struct sim *sim, struct sim_node *node, bool writes)
         sim_at(sim, &node->events->turn, node->turn_ns);
     }
     if (--node->turn_left == 0 && writes) {
-        struct event turn = {.type = EVENT_TURN};
+        struct event turn = {.type = EVENT_BATCH_END};
         node_deliver(sim, node->index, &turn);
     } else if (node->turn_left == 0) {
         node->turn_open = false;
@@ -294,17 +297,26 @@ static void turn_goes_on(struct sim *sim, struct sim_node *node, bool writes)
 }
 
 /* What a step wants. */
+/* Return the text of an effect that ends the node's process, or NULL if it has none. */
+static const char *ending_text(const struct effect *effect)
+{
+    return effect->type == EFFECT_FATAL          ? effect->fatal.text
+           : effect->type == EFFECT_REJOIN       ? effect->rejoin.address
+           : effect->type == EFFECT_DISK_CORRUPT ? effect->disk_corrupt.what
+                                                 : NULL;
+}
+
 static void after_step(struct sim *sim, unsigned index, const struct event *event,
                        const struct effects *effects)
 {
     struct sim_node *node = &sim->nodes[index];
     trace_effects(&sim->trace, sim->now_ns, index, effects);
     uint64_t deadline_ns = effects->deadline_ns;
-    bool writes = effects->turn;
+    bool writes = effects->batch_pending;
     for (size_t i = 0; i < effects->count; i++) {
         enum ending ending = carry_out(sim, node, &effects->items[i]);
         if (ending != GOES_ON) {
-            on_ending(sim, node, ending, effects->items[i].text);
+            on_ending(sim, node, ending, ending_text(&effects->items[i]));
             return;
         }
     }
@@ -313,7 +325,7 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
     if (event->type == EVENT_TIMER) {
         note_timer(sim, node, event, deadline_ns);
     }
-    if (event->type == EVENT_TURN) {
+    if (event->type == EVENT_BATCH_END) {
         node->turn_open = node->turn_writes = false;
         sim_cancel(sim, &node->events->turn);
         return;
@@ -377,7 +389,7 @@ static void turn_run(struct sim *sim, struct sim_event *event)
 {
     struct sim_node *node = of_event(CONTAINER_OF(event, struct sim_node_events, turn));
     if (!paused(sim, node, event)) {
-        struct event turn = {.type = EVENT_TURN};
+        struct event turn = {.type = EVENT_BATCH_END};
         node_deliver(sim, node->index, &turn);
     }
 }
@@ -432,10 +444,10 @@ void node_start(struct sim *sim, unsigned index)
     }
     sim_after(sim, &node->events->stats, 1000000000);
     struct event start = {.type = EVENT_START,
-                          .seed = (const uint8_t *)seed,
-                          .anchor = disk_anchor(sim, index),
-                          .witness = disk_witness(sim, index),
-                          .configuration = member_configuration(sim, index)};
+                          .start = {.seed = (const uint8_t *)seed,
+                                    .commit_marker = disk_anchor(sim, index),
+                                    .last_commit = disk_witness(sim, index),
+                                    .configuration = member_configuration(sim, index)}};
     node_deliver(sim, index, &start);
 }
 

@@ -94,19 +94,19 @@ void node_disk_failed(struct sim *sim, unsigned index);
 /* tests/sim/world/disk.c: disk effects of a node. */
 void disk_init(struct sim *sim, unsigned index);
 void disk_release(struct sim *sim, unsigned index);
-void disk_read(struct sim *sim, unsigned index, const struct effect *effect);
-void disk_scan(struct sim *sim, unsigned index, const struct effect *effect);
+void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *effect);
+void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect);
 /* Returns false when the commit failed: the process must end without carrying out anything more. */
-bool disk_commit(struct sim *sim, unsigned index, const struct effect *effect);
+bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect);
 /* The node is down: lose something. Return what came of it: FORGET_ANCHOR instead of FORGET_COPY
  * when no older anchor is left. `copy`: what a start from it will say. */
 enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struct recall *copy);
 /* What the file `anchor` says; NULL: there is none. */
-const struct anchor *disk_anchor(const struct sim *sim, unsigned index);
+const struct commit_marker *disk_anchor(const struct sim *sim, unsigned index);
 /* One gets the disk of another, as it is now. */
 void disk_copy(struct sim *sim, unsigned from, unsigned to);
 /* What the last process noted of its last commit, and that the note is lost. */
-const struct witness *disk_witness(const struct sim *sim, unsigned index);
+const struct last_commit *disk_witness(const struct sim *sim, unsigned index);
 void disk_witness_gone(struct sim *sim, unsigned index);
 /* A new process opens the store. */
 void disk_start(struct sim *sim, unsigned index);

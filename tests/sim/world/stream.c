@@ -86,10 +86,11 @@ static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
         client_on_closed(sim, at->index, at->id);
     } else if (was_open) {
         bool peer = !conn->ends[0].is_client;
-        struct event event = {.type = peer ? EVENT_PEER_CLOSED : EVENT_CLIENT_CLOSED, .id = at->id};
+        struct event event = {.type = peer ? EVENT_PEER_CLOSED : EVENT_CLIENT_CLOSED};
+        *(peer ? &event.peer_closed : &event.client_closed) = (struct connection_id){at->id};
         node_deliver(sim, at->index, &event);
     } else if (end == 0) { /* The dial had succeeded, but nobody was told. */
-        struct event event = {.type = EVENT_PEER_FAILED, .member = at->member};
+        struct event event = {.type = EVENT_PEER_FAILED, .peer_failed = {.member = at->member}};
         node_deliver(sim, at->index, &event);
     }
 }
@@ -140,7 +141,8 @@ static void unblock_run(struct sim *sim, struct sim_conn *conn, unsigned end)
     if (at->open && at->blocked != full && !end_put_off(sim, at, &at->unblock)) {
         at->blocked = full;
         sim_mark(sim, MARK_PEER_BLOCKED);
-        struct event event = {.type = EVENT_PEER_BLOCKED, .id = at->id, .on = full};
+        struct event event = {.type = EVENT_PEER_BLOCKED,
+                              .peer_blocked = {.id = at->id, .blocked = full}};
         node_deliver(sim, at->index, &event);
     }
 }
@@ -194,8 +196,8 @@ static void hand_over(struct sim *sim, struct sim_conn *conn, unsigned from, str
         return;
     }
     bool peer = !conn->ends[0].is_client;
-    struct event event = {
-        .type = peer ? EVENT_PEER_BYTES : EVENT_CLIENT_BYTES, .id = to->id, .bytes = bytes};
+    struct event event = {.type = peer ? EVENT_PEER_BYTES : EVENT_CLIENT_BYTES};
+    *(peer ? &event.peer_bytes : &event.client_bytes) = (struct connection_bytes){to->id, bytes};
     node_deliver(sim, to->index, &event);
 }
 

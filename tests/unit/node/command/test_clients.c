@@ -11,7 +11,7 @@ static struct fake *fake_plain(void)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     return fake;
 }
 
@@ -88,7 +88,7 @@ START_TEST(replies_stand_in_the_order_of_requests)
         char values[6][16] = {""};
         fake->options.client_pipeline_max = 1 + (uint32_t)prng_below(&fake->prng, 20);
         fake_start(fake);
-        fake_open(fake, 1, FACE_PLAIN);
+        fake_open(fake, 1, LISTENER_STANDALONE);
         buf_init(&in, 1 << 20);
         buf_init(&expected, 1 << 20);
         pipeline(fake, &in, &expected, values);
@@ -136,7 +136,7 @@ END_TEST
 START_TEST(who_waits_for_a_key_keeps_its_turn)
 {
     struct fake *fake = fake_plain();
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 1\r\nSET a 2\r\nRF.WITH R 1 GET a\r\nSET a 3\r\nGET a\r\nPING\r\n");
     for (unsigned i = 0; i < 2; i++) {
@@ -165,7 +165,7 @@ END_TEST
 START_TEST(who_waits_for_a_key_shares_an_operation)
 {
     struct fake *fake = fake_plain();
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     fake->later = true;
     /* What goes by what it finds, or comes with terms of its own, stays alone. */
     fake_send(fake, 1,
@@ -212,7 +212,7 @@ START_TEST(what_waits_for_a_key_is_bounded)
     struct fake *fake = fake_new(1);
     char *line = malloc(40000 + 32);
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 1\r\n");
     int size = sprintf(line, "SET a %040000d\r\n", 1);
@@ -255,7 +255,7 @@ START_TEST(a_full_pipeline_pauses_reading_until_a_call_ends)
     struct fake *fake = fake_new(1);
     fake->options.client_pipeline_max = 4;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "GET a\r\nGET b\r\nGET c\r\n");
     ck_assert(!fake->of[1].paused);
@@ -278,7 +278,7 @@ START_TEST(the_table_of_requests_is_bounded)
     struct fake *fake = fake_new(1);
     fake->options.requests_max = 2;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "GET a\r\nGET b\r\nGET c\r\n");
     ck_assert_uint_eq(fake->pending_count, 2);
@@ -295,9 +295,9 @@ START_TEST(connections_take_turns_where_enough_is_in_flight)
     struct fake *fake = fake_new(1);
     fake->options.running_max = 2;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_PLAIN);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "GET a\r\nGET b\r\nGET c\r\nGET d\r\n");
     fake_send(fake, 2, "GET e\r\n");
@@ -324,8 +324,8 @@ START_TEST(who_asks_for_one_key_again_and_again_holds_up_nobody)
     struct fake *fake = fake_new(1);
     fake->options.running_max = 2;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "INCR a\r\nINCR a\r\nINCR a\r\nINCR a\r\nINCR a\r\nDECR a\r\n");
     fake_answer(fake, 0); /* All others wait together, and are one operation. */
@@ -345,7 +345,7 @@ START_TEST(who_waits_for_one_key_leaves_places_to_others)
     struct fake *fake = fake_new(1);
     fake->options.requests_max = 4;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET a 1\r\nSET a 2\r\nSET a 3\r\nSET a 4\r\nSET a 5\r\nSET a 6\r\n");
     fake_answer_all(fake);
@@ -361,7 +361,7 @@ START_TEST(who_waits_for_a_key_waits_for_its_client_too)
     char set[1100];
     fake->options.client_pause_bytes = 4000;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     snprintf(set, sizeof(set), "SET a %01000d\r\n", 0);
     ck_assert_str_eq(fake_ask(fake, 1, set), "+OK\r\n");
     fake->later = true;
@@ -404,7 +404,7 @@ START_TEST(a_new_client_begins_a_few_commands_at_a_time)
         buf_printf(&in, "GET k%d\r\n", i);
     }
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
     fake_send_bytes(fake, 1, buf_bytes(&in));
     ck_assert_uint_le(fake->pending_count, 40);
@@ -427,7 +427,7 @@ START_TEST(one_value_is_not_told_too_often_at_once)
         get[] = "GET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\nGET a\r\n";
     fake->options.client_pause_bytes = 4000;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     snprintf(set, sizeof(set), "SET a %01000d\r\n", 0);
     ck_assert_str_eq(fake_ask(fake, 1, set), "+OK\r\n");
     fake->later = true;
@@ -469,7 +469,7 @@ START_TEST(long_commands_are_fewer_at_a_time_and_hold_up_no_short_one)
         snprintf(set, sizeof(set), SETS[i][0], 16 * 1024, 0);
         fake->later = true;
         for (uint64_t client = 1; client <= 4; client++) {
-            fake_open(fake, client, FACE_PLAIN);
+            fake_open(fake, client, LISTENER_STANDALONE);
         }
         for (uint64_t client = 1; client <= 3; client++) {
             fake_send(fake, client, set);
@@ -503,7 +503,7 @@ START_TEST(who_holds_most_is_closed_when_all_together_hold_too_much)
     fake->options.clients_max_bytes = 1000000;
     fake_start(fake);
     for (uint64_t client = 1; client <= 5; client++) {
-        fake_open(fake, client, FACE_PLAIN);
+        fake_open(fake, client, LISTENER_STANDALONE);
     }
     hold(fake, 1, 100000);
     hold(fake, 2, 300000);
@@ -525,13 +525,13 @@ START_TEST(one_client_too_many_is_told_so)
     struct fake *fake = fake_new(1);
     fake->options.max_clients = 2;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_CLUSTER);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_CLUSTER);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     ck_assert_str_eq(fake_read(fake, 3), "-ERR max number of clients reached\r\n");
     ck_assert(fake->of[3].closed);
     clients_on_closed(fake->clients, fake->now, 2);
-    fake_open(fake, 4, FACE_PLAIN);
+    fake_open(fake, 4, LISTENER_STANDALONE);
     ck_assert_str_eq(fake_ask(fake, 4, "PING"), "+PONG\r\n");
     fake_free(fake);
 }
@@ -544,14 +544,14 @@ START_TEST(the_verbs_find_a_place_when_clients_find_none)
     struct fake *fake = fake_new(1);
     fake->options.max_clients = 1;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     for (unsigned i = 0; i < CLIENTS_OWN_MORE; i++) {
-        clients_on_open(fake->clients, fake->now, 2 + i, FACE_PLAIN, OWN[i % 2]);
+        clients_on_open(fake->clients, fake->now, 2 + i, LISTENER_STANDALONE, OWN[i % 2]);
         ck_assert_str_eq(fake_ask(fake, 2 + i, "PING"), "+PONG\r\n");
     }
-    clients_on_open(fake->clients, fake->now, 2 + CLIENTS_OWN_MORE, FACE_PLAIN, OWN[0]);
+    clients_on_open(fake->clients, fake->now, 2 + CLIENTS_OWN_MORE, LISTENER_STANDALONE, OWN[0]);
     ck_assert_str_eq(fake_read(fake, 2 + CLIENTS_OWN_MORE), FULL);
-    fake_open(fake, 3 + CLIENTS_OWN_MORE, FACE_PLAIN);
+    fake_open(fake, 3 + CLIENTS_OWN_MORE, LISTENER_STANDALONE);
     ck_assert_str_eq(fake_read(fake, 3 + CLIENTS_OWN_MORE), FULL);
     fake_free(fake);
 }
@@ -584,7 +584,7 @@ START_TEST(who_sends_nothing_more_is_answered)
     ck_assert_str_eq(fake_read(fake, 1), "$-1\r\n+OK\r\n$-1\r\n");
     ck_assert(fake->of[1].closed);
     ck_assert(clients_idle(fake->clients));
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     clients_on_ended(fake->clients, fake->now, 2); /* It has sent nothing at all. */
     ck_assert(fake->of[2].closed);
     fake_free(fake);
@@ -596,7 +596,7 @@ START_TEST(nothing_is_begun_for_who_has_given_up)
     struct fake *fake = fake_new(1);
     fake->options.client_pipeline_max = 1;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "GET a\r\nSET b 1\r\n");
     fake->now.ns += 1000000000;
@@ -644,7 +644,7 @@ START_TEST(http_is_cut_off_without_an_answer)
     for (unsigned i = 0; i < ARRAY_COUNT(REQUESTS); i++) {
         struct fake *fake = fake_new(1);
         fake_start(fake);
-        fake_open(fake, 1, FACE_PLAIN);
+        fake_open(fake, 1, LISTENER_STANDALONE);
         fake_send(fake, 1, REQUESTS[i]);
         ck_assert(fake->of[1].closed);
         ck_assert_uint_eq(fake->values_count, 0);
@@ -712,7 +712,7 @@ START_TEST(replies_of_a_deep_pipeline_leave_as_they_are_read)
     struct fake *fake = fake_new(1);
     uint64_t once_max = fake->options.client_pause_bytes + 2 * VALUE_SIZE;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     struct buf *out = &fake->of[1].out;
     struct buf in;
     buf_init(&in, 1 << 20);

@@ -7,7 +7,7 @@
 TEST(the_cluster_face_shows_each_slot_once_with_a_live_primary)
 {
     for (unsigned dead = 0; dead <= FAKE_MEMBERS; dead++) {
-        struct fake *fake = fake_ready(FACE_CLUSTER);
+        struct fake *fake = fake_ready(LISTENER_CLUSTER);
         if (dead < FAKE_MEMBERS) {
             fake->members[dead].live = fake->members[dead].connected = false;
         }
@@ -40,7 +40,7 @@ END_TEST
 
 TEST(the_cluster_face_keeps_the_rules_of_redis_cluster)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
     expect(fake, "MGET a b", "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
     expect(fake, "MSET {x}a 1 {x}b 2", "+OK\r\n");
     expect(fake, "MGET {x}a {x}b", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
@@ -79,7 +79,7 @@ END_TEST
 
 TEST(a_member_without_an_address_for_cluster_clients_is_no_node_for_them)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->members[1].cluster_port = 0;
     fake->members[1].cluster_ip[0] = fake->members[1].cluster_host[0] = '\0';
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLUSTER NODES"), " :0@0 master,noaddr - "));
@@ -95,7 +95,7 @@ END_TEST
 
 TEST(slots_without_a_quorum_are_not_ok)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->view.lost = fake->place.partitions_count / 4;
     const char *info = fake_ask(fake, 1, "CLUSTER INFO");
     ck_assert_ptr_nonnull(strstr(info, "cluster_slots_assigned:16384\r\ncluster_slots_ok:12288\r\n"
@@ -107,7 +107,7 @@ END_TEST
 /* Clients such as ioredis do not begin where the cluster has failed. */
 TEST(who_owns_no_slot_sees_the_cluster_as_all_do)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
     fake->view.partitions_count = fake->view.partitions_reachable = 0;
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLUSTER INFO"), "cluster_state:ok\r\n"));
@@ -119,7 +119,7 @@ END_TEST
 
 TEST(a_node_that_does_not_serve_answers_loading_and_can_be_looked_at)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->view.serving = fake->view.ready = false;
     fake->view.waiting = "waiting for members n2 n3";
     fake->view.place = NULL;
@@ -139,7 +139,7 @@ END_TEST
 
 TEST(a_command_waits_while_the_node_starts)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->view.serving = fake->view.ready = false;
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO"), "loading:0\r\n"));
     expect(fake, "SET k v", "");
@@ -158,7 +158,7 @@ END_TEST
 
 TEST(a_node_that_has_not_met_a_quorum_says_so_and_tries_all_the_same)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->view.ready = false;
     fake->view.waiting = "waiting for members n2 n3";
     fake->now.ns += 5000000000;
@@ -178,7 +178,7 @@ TEST(a_password_is_asked_for)
     struct fake *fake = fake_new(1);
     snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "GET k", "-NOAUTH Authentication required.\r\n");
     expect(fake, "PING", "-NOAUTH Authentication required.\r\n");
     expect(fake, "nosuch", "-ERR unknown command 'nosuch', with args beginning with: \r\n");
@@ -232,7 +232,7 @@ TEST(info_has_the_fields_that_tools_read)
         "hedges:0",
         "run_id:0000",
     };
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "MSET a 1 b 2", "+OK\r\n");
     expect(fake, "SET b 2 EX 100", "+OK\r\n");
     expect(fake, "SELECT 5", "+OK\r\n");
@@ -254,7 +254,7 @@ END_TEST
 
 TEST(config_set_raises_nothing_above_what_the_start_made)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN); /* 10000 clients, values of 64 MB. */
+    struct fake *fake = fake_ready(LISTENER_STANDALONE); /* 10000 clients, values of 64 MB. */
     expect(fake, "CONFIG SET max-clients 9999", "+OK\r\n");
     expect(fake, "CONFIG SET max-clients 10000", "+OK\r\n");
     expect(fake, "CONFIG SET max-clients 10001",
@@ -286,7 +286,7 @@ END_TEST
 
 TEST(config_set_is_all_or_nothing)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "CONFIG SET maxclients 7 request-timeout-ms 300", "+OK\r\n");
     ck_assert_uint_eq(fake->options.max_clients, 7);
     expect(fake, "CONFIG GET maxclients", "*2\r\n$10\r\nmaxclients\r\n$1\r\n7\r\n");
@@ -332,7 +332,7 @@ END_TEST
 
 TEST(a_draining_node_begins_nothing_and_finishes_what_runs)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET k v\r\n");
     clients_drain(fake->clients, fake->now, true);
@@ -351,7 +351,7 @@ TEST(a_key_or_value_over_its_limit_is_refused)
     struct buf in;
     fake->options.max_value_bytes = 1024;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     buf_init(&in, 8 << 20);
     for (int size = 1023; size <= 1025; size++) {
         buf_clear(&in);
@@ -381,7 +381,7 @@ TEST(clients_are_listed_as_they_are_named)
 
     fake_start(fake);
     for (unsigned client = 1; client <= 3; client++) {
-        fake_open(fake, client, FACE_PLAIN);
+        fake_open(fake, client, LISTENER_STANDALONE);
     }
     fake_ask(fake, 2, "QUIT");
     const char *listed = fake_ask(fake, 1, "CLIENT LIST ID 3 -1 2 1 99 3");
@@ -400,8 +400,8 @@ TEST(what_a_client_has_not_read_is_shown)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     clients_on_blocked(fake->clients, fake->now, 2, 70000);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLIENT LIST"), " omem=70000 "));
     ck_assert_ptr_nonnull(
@@ -418,7 +418,7 @@ TEST(what_tells_much_for_each_word_takes_few)
     char line[3 * COMMAND_TELLS_MAX];
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     for (size_t i = 0; i < ARRAY_COUNT(COMMANDS_OF_WORDS); i++) {
         size_t size = (size_t)snprintf(line, sizeof(line), "%s", COMMANDS_OF_WORDS[i]);
         for (unsigned words = 0; words < COMMAND_TELLS_MAX; words++) {

@@ -8,7 +8,7 @@
 
 TEST(each_group_of_the_table_is_sorted_and_whole)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
         const struct command *command = COMMANDS + i;
         bool parent = (command->traits & (COMMAND_CONTAINER | COMMAND_WITH)) != 0;
@@ -45,7 +45,7 @@ TEST(every_command_with_any_few_words_is_answered)
         struct fake *fake = fake_new(round);
         struct buf in;
         fake_start(fake);
-        fake_open(fake, 1, prng_chance(&prng, 2) ? FACE_PLAIN : FACE_CLUSTER);
+        fake_open(fake, 1, prng_chance(&prng, 2) ? LISTENER_STANDALONE : LISTENER_CLUSTER);
         fake->later = prng_chance(&prng, 2);
         fake->view.serving = !prng_chance(&prng, 8);
         fake->now.ns += 5000000000; /* A start holds commands up. */
@@ -74,7 +74,7 @@ END_TEST
 
 TEST(a_command_of_redis_that_is_missing_says_why)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "LPUSH k v",
            "-ERR unknown command 'LPUSH': lists are not in Ringfort " RINGFORT_VERSION
            " yet, see PROTOCOL.md\r\n");
@@ -143,7 +143,7 @@ TEST(set_takes_its_options_in_any_order)
             }
         }
         struct meaning m = meaning_of(options, count);
-        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
         expect(fake, "SET k old EX 7", "+OK\r\n");
         unsigned started = fake->started;
         const char *reply = fake_ask(fake, 1, line);
@@ -174,7 +174,7 @@ END_TEST
 
 TEST(expiry_is_absolute_and_rounds_as_redis_does)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "SET k v PX 1499", "+OK\r\n");
     ck_assert_int_eq(fake->last.expiry_ms, fake->now.wall_ms + 1499);
     expect(fake, "TTL k", ":1\r\n");
@@ -225,7 +225,7 @@ TEST(outcomes_have_words_and_reads_are_never_uncertain)
          "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
     };
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
         fake->outcome = CASES[i].outcome;
         fake->outcome_key = "hello";
         expect(fake, CASES[i].line, CASES[i].reply);
@@ -236,7 +236,7 @@ END_TEST
 
 TEST(who_is_there_but_slow_is_not_called_missing)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->outcome = OUTCOME_UNCERTAIN;
     fake->got = fake->needed;
     expect(fake, "GET hello",
@@ -264,7 +264,7 @@ TEST(mset_tells_which_keys_were_written)
         {OUTCOME_UNCERTAIN, "b", "DEL a b c", "-UNCERTAIN DEL: done 2 of 3, unknown: b\r\n"},
     };
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
         fake->outcome = CASES[i].outcome;
         fake->outcome_key = CASES[i].key;
         expect(fake, CASES[i].line, CASES[i].reply);
@@ -285,7 +285,7 @@ TEST(mset_begins_again_only_while_nothing_is_written)
         {100, 8, "-TRYAGAIN no quorum: "},
     };
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
         fake->stale = CASES[i].stale;
         expect_prefix(fake, "MSET a 1 b 2", CASES[i].reply);
         ck_assert_uint_eq(fake->started, CASES[i].started);
@@ -300,7 +300,7 @@ TEST(a_write_of_many_keys_does_not_wait_for_silent_owners_key_by_key)
         const char *key, *reply;
     } CASES[] = {{NULL, "-TRYAGAIN no quorum: "}, {"key7", "-UNCERTAIN DEL: done 999 of 1000, "}};
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
-        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
         struct buf in;
         buf_init(&in, 1 << 20);
         buf_printf(&in, "DEL");
@@ -320,7 +320,7 @@ END_TEST
 
 TEST(duplicate_keys_count_as_in_redis)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "MSET a 1 b 2 a 3", "+OK\r\n");
     ck_assert_uint_eq(fake->started, 2);
     expect(fake, "MGET a b a", "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$1\r\n3\r\n");
@@ -348,8 +348,8 @@ static unsigned pending_of(const struct fake *fake, const char *prefix, unsigned
 
 TEST(many_keys_are_asked_for_a_bounded_number_at_a_time)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
-    fake_open(fake, 2, FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     for (unsigned i = 0; i < 40; i++) { /* Its values are known to be short by now. */
         ck_assert_str_eq(fake_ask(fake, 2, "GET a\r\n"), "$-1\r\n");
     }
@@ -387,7 +387,7 @@ TEST(a_reply_of_mget_is_bounded)
     struct fake *fake = fake_new(1);
     fake->options.client_output_max_bytes = 100;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "SET a aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
            "+OK\r\n");
     expect_prefix(fake, "MGET a b", "*2\r\n$64\r\n");
@@ -405,7 +405,7 @@ TEST(replies_of_mget_are_bounded_together)
     struct buf in;
     fake->options.clients_max_bytes = 5 * VALUE_SIZE;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     buf_init(&in, 1 << 20);
     buf_printf(&in, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n%0*d\r\n", VALUE_SIZE, VALUE_SIZE, 7);
     fake_send_bytes(fake, 1, buf_bytes(&in));
@@ -416,7 +416,7 @@ TEST(replies_of_mget_are_bounded_together)
                "-ERR the reply is larger than half of maxmemory-clients; "
                "ask for fewer keys at a time\r\n");
     }
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "MGET a a\r\n");
     fake_send(fake, 2, "MGET a a\r\n");
@@ -436,7 +436,7 @@ END_TEST
 TEST(a_pipeline_is_as_deep_after_a_large_value_as_before)
 {
     enum { VALUE_SIZE = 2 << 20 };
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     struct buf in;
     buf_init(&in, 2 * VALUE_SIZE);
     buf_printf(&in, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%0*d\r\n", VALUE_SIZE, VALUE_SIZE, 7);

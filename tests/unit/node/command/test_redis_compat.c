@@ -339,7 +339,7 @@ START_TEST(replies_are_those_of_redis)
     const char *line = EXPECTED[_i].line;
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake_send(fake, 1, line);
     fake_send(fake, 1, "\r\n");
     const char *reply = fake_read(fake, 1);
@@ -356,7 +356,7 @@ START_TEST(replies_in_resp3_are_those_of_redis)
     const char *line = EXPECTED_3[_i].line;
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake_ask(fake, 1, "HELLO 3");
     const char *reply = fake_ask(fake, 1, line);
     ck_assert_msg(strcmp(reply, EXPECTED_3[_i].reply) == 0, "%s\nours:  %s\nredis: %s", line, reply,

@@ -28,10 +28,10 @@ static void expect_error(const char *reply, const char *part)
 
 TEST(an_expensive_pattern_disconnects_only_its_subscriber)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    fake_open(fake, 2, FACE_PLAIN);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     ask_repeated(fake, 2, "PSUBSCRIBE *", "a", 20000, "b");
     fake_ask(fake, 3, "PSUBSCRIBE *z");
     ck_assert_str_eq(ask_repeated(fake, 1, "PUBLISH ", "a", 40000, "z hello"), ":1\r\n");
@@ -44,10 +44,10 @@ END_TEST
 
 TEST(many_patterns_share_the_budget_of_a_message)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     char line[64];
 
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     for (unsigned i = 0; i < PUBSUB_PATTERNS_MAX; i++) {
         snprintf(line, sizeof(line), "PSUBSCRIBE *%u", i);
         fake_ask(fake, 2, line);
@@ -65,11 +65,11 @@ END_TEST
 
 TEST(a_burst_of_messages_shares_a_budget)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     char channel[2001] = "";
     const struct letter letter = {.channel = bytes_of(memset(channel, 'a', 2000))};
 
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     ask_repeated(fake, 2, "PSUBSCRIBE *", "a", 1000, "b"); /* A million steps per message. */
     for (unsigned i = 0; i < 150; i++) {
         fake->now.ns += 10000000;
@@ -90,9 +90,9 @@ TEST(commands_refuse_an_expensive_pattern)
     static const char *const COMMANDS_WITH_PATTERN[] = {"KEYS *", "SCAN 0 MATCH *",
                                                         "PUBSUB CHANNELS *", "CONFIG GET *",
                                                         "COMMAND LIST FILTERBY PATTERN *"};
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     ask_repeated(fake, 2, "SUBSCRIBE ", "a", 40000, "");
     ask_repeated(fake, 1, "SET ", "a", 40000, " v");
     for (size_t i = 0; i < ARRAY_COUNT(COMMANDS_WITH_PATTERN); i++) {
@@ -105,7 +105,7 @@ END_TEST
 
 TEST(acl_rules_and_checks_are_bounded)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect_error(ask_repeated(fake, 1, "ACL SETUSER u", " +@read", 2000, ""), "at most 1024 rules");
     expect_error(ask_repeated(fake, 1, "ACL SETUSER u \"(", "+@read ", 2000, ")\""),
@@ -120,7 +120,7 @@ END_TEST
 
 TEST(a_command_of_many_keys_yields)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "SET k v", "+OK\r\n");
     fake->started = 0;
@@ -138,9 +138,9 @@ END_TEST
 TEST(monitor_truncates_a_long_command)
 {
     static char value[2 * 1024 * 1024 + 3];
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     memset(value, 'v', sizeof(value) - 3);
     memcpy(value + sizeof(value) - 3, "\r\n", 3);
@@ -166,7 +166,7 @@ static struct fake *fake_with_slow_clock(void)
 
     fake->clock_ns = slow_clock_ns;
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     return fake;
 }
 
@@ -198,7 +198,7 @@ END_TEST
 
 TEST(randomkey_samples_a_slot_that_holds_all_keys)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     bool seen[1000] = {false};
     unsigned distinct = 0;
     char line[64];

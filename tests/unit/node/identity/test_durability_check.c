@@ -6,20 +6,21 @@
 
 #include "tests/lib/unit.h"
 
-static struct anchor at(uint64_t commit, uint64_t hash)
+static struct commit_marker at(uint64_t commit, uint64_t hash)
 {
-    struct anchor anchor = {
-        .name = "n1", .formed = true, .epoch = 3, .boot = 7, .commit = commit, .hash = hash};
+    struct commit_marker commit_marker = {
+        .name = "n1", .bootstrapped = true, .epoch = 3, .boot = 7, .commit = commit, .hash = hash};
 
-    memset(anchor.node_id, 1, sizeof(anchor.node_id));
-    memset(anchor.cluster_id, 2, sizeof(anchor.cluster_id));
-    return anchor;
+    memset(commit_marker.node_id, 1, sizeof(commit_marker.node_id));
+    memset(commit_marker.cluster_id, 2, sizeof(commit_marker.cluster_id));
+    return commit_marker;
 }
 
-static enum memory_verdict judge(struct anchor store, const struct anchor *anchor)
+static enum memory_verdict judge(struct commit_marker store,
+                                 const struct commit_marker *commit_marker)
 {
     char words[256];
-    enum memory_verdict verdict = memory_judge(&store, anchor, words, sizeof(words));
+    enum memory_verdict verdict = memory_judge(&store, commit_marker, words, sizeof(words));
     bool tells = verdict == MEMORY_AMNESIAC || verdict == MEMORY_REFUSED;
 
     ck_assert(tells == (words[0] != '\0') || verdict == MEMORY_ACCEPTED);
@@ -28,34 +29,35 @@ static enum memory_verdict judge(struct anchor store, const struct anchor *ancho
 
 TEST(a_store_at_the_anchor_or_ahead_is_proven)
 {
-    struct anchor anchor = at(100, 5);
+    struct commit_marker commit_marker = at(100, 5);
 
-    ck_assert_int_eq(judge(at(100, 5), &anchor), MEMORY_PROVEN);
-    ck_assert_int_eq(judge(at(101, 9), &anchor), MEMORY_PROVEN);
+    ck_assert_int_eq(judge(at(100, 5), &commit_marker), MEMORY_PROVEN);
+    ck_assert_int_eq(judge(at(101, 9), &commit_marker), MEMORY_PROVEN);
 }
 
 TEST(a_store_behind_the_anchor_or_of_another_history_is_amnesiac)
 {
-    struct anchor anchor = at(100, 5);
-    struct anchor older = at(100, 5);
+    struct commit_marker commit_marker = at(100, 5);
+    struct commit_marker older = at(100, 5);
 
-    ck_assert_int_eq(judge(at(99, 5), &anchor), MEMORY_AMNESIAC);
-    ck_assert_int_eq(judge(at(100, 6), &anchor), MEMORY_AMNESIAC);
+    ck_assert_int_eq(judge(at(99, 5), &commit_marker), MEMORY_AMNESIAC);
+    ck_assert_int_eq(judge(at(100, 6), &commit_marker), MEMORY_AMNESIAC);
     older.epoch = 2;
-    ck_assert_int_eq(judge(older, &anchor), MEMORY_AMNESIAC);
+    ck_assert_int_eq(judge(older, &commit_marker), MEMORY_AMNESIAC);
     older = at(101, 5);
     older.boot = 6;
-    ck_assert_int_eq(judge(older, &anchor), MEMORY_AMNESIAC);
+    ck_assert_int_eq(judge(older, &commit_marker), MEMORY_AMNESIAC);
 }
 
 TEST(one_without_the_other_is_amnesiac_unless_nothing_was_promised)
 {
-    struct anchor anchor = at(100, 5), empty = {0}, unformed = at(2, 5), old = at(0, 0);
+    struct commit_marker commit_marker = at(100, 5), empty = {0}, unformed = at(2, 5),
+                         old = at(0, 0);
 
-    unformed.formed = false;
+    unformed.bootstrapped = false;
     ck_assert_int_eq(judge(empty, NULL), MEMORY_NEW);
     ck_assert_int_eq(judge(empty, &unformed), MEMORY_NEW);
-    ck_assert_int_eq(judge(empty, &anchor), MEMORY_AMNESIAC);
+    ck_assert_int_eq(judge(empty, &commit_marker), MEMORY_AMNESIAC);
     ck_assert_int_eq(judge(at(100, 5), NULL), MEMORY_AMNESIAC);
     ck_assert_int_eq(judge(unformed, NULL), MEMORY_PROVEN);
     ck_assert_int_eq(judge(old, NULL), MEMORY_PROVEN); /* A version that kept no anchor. */
@@ -63,32 +65,33 @@ TEST(one_without_the_other_is_amnesiac_unless_nothing_was_promised)
 
 TEST(halves_of_two_directories_are_refused)
 {
-    struct anchor anchor = at(100, 5), other = at(100, 5);
+    struct commit_marker commit_marker = at(100, 5), other = at(100, 5);
 
     other.node_id[0] ^= 1;
-    ck_assert_int_eq(judge(other, &anchor), MEMORY_REFUSED);
+    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
     other = at(100, 5);
     other.cluster_id[15] ^= 1;
-    ck_assert_int_eq(judge(other, &anchor), MEMORY_REFUSED);
-    anchor.formed = false; /* It had promised nothing: the store took back its identity since. */
-    ck_assert_int_eq(judge(other, &anchor), MEMORY_PROVEN);
-    anchor.formed = true;
-    other.formed = false;
-    ck_assert_int_eq(judge(other, &anchor), MEMORY_AMNESIAC);
+    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
+    commit_marker.bootstrapped =
+        false; /* It had promised nothing: the store took back its identity since. */
+    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_PROVEN);
+    commit_marker.bootstrapped = true;
+    other.bootstrapped = false;
+    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_AMNESIAC);
     other = at(100, 5);
     memcpy(other.name, "n2", 2);
-    ck_assert_int_eq(judge(other, &anchor), MEMORY_REFUSED);
+    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
 }
 
 TEST(an_operators_word_outweighs_what_is_missing_but_not_whose_it_is)
 {
-    struct anchor anchor = at(100, 5), empty = {0}, other = at(100, 5);
+    struct commit_marker commit_marker = at(100, 5), empty = {0}, other = at(100, 5);
 
-    anchor.accepted = true;
-    ck_assert_int_eq(judge(at(99, 5), &anchor), MEMORY_ACCEPTED);
-    ck_assert_int_eq(judge(empty, &anchor), MEMORY_ACCEPTED);
+    commit_marker.recovered = true;
+    ck_assert_int_eq(judge(at(99, 5), &commit_marker), MEMORY_ACCEPTED);
+    ck_assert_int_eq(judge(empty, &commit_marker), MEMORY_ACCEPTED);
     other.node_id[0] ^= 1;
-    ck_assert_int_eq(judge(other, &anchor), MEMORY_REFUSED);
+    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
 }
 
 static bool forgot(uint32_t epoch, uint64_t boot, uint64_t life, uint64_t commit)

@@ -14,7 +14,7 @@ static unsigned count_of(const char *text, const char *word)
 
 TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     const char *text = fake_ask(fake, 1, "RF.RING");
     ck_assert_ptr_nonnull(strstr(text, " a n1               self     ######"));
@@ -34,7 +34,7 @@ TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
 
 TEST(a_partition_that_moves_is_shown_where_it_is_served)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     struct configured_partition *moves = &fake->agreed.partitions[63];
 
     moves->old = (struct configured_set){.count = 2, .members = {0, 1}};
@@ -49,7 +49,7 @@ TEST(a_partition_that_moves_is_shown_where_it_is_served)
 
 TEST(an_svg_has_an_arc_for_each_run_of_partitions)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     for (uint32_t p = 0; p < 64; p++) {
         fake->agreed.partitions[p].new =

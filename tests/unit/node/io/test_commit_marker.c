@@ -11,7 +11,7 @@
 
 static char directory[64];
 static struct anchor_file file;
-static struct anchor found;
+static struct commit_marker found;
 static bool is_found;
 
 static void begin(void)
@@ -38,9 +38,10 @@ static void reopen(void)
 
 static void write_commit(uint64_t commit, bool sync)
 {
-    const struct anchor anchor = {.name = "n1", .epoch = 2, .commit = commit, .hash = ~commit};
+    const struct commit_marker commit_marker = {
+        .name = "n1", .epoch = 2, .commit = commit, .hash = ~commit};
 
-    ck_assert_int_eq(anchor_write(&file, &anchor), 0);
+    ck_assert_int_eq(anchor_write(&file, &commit_marker), 0);
     if (sync) {
         ck_assert_int_eq(anchor_sync(&file, commit), 0);
     }
@@ -111,18 +112,23 @@ TEST(two_broken_slots_are_no_anchor)
 
 TEST(every_field_and_every_byte_counts)
 {
-    struct anchor anchor = {.formed = true, .epoch = 7, .boot = 8, .commit = 9, .hash = 10}, out;
+    struct commit_marker commit_marker = {.bootstrapped = true,
+                                          .epoch = 7,
+                                          .boot = 8,
+                                          .commit = 9,
+                                          .hash = 10},
+                         out;
     uint8_t slot[ANCHOR_SLOT_SIZE];
     uint64_t serial = 0;
 
-    memset(anchor.name, 'x', sizeof(anchor.name) - 1);
-    memset(anchor.node_id, 1, 16);
-    memset(anchor.cluster_id, 2, 16);
-    memset(anchor.machine, 3, 16);
-    anchor_encode(&anchor, 11, slot);
+    memset(commit_marker.name, 'x', sizeof(commit_marker.name) - 1);
+    memset(commit_marker.node_id, 1, 16);
+    memset(commit_marker.cluster_id, 2, 16);
+    memset(commit_marker.boot_id, 3, 16);
+    anchor_encode(&commit_marker, 11, slot);
     ck_assert_int_eq(anchor_decode(slot, &out, &serial), OK);
     ck_assert_uint_eq(serial, 11);
-    ck_assert_int_eq(memcmp(&out, &anchor, sizeof(out)), 0);
+    ck_assert_int_eq(memcmp(&out, &commit_marker, sizeof(out)), 0);
     for (size_t i = 0; i < sizeof(slot); i++) {
         slot[i] ^= 1;
         ck_assert_int_ne(anchor_decode(slot, &out, &serial), OK);

@@ -10,7 +10,7 @@
 #include "tests/lib/unit.h"
 
 static char directory[64];
-static struct witness found;
+static struct last_commit found;
 
 static void begin(void)
 {

@@ -67,7 +67,7 @@ static void open_and_close(void)
     ck_assert(store_open(&store, &log_out, &options));
     storage_close(store.storage);
     anchor_close(&store.file);
-    witness_close(store.witness);
+    witness_close(store.last_commit);
 }
 
 TEST(a_store_that_was_never_open_is_begun_anew)
@@ -123,7 +123,7 @@ static void set_format(uint8_t format, bool has_large)
     ck_assert_int_eq(storage_commit(store.storage), OK);
     storage_close(store.storage);
     anchor_close(&store.file);
-    witness_close(store.witness);
+    witness_close(store.last_commit);
 }
 
 TEST(a_store_of_another_format_does_not_open)
@@ -167,7 +167,7 @@ TEST(a_disk_without_room_to_merge_files_is_told_of_until_it_has_some)
     ck_assert(!store.is_short);
     storage_close(store.storage);
     anchor_close(&store.file);
-    witness_close(store.witness);
+    witness_close(store.last_commit);
     log_tick(&log_out, true /* all */);
     ck_assert_int_gt(pread(log_out.fd, text, sizeof(text) - 1, 0), 0);
     const char *said = strstr(text, "gives its space back only once there are ");

@@ -28,7 +28,7 @@ static struct log log_out;
 static struct options options;
 static struct disk disk;
 static struct anchor_file anchor_file;
-static struct anchor anchor_found;
+static struct commit_marker anchor_found;
 static struct event events[EVENTS_MAX];
 static char values[EVENTS_MAX][16];
 static size_t events_count, events_wanted;
@@ -140,12 +140,15 @@ static void on_event(void *context, struct event *event)
     (void)context;
     ck_assert_uint_lt(events_count, EVENTS_MAX);
     events[events_count] = *event;
-    snprintf(values[events_count], sizeof(values[0]), "%.*s", (int)event->bytes.size,
-             (const char *)event->bytes.data);
+    if (event->type == EVENT_DISK_READ) {
+        snprintf(values[events_count], sizeof(values[0]), "%.*s", (int)event->disk_read.value.size,
+                 (const char *)event->disk_read.value.data);
+    }
     if (event->type == EVENT_DISK_SCAN) {
-        ck_assert_int_eq(event->more, true);
-        snprintf(values[events_count], sizeof(values[0]), "%.*s", (int)event->entries[0].key.size,
-                 (const char *)event->entries[0].key.data);
+        ck_assert_int_eq(event->disk_scan.more, true);
+        snprintf(values[events_count], sizeof(values[0]), "%.*s",
+                 (int)event->disk_scan.entries[0].key.size,
+                 (const char *)event->disk_scan.entries[0].key.data);
     }
     events_count++;
 }
@@ -204,16 +207,16 @@ static void run(void (*first)(void), size_t wanted)
 
 static void commit(uint64_t sequence)
 {
-    const struct anchor anchor = {.name = "n1", .commit = sequence};
+    const struct commit_marker commit_marker = {.name = "n1", .commit = sequence};
 
-    disk_commit(&disk, sequence, &anchor);
+    disk_commit(&disk, sequence, &commit_marker);
 }
 
 static void put(void)
 {
-    disk_put(&disk, &(struct effect){.family = STORAGE_DATA,
-                                     .key = BYTES_LITERAL("k"),
-                                     .bytes = BYTES_LITERAL("v")});
+    disk_put(&disk, &(struct effect_disk_put){.family = STORAGE_DATA,
+                                              .key = BYTES_LITERAL("k"),
+                                              .value = BYTES_LITERAL("v")});
 }
 
 static void one_commit(void)
@@ -227,7 +230,7 @@ TEST(a_commit_is_reported_once_it_was_synced)
 {
     run(one_commit, 1);
     ck_assert_int_eq(events[0].type, EVENT_DURABLE);
-    ck_assert_uint_eq(events[0].sequence, 1);
+    ck_assert_uint_eq(events[0].durable.sequence, 1);
     ck_assert_uint_ge(store.syncs, 1);
 }
 
@@ -265,7 +268,7 @@ TEST(one_sync_covers_all_commits_that_came_meanwhile)
 {
     run(many_commits_during_a_sync, 1);
     ck_assert_uint_le(events_count, 2);
-    ck_assert_uint_le(events[0].sequence, 50);
+    ck_assert_uint_le(events[0].durable.sequence, 50);
     ck_assert_uint_eq(store.commits, 51); /* And an empty one when the disk is closed. */
     ck_assert_uint_le(store.syncs, 3);
 }
@@ -288,8 +291,8 @@ static void empty_commits(void)
 TEST(an_empty_commit_after_synced_ones_is_reported_at_once)
 {
     run(empty_commits, 2);
-    ck_assert_uint_eq(events[0].sequence, 1);
-    ck_assert_uint_eq(events[1].sequence, 2);
+    ck_assert_uint_eq(events[0].durable.sequence, 1);
+    ck_assert_uint_eq(events[1].durable.sequence, 2);
     ck_assert_uint_eq(store.syncs, 1);
 }
 
@@ -328,8 +331,8 @@ TEST(reads_from_memory_come_in_order_and_before_those_of_workers)
     ck_assert_uint_eq(events_count, 4);
     for (size_t i = 0; i < 4; i++) {
         ck_assert_int_eq(events[i].type, EVENT_DISK_READ);
-        ck_assert_uint_eq(events[i].id, EXPECTED[i].id);
-        ck_assert_int_eq(events[i].err, EXPECTED[i].err);
+        ck_assert_uint_eq(events[i].disk_read.id, EXPECTED[i].id);
+        ck_assert_int_eq(events[i].disk_read.err, EXPECTED[i].err);
         ck_assert_str_eq(values[i], EXPECTED[i].value);
     }
 }
@@ -408,9 +411,9 @@ static void a_large_value_that_goes_again(void)
 {
     static const uint8_t KEY[PIECE_FILE_KEY_SIZE];
 
-    disk_put(&disk, &(struct effect){.family = STORAGE_BLOB,
-                                     .key = {KEY, sizeof(KEY)},
-                                     .bytes = BYTES_LITERAL("piece")});
+    disk_put(&disk, &(struct effect_disk_put){.family = STORAGE_BLOB,
+                                              .key = {KEY, sizeof(KEY)},
+                                              .value = BYTES_LITERAL("piece")});
     disk_delete(&disk, STORAGE_BLOB, (struct bytes){KEY, sizeof(KEY)});
     one_commit();
 }

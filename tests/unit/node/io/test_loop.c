@@ -40,7 +40,7 @@ static void on_broken(struct stream *from, const char *reason)
 
 static void on_drained(struct stream *from)
 {
-    struct event event = {.type = EVENT_PEER_BLOCKED, .id = 7};
+    struct event event = {.type = EVENT_PEER_BLOCKED, .peer_blocked = {.id = 7}};
     drained_first = drained == 0 ? from : drained_first;
     drained++;
     if (steps_when_drained) {
@@ -154,7 +154,7 @@ static void drained_in_a_flush(unsigned turn)
         const struct event *event = loop_event_next(&loop);
         ck_assert_uint_eq(stepped, 0);
         ck_assert_ptr_nonnull(event);
-        ck_assert_uint_eq(event->id, 7);
+        ck_assert_uint_eq(event->peer_blocked.id, 7);
     }
 }
 

@@ -9,7 +9,7 @@ static struct fake *new_fake(void)
 
     fake_start(fake);
     for (uint64_t i = 1; i <= 4; i++) {
-        fake_open(fake, i, FACE_PLAIN);
+        fake_open(fake, i, LISTENER_STANDALONE);
     }
     return fake;
 }

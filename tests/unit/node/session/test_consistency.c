@@ -18,7 +18,7 @@ static void expect_terms(struct fake *fake, const char *line, unsigned r, unsign
 
 TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect_terms(fake, "GET k", 2, 2, false);
     expect_terms(fake, "RF.WITH R 1 GET k", 1, 2, true);
     expect_terms(fake, "RF.WITH R 3 GET k", 3, 2, false);
@@ -51,7 +51,7 @@ END_TEST
 /* Fallbacks count only where asked for and only in one round; a plain SET stays +OK. */
 TEST(sloppy_is_asked_for_by_request_connection_or_database)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->options.databases[4].consistency_set = true;
     fake->options.databases[4].consistency = CONSISTENCY_QUORUM;
     fake->options.databases[4].sloppy = SLOPPY_YES;
@@ -102,7 +102,7 @@ TEST(what_cannot_be_promised_is_refused_in_words)
         {"RF.CONSISTENCY SET R", "-ERR syntax error\r\n"},
         {"RF.CONSISTENCY SET TIMEOUT 50", "-ERR syntax error\r\n"},
     };
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     for (unsigned i = 0; i < ARRAY_COUNT(LINES); i++) {
         expect(fake, LINES[i][0], LINES[i][1]);
     }
@@ -118,7 +118,7 @@ TEST(databases_carry_their_own_r_w_and_consistency)
         .r = 1, .w = 1, .consistency_set = true, .consistency = CONSISTENCY_QUORUM};
     fake->options.databases[2] = (struct options_database){.r = 3, .w = 2};
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "SELECT 1", "+OK\r\n");
     expect_terms(fake, "GET k", 1, 1, true);
     expect(fake, "RF.WITH CONSISTENCY linearizable GET k",
@@ -133,7 +133,7 @@ END_TEST
 
 TEST(wait_tells_what_the_last_write_knew)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "WAIT 1 100", ":1\r\n");
     expect(fake, "RF.WITH W 3 SET k v", "+OK\r\n");
     expect(fake, "WAIT 2 0", ":2\r\n");
@@ -162,7 +162,7 @@ static void context_in(const char *reply, char context[2048])
 
 TEST(rf_get_shows_siblings_and_a_context_that_rf_set_takes)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     char context[2048];
     char line[4096];
     fake->siblings[0] = (struct version){.dot = {.actor = 0xabc, .counter = 7},
@@ -208,7 +208,7 @@ END_TEST
 
 TEST(rf_set_without_a_context_has_seen_nothing)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "RF.SET k v", "+OK\r\n");
     ck_assert_uint_eq(fake->last.context_count, 0);
     ck_assert_int_eq(fake->last.kind, OP_CAUSAL_SET);

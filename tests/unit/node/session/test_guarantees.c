@@ -278,8 +278,8 @@ TEST(an_old_answer_makes_a_read_ask_more_owners)
     char line[2048];
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     fake_ask(fake, 1, "RF.CONSISTENCY SET R 1 quorum");
     fake_ask(fake, 2, "RF.CONSISTENCY SET R 1 quorum");
     ck_assert_int_eq(fake_ask(fake, 1, "RF.SESSION")[0], '$');
@@ -307,7 +307,7 @@ TEST(a_count_that_one_owner_shows_is_read_from_most)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake_ask(fake, 1, "SET k 5");
     fake_ask(fake, 1, "RF.SESSION");
     fake->counted = true;
@@ -331,7 +331,7 @@ TEST(what_is_no_session_is_refused_in_words)
     char line[2048];
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     ck_assert_str_eq(fake_ask(fake, 1, "RF.SESSION nonsense"),
                      "-ERR the session is damaged: hand back exactly what RF.SESSION gave\r\n");
     ck_assert_str_eq(fake_ask(fake, 1, "RF.SESSION a b"),
@@ -377,7 +377,7 @@ TEST(a_signed_token_that_no_session_can_produce_is_refused)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     struct context_binding binding = command_binding(fake->clients, (struct bytes){NULL, 0});
     for (size_t i = 0; i < ARRAY_COUNT(IMPOSSIBLE); i++) {
         ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, IMPOSSIBLE[i], 2)), damaged);

@@ -38,15 +38,15 @@ TEST(unauthenticated_clients_displace_only_each_other)
 {
     struct fake *fake = given(2);
 
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "AUTH secret", "+OK\r\n");
     for (uint64_t id = 2; id < 100; id++) {
-        fake_open(fake, id, FACE_PLAIN);
+        fake_open(fake, id, LISTENER_STANDALONE);
     }
     ck_assert(fake->of[2].closed && !fake->of[1].closed);
     expect_of(fake, 90, "AUTH secret", "+OK\r\n");
     expect_of(fake, 91, "AUTH secret", "-ERR max number of clients reached\r\n");
-    fake_open(fake, 100, FACE_PLAIN);
+    fake_open(fake, 100, LISTENER_STANDALONE);
     ck_assert(fake->of[91].closed && fake->of[100].closed);
     ck_assert_uint_eq(fake->logged, 0);
     fake_free(fake);
@@ -59,17 +59,17 @@ TEST(unauthenticated_clients_lose_their_buffers_first_and_log_nothing)
 
     fake->options.clients_max_bytes = 256 * 1024;
     memset(filler, 'x', sizeof(filler) - 1);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "AUTH secret", "+OK\r\n");
     fake_send(fake, 1, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n");
     fake_send(fake, 1, filler);
     for (uint64_t id = 2; id < 40; id++) {
-        fake_open(fake, id, FACE_PLAIN);
+        fake_open(fake, id, LISTENER_STANDALONE);
         fake_send(fake, id, filler + 40000);
     }
     ck_assert(fake->of[2].closed && !fake->of[1].closed);
     clients_on_blocked(fake->clients, fake->now, 39, 1); /* It reads no replies. */
-    fake_open(fake, 40, FACE_PLAIN);
+    fake_open(fake, 40, LISTENER_STANDALONE);
     fake_send(fake, 40, "POST / HTTP/1.1\r\n");
     ck_assert(fake->of[39].closed && fake->of[40].closed);
     ck_assert_uint_eq(fake->logged, 0);
@@ -80,17 +80,17 @@ TEST(pipelined_guesses_are_slowed_and_other_clients_are_served)
 {
     struct fake *fake = given(100);
 
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "AUTH secret", "+OK\r\n");
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     for (int i = 0; i < 50; i++) {
         fake_send(fake, 2, "AUTH a\r\nHELLO 2 AUTH default b\r\n");
     }
     ck_assert_uint_eq(refusals(fake, 2), 10);
     expect(fake, "PING", "+PONG\r\n");
-    clients_on_open(fake->clients, fake->now, 3, FACE_PLAIN, "10.0.0.2:1");
+    clients_on_open(fake->clients, fake->now, 3, LISTENER_STANDALONE, "10.0.0.2:1");
     expect_of(fake, 3, "AUTH secret", "+OK\r\n");
-    fake_open(fake, 4, FACE_PLAIN);
+    fake_open(fake, 4, LISTENER_STANDALONE);
     expect_of(fake, 4, "AUTH secret", ""); /* A fast reply would reveal the right password. */
     pass_ms(fake, 120);
     ck_assert_str_eq(fake_read(fake, 4), "+OK\r\n");
@@ -106,7 +106,7 @@ TEST(guesses_over_many_connections_share_one_rate)
     unsigned count = 0;
 
     for (uint64_t id = 1; id < IDS; id++) {
-        fake_open(fake, id, FACE_PLAIN);
+        fake_open(fake, id, LISTENER_STANDALONE);
         fake_send(fake, id, "AUTH a\r\n");
     }
     pass_ms(fake, 300);
@@ -121,7 +121,7 @@ TEST(guesses_over_many_connections_share_one_rate)
 
 TEST(nothing_claims_a_snapshot_or_a_reload)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect_prefix(fake, "SAVE", "-ERR Ringfort writes no RDB snapshot");
     expect_prefix(fake, "BGSAVE SCHEDULE", "-ERR Ringfort writes no RDB snapshot");
@@ -135,7 +135,7 @@ TEST(nothing_claims_a_snapshot_or_a_reload)
 
 TEST(the_slow_log_shows_no_password)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "CONFIG SET slowlog-log-slower-than 0", "+OK\r\n");
     fake_ask(fake, 1, "CONFIG SET requirepass two hunter2");

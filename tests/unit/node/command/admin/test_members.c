@@ -5,7 +5,7 @@
 
 TEST(a_change_is_asked_for_until_it_is_agreed_and_done)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.LEAVE n2", "$-1\r\n");
     ck_assert_int_eq((int)fake->wished.kind, CHANGE_LEAVE);
@@ -22,7 +22,7 @@ TEST(a_change_is_asked_for_until_it_is_agreed_and_done)
 
 TEST(who_joins_is_told_the_configuration)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2", "$-1\r\n");
     ck_assert_str_eq(fake->wished.member.address, "127.0.0.1:8004");
@@ -48,7 +48,7 @@ TEST(who_joins_is_told_the_configuration)
 
 TEST(a_plan_changes_nothing)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->change = (struct change_result){.problem = "nobody may ask for it"};
     expect(fake, "RF.LEAVE n2 PLAN", "$9\r\ncopies:1\n\r\n");
@@ -60,7 +60,7 @@ TEST(a_plan_changes_nothing)
 
 TEST(what_is_under_way_is_paused_resumed_and_cancelled)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.PAUSE", "$-1\r\n");
     ck_assert_int_eq((int)fake->wished.kind, CHANGE_PAUSE);
@@ -79,7 +79,7 @@ TEST(what_is_under_way_is_paused_resumed_and_cancelled)
 
 TEST(members_are_given_weights_by_name)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->change = (struct change_result){.agreed = true, .left = 5};
     expect(fake, "RF.REBALANCE n3 7 n1 2", ":5\r\n");
@@ -95,7 +95,7 @@ TEST(members_are_given_weights_by_name)
 
 TEST(another_n_brings_majorities_unless_they_are_given)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.SETN 5", "$-1\r\n");
     ck_assert_uint_eq(fake->wished.shape.n, 5);
@@ -111,7 +111,7 @@ TEST(another_n_brings_majorities_unless_they_are_given)
 
 TEST(who_follows_a_change_asks_for_nothing)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->change = (struct change_result){.waits = "n is being changed already"};
     expect(fake, "RF.SETN 5",
@@ -128,7 +128,7 @@ TEST(who_follows_a_change_asks_for_nothing)
 
 TEST(members_are_given_up_only_by_who_says_so)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.RECOVER", "$12\r\nlost: n2 n3\n\r\n");
     expect(fake, "RF.RECOVER yes", "-ERR syntax error\r\n");
@@ -142,7 +142,7 @@ TEST(members_are_given_up_only_by_who_says_so)
 
 TEST(who_has_left_is_not_shown)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
     fake->members[1].standing = STANDING_GONE;
@@ -171,7 +171,7 @@ TEST(who_has_left_is_not_shown)
 
 TEST(a_cluster_client_of_who_has_left_is_sent_on)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
     expect(fake, "CLUSTER KEYSLOT foo", ":12182\r\n");
     fake->members[0].standing = STANDING_GONE;
@@ -186,7 +186,7 @@ TEST(a_cluster_client_of_who_has_left_is_sent_on)
 
 TEST(a_member_with_a_name_is_shown_with_it)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
     struct view_member *named = &fake->members[1];
 
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SHARDS"), "hostname"));

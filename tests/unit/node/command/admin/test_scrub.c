@@ -9,7 +9,7 @@ TEST(both_count_in_partitions_of_the_ring_not_of_this_node)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->view.partitions_count = 48; /* Of 64, as with four nodes. */
     ck_assert_str_eq(fake_ask(fake, 1, "RF.REPAIR 0 16383"), ":32\r\n");
     ck_assert_str_eq(fake_ask(fake, 1, "RF.REPAIR 0 511"), ":1\r\n");
@@ -31,7 +31,7 @@ TEST(copies_are_identical_as_far_as_this_node_owns_any)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     check_state(fake, (struct verify_result){.identical = 16384}, "$9\r\nidentical");
     check_state(fake, (struct verify_result){.identical = 9, .elsewhere = 7},
                 "$14\r\nidentical-here");

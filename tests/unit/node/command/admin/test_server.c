@@ -5,13 +5,13 @@
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-static struct fake *fake_pair(enum face face)
+static struct fake *fake_pair(enum listener_mode listener_mode)
 {
     struct fake *fake = fake_new(1);
     fake->options.enable_debug_command = DEBUG_COMMAND_YES;
     fake_start(fake);
-    fake_open(fake, 1, face);
-    fake_open(fake, 2, face);
+    fake_open(fake, 1, listener_mode);
+    fake_open(fake, 2, listener_mode);
     return fake;
 }
 
@@ -31,7 +31,7 @@ static void pass_ms(struct fake *fake, uint64_t ms)
 
 TEST(help_shows_usage_and_summary_of_each_subcommand)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     expect_of(fake, 1, "SLOWLOG HELP",
               "*9\r\n+SLOWLOG <subcommand> [argument ...]\r\n"
               "+GET [count]\r\n"
@@ -74,7 +74,7 @@ END_TEST
 
 TEST(who_is_in_a_transaction_or_reads_only_is_shown)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     expect_of(fake, 1, "READONLY", "+OK\r\n");
     expect_of(fake, 1, "MULTI", "+OK\r\n");
     const char *all = fake_ask(fake, 2, "CLIENT LIST");
@@ -85,7 +85,7 @@ TEST(who_is_in_a_transaction_or_reads_only_is_shown)
 
 TEST(a_pause_of_writes_holds_writes_until_its_time)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "CLIENT PAUSE 100 WRITE", "+OK\r\n");
     expect_of(fake, 2, "GET k", "$-1\r\n");
     expect_of(fake, 2, "SET k v", "");
@@ -105,7 +105,7 @@ END_TEST
 
 TEST(a_pause_of_all_holds_even_unpause_and_is_not_made_shorter)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "CLIENT PAUSE 200", "+OK\r\n");
     expect_of(fake, 1, "CLIENT PAUSE 1 WRITE", "");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "RF.STATUS"), "n1")); /* At any time. */
@@ -121,7 +121,7 @@ END_TEST
 
 TEST(a_pause_beyond_the_end_of_time_holds_nothing)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "CLIENT PAUSE 9223372036854775807", "+OK\r\n");
     expect_of(fake, 2, "PING", "+PONG\r\n");
     fake_free(fake);
@@ -130,8 +130,8 @@ END_TEST
 
 TEST(a_stop_ends_pauses_and_sleep)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
-    fake_open(fake, 3, FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "DEBUG SLEEP 50", "");
     expect_of(fake, 1, "CLIENT PAUSE 60000 WRITE", "+OK\r\n");
     expect_of(fake, 2, "SET k v", "");
@@ -145,7 +145,7 @@ END_TEST
 
 TEST(sleepers_wake_in_the_order_of_their_times)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "DEBUG SLEEP 0.5", "");
     expect_of(fake, 2, "DEBUG SLEEP 0.2", "");
     expect_of(fake, 1, "PING", ""); /* Behind it. */
@@ -163,12 +163,12 @@ END_TEST
 TEST(debug_is_refused_unless_allowed)
 {
     static const char REFUSED[] = "-ERR DEBUG command not allowed.";
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake->options.enable_debug_command = DEBUG_COMMAND_NO;
     ck_assert(starts_with(fake_ask(fake, 1, "DEBUG SLEEP 0"), REFUSED));
     fake->options.enable_debug_command = DEBUG_COMMAND_LOCAL;
     expect_of(fake, 1, "DEBUG SLEEP 0", "+OK\r\n"); /* From 127.0.0.1. */
-    clients_on_open(fake->clients, fake->now, 3, FACE_PLAIN, "192.0.2.1:50000");
+    clients_on_open(fake->clients, fake->now, 3, LISTENER_STANDALONE, "192.0.2.1:50000");
     ck_assert(starts_with(fake_ask(fake, 3, "DEBUG SLEEP 0"), REFUSED));
     fake_free(fake);
 }
@@ -176,7 +176,7 @@ END_TEST
 
 TEST(a_monitor_that_is_killed_is_told_nothing_more)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     expect_of(fake, 2, "MONITOR", "");
     expect_of(fake, 1, "SET a \"x y\"", "+OK\r\n");
@@ -193,7 +193,7 @@ END_TEST
 TEST(a_monitor_only_looks_on)
 {
     static const char *const LINES[] = {"GET a", "SET a b", "DBSIZE", "PUBLISH a b", "FLUSHALL"};
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     for (size_t i = 0; i < ARRAY_COUNT(LINES); i++) {
         expect_of(fake, 2, LINES[i], "-ERR Replica can't interact with the keyspace\r\n");
@@ -206,7 +206,7 @@ END_TEST
 
 TEST(who_wants_no_replies_gets_none)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     expect_of(fake, 2, "CLIENT REPLY OFF", "");
     expect_of(fake, 1, "GET a", "$-1\r\n");
@@ -223,7 +223,7 @@ END_TEST
 
 TEST(slow_and_only_slow_commands_are_kept)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake->options.slowlog_max_len = 2;
     fake->later = true;
     for (unsigned ms = 9; ms <= 12; ms++) {
@@ -246,7 +246,7 @@ END_TEST
 
 TEST(the_latency_monitor_keeps_the_worst_of_each_second)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake->later = true;
     for (unsigned ms = 100; ms <= 400; ms += 100) {
         expect_of(fake, 1, "SET k v", "");
@@ -277,7 +277,7 @@ END_TEST
  */
 TEST(percentiles_are_true_to_a_sixteenth)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     const struct command *get = command_find_full(fake->clients, bytes_of("get"));
     for (uint64_t us = 1; us < (uint64_t)1 << 45; us = us * 9 / 8 + 1) {
         latency_reset(fake->clients);
@@ -305,7 +305,7 @@ END_TEST
 
 TEST(moved_slots_are_pushed_to_who_asked)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
     fake_ask(fake, 2, "HELLO 3");
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type external-ip", "+OK\r\n");
@@ -361,7 +361,7 @@ END_TEST
  * client that is told so of a dead node's slots waits for the other dead one, and for ever. */
 TEST(no_slot_is_pushed_from_one_dead_node_to_another)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     char map[64];
     fake_ask(fake, 1, "HELLO 3");
     fake_ask(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON");
@@ -386,7 +386,7 @@ END_TEST
 /* Whose process has ended serves nobody: a client that is sent there may wait for its return. */
 TEST(nobody_is_sent_to_a_node_that_has_ended)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     char map[64];
     memset(map, VIEW_LOST, sizeof(map));
     fake->view.map = map;
@@ -405,7 +405,7 @@ END_TEST
  */
 TEST(a_slot_without_a_live_owner_is_shown_at_a_live_node)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     struct ring_member members[FAKE_MEMBERS];
     for (unsigned i = 0; i < FAKE_MEMBERS; i++) {
         members[i] = fake->agreed.members[i].ring;
@@ -424,7 +424,7 @@ END_TEST
 /* It would wait for itself: node/command/admin/client.c. */
 TEST(redis_py_is_pushed_nothing)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none", "+OK\r\n");
     pass_ms(fake, 100);
@@ -438,8 +438,8 @@ END_TEST
 
 TEST(who_is_not_told_of_moved_slots_is_sent_to_another_node_once)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
-    fake_open(fake, 3, FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
+    fake_open(fake, 3, LISTENER_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON", "+OK\r\n");
     pass_ms(fake, 100);
@@ -456,7 +456,7 @@ TEST(who_is_not_told_of_moved_slots_is_sent_to_another_node_once)
     pass_ms(fake, 500);
     fake_send(fake, 3, "SET foo 4\r\nPING\r\n"); /* unless nothing else comes. */
     ck_assert_str_eq(fake_read(fake, 3), "-MOVED 12182 127.0.0.1:7103\r\n+PONG\r\n");
-    fake_open(fake, 4, FACE_CLUSTER);
+    fake_open(fake, 4, LISTENER_CLUSTER);
     expect_of(fake, 4, "SET foo 5", "+OK\r\n"); /* It has the new map. */
     fake->members[1].live = true;
     fake->members[1].since_ms = 5000;
@@ -472,7 +472,7 @@ END_TEST
 
 TEST(nobody_is_sent_to_another_node_within_a_transaction)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     pass_ms(fake, 100);
     fake->members[1].live = false;
     pass_ms(fake, 100);
@@ -485,7 +485,7 @@ END_TEST
 /* Else who sends pipelines to a node that is silent would wait for the end of a rebalance. */
 TEST(a_pipeline_is_sent_to_another_node_though_slots_go_on_moving)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     pass_ms(fake, 100);
     fake->members[1].live = false;
     fake->members[2].since_ms = 5000;
@@ -501,7 +501,7 @@ END_TEST
 
 TEST(failed_logins_are_logged_and_grouped)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake_ask(fake, 1, "AUTH eve x");
     pass_ms(fake, 1000);
     fake_ask(fake, 1, "AUTH eve y");
@@ -520,7 +520,7 @@ TEST(a_user_may_no_more_with_our_own_commands)
 {
     static const char *const READS[] = {"TTL a1", "RF.GET a1", "RF.EXPLAIN a1",
                                         "RF.WITH R 1 RF.EXPLAIN a1"};
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "ACL SETUSER app on >p ~a* &a* +@all -@dangerous", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     expect_of(fake, 2, "RF.WITH R 1 GET a1", "$-1\r\n");
@@ -539,7 +539,7 @@ TEST(a_user_may_no_more_with_our_own_commands)
 
 TEST(who_lost_its_channels_or_its_user_is_closed)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "ACL SETUSER app on >p &a* +@all", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     expect_of(fake, 2, "SUBSCRIBE a1", "*3\r\n$9\r\nsubscribe\r\n$2\r\na1\r\n:1\r\n");
@@ -547,7 +547,7 @@ TEST(who_lost_its_channels_or_its_user_is_closed)
     ck_assert(!fake->of[2].closed);
     expect_of(fake, 1, "ACL SETUSER app resetchannels &b*", "+OK\r\n");
     ck_assert(fake->of[2].closed);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "AUTH app p", "+OK\r\n");
     expect_of(fake, 1, "ACL DELUSER app", ":1\r\n");
     ck_assert(fake->of[3].closed);
@@ -556,7 +556,7 @@ TEST(who_lost_its_channels_or_its_user_is_closed)
 
 TEST(what_waits_is_done_for_who_may_do_it_still)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "ACL SETUSER app on nopass ~* +get +set", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     fake->later = true;
@@ -573,7 +573,7 @@ TEST(what_waits_is_done_for_who_may_do_it_still)
     fake_answer_all(fake);
     ck_assert_uint_eq(fake->started, started);
     fake->later = false;
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "ACL SETUSER own on nopass ~* +set +acl", "+OK\r\n");
     expect_of(fake, 3, "AUTH own p", "+OK\r\n");
     fake->later = true; /* What came before is allowed as it was then. */
@@ -587,10 +587,10 @@ TEST(what_waits_is_done_for_who_may_do_it_still)
 
 TEST(who_sets_the_password_that_is_set_changes_no_user)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "ACL SETUSER default >p", "+OK\r\n");
     expect(fake, "CONFIG SET requirepass \"\"", "+OK\r\n"); /* As it has been. */
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     expect_of(fake, 2, "GET a", "-NOAUTH Authentication required.\r\n");
     expect(fake, "CONFIG SET requirepass q", "+OK\r\n");
     expect_of(fake, 2, "AUTH q", "+OK\r\n");
@@ -600,7 +600,7 @@ TEST(who_sets_the_password_that_is_set_changes_no_user)
 TEST(names_and_rules_of_users_may_be_long)
 {
     static char line[61000];
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     snprintf(line, sizeof(line), "ACL SETUSER %01024u on nopass", 7U);
     expect_of(fake, 1, line, "+OK\r\n");
     snprintf(line, sizeof(line), "AUTH %01024u p", 7U);
@@ -624,7 +624,7 @@ TEST(the_password_is_shown_as_its_hash)
     struct fake *fake = fake_new(1);
     snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect_of(fake, 1, "AUTH secret", "+OK\r\n");
     expect_of(fake, 1, "ACL LIST",
               "*1\r\n$93\r\nuser default on "
@@ -636,7 +636,7 @@ END_TEST
 /* Also few of them, which are shared out among many nodes. */
 TEST(what_all_nodes_say_of_the_keyspace_adds_up)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     for (unsigned keys = 1; keys <= 20; keys++) {
         char line[32];
         unsigned sums[2] = {0, 0};
@@ -663,7 +663,7 @@ END_TEST
 
 TEST(slots_tell_what_they_hold)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     unsigned slot = slot_of(bytes_of("{a}"));
     char line[96];
     for (unsigned member = 1; member < FAKE_MEMBERS; member++) {
@@ -682,7 +682,7 @@ END_TEST
 
 TEST(members_have_links_and_no_replicas)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     char line[96];
     snprintf(line, sizeof(line), "CLUSTER REPLICAS %s", fake->members[1].id);
     expect_of(fake, 1, line, "*0\r\n");
@@ -698,8 +698,8 @@ END_TEST
 
 TEST(who_is_silent_is_closed_but_not_who_waits)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
-    fake_open(fake, 3, FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 1, "CONFIG SET timeout 2", "+OK\r\n");
     fake_ask(fake, 2, "SUBSCRIBE news");
     clients_on_blocked(fake->clients, fake->now, 3, 5000000); /* It reads a long reply. */
@@ -719,7 +719,7 @@ TEST(a_node_is_as_old_as_its_process)
     struct fake *fake = fake_new(1);
     fake_start(fake);
     fake->now.ns += 7000000000; /* Nobody asks it anything for seven seconds. */
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO server"), "uptime_in_seconds:7\r\n"));
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nuptime:7s\n"));
     fake_free(fake);
@@ -728,7 +728,7 @@ END_TEST
 
 TEST(what_a_write_has_reached_is_told_without_waiting)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "WAITAOF 1 1 0", "*2\r\n:1\r\n:1\r\n");
     expect_of(fake, 1, "SET k v", "+OK\r\n");
     expect_of(fake, 1, "WAITAOF 1 5 100", "*2\r\n:1\r\n:1\r\n");

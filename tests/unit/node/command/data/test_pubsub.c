@@ -247,7 +247,7 @@ static struct fake *new_fake(void)
 
     fake_start(fake);
     for (uint64_t i = 1; i <= 4; i++) {
-        fake_open(fake, i, FACE_PLAIN);
+        fake_open(fake, i, LISTENER_STANDALONE);
     }
     return fake;
 }
@@ -363,7 +363,7 @@ TEST(who_is_flooded_within_one_call_is_closed)
     fake->options.pubsub_output_max_bytes = 4096;
     fake_start(fake);
     for (uint64_t i = 1; i <= 3; i++) {
-        fake_open(fake, i, FACE_PLAIN);
+        fake_open(fake, i, LISTENER_STANDALONE);
     }
     char line[128] = "PSUBSCRIBE c";
     for (size_t i = strlen(line); i < 72; i++) {
@@ -431,7 +431,7 @@ TEST(the_cluster_face_wants_one_slot_of_shard_channels)
 {
     struct fake *fake = new_fake();
 
-    fake_open(fake, 5, FACE_CLUSTER);
+    fake_open(fake, 5, LISTENER_CLUSTER);
     ck_assert_str_eq(fake_ask(fake, 5, "SSUBSCRIBE a b"),
                      "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
     ck_assert_int_eq(fake_ask(fake, 5, "SSUBSCRIBE {a}1 {a}2")[0], '*');
@@ -619,9 +619,9 @@ TEST(numsub_counts_all_nodes_where_they_look_like_one)
 {
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_CLUSTER);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_CLUSTER);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     fake_ask(fake, 3, "SUBSCRIBE a");
     fake->elsewhere = 2;
     ck_assert_str_eq(fake_ask(fake, 1, "PUBSUB NUMSUB a b\r\nPING"),

@@ -36,7 +36,7 @@ static unsigned scan(struct fake *fake, uint64_t client, const char *options, un
 
 TEST(scan_gives_every_key_once)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     static const char *const OPTIONS[] = {"", "COUNT 1", "COUNT 7", "COUNT 100000"};
     fill(fake, 500);
     for (unsigned i = 0; i < ARRAY_COUNT(OPTIONS); i++) {
@@ -64,10 +64,10 @@ TEST(cluster_faces_of_all_nodes_share_the_keys_among_them)
     unsigned seen[400] = {0};
     unsigned long sum = 0;
     for (unsigned self = 0; self < FAKE_MEMBERS; self++) {
-        struct fake *fake = fake_ready(FACE_PLAIN);
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
         fill(fake, 400);
         fake->view.self = self;
-        fake_open(fake, 2, FACE_CLUSTER);
+        fake_open(fake, 2, LISTENER_CLUSTER);
         scan(fake, 2, "COUNT 13", seen);
         const char *size = fake_ask(fake, 2, "DBSIZE");
         ck_assert_int_eq(size[0], ':');
@@ -84,9 +84,9 @@ END_TEST
 /* As behind many deleted keys, of which each page brings few. */
 TEST(a_scan_that_takes_long_ends_with_what_it_has)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fill(fake, 400);
-    fake_open(fake, 2, FACE_CLUSTER); /* A page for each run of slots of this node. */
+    fake_open(fake, 2, LISTENER_CLUSTER); /* A page for each run of slots of this node. */
     fake->later = true;
     ck_assert_str_eq(fake_ask(fake, 2, "SCAN 0 COUNT 1000"), "");
     fake->now.ns += 99000000;
@@ -104,7 +104,7 @@ END_TEST
 
 TEST(flushdb_deletes_one_database_and_flushall_all)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fill(fake, 1200);
     expect(fake, "SELECT 3", "+OK\r\n");
     expect(fake, "SET other v", "+OK\r\n");
@@ -127,7 +127,7 @@ END_TEST
 
 TEST(a_flush_that_fails_half_way_says_so)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     char words[128];
     unsigned partitions = fake->place.partitions_count;
     fake->outcome = OUTCOME_NO_QUORUM;
@@ -149,7 +149,7 @@ END_TEST
 
 TEST(a_flush_asks_a_majority_whatever_the_database_asks)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "RF.CONSISTENCY SET R 1 W 1 quorum", "+OK\r\n");
     expect(fake, "FLUSHDB", "+OK\r\n");
     ck_assert_uint_eq(fake->last.r, 2);
