@@ -133,7 +133,7 @@ if(SIM_MAIN)
 endif()
 
 # What else these folders build and run they say themselves.
-foreach(folder sim sim/gossip fuzz transcripts bench e2e compat/differential crash chaos)
+foreach(folder sim sim/gossip fuzz transcripts bench e2e compat/differential crash chaos docs)
   if(EXISTS ${CMAKE_SOURCE_DIR}/tests/${folder}/CMakeLists.txt)
     add_subdirectory(tests/${folder})
   endif()
@@ -142,9 +142,4 @@ endforeach()
 # The house rules that no compiler knows, and proof that their alarm rings.
 add_test(NAME tidy COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy.py ${CMAKE_BINARY_DIR})
 add_test(NAME tidy_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
-add_test(NAME promises COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/guarantees.py ${CMAKE_BINARY_DIR})
-add_test(NAME promises_alarm COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/guarantees.py ${CMAKE_BINARY_DIR}
-         --alarm)
-add_test(NAME protocol COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/reference.py)
-add_test(NAME protocol_alarm COMMAND /usr/bin/python3 -B ${CMAKE_SOURCE_DIR}/tests/docs/reference.py --alarm)
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/cmake/format.sh)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Executable model of sloppy quorum with hinted handoff (see ../PROTOCOL.md, section 3).
+"""Executable model of sloppy quorum with hinted handoff (see docs/concepts/consistency.md).
 
 A coordinator, always an owner since only owners issue dots, writes in one round.  For each owner that is down a node
 that is no owner (a fallback) keeps a hint: the delta, and who lacks it.  The rules under test:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Executable model of the agreed configuration (see ../DESIGN.md, Members that change).
+"""Executable model of the agreed configuration (see docs/internals/membership.md).
 
 Configuration e+1 is chosen by Paxos among the voters of configuration e.  The rules under test:
   - a promise or an acceptance is durable before it is told (bug unsynced_vote);

@@ -81,9 +81,10 @@ static void reply_missing(struct invocation *in, const char *what, struct bytes 
     for (size_t i = 0; i < ARRAY_COUNT(MISSING); i++) {
         why = strstr(MISSING[i].names, spaced) != NULL ? MISSING[i].why : why;
     }
-    reply_error_printf(&in->reply,
-                       "ERR unknown %s '%.*s': %s not in Ringfort %s yet, see PROTOCOL.md", what,
-                       shown_size(word, 128), (const char *)word.data, why, RINGFORT_VERSION);
+    reply_error_printf(
+        &in->reply,
+        "ERR unknown %s '%.*s': %s not in Ringfort %s yet, see docs/clients/redis-compatibility.md",
+        what, shown_size(word, 128), (const char *)word.data, why, RINGFORT_VERSION);
 }
 
 /* The name of a command or subcommand of Redis as its tables have it; NULL: it has none. */

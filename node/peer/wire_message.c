@@ -1,4 +1,4 @@
-/* node/peer/wire_message.c - bodies of data messages. PROTOCOL.md lists the fields. */
+/* node/peer/wire_message.c - bodies of data messages. See docs/internals/peer-protocol.md. */
 #include "node/peer/wire.h"
 
 #include "node/peer/wire_parts.h"

@@ -33,7 +33,7 @@ from sockets import connections
 
 READ_SIZE = 64 * 1024
 QUEUE_MAX = 256        # Pieces under way in one direction; then reading pauses.
-# ASK ANSWER DELTA REPAIR ACKS REFUSE CLOCKS MISSING STATE: PROTOCOL.md, section 6.
+# ASK ANSWER DELTA REPAIR ACKS REFUSE CLOCKS MISSING STATE: see docs/internals/peer-protocol.md.
 IDEMPOTENT = frozenset(range(16, 25))
 MARK = 0x5246  # Of connections that the proxy makes: these are led nowhere else.
 _libc = ctypes.CDLL(None, use_errno=True)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What may differ from Redis: the lines of accepted.txt, which PROTOCOL.md shows as a table.
+"""What may differ from Redis: the lines of accepted.txt, which docs/clients/redis-compatibility.md shows as a table.
 
     accepted.py [--write]      does it? --write: it shall
 
@@ -23,9 +23,9 @@ from resp import parse, split
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 PATH = os.path.join(HERE, "accepted.txt")
-PAGE = os.path.join(HERE, "..", "..", "..", "PROTOCOL.md")
+PAGE = os.path.join(HERE, "..", "..", "..", "docs", "clients", "redis-compatibility.md")
 PROSE = (b"summary", b"complexity", b"history", b"doc_flags", b"deprecated_since", b"replaced_by", b"notes")
-HEAD = "| command | what may differ | why |\n| --- | --- | --- |\n"
+HEAD = "| Command | Accepted difference | Reason |\n| --- | --- | --- |\n"
 
 
 def in_order(value):
@@ -125,7 +125,7 @@ class Accepted:
 
 
 def table(lines):
-    """The lines as PROTOCOL.md has them."""
+    """Return the lines as a Markdown table."""
     def cell(line):
         return f"answers `{line.how[5:]}`" if line.says else line.how
     return HEAD + "".join(f"| `{line.command}` | {cell(line)} | {line.reason} |\n"
@@ -142,7 +142,7 @@ def main():
         with open(PAGE, "w", encoding="utf-8") as file:
             file.write(fresh)
     elif not head or fresh != page:
-        print("PROTOCOL.md does not show what accepted.txt has: tests/compat/differential/accepted.py --write")
+        print("docs/clients/redis-compatibility.md is out of date: run ./dev docs")
         return 1
     return 0
 

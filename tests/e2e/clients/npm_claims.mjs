@@ -39,7 +39,7 @@ export async function until(seconds, call) {
 }
 
 // For node-redis: send a command again when its connection was lost, as ioredis does by itself. It may have been
-// carried out before, so this is nothing for INCR. PROTOCOL.md shows it.
+// carried out before, so this is nothing for INCR. See docs/clients/libraries.md.
 export async function again(command) {
   for (let times = 3; ; times--) {
     try {

@@ -49,46 +49,6 @@ def the_first_session_works_as_printed(cluster):
     check_equal(cli(cluster[2].port, "get", "greeting"), "hello\n", "read through the node killed")
 
 
-README = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "README.md")
-# What the README's two sessions say, in their order; a command that is not here fails the test.
-README_SAYS = [
-    (r"redis-cli -p 7001 set greeting hello", r"^OK$"),
-    (r"redis-cli -p 7002 get greeting", r"^hello$"),
-    (r"kill -9 31107", r"^$"),
-    (r"redis-cli -p 7001 set greeting again", r"^OK$"),
-    (r"redis-cli -p 7002 get greeting", r"^again$"),
-    (r"build/release/ringfort status -p 7001", r"(?s)1024 with a quorum.*^n3 +down"),
-    (r"kill -9 31106", r"^$"),
-    (r"redis-cli -p 7001 get greeting", r"^TRYAGAIN no quorum: slot \d+ needs 2 of its nodes"),
-]
-
-
-def readme_commands():
-    """The commands of `Two commands` and `Break it` that follow `In another terminal`."""
-    with open(README, encoding="utf-8") as file:
-        text = file.read().split("In another terminal:")[1].split("Start a node again")[0]
-    commands = re.findall(r"^    (?:\$ )?((?:redis-cli|kill|build/).*?)(?:  +#.*)?$", text,
-                          re.MULTILINE)
-    return [part for command in commands for part in command.split(" && ")]
-
-
-def the_readme_session_goes_as_it_says(cluster):
-    commands = readme_commands()
-    check_equal(commands, [command for command, _ in README_SAYS], "commands of README.md")
-    for command, expected in README_SAYS:
-        if command.startswith("kill"):
-            cluster[2 if "31107" in command else 1].kill()
-            continue
-        command = command.replace("build/release/ringfort", cluster.binary)
-        command = re.sub(r"-p 700(\d)", lambda found: f"-p {cluster[int(found[1]) - 1].port}", command)
-        said = run(shlex.split(command), check_status=False)
-        check(re.search(expected, said, re.MULTILINE), f"{command}: expected {expected}, got:\n{said}")
-    for node in cluster.nodes[1:]:
-        node.start()
-    cluster.wait_all_live()
-    check_equal(cli(cluster[2].port, "get", "greeting"), "again\n", "what n3 has missed")
-
-
 def values_of_any_byte_come_back(cluster):
     node = cluster[0]
     for value in ("", " ", "a\"b'c", "line\nline", "\u00fc\u4e16\u754c", "-1", "*3"):
@@ -274,7 +234,6 @@ def body():
     with Cluster(given.ringfort) as cluster:
         run_claims([
             the_first_session_works_as_printed,
-            the_readme_session_goes_as_it_says,
             values_of_any_byte_come_back,
             resp3_prints_what_resp2_prints,
             load,

@@ -101,7 +101,7 @@ def a_secret_file_that_cannot_be_used_stops_the_start(cluster):
 
 
 def the_secret_is_changed_without_a_gap(cluster):
-    """As CONFIGURATION.md says: first all accept the new one, then all use it, then none accepts the old one."""
+    """As in docs/operating/security.md: first all accept the new one, then all use it, then none accepts the old one."""
     old, new = cluster.secret, write_file(cluster, "new-secret", "what members will know 0123456789\n")
     for used, accepted in ((old, new), (new, old), (new, None)):
         for node in cluster:

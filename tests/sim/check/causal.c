@@ -312,7 +312,7 @@ static void fail_read(struct sim *sim, unsigned key, const struct causal_read *r
 
 /* Several copies of the key's partition are damaged, and an owner that has missed a write cannot be
  * sent it first, as the logs are too short or its own copy is damaged as well: then nobody may know
- * any more what that had replaced (LIMITS.md, Damaged copies). Or there are too many at a time. */
+ * any more what that had replaced (docs/concepts/limits.md). Or there are too many at a time. */
 static bool knowledge_is_lost(const struct sim *sim, unsigned key)
 {
     uint16_t slot = slot_of(bytes_of(sim->workload.keys[key].name));

@@ -6,7 +6,8 @@
  * It is stopped for good when all faults have ended. What it has acknowledged in the member's place
  * goes with it, so it counts as one damaged disk (tests/sim/faults/forget.h).
  *
- * Not with R = 1: a copy that nobody can be reached from answers such reads (LIMITS.md). */
+ * Not with R = 1: a copy that nobody can be reached from answers such reads
+ * (docs/concepts/limits.md). */
 #pragma once
 
 #include <stdbool.h>

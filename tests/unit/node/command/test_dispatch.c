@@ -77,13 +77,13 @@ TEST(a_command_of_redis_that_is_missing_says_why)
     struct fake *fake = fake_ready(FACE_PLAIN);
     expect(fake, "LPUSH k v",
            "-ERR unknown command 'LPUSH': lists are not in Ringfort " RINGFORT_VERSION
-           " yet, see PROTOCOL.md\r\n");
+           " yet, see docs/clients/redis-compatibility.md\r\n");
     expect(fake, "function dump",
            "-ERR unknown subcommand 'dump': scripts are not in Ringfort " RINGFORT_VERSION
-           " yet, see PROTOCOL.md\r\n");
+           " yet, see docs/clients/redis-compatibility.md\r\n");
     expect(fake, "setnx k v",
            "-ERR unknown command 'setnx': it needs one winner among concurrent writers, which is "
-           "not in Ringfort " RINGFORT_VERSION " yet, see PROTOCOL.md\r\n");
+           "not in Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
         const char *name = REDIS_COMMANDS[i];
         ck_assert(i == 0 || strcmp(REDIS_COMMANDS[i - 1], name) < 0);

@@ -1,4 +1,4 @@
-/* tests/unit/node/peer/test_secret.c - which MACs and proofs a node accepts. */
+/* tests/unit/node/config/test_secret.c - which MACs and proofs a node accepts. */
 #include "node/config/secret.h"
 
 #include "node/config/options.h"

@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-/* Keys of a body's map, as PROTOCOL.md lists them. */
+/* Keys of a body's map, as docs/internals/peer-protocol.md lists them. */
 enum { KEY = 1, DOTS = 2, VERSIONS = 5, CLOCKS = 8, LOGGED = 9, KEYS = 10, OP = 13, LISTED = 19 };
 
 static void put_frame(struct buf *out, struct frame frame, struct bytes body)

@@ -1,0 +1,149 @@
+#!/usr/bin/python3 -B
+"""Runs the `console` blocks of one document, in order, against a new demo cluster.
+
+    examples.py RINGFORT PAGE [--negative]
+
+CONTRIBUTING.md describes the format of the blocks. The commands run in one Bash whose output is a terminal, so that
+redis-cli formats its replies as it does for a reader. A private network namespace provides the demo's fixed ports.
+
+--negative changes the first expected `OK`, and succeeds only if that example then fails.
+"""
+
+import dataclasses
+import os
+import pathlib
+import pty
+import re
+import select
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
+RETRY_COMMENT = "# after a few seconds"
+END_OF_OUTPUT = "-- end of output --"
+LOG_ALARMS = re.compile(r"Sanitizer|runtime error:|assertion|broken invariant", re.IGNORECASE)
+
+
+class Failed(Exception):
+    """An example does not behave as the document says."""
+
+
+@dataclasses.dataclass
+class Example:
+    line: int
+    command: str
+    expected: list
+
+    def matches(self, output):
+        """Whether output is the expected one. Runs of spaces are equal, and `...` is a wildcard."""
+        pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
+                          for line in normalized("\n".join(self.expected)))
+        return re.fullmatch(pattern, "".join(line + "\n" for line in normalized(output))) is not None
+
+
+def normalized(text):
+    return [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+
+
+def read_examples(text):
+    examples, in_block = [], False
+    for number, line in enumerate(text.splitlines(), 1):
+        if line.startswith("```"):
+            in_block = line == "```console"
+        elif not in_block:
+            continue
+        elif line.startswith("$ "):
+            examples.append(Example(number, line[2:], []))
+        elif examples[-1].command.endswith("\\"):
+            examples[-1].command += "\n" + line
+        else:
+            examples[-1].expected.append(line)
+    return examples
+
+
+class Shell:
+    """A Bash in its own process group, which also contains the nodes that it starts."""
+
+    def __init__(self, directory):
+        self.terminal, output = pty.openpty()
+        self.process = subprocess.Popen(["bash", "--norc"], cwd=directory, stdin=subprocess.PIPE, stdout=output,
+                                        stderr=output, start_new_session=True)
+        os.close(output)
+
+    def run(self, command):
+        """Run a command and return its output, without Bash's own reports about killed jobs."""
+        self.process.stdin.write(f"{{ {command}\n}} </dev/null; echo '{END_OF_OUTPUT}'\n".encode())
+        self.process.stdin.flush()
+        output, deadline = "", time.monotonic() + DEADLINE_S
+        while END_OF_OUTPUT + "\r\n" not in output:
+            if not select.select([self.terminal], [], [], max(0, deadline - time.monotonic()))[0]:
+                raise Failed(f"`{command}` did not finish within {DEADLINE_S} s; its output so far:\n{output}")
+            output += os.read(self.terminal, 65536).decode(errors="replace")
+        return re.sub(r"bash: line \d+: +\d+ Killed.*", "", output.partition(END_OF_OUTPUT)[0])
+
+    def close(self):
+        os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+
+def check(shell, example):
+    deadline = time.monotonic() + (DEADLINE_S if example.command.endswith(RETRY_COMMENT) else 0)
+    while not example.matches(output := shell.run(example.command)):
+        if time.monotonic() >= deadline:
+            expected = "\n".join(example.expected)
+            raise Failed(f"line {example.line}: $ {example.command}\n-- expected:\n{expected}\n-- got:\n{output}")
+        time.sleep(0.3)
+
+
+def run_page(binary, examples):
+    with tempfile.TemporaryDirectory(prefix="ringfort-docs-") as name:
+        directory = pathlib.Path(name)
+        (directory / "build/release").mkdir(parents=True)
+        (directory / "build/release/ringfort").symlink_to(binary)
+        shell = Shell(directory)
+        try:
+            # The subshell keeps the demo out of the job table, as if it ran in another terminal.
+            shell.run("(build/release/ringfort demo >demo.log 2>&1 &)")
+            check(shell, Example(0, f"grep -c Ctrl-C demo.log {RETRY_COMMENT}", ["1"]))
+            for example in examples:
+                check(shell, example)
+        finally:
+            shell.close()
+        for log in [*directory.glob("ringfort-demo/*/log"), *directory.glob("ringfort-demo/*.log")]:
+            if LOG_ALARMS.search(text := log.read_text(errors="replace")):
+                raise Failed(f"{log.relative_to(directory)}:\n{text}")
+
+
+def enter_network_namespace():
+    if "RINGFORT_DOCS_NAMESPACE" not in os.environ:
+        os.environ["RINGFORT_DOCS_NAMESPACE"] = "1"
+        os.execvp("unshare", ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-B", *sys.argv])
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True,
+                   env={"PATH": os.environ["PATH"] + ":/usr/sbin:/sbin"})
+
+
+def main():
+    enter_network_namespace()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Unwind, so that the nodes are stopped.
+    binary, page = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2])
+    examples = read_examples(page.read_text())
+    if not examples:
+        sys.exit(f"{page}: no console blocks")
+    broken = None
+    if "--negative" in sys.argv:
+        broken = next(example for example in examples if example.expected == ["OK"])
+        broken.expected = ["NOT OK"]
+    try:
+        run_page(binary, examples)
+    except Failed as failure:
+        print(f"{page}: {failure}")
+        return 0 if broken and str(failure).startswith(f"line {broken.line}:") else 1
+    print(f"COUNT docs_examples_run {len(examples)}")
+    return 1 if broken else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
