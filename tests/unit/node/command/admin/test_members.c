@@ -5,7 +5,7 @@
 
 TEST(a_change_reports_null_then_progress_then_ok)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.LEAVE n2", "$-1\r\n");
     ck_assert_int_eq((int)fake->wished.kind, CHANGE_LEAVE);
@@ -22,7 +22,7 @@ TEST(a_change_reports_null_then_progress_then_ok)
 
 TEST(a_joining_node_receives_the_configuration)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 dc1/r1 2", "$-1\r\n");
     ck_assert_str_eq(fake->wished.member.address, "127.0.0.1:8004");
@@ -47,7 +47,7 @@ TEST(a_joining_node_receives_the_configuration)
 
 TEST(a_plan_changes_nothing)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->change = (struct change_result){.problem = "nobody may ask for it"};
     expect(fake, "RF.LEAVE n2 PLAN", "$9\r\ncopies:1\n\r\n");
@@ -59,7 +59,7 @@ TEST(a_plan_changes_nothing)
 
 TEST(a_change_in_progress_can_be_paused_resumed_and_cancelled)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.PAUSE", "$-1\r\n");
     ck_assert_int_eq((int)fake->wished.kind, CHANGE_PAUSE);
@@ -78,7 +78,7 @@ TEST(a_change_in_progress_can_be_paused_resumed_and_cancelled)
 
 TEST(members_are_given_weights_by_name)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->change = (struct change_result){.agreed = true, .left = 5};
     expect(fake, "RF.REBALANCE n3 7 n1 2", ":5\r\n");
@@ -94,7 +94,7 @@ TEST(members_are_given_weights_by_name)
 
 TEST(setn_defaults_r_and_w_to_majorities)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.SETN 5", "$-1\r\n");
     ck_assert_uint_eq(fake->wished.shape.n, 5);
@@ -110,7 +110,7 @@ TEST(setn_defaults_r_and_w_to_majorities)
 
 TEST(follow_does_not_propose_a_change)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     fake->change = (struct change_result){.waits = "n is being changed already"};
     expect(fake, "RF.SETN 5",
@@ -127,7 +127,7 @@ TEST(follow_does_not_propose_a_change)
 
 TEST(recover_requires_accepting_data_loss)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     expect(fake, "RF.RECOVER", "$12\r\nlost: n2 n3\n\r\n");
     expect(fake, "RF.RECOVER yes", "-ERR syntax error\r\n");
@@ -141,7 +141,7 @@ TEST(recover_requires_accepting_data_loss)
 
 TEST(a_removed_member_is_not_shown)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
     fake->members[1].standing = STANDING_GONE;
@@ -170,7 +170,7 @@ TEST(a_removed_member_is_not_shown)
 
 TEST(a_removed_node_redirects_its_cluster_clients)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
     expect(fake, "CLUSTER KEYSLOT foo", ":12182\r\n");
     fake->members[0].standing = STANDING_GONE;
@@ -185,7 +185,7 @@ TEST(a_removed_node_redirects_its_cluster_clients)
 
 TEST(a_member_is_shown_with_its_hostname)
 {
-    struct fake *fake = fake_ready(FACE_CLUSTER);
+    struct fake *fake = fake_ready(LISTENER_CLUSTER);
     struct view_member *named = &fake->members[1];
 
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SHARDS"), "hostname"));

@@ -8,7 +8,7 @@ TEST(repair_and_scrub_map_slots_to_partitions_of_the_whole_ring)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     fake->view.partitions_count = 48; /* Of 64, as with four nodes. */
     ck_assert_str_eq(fake_ask(fake, 1, "RF.REPAIR 0 16383"), ":32\r\n");
     ck_assert_str_eq(fake_ask(fake, 1, "RF.REPAIR 0 511"), ":1\r\n");
@@ -21,10 +21,8 @@ static void check_state(struct fake *fake, struct verify_result verified, const 
 {
     fake->verified = verified;
     const char *reply = fake_ask(fake, 1, "RF.VERIFY");
-    const char *published_count = strstr(reply, state);
-    ck_assert_msg(published_count != NULL &&
-                      strncmp(published_count + strlen(state), "\r\n", 2) == 0,
-                  "%s", reply);
+    const char *found = strstr(reply, state);
+    ck_assert_msg(found != NULL && strncmp(found + strlen(state), "\r\n", 2) == 0, "%s", reply);
 }
 
 TEST(verify_reports_only_on_local_replicas)
@@ -32,7 +30,7 @@ TEST(verify_reports_only_on_local_replicas)
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     check_state(fake, (struct verify_result){.identical = 16384}, "$9\r\nidentical");
     check_state(fake, (struct verify_result){.identical = 9, .elsewhere = 7},
                 "$14\r\nidentical-here");

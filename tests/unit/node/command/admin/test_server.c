@@ -5,13 +5,13 @@
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-static struct fake *fake_pair(enum face face)
+static struct fake *fake_pair(enum listener_mode listener_mode)
 {
     struct fake *fake = fake_new(1);
     fake->options.enable_debug_command = DEBUG_COMMAND_YES;
     fake_start(fake);
-    fake_open(fake, 1, face);
-    fake_open(fake, 2, face);
+    fake_open(fake, 1, listener_mode);
+    fake_open(fake, 2, listener_mode);
     return fake;
 }
 
@@ -31,7 +31,7 @@ static void pass_ms(struct fake *fake, uint64_t ms)
 
 TEST(help_shows_usage_and_summary_of_each_subcommand)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     expect_of(fake, 1, "SLOWLOG HELP",
               "*9\r\n+SLOWLOG <subcommand> [argument ...]\r\n"
               "+GET [count]\r\n"
@@ -74,7 +74,7 @@ END_TEST
 
 TEST(client_info_shows_multi_and_readonly)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     expect_of(fake, 1, "READONLY", "+OK\r\n");
     expect_of(fake, 1, "MULTI", "+OK\r\n");
     const char *all = fake_ask(fake, 2, "CLIENT LIST");
@@ -85,7 +85,7 @@ TEST(client_info_shows_multi_and_readonly)
 
 TEST(a_write_pause_delays_writes_until_it_ends)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "CLIENT PAUSE 100 WRITE", "+OK\r\n");
     expect_of(fake, 2, "GET k", "$-1\r\n");
     expect_of(fake, 2, "SET k v", "");
@@ -105,7 +105,7 @@ END_TEST
 
 TEST(a_full_pause_delays_unpause_and_cannot_be_shortened)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "CLIENT PAUSE 200", "+OK\r\n");
     expect_of(fake, 1, "CLIENT PAUSE 1 WRITE", "");
     ck_assert_ptr_nonnull(
@@ -122,7 +122,7 @@ END_TEST
 
 TEST(a_pause_whose_deadline_overflows_delays_nothing)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "CLIENT PAUSE 9223372036854775807", "+OK\r\n");
     expect_of(fake, 2, "PING", "+PONG\r\n");
     fake_free(fake);
@@ -131,8 +131,8 @@ END_TEST
 
 TEST(shutdown_ends_pauses_and_sleeps)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
-    fake_open(fake, 3, FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "DEBUG SLEEP 50", "");
     expect_of(fake, 1, "CLIENT PAUSE 60000 WRITE", "+OK\r\n");
     expect_of(fake, 2, "SET k v", "");
@@ -146,7 +146,7 @@ END_TEST
 
 TEST(sleepers_wake_in_the_order_of_their_times)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "DEBUG SLEEP 0.5", "");
     expect_of(fake, 2, "DEBUG SLEEP 0.2", "");
     expect_of(fake, 1, "PING", ""); /* Queued behind the sleep. */
@@ -164,12 +164,12 @@ END_TEST
 TEST(debug_is_refused_unless_allowed)
 {
     static const char REFUSED[] = "-ERR DEBUG command not allowed.";
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake->options.enable_debug_command = DEBUG_COMMAND_NO;
     ck_assert(starts_with(fake_ask(fake, 1, "DEBUG SLEEP 0"), REFUSED));
     fake->options.enable_debug_command = DEBUG_COMMAND_LOCAL;
     expect_of(fake, 1, "DEBUG SLEEP 0", "+OK\r\n"); /* From 127.0.0.1. */
-    clients_on_open(fake->clients, fake->now, 3, FACE_PLAIN, "192.0.2.1:50000");
+    clients_on_open(fake->clients, fake->now, 3, LISTENER_STANDALONE, "192.0.2.1:50000");
     ck_assert(starts_with(fake_ask(fake, 3, "DEBUG SLEEP 0"), REFUSED));
     fake_free(fake);
 }
@@ -177,7 +177,7 @@ END_TEST
 
 TEST(a_killed_monitor_receives_nothing_more)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     expect_of(fake, 2, "MONITOR", "");
     expect_of(fake, 1, "SET a \"x y\"", "+OK\r\n");
@@ -194,7 +194,7 @@ END_TEST
 TEST(a_monitor_cannot_access_the_keyspace)
 {
     static const char *const LINES[] = {"GET a", "SET a b", "DBSIZE", "PUBLISH a b", "FLUSHALL"};
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     for (size_t i = 0; i < ARRAY_COUNT(LINES); i++) {
         expect_of(fake, 2, LINES[i], "-ERR Replica can't interact with the keyspace\r\n");
@@ -207,7 +207,7 @@ END_TEST
 
 TEST(client_reply_suppresses_replies)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 2, "MONITOR", "+OK\r\n");
     expect_of(fake, 2, "CLIENT REPLY OFF", "");
     expect_of(fake, 1, "GET a", "$-1\r\n");
@@ -224,7 +224,7 @@ END_TEST
 
 TEST(slow_and_only_slow_commands_are_kept)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake->options.slowlog_max_len = 2;
     fake->later = true;
     for (unsigned ms = 9; ms <= 12; ms++) {
@@ -247,7 +247,7 @@ END_TEST
 
 TEST(the_latency_monitor_keeps_the_worst_of_each_second)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake->later = true;
     for (unsigned ms = 100; ms <= 400; ms += 100) {
         expect_of(fake, 1, "SET k v", "");
@@ -278,15 +278,15 @@ END_TEST
  * it. */
 TEST(percentiles_are_accurate_to_a_sixteenth)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     const struct command *get = command_find_full(fake->clients, bytes_of("get"));
     for (uint64_t us = 1; us < (uint64_t)1 << 45; us = us * 9 / 8 + 1) {
         latency_reset(fake->clients);
         latency_add(fake->clients, get, us);
-        double published_count = latency_percentile_us(fake->clients, get, 0.5);
+        double reported = latency_percentile_us(fake->clients, get, 0.5);
         if (us < (uint64_t)1 << 39) {
-            ck_assert_msg(published_count >= (double)us && published_count <= (double)us * 17 / 16,
-                          "%f %f", published_count, (double)us);
+            ck_assert_msg(reported >= (double)us && reported <= (double)us * 17 / 16, "%f %f",
+                          reported, (double)us);
         }
     }
     latency_reset(fake->clients);
@@ -306,7 +306,7 @@ END_TEST
 
 TEST(moved_slots_are_pushed_to_subscribed_clients)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
     fake_ask(fake, 2, "HELLO 3");
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type external-ip", "+OK\r\n");
@@ -361,7 +361,7 @@ END_TEST
  * move, because the client would wait indefinitely for the second dead node. */
 TEST(no_slot_is_pushed_from_one_dead_node_to_another)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     char map[64];
     fake_ask(fake, 1, "HELLO 3");
     fake_ask(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON");
@@ -386,7 +386,7 @@ END_TEST
 /* A node whose process has exited is not merely cut off, so no client is redirected to it. */
 TEST(no_client_is_redirected_to_a_node_that_has_exited)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     char map[64];
     memset(map, VIEW_LOST, sizeof(map));
     fake->view.map = map;
@@ -405,7 +405,7 @@ END_TEST
  * dead one. */
 TEST(a_slot_without_a_live_replica_is_advertised_at_a_live_node)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     struct ring_member members[FAKE_MEMBERS];
     for (unsigned i = 0; i < FAKE_MEMBERS; i++) {
         members[i] = fake->agreed.members[i].ring;
@@ -424,7 +424,7 @@ END_TEST
 /* redis-py deadlocks on pushes; see node/command/admin/client.c. */
 TEST(redis_py_receives_no_slot_pushes)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type none", "+OK\r\n");
     pass_ms(fake, 100);
@@ -438,8 +438,8 @@ END_TEST
 
 TEST(a_client_without_pushes_is_redirected_once)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
-    fake_open(fake, 3, FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
+    fake_open(fake, 3, LISTENER_CLUSTER);
     fake_ask(fake, 1, "HELLO 3");
     expect_of(fake, 1, "CLIENT MAINT_NOTIFICATIONS ON", "+OK\r\n");
     pass_ms(fake, 100);
@@ -456,7 +456,7 @@ TEST(a_client_without_pushes_is_redirected_once)
     pass_ms(fake, 500);
     fake_send(fake, 3, "SET foo 4\r\nPING\r\n"); /* After a delay it is. */
     ck_assert_str_eq(fake_read(fake, 3), "-MOVED 12182 127.0.0.1:7103\r\n+PONG\r\n");
-    fake_open(fake, 4, FACE_CLUSTER);
+    fake_open(fake, 4, LISTENER_CLUSTER);
     expect_of(fake, 4, "SET foo 5", "+OK\r\n"); /* A new client has the new map. */
     fake->members[1].live = true;
     fake->members[1].since_ms = 5000;
@@ -473,7 +473,7 @@ END_TEST
 
 TEST(a_transaction_is_never_redirected)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     pass_ms(fake, 100);
     fake->members[1].live = false;
     pass_ms(fake, 100);
@@ -487,7 +487,7 @@ END_TEST
  * a rebalance ends. */
 TEST(a_pipeline_is_redirected_while_slots_keep_moving)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     pass_ms(fake, 100);
     fake->members[1].live = false;
     fake->members[2].since_ms = 5000;
@@ -503,7 +503,7 @@ END_TEST
 
 TEST(failed_logins_are_logged_and_grouped)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     fake_ask(fake, 1, "AUTH eve x");
     pass_ms(fake, 1000);
     fake_ask(fake, 1, "AUTH eve y");
@@ -522,7 +522,7 @@ TEST(rf_commands_do_not_bypass_acls)
 {
     static const char *const READS[] = {"TTL a1", "RF.GET a1", "RF.EXPLAIN a1",
                                         "RF.WITH R 1 RF.EXPLAIN a1"};
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "ACL SETUSER app on >p ~a* &a* +@all -@dangerous", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     expect_of(fake, 2, "RF.WITH R 1 GET a1", "$-1\r\n");
@@ -541,7 +541,7 @@ TEST(rf_commands_do_not_bypass_acls)
 
 TEST(a_client_that_loses_its_channels_or_user_is_closed)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "ACL SETUSER app on >p &a* +@all", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     expect_of(fake, 2, "SUBSCRIBE a1", "*3\r\n$9\r\nsubscribe\r\n$2\r\na1\r\n:1\r\n");
@@ -549,7 +549,7 @@ TEST(a_client_that_loses_its_channels_or_user_is_closed)
     ck_assert(!fake->of[2].closed);
     expect_of(fake, 1, "ACL SETUSER app resetchannels &b*", "+OK\r\n");
     ck_assert(fake->of[2].closed);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "AUTH app p", "+OK\r\n");
     expect_of(fake, 1, "ACL DELUSER app", ":1\r\n");
     ck_assert(fake->of[3].closed);
@@ -558,7 +558,7 @@ TEST(a_client_that_loses_its_channels_or_user_is_closed)
 
 TEST(deferred_commands_are_checked_against_acls_again)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "ACL SETUSER app on nopass ~* +get +set", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     fake->later = true;
@@ -575,7 +575,7 @@ TEST(deferred_commands_are_checked_against_acls_again)
     fake_answer_all(fake);
     ck_assert_uint_eq(fake->started, started);
     fake->later = false;
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 3, "ACL SETUSER own on nopass ~* +set +acl", "+OK\r\n");
     expect_of(fake, 3, "AUTH own p", "+OK\r\n");
     fake->later = true; /* Earlier commands keep their earlier permissions. */
@@ -589,10 +589,10 @@ TEST(deferred_commands_are_checked_against_acls_again)
 
 TEST(setting_the_same_password_changes_no_user)
 {
-    struct fake *fake = fake_ready(FACE_PLAIN);
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "ACL SETUSER default >p", "+OK\r\n");
     expect(fake, "CONFIG SET requirepass \"\"", "+OK\r\n"); /* The value is unchanged. */
-    fake_open(fake, 2, FACE_PLAIN);
+    fake_open(fake, 2, LISTENER_STANDALONE);
     expect_of(fake, 2, "GET a", "-NOAUTH Authentication required.\r\n");
     expect(fake, "CONFIG SET requirepass q", "+OK\r\n");
     expect_of(fake, 2, "AUTH q", "+OK\r\n");
@@ -602,7 +602,7 @@ TEST(setting_the_same_password_changes_no_user)
 TEST(names_and_rules_of_users_may_be_long)
 {
     static char line[61000];
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     snprintf(line, sizeof(line), "ACL SETUSER %01024u on nopass", 7U);
     expect_of(fake, 1, line, "+OK\r\n");
     snprintf(line, sizeof(line), "AUTH %01024u p", 7U);
@@ -626,7 +626,7 @@ TEST(the_password_is_shown_as_its_hash)
     struct fake *fake = fake_new(1);
     snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     expect_of(fake, 1, "AUTH secret", "+OK\r\n");
     expect_of(fake, 1, "ACL LIST",
               "*1\r\n$93\r\nuser default on "
@@ -638,7 +638,7 @@ END_TEST
 /* The sum must be right even for a few keys spread over many nodes. */
 TEST(key_counts_of_all_nodes_add_up)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     for (unsigned keys = 1; keys <= 20; keys++) {
         char line[32];
         unsigned sums[2] = {0, 0};
@@ -665,7 +665,7 @@ END_TEST
 
 TEST(keys_of_a_slot_are_counted_and_listed)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     unsigned slot = slot_of(bytes_of("{a}"));
     char line[96];
     for (unsigned member = 1; member < FAKE_MEMBERS; member++) {
@@ -684,7 +684,7 @@ END_TEST
 
 TEST(members_have_links_and_no_replicas)
 {
-    struct fake *fake = fake_pair(FACE_CLUSTER);
+    struct fake *fake = fake_pair(LISTENER_CLUSTER);
     char line[96];
     snprintf(line, sizeof(line), "CLUSTER REPLICAS %s", fake->members[1].id);
     expect_of(fake, 1, line, "*0\r\n");
@@ -700,8 +700,8 @@ END_TEST
 
 TEST(timeout_closes_idle_clients_but_not_waiting_ones)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
-    fake_open(fake, 3, FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     expect_of(fake, 1, "CONFIG SET timeout 2", "+OK\r\n");
     fake_ask(fake, 2, "SUBSCRIBE news");
     clients_on_blocked(fake->clients, fake->now, 3,
@@ -722,7 +722,7 @@ TEST(uptime_counts_from_process_start)
     struct fake *fake = fake_new(1);
     fake_start(fake);
     fake->now.ns += 7000000000; /* The node is idle for seven seconds. */
-    fake_open(fake, 1, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO server"), "uptime_in_seconds:7\r\n"));
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nuptime:7s\n"));
     fake_free(fake);
@@ -731,7 +731,7 @@ END_TEST
 
 TEST(wait_reports_acknowledgements_immediately)
 {
-    struct fake *fake = fake_pair(FACE_PLAIN);
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
     expect_of(fake, 1, "WAITAOF 1 1 0", "*2\r\n:1\r\n:1\r\n");
     expect_of(fake, 1, "SET k v", "+OK\r\n");
     expect_of(fake, 1, "WAITAOF 1 5 100", "*2\r\n:1\r\n:1\r\n");

@@ -247,7 +247,7 @@ static struct fake *new_fake(void)
 
     fake_start(fake);
     for (uint64_t i = 1; i <= 4; i++) {
-        fake_open(fake, i, FACE_PLAIN);
+        fake_open(fake, i, LISTENER_STANDALONE);
     }
     return fake;
 }
@@ -365,7 +365,7 @@ TEST(a_subscriber_flooded_in_one_step_is_closed)
     fake->options.pubsub_output_max_bytes = 4096;
     fake_start(fake);
     for (uint64_t i = 1; i <= 3; i++) {
-        fake_open(fake, i, FACE_PLAIN);
+        fake_open(fake, i, LISTENER_STANDALONE);
     }
     char line[128] = "PSUBSCRIBE c";
     for (size_t i = strlen(line); i < 72; i++) {
@@ -433,7 +433,7 @@ TEST(cluster_mode_requires_shard_channels_in_one_slot)
 {
     struct fake *fake = new_fake();
 
-    fake_open(fake, 5, FACE_CLUSTER);
+    fake_open(fake, 5, LISTENER_CLUSTER);
     ck_assert_str_eq(fake_ask(fake, 5, "SSUBSCRIBE a b"),
                      "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
     ck_assert_int_eq(fake_ask(fake, 5, "SSUBSCRIBE {a}1 {a}2")[0], '*');
@@ -622,9 +622,9 @@ TEST(numsub_counts_all_nodes_in_standalone_mode)
 {
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake_open(fake, 1, FACE_PLAIN);
-    fake_open(fake, 2, FACE_CLUSTER);
-    fake_open(fake, 3, FACE_PLAIN);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_CLUSTER);
+    fake_open(fake, 3, LISTENER_STANDALONE);
     fake_ask(fake, 3, "SUBSCRIBE a");
     fake->elsewhere = 2;
     ck_assert_str_eq(fake_ask(fake, 1, "PUBSUB NUMSUB a b\r\nPING"),
