@@ -322,7 +322,7 @@ TEST(config_set_is_all_or_nothing)
     expect_prefix(fake, "CONFIG SET hz 20 maxmemory 1", "-ERR CONFIG SET failed");
     expect_prefix(fake, "CONFIG SET appendonly maybe", "-ERR CONFIG SET failed");
     expect(fake, "CONFIG GET save appendonly",
-           "*4\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n$4\r\nsave\r\n$0\r\n\r\n");
+           "*4\r\n$4\r\nsave\r\n$0\r\n\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n");
     expect(fake, "CONFIG SET appendonly YES appendfsync always", "+OK\r\n");
     expect(fake, "CONFIG SET appendonly no",
            "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - this node only "
