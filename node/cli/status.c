@@ -226,7 +226,7 @@ static bool is_healthy(const struct status *status, const char *text)
     return status->form == NULL
                ? strstr(text, "\nready:yes\n") != NULL && strstr(text, "\nquorum:every") != NULL
                : strstr(text, "\"ready\":true") != NULL &&
-                     strstr(text, "\"partitions_lost\":0,") != NULL;
+                     strstr(text, "\"partitions_without_quorum\":0,") != NULL;
 }
 
 /* Whether a node accepts a connection and answers. An error reply is an answer. */

@@ -272,7 +272,7 @@ const struct view *view_of(struct node *node)
     view->peer_messages_received = node->messages_received;
     view->peer_bytes_sent = node->bytes_sent;
     view->peer_bytes_received = node->bytes_received;
-    view->peer_deltas_dropped = node->deltas_dropped;
+    view->peer_writes_dropped = node->deltas_dropped;
     if (node->gossip != NULL) {
         gossip_stats(node->gossip, &view->gossip);
     }

@@ -92,7 +92,7 @@ struct view {
     unsigned lost;        /* Partitions of the cluster that have no quorum. */
     uint32_t copies_left; /* Partition replicas that handoff has yet to create. */
     uint64_t peer_messages_sent, peer_messages_received, peer_bytes_sent, peer_bytes_received;
-    uint64_t peer_deltas_dropped, peer_publishes_dropped;
+    uint64_t peer_writes_dropped, peer_publishes_dropped;
     struct gossip_stats gossip;
 };
 

@@ -54,16 +54,16 @@ void info_put_gossip(struct clients *clients, enum listener_mode listener_mode, 
         uint64_t value;
     } FIELDS[] = {
         {"gossip_probe_ms", clients->options->gossip.probe_ms},
-        {"gossip_health", stats->health},
+        {"gossip_local_health", stats->health},
         {"gossip_probes", stats->probes},
         {"gossip_probes_failed", stats->probes_failed},
         {"gossip_refutations", stats->refutations},
-        {"gossip_slept", stats->slept},
+        {"gossip_local_pauses", stats->slept},
         {"gossip_sent", stats->sent},
         {"gossip_sent_bytes", stats->bytes_sent},
         {"gossip_received", stats->received},
         {"gossip_received_bytes", stats->bytes_received},
-        {"gossip_refused", stats->refused},
+        {"gossip_rejected", stats->refused},
         {"gossip_replayed", stats->replayed},
     };
 

@@ -181,27 +181,27 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"ops_causal_get", s.ops[OP_CAUSAL_GET]},
         {"ops_causal_set", s.ops[OP_CAUSAL_SET]},
         {"ops_causal_del", s.ops[OP_CAUSAL_DEL]},
-        {"ops_touch", s.ops[OP_TOUCH]},
+        {"ops_ttl_update", s.ops[OP_TOUCH]},
         {"ops_increment", s.ops[OP_INCREMENT]},
         {"ops_forwarded", s.forwarded},
-        {"fast_reads", s.fast_reads},
-        {"write_backs", s.write_backs},
+        {"reads_without_repair", s.fast_reads},
+        {"read_repair_started", s.write_backs},
         {"hedges", s.hedges},
         {"hedges_denied", s.hedges_denied},
         {"hedges_late", s.hedges_late},
-        {"slow_probes", s.probes},
+        {"slow_replica_probes", s.probes},
         {"outcome_no_quorum", s.no_quorum},
-        {"waited_for_silent_owners", s.hoped},
+        {"suspect_replica_waits", s.hoped},
         {"outcome_uncertain", s.uncertain},
         {"outcome_busy", s.busy},
-        {"outcome_unreadable", s.unreadable},
-        {"outcome_no_room", s.no_room},
-        {"busy_refusals", s.busy_refusals},
-        {"deltas_applied", s.deltas_applied},
-        {"deltas_duplicate", s.deltas_duplicate},
-        {"repairs_applied", s.repairs_applied},
+        {"outcome_corrupt", s.unreadable},
+        {"outcome_disk_full", s.no_room},
+        {"replica_rejected_busy", s.busy_refusals},
+        {"replica_writes_applied", s.deltas_applied},
+        {"replica_writes_duplicate", s.deltas_duplicate},
+        {"read_repair_applied", s.repairs_applied},
         {"asks", s.asks},
-        {"answers_same", s.answers_same},
+        {"replica_reads_matching", s.answers_same},
         {"cache_hits", s.cache_hits},
         {"cache_misses", s.cache_misses},
         {"cache_bytes", s.cache_bytes},
@@ -216,12 +216,12 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"versions_expired", s.versions_expired},
         {"corrupt_records", s.corrupt_records},
         {"large_values", s.blobs},
-        {"large_pieces_fetched", s.blob_pieces_fetched},
+        {"large_chunks_fetched", s.blob_pieces_fetched},
         {"large_messages_waiting", s.blob_messages_waiting},
         {"large_bytes_in_memory", clients->large_bytes},
         {"requests_in_flight", s.requests},
-        {"loads_in_flight", s.loads},
-        {"waiting_durable", s.waiting_durable},
+        {"disk_reads_in_flight", s.loads},
+        {"waiting_for_fsync", s.waiting_durable},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
@@ -239,9 +239,9 @@ static void put_shell(struct clients *clients, struct buf *out)
     const struct storage_stats *storage = &shell->storage;
     buf_printf(out, "syscalls_read:%llu\r\nsyscalls_write:%llu\r\nsyncs:%llu\r\n",
                (ull)shell->syscalls_read, (ull)shell->syscalls_write, (ull)shell->syncs);
-    buf_printf(out, "operations_max_now:%u\r\nclients_queued:%u\r\n", clients->running,
+    buf_printf(out, "admission_limit:%u\r\nclients_queued:%u\r\n", clients->running,
                clients->queued_count);
-    buf_printf(out, "loop_slice_ms_max:%llu\r\n", (ull)shell->slice_us_max / 1000);
+    buf_printf(out, "event_loop_stall_ms_max:%llu\r\n", (ull)shell->slice_us_max / 1000);
     static const char *const ROOM[] = {"enough", "short", "none"};
     buf_printf(out, "disk_free_bytes:%llu\r\ndisk_bytes:%llu\r\n", (ull)shell->disk_free_bytes,
                (ull)storage->disk_bytes);
@@ -292,14 +292,14 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
     buf_printf(out, "members:%u\r\nmembers_live:%u\r\npartitions:%u\r\npartitions_reachable:%u\r\n",
                view->present_count, info_count_live(view), view->partitions_count,
                view->partitions_reachable);
-    buf_printf(out, "partitions_lost:%u\r\npartitions_moving:%u\r\ncopies_left:%u\r\n", view->lost,
-               view->moving, view->copies_left);
+    buf_printf(out, "partitions_without_quorum:%u\r\npartitions_moving:%u\r\ncopies_left:%u\r\n",
+               view->lost, view->moving, view->copies_left);
     put_member_states(view, out);
     buf_printf(out, "peer_messages_sent:%llu\r\npeer_messages_received:%llu\r\n",
                (ull)view->peer_messages_sent, (ull)view->peer_messages_received);
     buf_printf(
         out, "peer_bytes_sent:%llu\r\npeer_bytes_received:%llu\r\npeer_deltas_dropped:%llu\r\n",
-        (ull)view->peer_bytes_sent, (ull)view->peer_bytes_received, (ull)view->peer_deltas_dropped);
+        (ull)view->peer_bytes_sent, (ull)view->peer_bytes_received, (ull)view->peer_writes_dropped);
     buf_printf(out,
                "pubsub_published:%llu\r\npubsub_delivered:%llu\r\npeer_publishes_dropped:%llu\r\n",
                (ull)clients->pubsub.published, (ull)clients->pubsub.delivered,

@@ -162,7 +162,7 @@ void info_put_ring_json(const struct view *view, struct buf *out)
             info_put_json_text(out, "rack", agreed->members[i].ring.rack);
             buf_printf(out, ",");
             info_put_json_text(out, "state", info_member_state(&view->members[i]));
-            buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_first\":%u}",
+            buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_primary\":%u}",
                        agreed->members[i].ring.weight, loads[i].owned, loads[i].first);
             comma = ",";
         }

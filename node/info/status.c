@@ -268,8 +268,8 @@ static void put_json_member(struct clients *clients, struct buf *out,
     buf_printf(out, ",");
     info_put_json_text(out, "peer", peer);
     buf_printf(out,
-               ",\"clock_ahead_ms\":%lld,\"partitions\":%u,\"partitions_first\":%u,"
-               "\"partitions_incoming\":%u,\"disk_missing_bytes\":%llu}",
+               ",\"clock_ahead_ms\":%lld,\"partitions\":%u,\"partitions_primary\":%u,"
+               "\"partitions_incoming\":%u,\"disk_shortfall_bytes\":%llu}",
                (long long)member->wall_ahead_ms, owned, first, member->incoming,
                (ull)member->missing);
 }
@@ -313,7 +313,7 @@ void info_put_status_json(struct clients *clients, struct buf *out)
                view->store_epoch);
     buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
                view->n, view->r, view->w);
-    buf_printf(out, "\"n_wanted\":%u,", MAX((unsigned)view->agreed->n, view->n));
+    buf_printf(out, "\"n_configured\":%u,", MAX((unsigned)view->agreed->n, view->n));
     info_put_json_text(out, "consistency", mode_of(options));
     struct quorum_stats s;
     clients->io.quorum_stats(clients->io.context, &s);
@@ -326,7 +326,8 @@ void info_put_status_json(struct clients *clients, struct buf *out)
         json_bool(view->agreed->paused), view->copies_left, view->moving,
         (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED]));
     put_json_health(clients, view, out);
-    buf_printf(out, ",\"partitions_lost\":%u,\"map\":\"%s\",\"members\":[", view->lost, view->map);
+    buf_printf(out, ",\"partitions_without_quorum\":%u,\"map\":\"%s\",\"members\":[", view->lost,
+               view->map);
     member_loads(clients, view, &owned, &first);
     const char *comma = "";
     for (unsigned i = 0; i < view->members_count; i++) {

@@ -86,13 +86,13 @@ def it_is_killed_in_the_middle_and_its_senders_too(cluster):
     for number in range(KILLS):
         for victim in (receiver, cluster[number % 2]):
             wait_until(lambda: is_syncing(receiver), "a full sync is under way", SYNC_S)
-            before = repair(receiver)["sync_chunks"]
+            before = repair(receiver)["transfer_batches_received"]
 
             def goes_on(before=before):
                 said = repair(receiver)
-                return said is not None and said["sync_chunks"] > before + AT_ONCE
+                return said is not None and said["transfer_batches_received"] > before + AT_ONCE
             wait_until(goes_on, "chunks come", SYNC_S)
-            again = max(again, repair(receiver)["sync_chunks_again"])
+            again = max(again, repair(receiver)["transfer_batches_retried"])
             victim.kill()
             victim.start()
             victim.wait_serving()
@@ -100,11 +100,11 @@ def it_is_killed_in_the_middle_and_its_senders_too(cluster):
             killed += 1
     # This counter began at the receiver's last start, itself a kill; since then a sender was killed.
     said = wait_until(lambda: not is_syncing(receiver) and repair(receiver), "full sync ends", SYNC_S)
-    check(said["sync_chunks_again"] <= 2 * SENDERS * AT_ONCE,
-          f"each kill repeats one chunk of each partition under way, not {said['sync_chunks_again']}")
+    check(said["transfer_batches_retried"] <= 2 * SENDERS * AT_ONCE,
+          f"each kill repeats one chunk of each partition under way, not {said['transfer_batches_retried']}")
     check_equal(said["vnodes_ready"], PARTITIONS, "vnodes that count")
     count("full_sync_kills", killed)
-    count("full_sync_chunks_again", max(again, said["sync_chunks_again"]))
+    count("full_sync_chunks_again", max(again, said["transfer_batches_retried"]))
 
 
 def nothing_old_comes_back(cluster):

@@ -114,7 +114,7 @@ def metrics(node):
 
 def tools_read_it_by_http(cluster):
     check("<title>Ringfort</title>" in page(cluster[0], "/")[1], "/ is for people")
-    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_lost"], 0, "partitions without a quorum")
+    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0, "partitions without a quorum")
     check_equal(page(cluster[0], "/healthz"), (200, "ok\n"), "/healthz")
     wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "n1 is ready")
     check_equal(page(cluster[0], "/nothing")[0], 404, "status of another path")

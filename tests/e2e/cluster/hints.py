@@ -29,7 +29,7 @@ def check_conserved(node):
     """What came is pending, delivered, joined to a later one, or was damaged."""
     said = hints(node)
     came = said["hints_recovered"] + said["hints_stored"]
-    went = said["hints_delivered"] + said["hints_joined"] + said["hints_damaged"]
+    went = said["hints_delivered"] + said["hints_merged"] + said["hints_corrupt"]
     check_equal(went + said["hints_pending"], came, f"hints of {node.name} that are accounted for: {said}")
 
 
@@ -115,7 +115,7 @@ def fallbacks_stand_in_and_hand_over(cluster):
     up = take_down(down, cluster)
     write_sloppily(cluster, new, old)
     check(pending(up) >= 2 * KEYS, f"a hint per key and owner that is down, not {pending(up)}")
-    check(sum(hints(node)["hints_joined"] for node in up) > 0, "later hints took over earlier ones")
+    check(sum(hints(node)["hints_merged"] for node in up) > 0, "later hints took over earlier ones")
     check(hints(cluster[0])["sloppy_writes"] >= 3 * KEYS // 2, "n1 counts its sloppy writes")
     for holder in up[1:]:
         before = hints(holder)["hints_pending"]
@@ -167,7 +167,7 @@ def a_full_fallback_refuses(cluster):
                       f"hint {number} of {limit} bytes: {said}")
         told = hints(holder)
         check_equal(told["hints_pending"], fit, f"hints within {limit} bytes")
-        check_equal(told["hints_refused"], 3 - fit, f"hints refused at {limit} bytes")
+        check_equal(told["hints_rejected"], 3 - fit, f"hints refused at {limit} bytes")
         check("hints are full" in read_text(holder.log), "the log says so")
         bring_back(cluster, down)
         wait_drained(cluster)

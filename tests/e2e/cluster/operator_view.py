@@ -48,7 +48,7 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
     check_equal(page(cluster[2], "/readyz")[0], 200, "status of /readyz")
     with cluster[2].connect() as connection:
         repair = connection.info("repair")
-    check_equal((repair["syncs_ended"], repair["sync_eta_s"]), ("1", "0"), "finished transfers, and seconds left")
+    check_equal((repair["transfers_completed"], repair["sync_eta_s"]), ("1", "0"), "finished transfers, and seconds left")
     cluster[1].terminate()
     write_keys(cluster[0])
     cluster[1].start()
@@ -64,7 +64,7 @@ def a_paused_node_is_not_ready_before_it_has_compared_itself(cluster):
         os.kill(cluster[2].pid, signal.SIGCONT)
     run(verb(cluster[2], "status", "--wait", "60"), 90)
     with cluster[2].connect() as connection:
-        check_equal(connection.info("repair")["syncs_ended"], "2", "finished transfers")
+        check_equal(connection.info("repair")["transfers_completed"], "2", "finished transfers")
 
 
 def a_lost_quorum_shows_everywhere(cluster):

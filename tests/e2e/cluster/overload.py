@@ -152,8 +152,8 @@ def body():
         for node, (took, errors) in zip(cluster, seen):
             with node.connect(30) as connection:
                 info = connection.info()
-            print(f"{node.name}: {memory_mb(node):.0f} MB at most, slices of {info['loop_slice_ms_max']} ms at "
-                  f"most, {info['operations_max_now']} operations; {shown(took)}; {errors} errors")
+            print(f"{node.name}: {memory_mb(node):.0f} MB at most, slices of {info['event_loop_stall_ms_max']} ms at "
+                  f"most, {info['admission_limit']} operations; {shown(took)}; {errors} errors")
         for node, (took, _) in zip(cluster, seen):
             said = re.findall(r".*(?: is silent| is slow| is down).*", read_text(node.log))
             check(not said, f"{node.name} says: {said}")

@@ -199,7 +199,7 @@ def what_others_take_slowly_holds_up_no_stop(cluster):
     restart("--large-bytes-per-second=64kb")
     with cluster[0].connect() as other, cluster[2].connect(60) as client:
         client.send(encode("SET", "slow", value_of(MAX)))
-        wait_until(lambda: other.info()["large_pieces_fetched"] != "0", "the value is on its way")
+        wait_until(lambda: other.info()["large_chunks_fetched"] != "0", "the value is on its way")
         cluster[2].terminate()  # It ends with status 0.
         check(str(client.read()).startswith("BUSY"), "the client is told that nothing was written")
     cluster[2].start()

@@ -119,7 +119,7 @@ def set_key(cluster, connection, key):
 
 def room_of(node):
     with node.connect() as connection:
-        return connection.info()["disk_room"]
+        return connection.info()["disk_space_level"]
 
 
 def starts(node):
@@ -143,7 +143,7 @@ def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
     before, started, replies = cluster.disk.free_mb(), starts(cluster[2]), []
     cluster.disk.put_ballast(before - RESERVE_MB - LARGE_MB // 4, "beside")
     with cluster[2].connect(60) as connection:
-        check_equal(connection.info()["disk_room"], "enough", "room when it begins")
+        check_equal(connection.info()["disk_space_level"], "enough", "room when it begins")
         sends = threading.Thread(target=lambda: replies.append(connection.call("SET", "large", bytes(LARGE_MB << 20))))
         sends.start()
         least = before
@@ -166,7 +166,7 @@ def a_full_disk_has_the_others_write(cluster):
         while beyond < BEYOND:
             check(number < KEYS_MAX, f"{KEYS_MAX} values of 64 KB find no end of the disk")
             check_equal(set_key(cluster, connection, f"fill:{number}"), "OK", f"SET number {number} through n3")
-            number, beyond = number + 1, beyond + 1 if connection.info()["disk_room"] == "short" else 0
+            number, beyond = number + 1, beyond + 1 if connection.info()["disk_space_level"] == "short" else 0
         print(f"   {len(cluster.acked)} values of 64 KB, {cluster.disk.free_mb()} MB left", flush=True)
         check(cluster.disk.free_mb() > RESERVE_MB // 2, "the reserve is kept")
         status = connection.call("RF.STATUS").decode()

@@ -99,7 +99,7 @@ def the_clocks_have_not_grown(cluster, _):
     """A killed process has lost nothing: the next one goes on under its actor, unless a peer was not there to agree."""
     for node in cluster:
         with node.connect() as connection:
-            entries = int(connection.info("repair")["clock_entries_max"])
+            entries = int(connection.info("repair")["version_vector_entries_max"])
         count("kill9_clock_entries", entries)
         check(entries <= len(cluster.nodes) + (ROUNDS + 3) // 2,
               f"{node.name} has a clock of {entries} entries after {ROUNDS + 3} kills")

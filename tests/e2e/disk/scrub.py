@@ -55,8 +55,8 @@ def restart(cluster, node):
 
 def is_healed_at_once(node):
     """A start that misses something compares with the others and heals itself."""
-    check_equal(repair_info(node, "starts_that_missed_records"), 1, "starts that missed something")
-    wait_until(lambda: repair_info(node, "scrub_healed") > 0, "the damaged node has healed itself", 10)
+    check_equal(repair_info(node, "startup_check_failures"), 1, "starts that missed something")
+    wait_until(lambda: repair_info(node, "scrub_rebuilds_completed") > 0, "the damaged node has healed itself", 10)
 
 
 def values_are_served(cluster, names, value):
@@ -73,7 +73,7 @@ def write(cluster, names, value):
 
 
 def healthy_copies_are_identical(cluster, _):
-    check(all(repair_info(node, "scrub_unread_s") < 60 for node in cluster), "nothing is older than its node")
+    check(all(repair_info(node, "scrub_oldest_unverified_s") < 60 for node in cluster), "nothing is older than its node")
     for names in NAMES.values():
         write(cluster, names, "=1")
     for node in cluster:
@@ -100,7 +100,7 @@ def vanished_records_are_found_and_healed(cluster, given):
     restart(cluster, node)
     is_healed_at_once(node)
     wait_state(cluster[0], "identical", slot)
-    check_equal(repair_info(cluster[0], "scrub_healed"), 0, "partitions that a whole node healed")
+    check_equal(repair_info(cluster[0], "scrub_rebuilds_completed"), 0, "partitions that a whole node healed")
     values_are_served(cluster, NAMES["vanish"], "=1")
     owners = [node.connect().explain(name) for name in NAMES["vanish"]]
     check(all(held == ["string"] for owner in owners for held in owner.values()), f"all hold it: {owners[0]}")
@@ -112,13 +112,13 @@ def unreadable_records_are_served_and_healed(cluster, given):
     check_equal(harm(given, node, "flip", "flip:"), KEYS, "records with a flipped byte")
     restart(cluster, node)
     values_are_served(cluster, NAMES["flip"], "=1")
-    wait_until(lambda: repair_info(node, "scrub_healed") > 0, "the unreadable records are healed", HEALED_S)
+    wait_until(lambda: repair_info(node, "scrub_rebuilds_completed") > 0, "the unreadable records are healed", HEALED_S)
     wait_state(cluster[0], "identical", slot)
     values_are_served(cluster, NAMES["flip"], "=1")
     node.terminate()  # What is on the disk now can be read.
     restart(cluster, node)
     values_are_served(cluster, NAMES["flip"], "=1")
-    check_equal(repair_info(node, "scrub_damaged"), 0, "damaged partitions after the next start")
+    check_equal(repair_info(node, "scrub_corrupt_vnodes"), 0, "damaged partitions after the next start")
 
 
 def old_records_do_not_come_back(cluster, given):
@@ -143,22 +143,22 @@ def old_records_do_not_come_back(cluster, given):
 
 def a_copy_is_made_anew_when_asked(cluster, _):
     slot = slot_of(cluster[0], NAMES["stay"][0])
-    healed = repair_info(cluster[0], "scrub_healed")
+    healed = repair_info(cluster[0], "scrub_rebuilds_completed")
     with cluster[0].connect() as connection:
         check_equal(connection.call("RF.REPAIR", slot), 1, "partitions that are repaired")
-    wait_until(lambda: repair_info(cluster[0], "scrub_healed") == healed + 1, "the copy is made anew", HEALED_S)
+    wait_until(lambda: repair_info(cluster[0], "scrub_rebuilds_completed") == healed + 1, "the copy is made anew", HEALED_S)
     values_are_served(cluster, NAMES["stay"], "=1")
     write(cluster, NAMES["stay"], "=3")
     values_are_served(cluster, NAMES["stay"], "=3")
     for node in cluster:
         wait_state(node, "identical")
-    before = [repair_info(node, "sync_bytes") for node in cluster]
+    before = [repair_info(node, "transfer_bytes_received") for node in cluster]
     for node in cluster:  # Two more rounds of all partitions: nothing is fetched any more.
         for _ in range(2):
-            compared = repair_info(node, "scrub_compared")
+            compared = repair_info(node, "scrub_comparisons")
             wait_until(lambda n=node, c=compared: verify(n)["differing"] == 0 and
-                       repair_info(n, "scrub_compared") >= c + 16, "all partitions are compared", 60)
-    check_equal([repair_info(node, "sync_bytes") for node in cluster], before, "bytes fetched since")
+                       repair_info(n, "scrub_comparisons") >= c + 16, "all partitions are compared", 60)
+    check_equal([repair_info(node, "transfer_bytes_received") for node in cluster], before, "bytes fetched since")
     count("scrub_keys", KEYS * len(NAMES))
 
 
@@ -167,9 +167,9 @@ def all_is_read_again_when_asked(cluster, given):
     with node.connect() as connection:
         check_equal(connection.call("RF.SCRUB", 0), 1, "partitions that are read")
         check_equal(connection.call("RF.SCRUB"), 16, "partitions that are read")
-    wait_until(lambda: repair_info(node, "scrub_reading") == 0, "all is read", 60)
-    check(repair_info(node, "scrub_read_bytes") > 0, "bytes are counted")
-    check(repair_info(node, "scrub_unread_s") < 60, "the oldest unread data is young")
+    wait_until(lambda: repair_info(node, "scrub_scans_pending") == 0, "all is read", 60)
+    check(repair_info(node, "scrub_scanned_bytes") > 0, "bytes are counted")
+    check(repair_info(node, "scrub_oldest_unverified_s") < 60, "the oldest unread data is young")
     repair = [given.ringfort, "repair", "-p", str(node.port)]
     said = run([*repair, "--key", NAMES["stay"][0]])
     check("of 1 slots 1 are the same on all owners" in said, said)
@@ -278,11 +278,11 @@ def names_of_the_past_leave_the_clocks(cluster, given):
     for node in cluster:
         node.start()
     cluster.wait_all_live()
-    check(repair_info(cluster[0], "clock_entries_max") >= 40, "they are read")
+    check(repair_info(cluster[0], "version_vector_entries_max") >= 40, "they are read")
     with cluster[1].connect(30) as client:
         def write():
             check_equal(client.call("SET", "past", "gone"), "OK", "SET")
-            return all(repair_info(node, "clock_entries_max") < 16 for node in cluster)
+            return all(repair_info(node, "version_vector_entries_max") < 16 for node in cluster)
         wait_until(write, "clocks are short again", HEALED_S)
         check_equal(client.call("GET", "past"), b"gone", "GET")
 
