@@ -138,12 +138,12 @@ enum run run_acl_getuser(struct invocation *in)
         selectors++;
     }
     LIST_FOR (item, &user->selectors) {
-        bool is_own = item == user->selectors.next;
-        if (!is_own) {
+        bool is_root = item == user->selectors.next;
+        if (!is_root) {
             reply_map(reply, 3);
         }
         reply_selector(reply, CONTAINER_OF(item, struct acl_selector, link));
-        if (is_own) {
+        if (is_root) {
             reply_bulk_text(reply, "selectors");
             reply_array(reply, selectors - 1);
         }
@@ -151,8 +151,8 @@ enum run run_acl_getuser(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Who listens to what its user may not hear any more. */
-static bool listens_in_vain(const struct session *session, uint64_t *budget)
+/* Return true if the session has a subscription that its user's rules no longer allow. */
+static bool has_forbidden_subscription(const struct session *session, uint64_t *budget)
 {
     for (unsigned kind = 0; kind < CHANNEL_KINDS_COUNT; kind++) {
         LIST_FOR (item, &session->subscriptions[kind]) {
@@ -166,8 +166,9 @@ static bool listens_in_vain(const struct session *session, uint64_t *budget)
     return false;
 }
 
-/* At once: nothing is begun any more of what it has sent. Who asks for it is answered before. */
-static void cut_off(const struct invocation *in, struct session *session)
+/* Close a connection without executing its pending commands. The connection that issued the ACL
+ * command receives its reply first. */
+static void disconnect(const struct invocation *in, struct session *session)
 {
     if (session == in->session) {
         session_close_later(session);
@@ -179,23 +180,23 @@ static void cut_off(const struct invocation *in, struct session *session)
 enum run run_acl_setuser(struct invocation *in)
 {
     struct clients *clients = in->clients;
-    struct buf words;
+    struct buf error;
 
-    buf_init(&words, 1 << 16);
-    if (!acl_set_user(clients->acl, in->argv[2], in->argv + 3, in->argc - 3, &words)) {
-        reply_error_printf(&in->reply, "ERR %.*s", (int)words.size, (const char *)words.data);
-        buf_release(&words);
+    buf_init(&error, 1 << 16);
+    if (!acl_set_user(clients->acl, in->argv[2], in->argv + 3, in->argc - 3, &error)) {
+        reply_error_printf(&in->reply, "ERR %.*s", (int)error.size, (const char *)error.data);
+        buf_release(&error);
         return RUN_REPLIED;
     }
-    buf_release(&words);
+    buf_release(&error);
     command_audit(in);
     const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
     uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
     reply_ok(&in->reply);
     LIST_FOR_SAFE (item, after, &clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        if (session->user == user && listens_in_vain(session, &budget)) {
-            cut_off(in, session);
+        if (session->user == user && has_forbidden_subscription(session, &budget)) {
+            disconnect(in, session);
         }
     }
     return RUN_REPLIED;
@@ -224,13 +225,14 @@ enum run run_acl_deluser(struct invocation *in)
             if (session->user == user) {
                 session_forget_user(session);
                 login_set(session, false);
-                cut_off(in, session);
+                disconnect(in, session);
             }
         }
         acl_remove(clients->acl, user);
         count++;
     }
-    in->reply = call_reply(in->call); /* Whoever was cut off has sent what it had. */
+    in->reply =
+        call_reply(in->call); /* Closing other sessions has flushed the shared output buffer. */
     reply_integer(&in->reply, count);
     return RUN_REPLIED;
 }
@@ -269,8 +271,8 @@ static bool has_category(const struct command *command, const char *category)
     return false;
 }
 
-/* Commands as Redis names them here: those with subcommands are told by these. */
-static bool is_told(const struct command *command, const char *category)
+/* Return true if ACL CAT lists the command. A container is listed only through its subcommands. */
+static bool is_listed(const struct command *command, const char *category)
 {
     return (command->traits & COMMAND_CONTAINER) == 0 && has_category(command, category);
 }
@@ -300,11 +302,11 @@ enum run run_acl_cat(struct invocation *in)
         return RUN_REPLIED;
     }
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += is_told(COMMANDS + i, category);
+        count += is_listed(COMMANDS + i, category);
     }
     reply_array(&in->reply, count);
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_told(COMMANDS + i, category)) {
+        if (is_listed(COMMANDS + i, category)) {
             reply_bulk_text(&in->reply, COMMANDS[i].name);
         }
     }
@@ -324,9 +326,11 @@ static void reply_denied(struct invocation *in, const char *before, struct bytes
     buf_release(&text);
 }
 
-/* Whether the user may run these words, which are one of `*command`. False: answered. */
-static bool would_run(struct invocation *in, const struct acl_user *user, const struct bytes *argv,
-                      uint32_t argc, const struct command **command)
+/* Check `argv` against the user's rules and store its table entry in `*command`. Return false after
+ * replying with the reason for a denial. */
+static bool check_permissions(struct invocation *in, const struct acl_user *user,
+                              const struct bytes *argv, uint32_t argc,
+                              const struct command **command)
 {
     uint32_t at;
 
@@ -376,11 +380,11 @@ enum run run_acl_dryrun(struct invocation *in)
     }
     inner.argv += 3;
     inner.argc -= 3;
-    if (!would_run(&inner, user, inner.argv, inner.argc, &command) ||
+    if (!check_permissions(&inner, user, inner.argv, inner.argc, &command) ||
         ((command->traits & COMMAND_WITH) != 0 &&
          (!wish_parse(&inner, &at, false, &wish) ||
           (at < inner.argc &&
-           !would_run(&inner, user, inner.argv + at, inner.argc - at, &command))))) {
+           !check_permissions(&inner, user, inner.argv + at, inner.argc - at, &command))))) {
         in->reply = inner.reply;
         return RUN_REPLIED;
     }

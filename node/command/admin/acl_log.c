@@ -6,7 +6,7 @@
 /* ACL LOG: who was denied what, newest first. */
 
 enum {
-    LOG_MAX = 128, /* Redis's acllog-max-len. */
+    LOG_MAX = 128, /* The value of acllog-max-len. */
     LOG_GROUP_MS = 60000,
     NAME_SHOWN_MAX = 128,
 };
@@ -14,7 +14,7 @@ enum {
 struct denial {
     uint64_t count;
     int64_t at_ms;
-    enum acl_denial denial; /* ACL_ALLOWED: it was no password of this user. */
+    enum acl_denial denial; /* ACL_ALLOWED stands for a failed login. */
     char user[NAME_SHOWN_MAX + 1];
     char object[NAME_SHOWN_MAX + 1];
     char client[1024];
@@ -25,13 +25,13 @@ struct acl_log {
     unsigned count;
 };
 
-static int shown(struct bytes text)
+static int shown_size(struct bytes text)
 {
     return (int)strnlen((const char *)text.data, MIN(text.size, (size_t)NAME_SHOWN_MAX));
 }
 
-/* An earlier one that tells the same. */
-static bool is_same(const struct denial *a, const struct denial *b)
+/* Return true if `b` repeats `a` within LOG_GROUP_MS, so that both share one entry. */
+static bool is_repetition(const struct denial *a, const struct denial *b)
 {
     return a->denial == b->denial && strcmp(a->user, b->user) == 0 &&
            strcmp(a->object, b->object) == 0 && b->at_ms - a->at_ms <= LOG_GROUP_MS;
@@ -49,9 +49,10 @@ void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes use
     struct acl_log *log = clients->acl_log;
     struct denial entry = {.count = 1, .denial = denial, .at_ms = clients->now.wall_ms};
     unsigned at = 0;
-    snprintf(entry.user, sizeof(entry.user), "%.*s", shown(user), (const char *)user.data);
-    snprintf(entry.object, sizeof(entry.object), "%.*s", shown(object), (const char *)object.data);
-    while (at < log->count && !is_same(log->entries + at, &entry)) {
+    snprintf(entry.user, sizeof(entry.user), "%.*s", shown_size(user), (const char *)user.data);
+    snprintf(entry.object, sizeof(entry.object), "%.*s", shown_size(object),
+             (const char *)object.data);
+    while (at < log->count && !is_repetition(log->entries + at, &entry)) {
         at++;
     }
     if (at < log->count) {

@@ -32,7 +32,8 @@ static bool is_printable(struct bytes text)
     return true;
 }
 
-/* Copy `value` into a field of SESSION_NAME_MAX bytes. False: answered. */
+/* Copy `value` into a field of SESSION_NAME_MAX bytes. Return false after replying with an
+ * error. */
 static bool set_name(struct invocation *in, char *field, struct bytes value, const char *what)
 {
     if (!is_printable(value)) {
@@ -65,10 +66,10 @@ enum run run_client_setname(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* redis-py 7.4 in cluster mode: one thread is pushed that slots have moved, another finds a
- * connection broken, and all wait for each other for ever. Without pushes it asks for the map when
- * that happens, and repeats what was on its way. It tells its name after it has asked for them. */
-static void look_at_library(struct session *session)
+/* Turn SMIGRATED pushes off for redis-py. In cluster mode, version 7.4 deadlocks when one thread
+ * handles a push while another finds a broken connection. Without pushes it reloads the slot map
+ * and retries. The library sends its name after it has enabled the pushes. */
+static void apply_library_workarounds(struct session *session)
 {
     static const char REDIS_PY[] = "redis-py";
 
@@ -79,18 +80,18 @@ static void look_at_library(struct session *session)
 
 enum run run_client_setinfo(struct invocation *in)
 {
-    bool good;
+    bool ok;
 
     if (bytes_word_is(in->argv[2], "lib-name")) {
-        good = set_name(in, in->session->lib_name, in->argv[3], "lib-name");
-        look_at_library(in->session);
+        ok = set_name(in, in->session->lib_name, in->argv[3], "lib-name");
+        apply_library_workarounds(in->session);
     } else if (bytes_word_is(in->argv[2], "lib-ver")) {
-        good = set_name(in, in->session->lib_version, in->argv[3], "lib-ver");
+        ok = set_name(in, in->session->lib_version, in->argv[3], "lib-ver");
     } else {
         reply_error_word(&in->reply, "ERR Unrecognized option '", in->argv[2], "'");
         return RUN_REPLIED;
     }
-    if (good) {
+    if (ok) {
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;
@@ -129,7 +130,7 @@ void client_local(const struct session *session, char *out, size_t size)
 
 bool client_is_of_type(const struct session *session, struct bytes type)
 {
-    MAYBE(session->monitor); /* Also those are normal ones, as in Redis. */
+    MAYBE(session->monitor); /* A monitor counts as a normal client, as in Redis. */
     return bytes_word_is(type, session_listens(session) ? "pubsub" : "normal");
 }
 
@@ -148,8 +149,8 @@ void client_describe(struct buf *out, struct session *session)
     uint64_t now_ns = session->clients->now.ns;
     bool blocked = session->block == BLOCK_PAUSE;
     bool listens = session_listens(session);
-    bool plain = !session->no_evict && !session->no_touch && !session->monitor && !blocked &&
-                 !listens && session->transaction == NULL && !session->readonly;
+    bool no_flags = !session->no_evict && !session->no_touch && !session->monitor && !blocked &&
+                    !listens && session->transaction == NULL && !session->readonly;
     char local[160];
 
     client_local(session, local, sizeof(local));
@@ -161,7 +162,7 @@ void client_describe(struct buf *out, struct session *session)
         (unsigned long long)((now_ns - session->active_ns) / 1000000000),
         session->monitor ? "O" : "", listens ? "P" : "", session->transaction != NULL ? "x" : "",
         blocked ? "b" : "", session->readonly ? "r" : "", session->no_evict ? "e" : "",
-        session->no_touch ? "T" : "", plain ? "N" : "", session->database);
+        session->no_touch ? "T" : "", no_flags ? "N" : "", session->database);
     buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions_count[CHANNEL_NAME],
                session->subscriptions_count[CHANNEL_PATTERN],
                session->subscriptions_count[CHANNEL_SHARD], transaction_count(session));
@@ -170,7 +171,7 @@ void client_describe(struct buf *out, struct session *session)
                session->in.capacity - session->in.size);
     buf_printf(out, " rbs=0 rbp=0 obl=0 oll=%u omem=%llu tot-mem=%zu events=%s cmd=%s",
                session->calls_count -
-                   (session->request_size > 0 && session->calls_count > 0), /* Not this. */
+                   (session->request_size > 0 && session->calls_count > 0), /* Exclude this call. */
                (unsigned long long)(session->held_bytes + session->unread_bytes),
                session_memory(session), session->paused ? "" : "r",
                session->last == NULL ? "NULL" : session->last->name);
@@ -192,8 +193,7 @@ enum run run_client_info(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Describe the clients whose numbers are the words from argv[3] on, in their order, as often as
- * they are named. */
+/* Describe the clients whose ids are argv[3] onward, in argument order, including repetitions. */
 static void describe_listed(struct invocation *in, struct buf *out)
 {
     struct clients *clients = in->clients;
@@ -222,7 +222,7 @@ static void describe_listed(struct invocation *in, struct buf *out)
     }
 }
 
-/* CLIENT LIST [TYPE normal|master|replica|pubsub] [ID n ...]. False: answered. */
+/* Parse the filter of CLIENT LIST. Return false after replying with an error. */
 static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
 {
     struct bytes word = command_word(in, 2);

@@ -56,7 +56,7 @@ enum run run_client_pause(struct invocation *in)
         return RUN_REPLIED;
     }
     if (ms > INT64_MAX - clients->now.wall_ms) {
-        reply_ok(&in->reply); /* To Redis that is past: it pauses nothing, and so never for good. */
+        reply_ok(&in->reply); /* In Redis the deadline overflows, and nothing is paused. */
         return RUN_REPLIED;
     }
     uint64_t until_ns = (uint64_t)ms > (UINT64_MAX - clients->now.ns - 1) / 1000000
@@ -101,13 +101,13 @@ enum run run_client_reply(struct invocation *in)
 /* ---- CLIENT KILL, CLIENT UNBLOCK ---- */
 
 struct kill {
-    struct bytes address, local, type; /* data NULL: any. */
-    const struct acl_user *user;       /* NULL: any. */
-    uint64_t number;                   /* 0: any. */
+    struct bytes address, local, type; /* NULL data matches any client. */
+    const struct acl_user *user;       /* NULL matches any client. */
+    uint64_t number;                   /* The client id; 0 matches any client. */
     bool skip_me;
 };
 
-/* False: answered. */
+/* Parse one filter of CLIENT KILL. Return false after replying with an error. */
 static bool kill_option(struct invocation *in, struct kill *kill, struct bytes name,
                         struct bytes value)
 {
@@ -150,7 +150,8 @@ static bool kill_option(struct invocation *in, struct kill *kill, struct bytes n
     return true;
 }
 
-static bool is_to_be_killed(struct invocation *in, const struct kill *kill, struct session *session)
+static bool matches_kill_filter(struct invocation *in, const struct kill *kill,
+                                struct session *session)
 {
     char local[160];
 
@@ -181,19 +182,20 @@ enum run run_client_kill(struct invocation *in)
             }
         }
     }
-    bool me = false;
+    bool kills_self = false;
     LIST_FOR_SAFE (item, after, &in->clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        if (!is_to_be_killed(in, &kill, session)) {
+        if (!matches_kill_filter(in, &kill, session)) {
             continue;
         }
         killed++;
-        me = me || session == in->session;
+        kills_self = kills_self || session == in->session;
         if (session != in->session) {
             session_kill(session);
         }
     }
-    in->reply = call_reply(in->call); /* Whoever was killed has sent what it had. */
+    in->reply =
+        call_reply(in->call); /* Closing other sessions has flushed the shared output buffer. */
     if (in->argc > 3) {
         reply_integer(&in->reply, killed);
     } else if (killed > 0) {
@@ -201,7 +203,7 @@ enum run run_client_kill(struct invocation *in)
     } else {
         reply_error(&in->reply, "ERR No such client");
     }
-    if (me) {
+    if (kills_self) {
         session_close_later(in->session);
     }
     return RUN_REPLIED;
@@ -226,7 +228,7 @@ enum run run_client_unblock(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ---- CLIENT TRACKING and its kin ---- */
+/* ---- CLIENT TRACKING and related subcommands ---- */
 
 static bool is_client(struct invocation *in, int64_t number)
 {

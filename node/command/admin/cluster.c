@@ -74,8 +74,8 @@ unsigned slot_shown(const struct view *view, unsigned slot)
     return beyond >= 0 ? (unsigned)beyond : slot_primary(view, slot);
 }
 
-/* The last slot of the run of slots from `first` on that are shown with one primary. */
-static unsigned run_end(const struct view *view, unsigned first)
+/* Return the last slot of the range that starts at `first` and is advertised at one node. */
+static unsigned range_end(const struct view *view, unsigned first)
 {
     uint32_t partitions_count = view->place->partitions_count;
     uint32_t partition = slot_partition((uint16_t)first, partitions_count) + 1U;
@@ -88,8 +88,8 @@ static unsigned run_end(const struct view *view, unsigned first)
     return slot_partition_first(partition, partitions_count) - 1U;
 }
 
-/* True, answered, where there is no cluster to be seen. */
-static bool refused_here(struct invocation *in)
+/* Reply with an error and return true on the standalone listener. */
+static bool refuse_if_standalone(struct invocation *in)
 {
     if (in->session->listener_mode == LISTENER_STANDALONE) {
         reply_error(&in->reply, "ERR This instance has cluster support disabled");
@@ -98,10 +98,9 @@ static bool refused_here(struct invocation *in)
     return false;
 }
 
-/* What an operator wants who sends the CLUSTER subcommands that change slots and members, and which
- * command of ours does it. */
+/* The Ringfort alternative to each CLUSTER subcommand that changes slots or members. */
 static const struct {
-    const char *name, *instead;
+    const char *name, *alternative;
 } REFUSED[] = {
     {"cluster|failover", "no failover is needed, because every replica accepts reads and writes"},
     {"cluster|forget", "use RF.REMOVE for a dead node, or RF.LEAVE for a live one"},
@@ -117,27 +116,27 @@ static const struct {
 enum run run_cluster_refused(struct invocation *in)
 {
     const char *name = in->command->name;
-    const char *instead = "use RF.REBALANCE to change node weights";
+    const char *alternative = "use RF.REBALANCE to change node weights";
 
-    if (refused_here(in)) {
+    if (refuse_if_standalone(in)) {
         return RUN_REPLIED;
     }
     for (size_t i = 0; i < ARRAY_COUNT(REFUSED); i++) {
         if (strcmp(REFUSED[i].name, name) == 0) {
-            instead = REFUSED[i].instead;
+            alternative = REFUSED[i].alternative;
         }
     }
     reply_error_printf(&in->reply,
                        "ERR CLUSTER %s is not possible: Ringfort manages nodes and slots itself; "
                        "%s",
-                       strchr(name, '|') + 1, instead);
+                       strchr(name, '|') + 1, alternative);
     return RUN_REPLIED;
 }
 
 /* READONLY, READWRITE, ASKING: every node reads and writes anyway. */
 enum run run_cluster_ok(struct invocation *in)
 {
-    if (!refused_here(in)) {
+    if (!refuse_if_standalone(in)) {
         in->session->readonly = strcmp(in->command->name, "readonly") == 0 ||
                                 (in->session->readonly && strcmp(in->command->name, "asking") == 0);
         reply_ok(&in->reply);
@@ -153,7 +152,7 @@ static const char *self_id(const struct view *view)
 
 enum run run_cluster_myid(struct invocation *in)
 {
-    if (!refused_here(in)) {
+    if (!refuse_if_standalone(in)) {
         reply_bulk_text(&in->reply, self_id(clients_view(in->clients)));
     }
     return RUN_REPLIED;
@@ -161,7 +160,7 @@ enum run run_cluster_myid(struct invocation *in)
 
 enum run run_cluster_keyslot(struct invocation *in)
 {
-    if (!refused_here(in)) {
+    if (!refuse_if_standalone(in)) {
         reply_integer(&in->reply, slot_of(in->argv[2]));
     }
     return RUN_REPLIED;
@@ -173,13 +172,13 @@ enum run run_cluster_info(struct invocation *in)
     unsigned size = info_count_live(view);
     struct buf text;
 
-    if (refused_here(in)) {
+    if (refuse_if_standalone(in)) {
         return RUN_REPLIED;
     }
     buf_init(&text, 4096);
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
     unsigned lost = slots == 0 ? 0 : slots / view->place->partitions_count * view->lost;
-    bool ok = view->serving && lost < slots; /* Some keys can be served, be they ours or not. */
+    bool ok = view->serving && lost < slots; /* This node can serve at least one slot. */
     buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
     buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", slots, slots - lost);
     buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", lost);
@@ -218,17 +217,17 @@ enum run run_cluster_slots(struct invocation *in)
     const struct view *view = clients_view(in->clients);
     size_t count = 0;
 
-    if (refused_here(in) || command_knows_nobody(in, view)) {
+    if (refuse_if_standalone(in) || command_knows_nobody(in, view)) {
         return RUN_REPLIED;
     }
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
-    for (unsigned slot = 0; slot < slots; slot = run_end(view, slot) + 1) {
+    for (unsigned slot = 0; slot < slots; slot = range_end(view, slot) + 1) {
         count++;
     }
     reply_array(&in->reply, count);
     for (unsigned slot = 0; slot < slots;) {
         const struct view_member *member = view->members + slot_shown(view, slot);
-        unsigned last = run_end(view, slot);
+        unsigned last = range_end(view, slot);
         reply_array(&in->reply, 3);
         reply_integer(&in->reply, slot);
         reply_integer(&in->reply, last);
@@ -247,14 +246,15 @@ enum run run_cluster_slots(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Append the runs of slots of one member as integers; only count them when `reply` is NULL. */
-static size_t member_runs(const struct view *view, unsigned member, struct reply *reply)
+/* Append the first and last slot of each range advertised at `member`, unless `reply` is NULL.
+ * Return the number of ranges. */
+static size_t reply_member_ranges(const struct view *view, unsigned member, struct reply *reply)
 {
     size_t count = 0;
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
 
     for (unsigned slot = 0; slot < slots;) {
-        unsigned last = run_end(view, slot);
+        unsigned last = range_end(view, slot);
         if (slot_shown(view, slot) == member) {
             count++;
             if (reply != NULL) {
@@ -272,7 +272,7 @@ enum run run_cluster_shards(struct invocation *in)
     const struct view *view = clients_view(in->clients);
     struct reply *reply = &in->reply;
 
-    if (refused_here(in) || command_knows_nobody(in, view)) {
+    if (refuse_if_standalone(in) || command_knows_nobody(in, view)) {
         return RUN_REPLIED;
     }
     reply_array(reply, view->present_count);
@@ -283,8 +283,8 @@ enum run run_cluster_shards(struct invocation *in)
         }
         reply_map(reply, 2);
         reply_bulk_text(reply, "slots");
-        reply_array(reply, member_runs(view, i, NULL) * 2);
-        member_runs(view, i, reply);
+        reply_array(reply, reply_member_ranges(view, i, NULL) * 2);
+        reply_member_ranges(view, i, reply);
         reply_bulk_text(reply, "nodes");
         reply_array(reply, 1);
         bool named = options_is_hostname(member->cluster_host);
@@ -306,14 +306,15 @@ enum run run_cluster_shards(struct invocation *in)
         reply_bulk_text(reply, "replication-offset");
         reply_integer(reply, 0);
         reply_bulk_text(reply, "health");
-        bool there = member->live && member->cluster_port != 0; /* Clients go to who is online. */
-        reply_bulk_text(reply, !there ? "fail" : member->rebuilding ? "loading" : "online");
+        bool online = member->live && member->cluster_port != 0;
+        reply_bulk_text(reply, !online ? "fail" : member->rebuilding ? "loading" : "online");
     }
     return RUN_REPLIED;
 }
 
-/* <id> <ip>:<port>@<cport>[,<name>] <flags> - <ping> <pong> <epoch> <link> <slots...>
- * As in Redis <ping> is 0 unless its answer is still to come. */
+/* Append one line of CLUSTER NODES. The ping time is 0 unless a ping is outstanding.
+ *
+ *     <id> <ip>:<port>@<cport>[,<name>] <flags> - <ping> <pong> <epoch> <link> <slots...> */
 static void put_node(struct buf *text, const struct clients *clients, const struct view *view,
                      unsigned index)
 {
@@ -324,16 +325,16 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
 
     bool named = options_is_hostname(member->cluster_host);
-    bool known = member->cluster_port != 0; /* Else it has just joined, or has no cluster-listen. */
+    bool known = member->cluster_port != 0; /* False while joining, or without cluster-listen. */
     buf_printf(text, "%s %s:%u@%u%s%s %smaster%s%s - %lld %lld %llu %s", member->id,
                member->cluster_ip, member->cluster_port, known ? member->peer_port : 0,
                named ? "," : "", named ? member->cluster_host : "", member->self ? "myself," : "",
                (member->live || member->self) && !member->rebuilding ? "" : ",fail",
-               known ? "" : ",noaddr", /* Clients skip it then; port 0 is an error to them. */
+               known ? "" : ",noaddr", /* Clients skip such a node, but fail on port 0. */
                (long long)ping_ms, (long long)pong_ms, (unsigned long long)view->configuration,
                member->connected || member->self ? "connected" : "disconnected");
     for (unsigned slot = 0; slot < slots;) {
-        unsigned last = run_end(view, slot);
+        unsigned last = range_end(view, slot);
         if (slot_shown(view, slot) == index) {
             buf_printf(text, slot == last ? " %u" : " %u-%u", slot, last);
         }
@@ -347,7 +348,7 @@ enum run run_cluster_nodes(struct invocation *in)
     const struct view *view = clients_view(in->clients);
     struct buf text;
 
-    if (refused_here(in)) {
+    if (refuse_if_standalone(in)) {
         return RUN_REPLIED;
     }
     buf_init(&text, 64 * 1024 * 1024);

@@ -8,7 +8,7 @@
 /* CLUSTER subcommands that monitoring asks for: replicas (there are none), links, shard id,
  * failure reports, and what slots hold. */
 
-static bool refused_here(struct invocation *in)
+static bool refuse_if_standalone(struct invocation *in)
 {
     if (in->session->listener_mode == LISTENER_STANDALONE) {
         reply_error(&in->reply, "ERR This instance has cluster support disabled");
@@ -28,8 +28,8 @@ static bool is_member(const struct view *view, struct bytes id)
     return false;
 }
 
-/* False: answered. */
-static bool knows_member(struct invocation *in)
+/* Return true if argv[2] is the id of a member. Otherwise reply with an error. */
+static bool require_member(struct invocation *in)
 {
     struct bytes id = in->argv[2];
 
@@ -43,7 +43,7 @@ static bool knows_member(struct invocation *in)
 /* Nobody reports failures to others: each node judges by what it hears itself. */
 enum run run_cluster_count_failure_reports(struct invocation *in)
 {
-    if (!refused_here(in) && knows_member(in)) {
+    if (!refuse_if_standalone(in) && require_member(in)) {
         reply_integer(&in->reply, 0);
     }
     return RUN_REPLIED;
@@ -52,7 +52,7 @@ enum run run_cluster_count_failure_reports(struct invocation *in)
 /* CLUSTER REPLICAS, CLUSTER SLAVES: every node is a master. */
 enum run run_cluster_replicas(struct invocation *in)
 {
-    if (!refused_here(in) && knows_member(in)) {
+    if (!refuse_if_standalone(in) && require_member(in)) {
         reply_array(&in->reply, 0);
     }
     return RUN_REPLIED;
@@ -65,7 +65,7 @@ enum run run_cluster_links(struct invocation *in)
     struct reply *reply = &in->reply;
     size_t count = 0;
 
-    if (refused_here(in)) {
+    if (refuse_if_standalone(in)) {
         return RUN_REPLIED;
     }
     for (unsigned i = 0; i < view->members_count; i++) {

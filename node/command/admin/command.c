@@ -25,12 +25,12 @@ bool command_is_sub_of(const struct command *command, const struct command *cont
     return strncmp(command->name, container->name, size) == 0 && command->name[size] == '|';
 }
 
-static bool is_top(const struct command *command)
+static bool is_top_level(const struct command *command)
 {
     return strchr(command->name, '|') == NULL;
 }
 
-static unsigned count_subs(const struct command *container)
+static unsigned count_subcommands(const struct command *container)
 {
     unsigned count = 0;
 
@@ -40,12 +40,12 @@ static unsigned count_subs(const struct command *container)
     return count;
 }
 
-static unsigned count_top(void)
+static unsigned count_top_level(void)
 {
     unsigned count = 0;
 
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += is_top(COMMANDS + i);
+        count += is_top_level(COMMANDS + i);
     }
     return count;
 }
@@ -62,7 +62,7 @@ static unsigned count_words(const char *words)
     return count;
 }
 
-/* The words as simple strings (or bulk ones) after `prefix`. */
+/* Reply with each word of a space-separated list, after `prefix`, as a simple or a bulk string. */
 static void reply_words(struct reply *reply, const char *words, const char *prefix, bool bulk)
 {
     while (*words != '\0') {
@@ -130,24 +130,24 @@ static void reply_command(struct reply *reply, const struct command *command)
     reply_set(reply, count_words(command->tips));
     reply_words(reply, command->tips, "", true);
     reply_key_spec(reply, command);
-    unsigned subs = count_subs(command);
+    unsigned subs = count_subcommands(command);
     if (subs == 0) {
-        reply_set(reply, 0); /* As Redis does: only subcommands that are there are an array. */
+        reply_set(reply, 0); /* Redis sends an empty set here, and an array otherwise. */
         return;
     }
     reply_array(reply, subs);
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
         if (command_is_sub_of(COMMANDS + i, command)) {
-            reply_command(reply, COMMANDS + i); /* One level: subcommands have none. */
+            reply_command(reply, COMMANDS + i); /* The recursion is one level deep. */
         }
     }
 }
 
 static void reply_all_commands(struct reply *reply)
 {
-    reply_array(reply, count_top());
+    reply_array(reply, count_top_level());
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_top(COMMANDS + i)) {
+        if (is_top_level(COMMANDS + i)) {
             reply_command(reply, COMMANDS + i);
         }
     }
@@ -179,7 +179,7 @@ enum run run_command_info(struct invocation *in)
 
 enum run run_command_count(struct invocation *in)
 {
-    reply_integer(&in->reply, count_top());
+    reply_integer(&in->reply, count_top_level());
     return RUN_REPLIED;
 }
 
@@ -200,7 +200,7 @@ bool command_has_word(const char *words, struct bytes word)
 
 enum list_filter { FILTER_NONE, FILTER_MODULE, FILTER_ACL, FILTER_PATTERN };
 
-static bool is_filtered_in(const struct command *command, enum list_filter filter,
+static bool matches_filter(const struct command *command, enum list_filter filter,
                            struct bytes value)
 {
     switch (filter) {
@@ -237,11 +237,11 @@ enum run run_command_list(struct invocation *in)
         return RUN_REPLIED;
     }
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += is_filtered_in(COMMANDS + i, filter, value);
+        count += matches_filter(COMMANDS + i, filter, value);
     }
     reply_array(&in->reply, count);
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_filtered_in(COMMANDS + i, filter, value)) {
+        if (matches_filter(COMMANDS + i, filter, value)) {
             reply_bulk_text(&in->reply, COMMANDS[i].name);
         }
     }
@@ -250,7 +250,8 @@ enum run run_command_list(struct invocation *in)
 
 /* ---- COMMAND GETKEYS ---- */
 
-/* Skip RF.WITH and its options: what follows has the keys. False: answered. */
+/* Advance `inner` past RF.WITH and its options, and look up the wrapped command. Return false after
+ * replying with an error. */
 static bool skip_with(struct invocation *inner, const struct command **command)
 {
     struct wish wish = {.r = 0};

@@ -6,12 +6,12 @@
 /* CONFIG: the keys of node/config/options.h under their own names, and those of Redis that tools
  * ask for. */
 
-/* Keys of Redis that are keys of ours under another name. */
+/* Redis settings that are Ringfort options under another name. */
 static const struct {
     const char *name, *key;
 } ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
 
-/* What CONFIG SET may change: read by the client side of this node, at every use. */
+/* The options that CONFIG SET can change. The code reads them at every use and keeps no copy. */
 static const char *const CHANGEABLE[] = {
     "max-clients",
     "max-value-bytes",
@@ -40,7 +40,7 @@ static const char *const CHANGEABLE[] = {
 
 struct shown {
     struct invocation *in;
-    bool counts; /* Only count. */
+    bool count_only; /* Count the matches without replying. */
     size_t count;
 };
 
@@ -54,9 +54,9 @@ static bool is_pattern(struct bytes word)
     return false;
 }
 
-/* The name under which CONFIG GET shows this key, without data where nothing asks for it. It is the
- * word that asked, as in Redis: who asks for TIMEOUT looks for TIMEOUT in the reply. */
-static struct bytes name_wanted(const struct invocation *in, const char *name)
+/* Return the name under which CONFIG GET reports a setting, or empty bytes if no argument matches.
+ * An exact match keeps the client's spelling, as in Redis. */
+static struct bytes reply_name(const struct invocation *in, const char *name)
 {
     for (uint32_t i = 2; i < in->argc; i++) {
         if (is_pattern(in->argv[i])) {
@@ -82,14 +82,14 @@ static bool is_named(const struct invocation *in, const char *name)
 
 static bool is_wanted(const struct shown *shown, const char *name)
 {
-    return name_wanted(shown->in, name).size > 0;
+    return reply_name(shown->in, name).size > 0;
 }
 
 static void show(struct shown *shown, const char *name, const char *value)
 {
     shown->count++;
-    if (!shown->counts) {
-        reply_bulk(&shown->in->reply, name_wanted(shown->in, name));
+    if (!shown->count_only) {
+        reply_bulk(&shown->in->reply, reply_name(shown->in, name));
         reply_bulk_text(&shown->in->reply, value);
     }
 }
@@ -100,7 +100,7 @@ struct pair {
 
 enum { COMPUTED_COUNT = 8 };
 
-/* Keys whose value depends on the node or on the face. */
+/* Compute the Redis settings that depend on the node's options or on the listener. */
 static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
 {
     const struct options *options = in->clients->options;
@@ -144,8 +144,9 @@ static void show_redis_settings(struct shown *shown)
     }
 }
 
-/* Sizes are shown with their unit; but this one is a key of Redis, whose tools read a number. */
-static const char *option_shown(const struct options *options, const char *key, struct arena *arena)
+/* Format an option. Sizes have a unit, except maxmemory-clients, which Redis tools parse as a plain
+ * number. */
+static const char *option_text(const struct options *options, const char *key, struct arena *arena)
 {
     if (strcmp(key, "maxmemory-clients") == 0) {
         return arena_printf(arena, "%llu", (unsigned long long)options->clients_max_bytes);
@@ -174,14 +175,14 @@ static void show_all(struct shown *shown)
     show_redis_settings(shown);
     for (unsigned i = 0; options_key(i) != NULL; i++) {
         if (is_wanted(shown, options_key(i))) {
-            show(shown, options_key(i), option_shown(options, options_key(i), arena));
+            show(shown, options_key(i), option_text(options, options_key(i), arena));
         }
     }
 }
 
 enum run run_config_get(struct invocation *in)
 {
-    struct shown counted = {.in = in, .counts = true};
+    struct shown counted = {.in = in, .count_only = true};
     struct shown shown = {.in = in};
     size_t patterns_size = 0;
 
@@ -213,10 +214,10 @@ static char *lower_text(struct arena *arena, struct bytes text)
     return out;
 }
 
-static void refuse_set(struct invocation *in, const char *name, const char *words)
+static void refuse_set(struct invocation *in, const char *name, const char *error)
 {
     reply_error_printf(&in->reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
-                       name, words);
+                       name, error);
 }
 
 bool config_is_changeable(const char *key)
@@ -243,7 +244,7 @@ static const char *computed_value(struct invocation *in, const char *name)
     return NULL;
 }
 
-/* Our key for a key of Redis, or the name itself. */
+/* Return the option that a Redis setting is an alias of, or `name` itself. */
 static const char *key_of_name(const char *name)
 {
     for (size_t i = 0; i < ARRAY_COUNT(ALIASES); i++) {
@@ -254,60 +255,63 @@ static const char *key_of_name(const char *name)
     return name;
 }
 
-/* What was made at the start does not grow: file descriptors, and the frames that carry values. */
-static bool is_above_start(struct invocation *in, const struct options *changed, const char *name)
+/* Reply with an error and return true if a limit exceeds its startup value. File descriptors and
+ * peer frames are sized once, at startup. */
+static bool refuse_above_startup_value(struct invocation *in, const struct options *changed,
+                                       const char *name)
 {
     const struct clients *clients = in->clients;
-    const char *words = NULL;
+    const char *error = NULL;
 
     if (strcmp(key_of_name(name), "max-clients") == 0 &&
         changed->max_clients > clients->max_clients_start) {
-        words = arena_printf(&in->clients->arena,
+        error = arena_printf(&in->clients->arena,
                              "the maximum is %u, because file descriptors are reserved at startup; "
                              "restart the node to raise it",
                              clients->max_clients_start);
     } else if (strcmp(name, "max-value-bytes") == 0 &&
                changed->max_value_bytes > clients->max_value_start) {
-        words = arena_printf(&in->clients->arena,
+        error = arena_printf(&in->clients->arena,
                              "the maximum is %llu, because peer messages are sized at startup; "
                              "restart every node to raise it",
                              (unsigned long long)clients->max_value_start);
     }
-    if (words != NULL) {
-        refuse_set(in, name, words);
+    if (error != NULL) {
+        refuse_set(in, name, error);
     }
-    return words != NULL;
+    return error != NULL;
 }
 
-/* What CONFIG SET makes, before all of it is known to be good. */
+/* A copy of the settings, which CONFIG SET changes and validates before it commits them. */
 struct changed {
     struct options options;
     struct redis_settings redis_settings;
 };
 
-/* A key that cannot be changed takes the value that it has. False: answered. */
-static bool keep_value(struct invocation *in, const char *name, const char *value, const char *has,
-                       bool immutable)
+/* Accept only the `current` value for a setting that cannot change. Return false after replying
+ * with an error. */
+static bool require_current_value(struct invocation *in, const char *name, const char *value,
+                                  const char *current, bool immutable)
 {
-    if (strcmp(has, value) == 0) {
+    if (strcmp(current, value) == 0) {
         return true;
     }
     refuse_set(in, name,
                strcmp(name, "dir") == 0 ? "can't set protected config"
-               : immutable
-                   ? "can't set immutable config"
-                   : arena_printf(&in->clients->arena, "the only supported value is '%s'", has));
+               : immutable              ? "can't set immutable config"
+                           : arena_printf(&in->clients->arena, "the only supported value is '%s'",
+                                          current));
     return false;
 }
 
-/* What Redis says of a value that a number, a switch or percentiles do not take; NULL for other
- * keys. */
-static const char *redis_words(const char *key, const char *has, struct bytes value,
-                               struct arena *arena)
+/* Return Redis's error text for an invalid number, boolean or percentile list. Return NULL for an
+ * option of another type. */
+static const char *redis_error_text(const char *key, const char *current, struct bytes value,
+                                    struct arena *arena)
 {
     int64_t min, max, number;
 
-    if (strcmp(has, "yes") == 0 || strcmp(has, "no") == 0) {
+    if (strcmp(current, "yes") == 0 || strcmp(current, "no") == 0) {
         return "argument must be 'yes' or 'no'";
     }
     if (strcmp(key, "latency-tracking-info-percentiles") == 0) {
@@ -328,7 +332,7 @@ static const char *redis_words(const char *key, const char *has, struct bytes va
                         (long long)max);
 }
 
-/* Set one pair in `changed`. False: answered. */
+/* Apply one name and value to `changed`. Return false after replying with an error. */
 static bool set_pair(struct invocation *in, struct changed *changed, struct bytes name_bytes,
                      struct bytes value_bytes)
 {
@@ -341,7 +345,7 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
     const struct redis_setting *setting = redis_setting_find(name);
 
     if (value_bytes.size > 0 && memchr(value_bytes.data, '\0', value_bytes.size) != NULL) {
-        refuse_set(in, name, "the value must not contain a NUL byte"); /* It would be cut there. */
+        refuse_set(in, name, "the value must not contain a NUL byte");
         return false;
     }
     if (strcmp(name, "client-output-buffer-limit") == 0) {
@@ -352,7 +356,7 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         return problem == NULL;
     }
     if (computed != NULL) {
-        return keep_value(in, name, value, computed, false);
+        return require_current_value(in, name, value, computed, false);
     }
     if (setting != NULL) {
         const char *problem =
@@ -362,36 +366,36 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         }
         return problem == NULL;
     }
-    const char *has = options_get(&changed->options, key, arena);
+    const char *current = options_get(&changed->options, key, arena);
     if (!config_is_changeable(key)) {
-        return keep_value(in, name, value, has, true);
+        return require_current_value(in, name, value, current, true);
     }
-    struct buf words;
-    buf_init(&words, 4096);
-    bool good = options_set(&changed->options, key, value, &words) == OK;
-    if (!good) {
-        const char *as_redis = redis_words(key, has, value_bytes, arena);
+    struct buf error;
+    buf_init(&error, 4096);
+    bool ok = options_set(&changed->options, key, value, &error) == OK;
+    if (!ok) {
+        const char *as_redis = redis_error_text(key, current, value_bytes, arena);
         refuse_set(in, name,
                    as_redis != NULL
                        ? as_redis
-                       : arena_printf(arena, "%.*s", (int)words.size, (char *)words.data));
+                       : arena_printf(arena, "%.*s", (int)error.size, (char *)error.data));
     }
-    buf_release(&words);
-    return good && !is_above_start(in, &changed->options, name);
+    buf_release(&error);
+    return ok && !refuse_above_startup_value(in, &changed->options, name);
 }
 
 static bool is_known(struct invocation *in, struct bytes word, const char *name)
 {
 
-    if (strlen(name) != word.size) { /* A zero byte. */
+    if (strlen(name) != word.size) { /* The name contains a NUL byte. */
         return false;
     }
     return computed_value(in, name) != NULL || redis_setting_find(name) != NULL ||
            options_get(in->clients->options, key_of_name(name), &in->clients->arena) != NULL;
 }
 
-/* All names are known, and each stands there once. False: answered. */
-static bool names_are_good(struct invocation *in)
+/* Check that every name is known and occurs once. Return false after replying with an error. */
+static bool check_names(struct invocation *in)
 {
     struct arena *arena = &in->clients->arena;
 
@@ -405,7 +409,7 @@ static bool names_are_good(struct invocation *in)
         }
         for (uint32_t j = 2; j < i; j += 2) {
             const char *before = key_of_name(lower_text(arena, in->argv[j]));
-            if (strcmp(key_of_name(name), before) == 0) { /* Also under Redis's name for it. */
+            if (strcmp(key_of_name(name), before) == 0) { /* Aliases count as duplicates. */
                 refuse_set(in, name, "duplicate parameter");
                 return false;
             }
@@ -418,7 +422,7 @@ static bool names_are_good(struct invocation *in)
 enum run run_config_set(struct invocation *in)
 {
     enum { PAIRS_MAX = 64 };
-    struct buf words;
+    struct buf error;
 
     if (in->argc % 2 != 0 || in->argc > 2 + 2 * PAIRS_MAX) {
         reply_error(&in->reply, "ERR syntax error");
@@ -427,32 +431,33 @@ enum run run_config_set(struct invocation *in)
     struct changed *changed = mem_alloc(sizeof(*changed));
     changed->options = *in->clients->options;
     changed->redis_settings = in->clients->redis_settings;
-    bool good = names_are_good(in);
-    for (uint32_t i = 2; good && i < in->argc; i += 2) {
-        good = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
+    bool ok = check_names(in);
+    for (uint32_t i = 2; ok && i < in->argc; i += 2) {
+        ok = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
     }
     const char *password = changed->options.requirepass;
     bool has_changed = strcmp(password, in->clients->options->requirepass) != 0;
     if (has_changed) {
         changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
     }
-    buf_init(&words, 4096);
-    if (good && options_check(&changed->options, &words) != OK) {
-        reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)words.size,
-                           (const char *)words.data);
-        good = false;
+    buf_init(&error, 4096);
+    if (ok && options_check(&changed->options, &error) != OK) {
+        reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)error.size,
+                           (const char *)error.data);
+        ok = false;
     }
-    if (good) {
+    if (ok) {
         command_audit(in);
         if (has_changed) {
-            acl_set_password(in->clients->acl, password); /* Else as ACL SETUSER has left it. */
+            acl_set_password(in->clients->acl,
+                             password); /* An unchanged value keeps ACL SETUSER's rules. */
         }
         *in->clients->options = changed->options;
-        in->clients->idle_at_ns = 0; /* `timeout` may be shorter now. */
+        in->clients->idle_at_ns = 0; /* `timeout` may have been lowered. */
         in->clients->redis_settings = changed->redis_settings;
         reply_ok(&in->reply);
     }
-    buf_release(&words);
+    buf_release(&error);
     mem_free(changed);
     return RUN_REPLIED;
 }

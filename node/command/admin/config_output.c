@@ -15,23 +15,23 @@ struct limits {
     bool given;
 };
 
-/* Redis's 0 for no limit. */
-static unsigned long long shown(uint64_t bytes)
+/* Return a limit as Redis reports it, where 0 means unlimited. */
+static unsigned long long redis_limit(uint64_t bytes)
 {
     return bytes >= OPTIONS_OUTPUT_MAX ? 0 : bytes;
 }
 
 const char *output_limits_text(const struct options *options, struct arena *arena)
 {
-    unsigned long long soft = shown(options->pubsub_output_soft_bytes);
+    unsigned long long soft = redis_limit(options->pubsub_output_soft_bytes);
 
     return arena_printf(arena, "normal %llu 0 0 slave 0 0 0 pubsub %llu %llu %u",
-                        shown(options->client_output_max_bytes),
-                        shown(options->pubsub_output_max_bytes), soft,
+                        redis_limit(options->client_output_max_bytes),
+                        redis_limit(options->pubsub_output_max_bytes), soft,
                         soft == 0 ? 0 : options->pubsub_output_soft_ms / 1000);
 }
 
-/* Words with spaces between. Return how many; past `max` one more. */
+/* Split `text` at spaces. Return the number of words, or `max` + 1 if there are too many. */
 static uint32_t split(struct bytes text, struct bytes *out, uint32_t max)
 {
     uint32_t count = 0;
@@ -58,33 +58,33 @@ static enum class class_of(struct bytes name) {
                                                                             : CLASSES;
 }
 
-/* Set one of our keys. Return words when it cannot be. */
-static const char *set_key(struct options *options, const char *key, int64_t number, bool is_bytes,
-                           struct arena *arena)
+/* Set one option. Return an error text, or NULL on success. */
+static const char *set_option(struct options *options, const char *key, int64_t number,
+                              bool is_bytes, struct arena *arena)
 {
     int64_t value = is_bytes && number == 0 ? (int64_t)OPTIONS_OUTPUT_MAX : number;
-    const char *problem = NULL;
+    const char *error = NULL;
     struct buf words;
 
     buf_init(&words, 4096);
     if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &words) != OK) {
-        problem = arena_printf(arena, "%.*s", (int)words.size, (const char *)words.data);
+        error = arena_printf(arena, "%.*s", (int)words.size, (const char *)words.data);
     }
     buf_release(&words);
-    return problem;
+    return error;
 }
 
 static const char *set_pubsub(struct options *options, const struct limits *given,
                               struct arena *arena)
 {
-    const char *problem = set_key(options, "pubsub-output-max-bytes", given->hard, true, arena);
+    const char *error = set_option(options, "pubsub-output-max-bytes", given->hard, true, arena);
 
-    if (problem == NULL) {
-        problem = set_key(options, "pubsub-output-soft-bytes", given->soft, true, arena);
+    if (error == NULL) {
+        error = set_option(options, "pubsub-output-soft-bytes", given->soft, true, arena);
     }
-    return problem != NULL
-               ? problem
-               : set_key(options, "pubsub-output-soft-ms", given->soft_s * 1000, false, arena);
+    return error != NULL
+               ? error
+               : set_option(options, "pubsub-output-soft-ms", given->soft_s * 1000, false, arena);
 }
 
 const char *output_limits_set(struct options *options, struct bytes text, struct arena *arena)
@@ -92,7 +92,7 @@ const char *output_limits_set(struct options *options, struct bytes text, struct
     struct bytes words[4 * CLASSES];
     struct limits limits[CLASSES] = {{0}};
     uint32_t count = split(text, words, ARRAY_COUNT(words));
-    const char *problem = NULL;
+    const char *error = NULL;
 
     if (count % 4 != 0) {
         return "Wrong number of arguments in buffer limit configuration.";
@@ -114,8 +114,8 @@ const char *output_limits_set(struct options *options, struct bytes text, struct
         return "normal clients have no soft limit; use 0 0";
     }
     if (limits[NORMAL].given) {
-        problem = set_key(options, "client-output-max-bytes", limits[NORMAL].hard, true, arena);
+        error = set_option(options, "client-output-max-bytes", limits[NORMAL].hard, true, arena);
     }
-    return problem == NULL && limits[PUBSUB].given ? set_pubsub(options, &limits[PUBSUB], arena)
-                                                   : problem;
+    return error == NULL && limits[PUBSUB].given ? set_pubsub(options, &limits[PUBSUB], arena)
+                                                 : error;
 }

@@ -9,7 +9,7 @@ enum run run_ping(struct invocation *in)
     if (in->argc > 2) {
         reply_error(&in->reply, "ERR wrong number of arguments for 'ping' command");
     } else if (in->reply.resp == 2 && session_listens(in->session)) {
-        /* Clients of RESP2 tell it from a message by its first word. */
+        /* A RESP2 subscriber expects an array, and recognizes it by the first element. */
         reply_array(&in->reply, 2);
         reply_bulk_text(&in->reply, "pong");
         reply_bulk(&in->reply, command_word(in, 1));
@@ -54,7 +54,7 @@ void session_reset(struct session *session)
 
 enum run run_reset(struct invocation *in)
 {
-    /* It ends CLIENT REPLY OFF, but is what a SKIP before it means. */
+    /* RESET ends CLIENT REPLY OFF, but a preceding SKIP still suppresses its reply. */
     in->call->silent = in->call->silent && !in->session->reply_off;
     session_reset(in->session);
     in->reply = call_reply(in->call);
@@ -140,8 +140,8 @@ enum run run_auth(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* HELLO's options, one after the other as Redis does: the first that fails answers, and what was
- * before it stays done. */
+/* Apply HELLO's options in order. As in Redis, the first failure replies with an error and returns
+ * false, and earlier options stay in effect. */
 static bool hello_options(struct invocation *in)
 {
     for (uint32_t i = 2; i < in->argc; i++) {
@@ -165,7 +165,7 @@ static bool hello_options(struct invocation *in)
 
 enum run run_hello(struct invocation *in)
 {
-    int64_t version = 0; /* As it is. */
+    int64_t version = 0; /* 0 keeps the current protocol. */
     struct session *session = in->session;
 
     if (in->argc >= 2 && !bytes_to_i64(in->argv[1], &version)) {
@@ -293,7 +293,7 @@ enum run run_shutdown(struct invocation *in)
         reply_error(&in->reply, "ERR No shutdown in progress.");
         return RUN_REPLIED;
     }
-    session_close_later(in->session); /* Without a reply, as Redis. */
+    session_close_later(in->session); /* Redis sends no reply either. */
     in->clients->io.stop(in->clients->io.context);
     return RUN_REPLIED;
 }

@@ -55,7 +55,7 @@ static bool is_allowed(const struct invocation *in)
     return options_address(in->session->address, host, &port) && options_is_loopback(host);
 }
 
-/* Redis lets its whole server sleep; here the others of this node and its peers go on. */
+/* DEBUG SLEEP delays one connection. Redis blocks the whole server. */
 static enum run debug_sleep(struct invocation *in)
 {
     enum { SECONDS_MAX = 24 * 3600 };
@@ -73,7 +73,7 @@ static enum run debug_sleep(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* DEBUG PROTOCOL type: one value of each type that a client may be sent. */
+/* DEBUG PROTOCOL replies with a sample of a RESP type. Client test suites expect these values. */
 static void debug_protocol(struct invocation *in, struct bytes type)
 {
     struct reply *reply = &in->reply;
@@ -168,7 +168,7 @@ static enum run debug_object(struct invocation *in)
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
     struct op op = command_op_on(in->call, OP_GET, key);
     in->call->on_op = on_object;
-    in->call->position = key_position(key); /* It says since when nobody has used it. */
+    in->call->position = key_position(key); /* For the idle time. */
     call_start(in->call, 0, &op);
     return RUN_STARTED;
 }

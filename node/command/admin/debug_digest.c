@@ -88,13 +88,13 @@ static void reply_values(struct call *call)
     call_finish(call);
 }
 
-/* Read the next keys, a few at a time: their values may be large. */
-static void read_on(struct call *call)
+/* Read the next values, at most READS_MAX at a time because they may be large. */
+static void read_next_values(struct call *call)
 {
     struct multi *multi = call->multi;
 
     if (multi->pumping) {
-        return; /* A read ended while it was being started: the loop below goes on. */
+        return; /* A read completed synchronously. The outer call continues the loop. */
     }
     multi->pumping = true;
     while (multi->next < multi->parts_count && multi->in_flight < READS_MAX &&
@@ -133,7 +133,7 @@ static void on_value(struct call *call, uint32_t index, const struct op_result *
     } else if (result->found) {
         add_key(&multi->walk, part->user, result);
     }
-    read_on(call);
+    read_next_values(call);
 }
 
 void digest_page(struct call *call, const struct list_result *page)
@@ -151,8 +151,8 @@ void digest_page(struct call *call, const struct list_result *page)
         multi->parts[i].key = key_encode(&multi->arena, walk->database, page->keys[i]);
         multi->parts[i].user = arena_copy_bytes(&multi->arena, page->keys[i]);
     }
-    walk->pumping = true; /* Who has called this goes on with the walk itself. */
-    read_on(call);
+    walk->pumping = true; /* The caller continues the scan. */
+    read_next_values(call);
     walk->pumping = pumping;
 }
 
@@ -180,6 +180,6 @@ enum run debug_digest(struct invocation *in)
     for (uint32_t i = 0; i < multi->parts_count; i++) {
         multi_set_key(call, multi->parts + i, in->argv[2 + i]);
     }
-    read_on(call);
+    read_next_values(call);
     return RUN_STARTED;
 }

@@ -84,7 +84,7 @@ double latency_percentile_us(const struct clients *clients, const struct command
 
 /* ---- LATENCY HISTOGRAM ---- */
 
-/* The bounds that Redis's histogram has, in microseconds: 1 2 4 8 16 33 66 132 264 528 ... */
+/* Return a bucket bound of Redis's histogram in microseconds: 1 2 4 8 16 33 66 132 264 528 ... */
 static uint64_t bound_us(unsigned power)
 {
     return (((uint64_t)1024 << power) / 128 * 129 - 1) / 1000;
@@ -121,7 +121,8 @@ static void reply_latency(struct reply *reply, const struct command *command,
     }
 }
 
-/* The command itself, or its subcommands; only counted when `reply` is NULL. */
+/* Reply with the histograms of `named` and its subcommands, or of all commands if `named` is NULL.
+ * Return their number. A NULL `reply` only counts. */
 static size_t reply_named(struct clients *clients, const struct command *named, struct reply *reply)
 {
     size_t count = 0;

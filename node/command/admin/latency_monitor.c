@@ -21,11 +21,11 @@ struct spike {
 
 struct spikes {
     struct spike samples[SAMPLES_MAX]; /* Oldest first. */
-    uint32_t count, worst_ms;          /* The worst since RESET. */
+    uint32_t count, worst_ms;          /* `worst_ms` is the maximum since LATENCY RESET. */
 };
 
 struct latency_events {
-    struct spikes of[EVENTS_COUNT];
+    struct spikes by_event[EVENTS_COUNT];
 };
 
 void latency_monitor_add(struct clients *clients, const struct command *command, uint64_t us)
@@ -40,7 +40,7 @@ void latency_monitor_add(struct clients *clients, const struct command *command,
         clients->latency_events = mem_alloc_zero(1, sizeof(*clients->latency_events));
     }
     bool fast = strstr(command->flags, "fast") != NULL;
-    struct spikes *event = clients->latency_events->of + (fast ? EVENT_FAST : EVENT_COMMAND);
+    struct spikes *event = clients->latency_events->by_event + (fast ? EVENT_FAST : EVENT_COMMAND);
     int64_t unix_s = clients->now.wall_ms / 1000;
     event->worst_ms = MAX(event->worst_ms, ms);
     if (event->count > 0 && event->samples[event->count - 1].unix_s == unix_s) {
@@ -55,11 +55,11 @@ void latency_monitor_add(struct clients *clients, const struct command *command,
     event->samples[event->count++] = (struct spike){unix_s, ms};
 }
 
-/* The event of that name, if it has samples; else NULL. */
+/* Return the named event, or NULL if it is unknown or has no samples. */
 static struct spikes *event_find(struct clients *clients, struct bytes name)
 {
     for (unsigned i = 0; clients->latency_events != NULL && i < EVENTS_COUNT; i++) {
-        struct spikes *event = clients->latency_events->of + i;
+        struct spikes *event = clients->latency_events->by_event + i;
         if (event->count > 0 && bytes_equal(name, bytes_of(NAMES[i]))) {
             return event;
         }
@@ -128,7 +128,7 @@ enum run run_latency_reset(struct invocation *in)
 
 /* ---- LATENCY GRAPH ---- */
 
-/* How long ago: three digits at most and a unit, to be read downward below its column. */
+/* Format an age as at most three digits and a unit. */
 static void put_age(char out[8], int64_t seconds)
 {
     if (seconds < 60) {
@@ -142,7 +142,7 @@ static void put_age(char out[8], int64_t seconds)
     }
 }
 
-/* Columns of `_`, `o` and `#` on `|`: twelve heights between the lowest and the highest. */
+/* Draw one column per sample, scaled to twelve heights between `low_ms` and `high_ms`. */
 static void put_columns(struct buf *out, const struct spike *samples, uint32_t count,
                         uint32_t low_ms, uint32_t high_ms)
 {
@@ -161,7 +161,7 @@ static void put_columns(struct buf *out, const struct spike *samples, uint32_t c
     }
 }
 
-/* Below an empty line how long ago each was, from top to bottom. */
+/* Draw an empty line, then each sample's age vertically under its column. */
 static void put_ages(struct buf *out, const struct spike *samples, uint32_t count, int64_t now_s)
 {
     size_t lines = 1;
@@ -213,7 +213,7 @@ enum run run_latency_graph(struct invocation *in)
 
 /* ---- LATENCY DOCTOR ---- */
 
-static void put_finding(struct buf *out, const char *name, const struct spikes *event)
+static void put_summary(struct buf *out, const char *name, const struct spikes *event)
 {
     uint64_t sum_ms = 0;
 
@@ -237,7 +237,7 @@ enum run run_latency_doctor(struct invocation *in)
         const struct spikes *event = event_find(in->clients, bytes_of(NAMES[i]));
         if (event != NULL) {
             any = true;
-            put_finding(&out, NAMES[i], event);
+            put_summary(&out, NAMES[i], event);
         }
     }
     if (any) {

@@ -9,8 +9,8 @@
  * do. */
 
 /* Copy a name, rack or address to `out`. Return false after replying with an error. */
-static bool text_fits(struct invocation *in, struct bytes text, char *out, size_t size,
-                      const char *what, const char *characters)
+static bool parse_text(struct invocation *in, struct bytes text, char *out, size_t size,
+                       const char *what, const char *characters)
 {
     if (text.size >= size) {
         reply_error_printf(&in->reply, "ERR %s is too long", what);
@@ -26,9 +26,10 @@ static bool text_fits(struct invocation *in, struct bytes text, char *out, size_
     return true;
 }
 
-static bool refused(struct invocation *in, const struct change_wish *wish, const char *problem)
+static bool reply_if_error(struct invocation *in, const struct change_wish *request,
+                           const char *problem)
 {
-    const char *name = wish->member.ring.name;
+    const char *name = request->member.ring.name;
 
     if (problem != NULL) {
         reply_error_printf(&in->reply, "ERR %s%s%s", name, name[0] == '\0' ? "" : ": ", problem);
@@ -36,17 +37,19 @@ static bool refused(struct invocation *in, const struct change_wish *wish, const
     return problem != NULL;
 }
 
-/* Ask for the change; behind the `words`, with PLAN only what it would come to, with FOLLOW how far
- * it is. False: answered. */
-static bool change(struct invocation *in, struct change_wish *wish, unsigned words,
+/* Submit a change request. An optional PLAN or FOLLOW comes after the first `args_count` arguments:
+ * PLAN describes the effect without applying it, and FOLLOW only asks for the progress. Return true
+ * if `result` is set, and false if the reply has been written. */
+static bool change(struct invocation *in, struct change_wish *request, unsigned args_count,
                    struct change_result *result)
 {
     const struct clients_io *io = &in->clients->io;
     struct buf text;
 
-    wish->follows = in->argc > words && bytes_equal_nocase(in->argv[words], "follow");
-    bool plans = in->argc > words && bytes_equal_nocase(in->argv[words], "plan");
-    if (in->argc > words + 1 + (wish->room > 0) || (in->argc > words && !plans && !wish->follows)) {
+    request->follows = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "follow");
+    bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
+    if (in->argc > args_count + 1 + (request->room > 0) ||
+        (in->argc > args_count && !plan_only && !request->follows)) {
         (void)command_syntax_error(in);
         return false;
     }
@@ -54,16 +57,16 @@ static bool change(struct invocation *in, struct change_wish *wish, unsigned wor
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
-    if (!plans) {
-        io->change(io->context, wish, result);
+    if (!plan_only) {
+        io->change(io->context, request, result);
         if (result->proposed) {
             command_audit(in);
         }
-        return !refused(in, wish, result->problem);
+        return !reply_if_error(in, request, result->problem);
     }
-    wish->force = true; /* The plan itself reports missing copies. */
+    request->force = true; /* The plan itself reports missing copies. */
     buf_init(&text, SIZE_MAX);
-    if (!refused(in, wish, io->plan(io->context, wish, &text))) {
+    if (!reply_if_error(in, request, io->plan(io->context, request, &text))) {
         reply_verbatim(&in->reply, buf_bytes(&text));
     }
     buf_release(&text);
@@ -72,19 +75,19 @@ static bool change(struct invocation *in, struct change_wish *wish, unsigned wor
 
 enum run run_rf_join(struct invocation *in)
 {
-    struct change_wish wish = {.kind = CHANGE_JOIN};
-    struct configured_member *member = &wish.member;
+    struct change_wish request = {.kind = CHANGE_JOIN};
+    struct configured_member *member = &request.member;
     struct change_result result;
     int64_t weight = 0;
     char host[128];
     uint16_t port;
 
-    if (!text_fits(in, in->argv[1], member->ring.name, sizeof(member->ring.name), "the name",
-                   CONFIGURATION_NAME_CHARACTERS) ||
-        !text_fits(in, in->argv[2], member->address, sizeof(member->address), "the address",
-                   CONFIGURATION_ADDRESS_CHARACTERS) ||
-        !text_fits(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
-                   CONFIGURATION_RACK_CHARACTERS) ||
+    if (!parse_text(in, in->argv[1], member->ring.name, sizeof(member->ring.name), "the name",
+                    CONFIGURATION_NAME_CHARACTERS) ||
+        !parse_text(in, in->argv[2], member->address, sizeof(member->address), "the address",
+                    CONFIGURATION_ADDRESS_CHARACTERS) ||
+        !parse_text(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
+                    CONFIGURATION_RACK_CHARACTERS) ||
         !command_i64(in, in->argv[4], &weight)) {
         return RUN_REPLIED;
     }
@@ -96,28 +99,29 @@ enum run run_rf_join(struct invocation *in)
     }
     member->ring.weight = (unsigned)weight;
     bool replaces = in->argc > 6 && bytes_equal_nocase(in->argv[5], "replace");
-    if (replaces && !text_fits(in, in->argv[6], wish.replaces, sizeof(wish.replaces),
-                               "the name of the replaced node", CONFIGURATION_NAME_CHARACTERS)) {
+    if (replaces && !parse_text(in, in->argv[6], request.replaces, sizeof(request.replaces),
+                                "the name of the replaced node", CONFIGURATION_NAME_CHARACTERS)) {
         return RUN_REPLIED;
     }
-    unsigned words = replaces ? 7 : 5;
+    unsigned args_count = replaces ? 7 : 5;
     struct bytes proof = {NULL, 0};
-    if (in->argc > words + 1 && bytes_equal_nocase(in->argv[words], "proof")) {
-        proof = in->argv[words + 1];
-        words += 2;
+    if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "proof")) {
+        proof = in->argv[args_count + 1];
+        args_count += 2;
     }
-    bool plans = in->argc > words && bytes_equal_nocase(in->argv[words], "plan");
-    if (!plans && !secret_verify_join(in->clients->options, &wish, proof)) {
+    bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
+    if (!plan_only && !secret_verify_join(in->clients->options, &request, proof)) {
         reply_error(&in->reply, "ERR the joining node does not know the cluster's secret: start "
                                 "'ringfort join' with the same secret-file as the members");
         return RUN_REPLIED;
     }
     int64_t room = 0;
-    if (in->argc == words + 2 && plans && !command_i64(in, in->argv[words + 1], &room)) {
+    if (in->argc == args_count + 2 && plan_only &&
+        !command_i64(in, in->argv[args_count + 1], &room)) {
         return RUN_REPLIED;
     }
-    wish.room = (uint64_t)MAX(room, (int64_t)0);
-    if (change(in, &wish, words, &result)) {
+    request.room = (uint64_t)MAX(room, (int64_t)0);
+    if (change(in, &request, args_count, &result)) {
         if (result.agreed) {
             reply_bulk(&in->reply, result.configuration);
         } else {
@@ -127,12 +131,13 @@ enum run run_rf_join(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Carry it out, and say how far it is. */
-static enum run change_and_tell(struct invocation *in, struct change_wish *wish, unsigned words)
+/* Submit a change request and reply with its progress. */
+static enum run submit_and_reply(struct invocation *in, struct change_wish *request,
+                                 unsigned args_count)
 {
     struct change_result result;
 
-    if (!change(in, wish, words, &result)) {
+    if (!change(in, request, args_count, &result)) {
         return RUN_REPLIED;
     }
     if (result.done) {
@@ -152,14 +157,14 @@ static enum run change_and_tell(struct invocation *in, struct change_wish *wish,
 
 static enum run leave(struct invocation *in, enum change_kind kind)
 {
-    struct change_wish wish = {.kind = kind};
+    struct change_wish request = {.kind = kind};
 
-    if (!text_fits(in, in->argv[1], wish.member.ring.name, sizeof(wish.member.ring.name),
-                   "the name", CONFIGURATION_NAME_CHARACTERS)) {
+    if (!parse_text(in, in->argv[1], request.member.ring.name, sizeof(request.member.ring.name),
+                    "the name", CONFIGURATION_NAME_CHARACTERS)) {
         return RUN_REPLIED;
     }
-    wish.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
-    return change_and_tell(in, &wish, wish.force ? 3 : 2);
+    request.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
+    return submit_and_reply(in, &request, request.force ? 3 : 2);
 }
 
 enum run run_rf_leave(struct invocation *in)
@@ -174,28 +179,28 @@ enum run run_rf_remove(struct invocation *in)
 
 enum run run_rf_pause(struct invocation *in)
 {
-    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_PAUSE}, 1);
+    return submit_and_reply(in, &(struct change_wish){.kind = CHANGE_PAUSE}, 1);
 }
 
 enum run run_rf_resume(struct invocation *in)
 {
-    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_RESUME}, 1);
+    return submit_and_reply(in, &(struct change_wish){.kind = CHANGE_RESUME}, 1);
 }
 
 enum run run_rf_cancel(struct invocation *in)
 {
-    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_CANCEL}, 1);
+    return submit_and_reply(in, &(struct change_wish){.kind = CHANGE_CANCEL}, 1);
 }
 
-/* One pair of name and weight. Return false when that is answered. */
-static bool take_weight(struct invocation *in, unsigned at, struct change_wish *wish)
+/* Parse the node name and weight at argv[at]. Return false after replying with an error. */
+static bool parse_weight(struct invocation *in, unsigned at, struct change_wish *request)
 {
     const struct configuration *agreed = clients_view(in->clients)->agreed;
     char name[64];
     int64_t weight;
 
-    if (!text_fits(in, in->argv[at], name, sizeof(name), "the name",
-                   CONFIGURATION_NAME_CHARACTERS) ||
+    if (!parse_text(in, in->argv[at], name, sizeof(name), "the name",
+                    CONFIGURATION_NAME_CHARACTERS) ||
         !command_i64(in, in->argv[at + 1], &weight)) {
         return false;
     }
@@ -209,39 +214,41 @@ static bool take_weight(struct invocation *in, unsigned at, struct change_wish *
                            RING_WEIGHT_MAX, (long long)weight);
         return false;
     }
-    wish->weights[index] = (uint16_t)weight;
+    request->weights[index] = (uint16_t)weight;
     return true;
 }
 
 enum run run_rf_rebalance(struct invocation *in)
 {
-    struct change_wish wish = {.kind = CHANGE_WEIGHTS};
-    unsigned words = in->argc - (in->argc % 2 == 0); /* One more: PLAN. */
+    struct change_wish request = {.kind = CHANGE_WEIGHTS};
+    unsigned args_count =
+        in->argc - (in->argc % 2 == 0); /* An unpaired last argument is PLAN or FOLLOW. */
 
-    for (unsigned at = 1; at < words; at += 2) {
-        if (!take_weight(in, at, &wish)) {
+    for (unsigned at = 1; at < args_count; at += 2) {
+        if (!parse_weight(in, at, &request)) {
             return RUN_REPLIED;
         }
     }
-    return change_and_tell(in, &wish, words);
+    return submit_and_reply(in, &request, args_count);
 }
 
-/* The rules that n, r and w keep to with this node's other options. Return false when answered. */
-static bool shape_fits(struct invocation *in, struct configured_shape shape)
+/* Validate N, R and W against this node's other options. Return false after replying with an
+ * error. */
+static bool check_quorum_options(struct invocation *in, struct configured_shape shape)
 {
     struct options *changed = mem_alloc(sizeof(*changed));
-    struct buf words;
+    struct buf error;
 
-    buf_init(&words, 4096);
+    buf_init(&error, 4096);
     *changed = *in->clients->options;
     changed->n = shape.n;
     changed->r = shape.r;
     changed->w = shape.w;
-    bool fits = options_check(changed, &words) == OK;
+    bool fits = options_check(changed, &error) == OK;
     if (!fits) {
-        reply_error_printf(&in->reply, "ERR %.*s", (int)words.size, (const char *)words.data);
+        reply_error_printf(&in->reply, "ERR %.*s", (int)error.size, (const char *)error.data);
     }
-    buf_release(&words);
+    buf_release(&error);
     mem_free(changed);
     return fits;
 }
@@ -249,7 +256,7 @@ static bool shape_fits(struct invocation *in, struct configured_shape shape)
 /* R and W are majorities where they are not given. */
 enum run run_rf_setn(struct invocation *in)
 {
-    struct change_wish wish = {.kind = CHANGE_SHAPE};
+    struct change_wish request = {.kind = CHANGE_SHAPE};
     bool all = in->argc > 3;
     int64_t n, r, w;
 
@@ -265,8 +272,9 @@ enum run run_rf_setn(struct invocation *in)
                            CONFIGURATION_OWNERS_MAX);
         return RUN_REPLIED;
     }
-    wish.shape = (struct configured_shape){(uint8_t)n, (uint8_t)r, (uint8_t)w};
-    return shape_fits(in, wish.shape) ? change_and_tell(in, &wish, all ? 4 : 2) : RUN_REPLIED;
+    request.shape = (struct configured_shape){(uint8_t)n, (uint8_t)r, (uint8_t)w};
+    return check_quorum_options(in, request.shape) ? submit_and_reply(in, &request, all ? 4 : 2)
+                                                   : RUN_REPLIED;
 }
 
 /* A long word, so that nobody says it without having read it. */

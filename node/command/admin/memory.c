@@ -5,7 +5,10 @@
 /* MEMORY: what this node's process holds. Values lie on disk, so that "dataset" is caches and
  * tables, and the memory of a key is what it would take in the cache. */
 
-enum { KEY_OVERHEAD = 96 /* Record, version, cache entry and their places in tables. */ };
+enum {
+    KEY_OVERHEAD =
+        96 /* Bytes for the record, the version, the cache entry and their index slots. */
+};
 
 static void on_usage(struct call *call, uint32_t part, const struct op_result *result)
 {

@@ -10,16 +10,16 @@ enum { SHOWN_SIZE_MAX = 1024 * 1024, LINE_SIZE_MAX = 8 * SHOWN_SIZE_MAX };
 
 void put_quoted(struct buf *out, struct bytes text)
 {
-    static const char NAMED[] = "\n\r\t\a\b\\\"";
-    static const char LETTERS[] = "nrtab\\\"";
+    static const char SPECIAL[] = "\n\r\t\a\b\\\"";
+    static const char ESCAPES[] = "nrtab\\\"";
 
     buf_put_u8(out, '"');
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.data[i];
-        const char *at = byte == 0 ? NULL : strchr(NAMED, byte);
+        const char *at = byte == 0 ? NULL : strchr(SPECIAL, byte);
         if (at != NULL) {
             buf_put_u8(out, '\\');
-            buf_put_u8(out, (uint8_t)LETTERS[at - NAMED]);
+            buf_put_u8(out, (uint8_t)ESCAPES[at - SPECIAL]);
         } else if (byte >= 0x20 && byte < 0x7f) {
             buf_put_u8(out, byte);
         } else {
@@ -33,7 +33,7 @@ void put_quoted(struct buf *out, struct bytes text)
  * because a password with an unquoted space arrives as several. */
 static bool follows_password_key(const struct invocation *in, uint32_t index)
 {
-    enum { LOOK_MAX = 32 }; /* SLOWLOG keeps no more arguments. */
+    enum { LOOK_MAX = 32 }; /* SLOWLOG keeps at most this many arguments. */
     static const char *const KEYS[] = {
         "requirepass", "masterauth", "masteruser", "tls-key-file-pass", "tls-client-key-file-pass",
         "auth",        "auth2",      "setuser"};
@@ -94,8 +94,8 @@ void monitors_feed(struct invocation *in)
     buf_put(&line, "\r\n", 2);
     LIST_FOR (item, &clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        bool leaves = session == from && strcmp(in->command->name, "reset") == 0;
-        if (session->monitor && !leaves && !session->reply_off) {
+        bool resets = session == from && strcmp(in->command->name, "reset") == 0;
+        if (session->monitor && !resets && !session->reply_off) {
             session_push(session, buf_bytes(&line));
         }
     }

@@ -5,7 +5,8 @@
 /* RF.VERIFY, RF.SCRUB and RF.REPAIR: are the copies of a range of slots the same, read this node's
  * again, and have it made anew. All answer at once; the work goes on behind. */
 
-/* [first [last]]: all slots, one, or a range. False: answered. */
+/* Parse [first [last]], which selects all slots, one slot or a range. Return false after replying
+ * with an error. */
 static bool slots_parse(struct invocation *in, uint32_t *first, uint32_t *last)
 {
     int64_t from = 0, to = SLOTS_COUNT - 1;
@@ -40,7 +41,7 @@ static void put_number(struct reply *reply, const char *name, uint64_t value)
     reply_integer(reply, (int64_t)value);
 }
 
-/* Where there are more nodes than copies no node can tell of all slots. */
+/* Summarize a result. "identical-here" means that this node is not a replica of all the slots. */
 static const char *verify_state(const struct verify_result *result)
 {
     if (result->differing > 0) {
@@ -97,7 +98,7 @@ enum run run_rf_scrub(struct invocation *in)
 
 enum run run_rf_repair(struct invocation *in)
 {
-    uint32_t first, last, begun = 0;
+    uint32_t first, last, started = 0;
 
     if (!slots_parse(in, &first, &last)) {
         return RUN_REPLIED;
@@ -105,8 +106,8 @@ enum run run_rf_repair(struct invocation *in)
     uint32_t partitions = clients_view(in->clients)->place->partitions_count;
     uint32_t end = slot_partition((uint16_t)last, partitions);
     for (uint32_t p = slot_partition((uint16_t)first, partitions); p <= end; p++) {
-        begun += in->clients->io.repair(in->clients->io.context, (uint16_t)p);
+        started += in->clients->io.repair(in->clients->io.context, (uint16_t)p);
     }
-    reply_integer(&in->reply, begun);
+    reply_integer(&in->reply, started);
     return RUN_REPLIED;
 }

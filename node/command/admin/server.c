@@ -56,7 +56,7 @@ enum run run_module_refused(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ---- SCRIPT, FUNCTION: there are none ---- */
+/* ---- SCRIPT, FUNCTION ---- */
 
 /* SCRIPT KILL, FUNCTION KILL */
 enum run run_script_kill(struct invocation *in)
@@ -99,7 +99,8 @@ enum run run_script_exists(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Errors leave line ends out at their end, but for this one of Redis: there they are spaces too. */
+/* Replace CR and LF by spaces. Other errors drop trailing line ends, but Redis keeps them as spaces
+ * in the error of FUNCTION LIST. */
 static struct bytes line_ends_as_spaces(struct invocation *in, struct bytes word)
 {
     uint8_t *out = arena_alloc(&in->clients->arena, word.size + 1);

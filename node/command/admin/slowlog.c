@@ -11,12 +11,12 @@ enum { WORDS_MAX = 32, WORD_SIZE_MAX = 128 };
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
 
-struct slow {
+struct slowlog_entry {
     struct list link;
     uint64_t id, us;
     int64_t unix_s;
     uint32_t words_count;
-    struct buf words; /* Each a be32 size and its bytes. */
+    struct buf words; /* Each argument as a big-endian u32 size and its bytes. */
     char address[64], name[SESSION_NAME_MAX];
 };
 
@@ -67,21 +67,21 @@ void slowlog_note(struct invocation *in)
     }
 }
 
-static void drop_last(struct slowlog *log)
+static void drop_oldest(struct slowlog *log)
 {
-    struct slow *slow = CONTAINER_OF(log->entries.prev, struct slow, link);
+    struct slowlog_entry *entry = CONTAINER_OF(log->entries.prev, struct slowlog_entry, link);
 
     ASSERT(log->count > 0);
-    list_remove(&slow->link);
+    list_remove(&entry->link);
     log->count--;
-    buf_release(&slow->words);
-    mem_free(slow);
+    buf_release(&entry->words);
+    mem_free(entry);
 }
 
 void slowlog_reset(struct clients *clients)
 {
     while (clients->slowlog != NULL && clients->slowlog->count > 0) {
-        drop_last(clients->slowlog);
+        drop_oldest(clients->slowlog);
     }
 }
 
@@ -89,28 +89,28 @@ static void trim(struct clients *clients)
 {
     while (clients->slowlog != NULL &&
            clients->slowlog->count > clients->options->slowlog_max_len) {
-        drop_last(clients->slowlog);
+        drop_oldest(clients->slowlog);
     }
 }
 
-/* An empty entry, with the memory of the oldest one when that has to go: under more load than a
- * node can bear every call is slow. */
-static struct slow *slow_new(struct clients *clients, struct slowlog *log)
+/* Return an empty entry. A full log reuses its oldest entry, which avoids allocations under
+ * overload, when every command is slow. */
+static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *log)
 {
-    struct slow *slow;
+    struct slowlog_entry *entry;
 
     if (log->count > 0 && log->count == clients->options->slowlog_max_len) {
-        slow = CONTAINER_OF(log->entries.prev, struct slow, link);
-        list_remove(&slow->link);
+        entry = CONTAINER_OF(log->entries.prev, struct slowlog_entry, link);
+        list_remove(&entry->link);
         log->count--;
-        buf_clear(&slow->words);
-        slow->words_count = 0;
-        slow->address[0] = slow->name[0] = '\0';
+        buf_clear(&entry->words);
+        entry->words_count = 0;
+        entry->address[0] = entry->name[0] = '\0';
     } else {
-        slow = mem_alloc_zero(1, sizeof(*slow));
-        buf_init(&slow->words, (size_t)WORDS_MAX * (4 + WORD_SIZE_MAX + 64));
+        entry = mem_alloc_zero(1, sizeof(*entry));
+        buf_init(&entry->words, (size_t)WORDS_MAX * (4 + WORD_SIZE_MAX + 64));
     }
-    return slow;
+    return entry;
 }
 
 void slowlog_add(struct call *call, uint64_t us)
@@ -121,37 +121,37 @@ void slowlog_add(struct call *call, uint64_t us)
         return;
     }
     struct slowlog *log = log_of(clients);
-    struct slow *slow = slow_new(clients, log);
-    slow->id = log->id_next++;
-    slow->us = us;
-    slow->unix_s = clients->now.wall_ms / 1000;
-    buf_put_bytes(&slow->words, buf_bytes(&call->words));
-    for (struct reader r = reader_of(buf_bytes(&slow->words)); reader_left(&r) > 0;) {
+    struct slowlog_entry *entry = entry_new(clients, log);
+    entry->id = log->id_next++;
+    entry->us = us;
+    entry->unix_s = clients->now.wall_ms / 1000;
+    buf_put_bytes(&entry->words, buf_bytes(&call->words));
+    for (struct reader r = reader_of(buf_bytes(&entry->words)); reader_left(&r) > 0;) {
         (void)reader_bytes(&r, reader_be32(&r));
-        slow->words_count++;
+        entry->words_count++;
     }
     if (call->session != NULL) {
-        memcpy(slow->address, call->session->address, sizeof(slow->address));
-        memcpy(slow->name, call->session->name, sizeof(slow->name));
+        memcpy(entry->address, call->session->address, sizeof(entry->address));
+        memcpy(entry->name, call->session->name, sizeof(entry->name));
     }
-    list_push_front(&log->entries, &slow->link);
+    list_push_front(&log->entries, &entry->link);
     log->count++;
     trim(clients);
 }
 
-static void reply_slow(struct reply *reply, const struct slow *slow)
+static void reply_entry(struct reply *reply, const struct slowlog_entry *entry)
 {
     reply_array(reply, 6);
-    reply_integer(reply, (int64_t)slow->id);
-    reply_integer(reply, slow->unix_s);
-    reply_integer(reply, (int64_t)slow->us);
-    reply_array(reply, slow->words_count);
-    for (struct reader r = reader_of(buf_bytes(&slow->words)); reader_left(&r) > 0;) {
+    reply_integer(reply, (int64_t)entry->id);
+    reply_integer(reply, entry->unix_s);
+    reply_integer(reply, (int64_t)entry->us);
+    reply_array(reply, entry->words_count);
+    for (struct reader r = reader_of(buf_bytes(&entry->words)); reader_left(&r) > 0;) {
         uint32_t size = reader_be32(&r);
         reply_bulk(reply, reader_bytes(&r, size));
     }
-    reply_bulk_text(reply, slow->address);
-    reply_bulk_text(reply, slow->name);
+    reply_bulk_text(reply, entry->address);
+    reply_bulk_text(reply, entry->name);
 }
 
 enum run run_slowlog_get(struct invocation *in)
@@ -173,7 +173,7 @@ enum run run_slowlog_get(struct invocation *in)
         if (shown == 0) {
             break;
         }
-        reply_slow(&in->reply, CONTAINER_OF(item, struct slow, link));
+        reply_entry(&in->reply, CONTAINER_OF(item, struct slowlog_entry, link));
         shown--;
     }
     return RUN_REPLIED;

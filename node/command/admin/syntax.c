@@ -7,7 +7,7 @@
 
 struct argument {
     struct bytes name, type, token, children, since, deprecated_since;
-    char between; /* What separates the children. */
+    char between; /* The separator of the children. */
     int64_t key_spec;
     bool optional, multiple, multiple_token;
 };
@@ -21,7 +21,7 @@ static struct bytes cut(struct bytes text, size_t from, size_t to)
     return (struct bytes){text.data + from, to - from};
 }
 
-/* The size of the first item of `text`, up to a separator outside of all brackets. */
+/* Return the size of the first item of `text`, which ends at a separator outside all brackets. */
 static size_t item_size(struct bytes text, char between)
 {
     int depth = 0;
@@ -59,7 +59,7 @@ static size_t find_last_colon(struct bytes text)
     return at - 1;
 }
 
-/* Cut "@7.0.0" off the end, when the mark stands outside of all brackets. */
+/* Move a trailing version such as "@7.0.0" from `item` to `out`, if `mark` precedes it. */
 static void take_suffix(struct bytes *item, char mark, struct bytes *out)
 {
     size_t at = item->size;
@@ -104,7 +104,7 @@ static struct argument argument_of(struct bytes item)
     }
     ASSERT(at < item.size);
     if (item.data[at] == ':' && find_any(item, "<(") == item.size) {
-        at = find_last_colon(item); /* "ip:port:string" */
+        at = find_last_colon(item); /* A name may contain a colon: "ip:port:string". */
         out.name = cut(item, 0, at);
         out.type = cut(item, at + 1, item.size);
         if (bytes_equal(out.type, BYTES_LITERAL("key1"))) {
@@ -186,7 +186,7 @@ static void reply_arguments(struct reply *reply, struct bytes syntax, char betwe
     }
 }
 
-/* Append the items of `syntax`, which `between` separates there and in the output. */
+/* Append the items of `syntax`. `between` separates them in both the input and the output. */
 static void put_items(struct buf *out, struct bytes syntax, char between);
 
 static void put_item(struct buf *out, const struct argument *argument, bool with_token)

@@ -5,13 +5,14 @@
  * Redis looks for the key before it reads the range of BITCOUNT and BITPOS, so a bad range of what
  * is not there is no error. The call remembers what its words were worth until the value comes. */
 
-/* In call->variant, for BITCOUNT and BITPOS; call->numbers are first and last. */
+/* The range argument of BITCOUNT or BITPOS, kept in call->variant. call->numbers holds its start
+ * and end. */
 enum range {
     RANGE_ALL,
-    RANGE_OPEN, /* BITPOS key bit first: bits behind the end count as 0. */
+    RANGE_OPEN, /* BITPOS without an end: bits past the value count as 0. */
     RANGE_BYTES,
     RANGE_BITS,
-    RANGE_NO_NUMBER, /* To be answered with an error. */
+    RANGE_NOT_INTEGER, /* This and RANGE_SYNTAX are errors if the key exists. */
     RANGE_SYNTAX,
 };
 
@@ -29,7 +30,7 @@ bool range_cut(int64_t *first, int64_t *last, int64_t size)
     return *first <= *last;
 }
 
-/* -1 -2 is empty however long the string is; BITPOS alone does not see it that way. */
+/* Return true for a range such as -1 -2, which every command but BITPOS treats as empty. */
 static bool is_backwards(int64_t first, int64_t last)
 {
     return first < 0 && last < 0 && first > last;
@@ -79,15 +80,15 @@ static void on_getbit(struct call *call, uint32_t part, const struct op_result *
 
     ASSERT(part == 0);
     if (command_outcome(&reply, result, false)) {
-        bool there = result->found && index / 8 < result->value.size;
-        reply_integer(&reply, there && bit_at(result->value, index));
+        bool in_value = result->found && index / 8 < result->value.size;
+        reply_integer(&reply, in_value && bit_at(result->value, index));
     }
     call_finish(call);
 }
 
 enum run run_getbit(struct invocation *in)
 {
-    const int64_t bits_max = (int64_t)1 << 32; /* Of the longest string of Redis. */
+    const int64_t bits_max = (int64_t)1 << 32; /* Redis strings have at most 512 MB. */
     int64_t index;
 
     if (!bytes_to_i64(in->argv[2], &index) || index < 0 || index >= bits_max) {
@@ -102,7 +103,7 @@ enum run run_getbit(struct invocation *in)
 
 /* ---- BITCOUNT, BITPOS ---- */
 
-/* How many bits of first..last are set. */
+/* Count the 1 bits at offsets first..last. */
 static int64_t count_bits(struct bytes value, uint64_t first, uint64_t last)
 {
     int64_t count = 0;
@@ -119,7 +120,7 @@ static int64_t count_bits(struct bytes value, uint64_t first, uint64_t last)
     return count;
 }
 
-/* The first of first..last that is `bit`, or -1. */
+/* Return the first offset in first..last that holds `bit`, or -1. */
 static int64_t find_bit(struct bytes value, uint64_t first, uint64_t last, bool bit)
 {
     for (uint64_t i = first; i <= last;) {
@@ -134,10 +135,10 @@ static int64_t find_bit(struct bytes value, uint64_t first, uint64_t last, bool 
     return -1;
 }
 
-/* False: the range's words were bad, which is answered. */
-static bool range_is_good(const struct call *call, struct reply *reply)
+/* Return false after replying with an error if the range argument was invalid. */
+static bool check_range(const struct call *call, struct reply *reply)
 {
-    if (call->variant == RANGE_NO_NUMBER) {
+    if (call->variant == RANGE_NOT_INTEGER) {
         reply_error(reply, "ERR value is not an integer or out of range");
         return false;
     }
@@ -148,7 +149,8 @@ static bool range_is_good(const struct call *call, struct reply *reply)
     return true;
 }
 
-/* Turn the call's range into the bits *first..*last of `value`. False: there are none. */
+/* Convert the call's range to the bit offsets *first..*last of `value`. Return false if the range
+ * is empty. */
 static bool range_bits(const struct call *call, struct bytes value, int64_t *first, int64_t *last)
 {
     bool in_bits = call->variant == RANGE_BITS;
@@ -176,11 +178,11 @@ static void on_bitcount(struct call *call, uint32_t part, const struct op_result
         int64_t last;
         if (!result->found) {
             reply_integer(&reply, 0);
-        } else if (range_is_good(call, &reply)) {
-            bool some = !is_backwards(call->numbers[0], call->numbers[1]) &&
-                        range_bits(call, result->value, &first, &last);
-            reply_integer(&reply,
-                          some ? count_bits(result->value, (uint64_t)first, (uint64_t)last) : 0);
+        } else if (check_range(call, &reply)) {
+            bool non_empty = !is_backwards(call->numbers[0], call->numbers[1]) &&
+                             range_bits(call, result->value, &first, &last);
+            reply_integer(
+                &reply, non_empty ? count_bits(result->value, (uint64_t)first, (uint64_t)last) : 0);
         }
     }
     call_finish(call);
@@ -197,7 +199,7 @@ static void on_bitpos(struct call *call, uint32_t part, const struct op_result *
         int64_t last;
         if (!result->found) {
             reply_integer(&reply, bit ? -1 : 0);
-        } else if (range_is_good(call, &reply)) {
+        } else if (check_range(call, &reply)) {
             int64_t at = -1;
             if (range_bits(call, result->value, &first, &last)) {
                 bool open = call->variant == RANGE_ALL || call->variant == RANGE_OPEN;
@@ -229,9 +231,9 @@ enum run run_bitcount(struct invocation *in)
     } else if (in->argc != 4 && in->argc != 5) {
         range = RANGE_SYNTAX;
     } else if (!bytes_to_i64(in->argv[2], &numbers[0]) || !bytes_to_i64(in->argv[3], &numbers[1])) {
-        range = RANGE_NO_NUMBER;
+        range = RANGE_NOT_INTEGER;
     } else if (in->argc == 5 && !is_backwards(numbers[0], numbers[1])) {
-        range = unit_of(in->argv[4]); /* Redis does not look at it where nothing can be counted. */
+        range = unit_of(in->argv[4]); /* Redis ignores the unit of an empty range. */
     }
     in->call->variant = (uint8_t)range;
     return command_get(in, on_bitcount);
@@ -254,12 +256,12 @@ enum run run_bitpos(struct invocation *in)
     if (in->argc > 6) {
         range = RANGE_SYNTAX;
     } else if (in->argc > 3 && !bytes_to_i64(in->argv[3], &numbers[0])) {
-        range = RANGE_NO_NUMBER;
+        range = RANGE_NOT_INTEGER;
     } else if (in->argc == 6) {
         range = unit_of(in->argv[5]);
     }
     if (in->argc > 4 && range != RANGE_SYNTAX && !bytes_to_i64(in->argv[4], &numbers[1])) {
-        range = RANGE_NO_NUMBER;
+        range = RANGE_NOT_INTEGER;
     }
     in->call->variant = (uint8_t)range;
     return command_get(in, on_bitpos);

@@ -21,7 +21,7 @@ struct context_binding command_binding(struct clients *clients, struct bytes key
     };
 }
 
-/* ---- Showing versions ---- */
+/* ---- Formatting versions ---- */
 
 static void reply_dot(struct reply *reply, struct dot dot)
 {
@@ -81,7 +81,7 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
     call_finish(call);
 }
 
-/* Keep the key's stored name until the reply, which is bound to it. */
+/* Copy the stored key into the call, because the context token in the reply is bound to it. */
 static void keep_key(struct invocation *in)
 {
     uint8_t *copy = mem_alloc(in->key.size);
@@ -104,8 +104,9 @@ enum run run_rf_get(struct invocation *in)
 
 /* ---- RF.SET, RF.DEL ---- */
 
-/* [CONTEXT token] [EX s | PX ms | EXAT s | PXAT ms] from word `at` on, in any order. Without a
- * context the write has seen nothing: it stands beside whatever is there. False: answered. */
+/* Parse [CONTEXT token] [EX s | PX ms | EXAT s | PXAT ms], in any order, from argv[at] onward. A
+ * write without a context replaces nothing and becomes a sibling. Return false after replying with
+ * an error. */
 static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, struct op *op)
 {
     enum expiry_unit unit = EXPIRY_NONE;
@@ -194,22 +195,24 @@ static void reply_version(struct reply *reply, const struct version *version, in
     reply_integer(reply, ttl_ms(version, wall_ms));
 }
 
-static void reply_owner(struct reply *reply, const struct view *view,
-                        const struct owner_view *owner, int64_t wall_ms)
+static void reply_replica(struct reply *reply, const struct view *view,
+                          const struct owner_view *replica, int64_t wall_ms)
 {
-    bool known = owner->member < view->members_count;
+    bool known = replica->member < view->members_count;
 
     reply_map(reply, 4);
     reply_bulk_text(reply, "member");
-    reply_bulk_text(reply, known ? view->members[owner->member].name : "?");
+    reply_bulk_text(reply, known ? view->members[replica->member].name : "?");
     reply_bulk_text(reply, "live");
-    reply_bool(reply, owner->live);
+    reply_bool(reply, replica->live);
     reply_bulk_text(reply, "response");
-    reply_bulk_text(reply, !owner->answered ? "none" : owner->unreadable ? "unreadable" : "read");
+    reply_bulk_text(reply, !replica->answered    ? "none"
+                           : replica->unreadable ? "unreadable"
+                                                 : "read");
     reply_bulk_text(reply, "versions");
-    reply_array(reply, owner->versions_count);
-    for (uint32_t i = 0; i < owner->versions_count; i++) {
-        reply_version(reply, owner->versions + i, wall_ms);
+    reply_array(reply, replica->versions_count);
+    for (uint32_t i = 0; i < replica->versions_count; i++) {
+        reply_version(reply, replica->versions + i, wall_ms);
     }
 }
 
@@ -238,7 +241,7 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
         reply_bulk_text(&reply, "replicas");
         reply_array(&reply, result->owners_count);
         for (uint32_t i = 0; i < result->owners_count; i++) {
-            reply_owner(&reply, view, result->owners + i, call->clients->now.wall_ms);
+            reply_replica(&reply, view, result->owners + i, call->clients->now.wall_ms);
         }
     }
     call_finish(call);

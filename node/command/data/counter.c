@@ -18,7 +18,7 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
             reply_bulk(&reply, result->value);
         } else if (bytes_to_i64(result->value, &number)) {
             reply_integer(&reply, number);
-        } else { /* A peer that counts otherwise. */
+        } else { /* The result came from a faulty coordinator. */
             reply_error(&reply, "ERR the coordinator returned a value that is not an integer");
         }
     }

@@ -29,10 +29,10 @@ enum run run_dump(struct invocation *in)
 
 /* ---- RESTORE ---- */
 
-/* Why nothing is written; in call->variant while the key is being looked for. */
+/* The reason why RESTORE fails. call->variant keeps it while the key is read. */
 enum restore_error {
-    RESTORE_GOOD,
-    RESTORE_TTL_NO_NUMBER,
+    RESTORE_OK,
+    RESTORE_TTL_NOT_INTEGER,
     RESTORE_TTL_NEGATIVE,
     RESTORE_DAMAGED,
     RESTORE_MALFORMED,
@@ -42,10 +42,10 @@ enum restore_error {
 
 static void reply_restore_error(struct reply *reply, enum restore_error error)
 {
-    static const char *const WORDS[] = {
-        [RESTORE_GOOD] = "ERR RESTORE without REPLACE needs one winner among concurrent writers, "
-                         "which Ringfort " RINGFORT_VERSION " does not offer; nothing was written",
-        [RESTORE_TTL_NO_NUMBER] = "ERR value is not an integer or out of range",
+    static const char *const MESSAGES[] = {
+        [RESTORE_OK] = "ERR RESTORE without REPLACE needs one winner among concurrent writers, "
+                       "which Ringfort " RINGFORT_VERSION " does not offer; nothing was written",
+        [RESTORE_TTL_NOT_INTEGER] = "ERR value is not an integer or out of range",
         [RESTORE_TTL_NEGATIVE] = "ERR Invalid TTL value, must be >= 0",
         [RESTORE_DAMAGED] = "ERR DUMP payload version or checksum are wrong",
         [RESTORE_MALFORMED] = "ERR Bad data format",
@@ -55,14 +55,15 @@ static void reply_restore_error(struct reply *reply, enum restore_error error)
         [RESTORE_TOO_LARGE] = "ERR string exceeds maximum allowed size (max-value-bytes)",
     };
 
-    reply_error(reply, WORDS[error]);
+    reply_error(reply, MESSAGES[error]);
 }
 
 struct restore_options {
     bool replace, absolute, idle, frequency;
 };
 
-/* IDLETIME and FREQ are checked and forgotten: nothing is evicted here. False: answered. */
+/* Parse the options. IDLETIME and FREQ are validated and ignored, because Ringfort evicts no keys.
+ * Return false after replying with an error. */
 static bool restore_options_parse(struct invocation *in, struct restore_options *out)
 {
     for (uint32_t i = 4; i < in->argc; i++) {
@@ -99,12 +100,12 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
     return true;
 }
 
-/* Read the time to live and the value. `text` as in dump_decode. */
+/* Parse the TTL and decode the payload. `text` is the buffer that dump_decode uses. */
 static enum restore_error restore_read(const struct invocation *in, bool absolute, struct buf *text,
                                        int64_t *expiry_ms, struct bytes *value)
 {
     static const enum restore_error ERRORS[] = {
-        [DUMP_STRING] = RESTORE_GOOD,         [DUMP_DAMAGED] = RESTORE_DAMAGED,
+        [DUMP_STRING] = RESTORE_OK,           [DUMP_DAMAGED] = RESTORE_DAMAGED,
         [DUMP_MALFORMED] = RESTORE_MALFORMED, [DUMP_OTHER] = RESTORE_OTHER_TYPE,
         [DUMP_TOO_LARGE] = RESTORE_TOO_LARGE,
     };
@@ -112,21 +113,22 @@ static enum restore_error restore_read(const struct invocation *in, bool absolut
     int64_t ttl;
 
     if (!bytes_to_i64(in->argv[2], &ttl)) {
-        return RESTORE_TTL_NO_NUMBER;
+        return RESTORE_TTL_NOT_INTEGER;
     }
     if (ttl < 0) {
         return RESTORE_TTL_NEGATIVE;
     }
     if (ttl == 0 || absolute) {
         *expiry_ms = ttl;
-    } else { /* A time past the end of all numbers has passed, says Redis. */
+    } else { /* In Redis, a TTL that overflows has already expired. */
         *expiry_ms = ttl > INT64_MAX - now_ms ? 1 : ttl + now_ms;
     }
     return ERRORS[dump_decode(in->argv[3], in->clients->options->max_value_bytes, text, value)];
 }
 
-/* Without REPLACE nothing is ever written, but a key that is there is told as in Redis. */
-static void on_looked(struct call *call, uint32_t part, const struct op_result *result)
+/* Reply to RESTORE without REPLACE, which never writes. An existing key gives BUSYKEY, as in
+ * Redis. */
+static void on_existence_checked(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
 
@@ -156,15 +158,15 @@ enum run run_restore(struct invocation *in)
     in->call->variant = (uint8_t)error;
     if (!options.replace) {
         buf_release(&text);
-        return command_get(in, on_looked);
+        return command_get(in, on_existence_checked);
     }
-    if (error != RESTORE_GOOD) {
+    if (error != RESTORE_OK) {
         buf_release(&text);
         reply_restore_error(&in->reply, error);
         return RUN_REPLIED;
     }
     if (op.expiry_ms != 0 && op.expiry_ms <= in->clients->now.wall_ms) {
-        op.kind = OP_DEL; /* It is over before it begins. */
+        op.kind = OP_DEL; /* The restored key has already expired. */
         op.value = (struct bytes){NULL, 0};
         op.expiry_ms = 0;
     }

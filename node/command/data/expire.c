@@ -2,9 +2,9 @@
 
 /* EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT, PERSIST, GETEX: another expiry for the value there is. */
 
-enum { EXPIRE_IN_MS = 1, EXPIRE_AT = 2 }; /* Variants of EXPIRE. */
+enum { EXPIRE_IN_MS = 1, EXPIRE_AT = 2 }; /* Flags in the variant of EXPIRE. */
 
-/* NX, XX, GT, LT behind the time, as Redis 7.0.15 takes them. */
+/* Parse NX, XX, GT and LT. Return false after replying with an error. */
 static bool condition_parse(struct invocation *in, uint8_t *touch)
 {
     static const struct {
@@ -37,7 +37,8 @@ static bool condition_parse(struct invocation *in, uint8_t *touch)
     return true;
 }
 
-/* The time may have passed, and be before 1970: then the value ends now. */
+/* Parse the time argument into Unix ms, which may be in the past or negative. Return false after
+ * replying with an error. */
 static bool time_parse(struct invocation *in, int64_t *out)
 {
     uint8_t variant = in->command->variant;
@@ -47,10 +48,10 @@ static bool time_parse(struct invocation *in, int64_t *out)
     if (!command_i64(in, in->argv[2], &time)) {
         return false;
     }
-    bool good =
+    bool valid =
         (variant & EXPIRE_IN_MS) != 0 || (time <= INT64_MAX / 1000 && time >= INT64_MIN / 1000);
-    time *= good && (variant & EXPIRE_IN_MS) == 0 ? 1000 : 1;
-    if (!good || time > INT64_MAX - base_ms) {
+    time *= valid && (variant & EXPIRE_IN_MS) == 0 ? 1000 : 1;
+    if (!valid || time > INT64_MAX - base_ms) {
         reply_error_printf(&in->reply, "ERR invalid expire time in '%s' command",
                            in->command->name);
         return false;
@@ -84,7 +85,7 @@ enum run run_persist(struct invocation *in)
 
 /* ---- GETEX ---- */
 
-/* Redis looks for the key before it looks at the time: without a key, a bad time is no error. */
+/* As in Redis, an invalid time is an error only if the key exists. */
 static void on_getex(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);

@@ -6,7 +6,7 @@
 
 enum {
     MULTI_BLOCK_SIZE = 4096,
-    MULTI_MEMORY_PART = 2, /* Of maxmemory-clients. */
+    MULTI_MEMORY_PART = 2, /* All MGETs together may hold 1/2 of maxmemory-clients. */
 };
 
 static void on_part(struct call *call, uint32_t part, const struct op_result *result);
@@ -48,9 +48,9 @@ void multi_set_key(struct call *call, struct multi_part *part, struct bytes user
     }
 }
 
-/* What a client that went away, or a failure that settles the answer, makes needless. Writes go on:
- * one that has been asked for is not taken back because another failed. */
-static bool is_over(const struct call *call)
+/* Return true if no more parts should start: the client has disconnected, or a read has failed. The
+ * failure of one write does not cancel the others. */
+static bool is_cancelled(const struct call *call)
 {
     const struct multi *multi = call->multi;
 
@@ -72,11 +72,11 @@ static void start_part(struct call *call, uint32_t index)
     call_start(call, index, &op);
 }
 
-static void ask_stamp(struct call *call);
+static void request_timestamp(struct call *call);
 
-/* An owner could not write its key under this timestamp. Where no key was written nobody has seen
- * it, and a newer one is as good. */
-static bool begins_again(struct call *call)
+/* Restart the call with a newer timestamp if a replica rejected the current one as stale. This is
+ * safe only if no key can have been written. Return true if the call restarted. */
+static bool retry_with_new_timestamp(struct call *call)
 {
     struct multi *multi = call->multi;
     uint64_t until_ns = call->started_ns + (uint64_t)call->terms.timeout_ms * 1000000;
@@ -96,19 +96,19 @@ static bool begins_again(struct call *call)
     }
     multi->next = multi->timeouts = 0;
     multi->failed = multi->stale = false;
-    ask_stamp(call);
+    request_timestamp(call);
     return true;
 }
 
-/* Some are always under way; more where nobody else has use for the node, since a sync of the disk
- * serves all that wait for it. Who tries all would else wait for silent members once
- * for each few. */
+/* Return true if another part may start. An otherwise idle node allows more parts, because they
+ * share one fsync. With `try_all`, parts that only wait for unresponsive replicas do not count, so
+ * that their timeouts overlap. */
 static bool may_start(const struct call *call)
 {
     uint32_t in_flight = call->multi->in_flight;
-    uint32_t hoping = call->multi->try_all ? turns_hoping(call->clients) : 0;
+    uint32_t stalled = call->multi->try_all ? turns_hoping(call->clients) : 0;
 
-    return in_flight < MULTI_CONCURRENCY + MIN(hoping, (uint32_t)MULTI_HOPING_MAX) ||
+    return in_flight < MULTI_CONCURRENCY + MIN(stalled, (uint32_t)MULTI_HOPING_MAX) ||
            (in_flight < MULTI_CONCURRENCY_MAX && turns_are_spare(call->clients));
 }
 
@@ -117,30 +117,31 @@ void multi_pump(struct call *call)
     struct multi *multi = call->multi;
 
     if (multi->pumping) {
-        return; /* A part ended while it was being started: the loop below goes on. */
+        return; /* A part completed synchronously. The outer call continues the loop. */
     }
     multi->pumping = true;
     uint32_t yield_at = multi->next + MULTI_SLICE;
-    while (multi->next < multi->parts_count && may_start(call) && !is_over(call)) {
+    while (multi->next < multi->parts_count && may_start(call) && !is_cancelled(call)) {
         if (multi->next == yield_at) {
             multi->pumping = false;
-            if (multi->in_flight == 0) { /* Otherwise the next part that ends continues. */
+            if (multi->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
                 call_sleep(call, call->clients->now.ns + 1);
             }
             return;
         }
         uint32_t index = multi->next++;
-        if (multi->parts[index].outcome == OUTCOME_DONE) { /* Else it was refused before. */
+        if (multi->parts[index].outcome ==
+            OUTCOME_DONE) { /* Skip parts that were already refused. */
             start_part(call, index);
         }
     }
     multi->pumping = false;
-    if (multi->in_flight == 0 && !begins_again(call)) {
+    if (multi->in_flight == 0 && !retry_with_new_timestamp(call)) {
         multi->on_end(call);
     }
 }
 
-/* ---- One timestamp for all ---- */
+/* ---- One timestamp for all writes ---- */
 
 static uint16_t partition_of(const struct call *call, const struct multi_part *part)
 {
@@ -149,7 +150,7 @@ static uint16_t partition_of(const struct call *call, const struct multi_part *p
     return slot_partition(key_slot(part->key), place->partitions_count);
 }
 
-/* The node has too much to do even to ask for a timestamp. */
+/* Fail all remaining parts with OUTCOME_BUSY. */
 static void refuse_all(struct multi *multi)
 {
     for (; multi->next < multi->parts_count; multi->next++) {
@@ -160,7 +161,8 @@ static void refuse_all(struct multi *multi)
         (struct op_result){.outcome = OUTCOME_BUSY, .slot = key_slot(multi->parts[0].key)};
 }
 
-static void note_bad(struct multi *multi, enum outcome outcome, const struct op_result *result)
+static void record_failure(struct multi *multi, enum outcome outcome,
+                           const struct op_result *result)
 {
     if (!multi->failed) {
         multi->failed = true;
@@ -174,7 +176,7 @@ static void note_bad(struct multi *multi, enum outcome outcome, const struct op_
     }
 }
 
-/* Keys in partitions whose owners have not told their clocks are not written. */
+/* Start the writes, except in partitions where too few replicas reported their clocks. */
 static void on_stamped(struct call *call, const struct stamp_result *result)
 {
     struct multi *multi = call->multi;
@@ -195,12 +197,12 @@ static void on_stamped(struct call *call, const struct stamp_result *result)
             struct multi_part *part = &multi->parts[i];
             part->outcome = unmet[partition_of(call, part)] ? result->why.outcome : part->outcome;
         }
-        note_bad(multi, result->why.outcome, &result->why);
+        record_failure(multi, result->why.outcome, &result->why);
     }
     multi_pump(call);
 }
 
-static void ask_stamp(struct call *call)
+static void request_timestamp(struct call *call)
 {
     struct multi *multi = call->multi;
     struct bytes *keys = ARENA_ARRAY(&multi->arena, struct bytes, multi->parts_count);
@@ -228,40 +230,40 @@ void multi_pump_stamped(struct call *call)
     if (call->multi->parts_count == 1 || clients_view(call->clients)->place == NULL) {
         multi_pump(call);
     } else {
-        ask_stamp(call);
+        request_timestamp(call);
     }
 }
 
 /* ---- Results ---- */
 
-/* Keep what MGET will show. Its whole reply must fit what a client may leave unread; and what all
- * MGETs keep a part of what clients may take, since each reply is there several times when it
- * leaves. Who would need more than that alone is told so: to come again would not help. */
-static void take_value(struct call *call, struct multi_part *part, const struct op_result *result)
+/* Keep a value for the reply. The reply must fit client-output-max-bytes, and the values of all
+ * calls must fit half of maxmemory-clients, because a reply is copied while it is sent. A call that
+ * exceeds a limit by itself gets a permanent error instead of -BUSY. */
+static void keep_value(struct call *call, struct multi_part *part, const struct op_result *result)
 {
     struct multi *multi = call->multi;
     struct clients *clients = call->clients;
-    uint64_t most = clients->options->clients_max_bytes / MULTI_MEMORY_PART;
-    uint64_t own = multi->value_bytes + result->value.size;
+    uint64_t budget = clients->options->clients_max_bytes / MULTI_MEMORY_PART;
+    uint64_t call_bytes = multi->value_bytes + result->value.size;
 
-    if (own > clients->options->client_output_max_bytes) {
+    if (call_bytes > clients->options->client_output_max_bytes) {
         multi->too_large = "client-output-max-bytes";
-    } else if (most != 0 && own > most) {
+    } else if (budget != 0 && call_bytes > budget) {
         multi->too_large = "half of maxmemory-clients";
     }
     if (multi->too_large != NULL ||
-        (most != 0 && clients->multi_bytes + result->value.size > most)) {
+        (budget != 0 && clients->multi_bytes + result->value.size > budget)) {
         part->outcome = OUTCOME_BUSY;
         return;
     }
-    multi->value_bytes = own;
+    multi->value_bytes = call_bytes;
     clients->multi_bytes += result->value.size;
     part->value = arena_copy_bytes(&multi->arena, result->value);
 }
 
-/* Owners that are silent cost each key its whole time. A write of many would hold its client up for
- * minutes, so that what has not been begun by then never is, and counts as refused. */
-static void note_wait(struct call *call, const struct op_result *result)
+/* Count a part that timed out. After MULTI_TIMEOUTS_MAX of them, fail the parts that have not
+ * started. Otherwise unresponsive replicas could delay a large write for minutes. */
+static void count_timeout(struct call *call, const struct op_result *result)
 {
     struct multi *multi = call->multi;
 
@@ -284,16 +286,16 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     multi->in_flight--;
     part->outcome = result->outcome;
     part->found = result->found;
-    note_wait(call, result);
+    count_timeout(call, result);
     if (call->writes) {
         command_note_write(call, result);
     }
     if (result->outcome == OUTCOME_DONE && multi->keep_values && result->found) {
-        take_value(call, part, result);
+        keep_value(call, part, result);
     }
     multi->stale = multi->stale || result->stale;
     if (part->outcome != OUTCOME_DONE) {
-        note_bad(multi, part->outcome, result);
+        record_failure(multi, part->outcome, result);
     }
     multi_pump(call);
 }

@@ -12,21 +12,21 @@
 enum {
     MULTI_CONCURRENCY = 64,
     MULTI_CONCURRENCY_MAX = 256,
-    MULTI_HOPING_MAX = 4096, /* More that wait for silent members only (quorum/patience.c). */
-    MULTI_SLICE = 1024,      /* Parts that complete at once before the call yields to the loop. */
+    MULTI_HOPING_MAX = 4096, /* Extra parts that only wait for unresponsive replicas. */
+    MULTI_SLICE = 1024,      /* Parts started before the call yields to the event loop. */
     MULTI_STAMPS_MAX = 4,
-    MULTI_TIMEOUTS_MAX = 5 * MULTI_CONCURRENCY /* Then the keys not yet begun are not written. */
+    MULTI_TIMEOUTS_MAX = 5 * MULTI_CONCURRENCY /* After this many, no more parts start. */
 };
 
 struct multi_part {
-    struct bytes user;  /* The key as the client calls it. */
-    struct bytes key;   /* Its stored name. */
-    struct bytes value; /* MSET: to be written; MGET: what was found. */
+    struct bytes user;  /* The key as the client sent it. */
+    struct bytes key;   /* The stored key. */
+    struct bytes value; /* The value to write (MSET), or the value read (MGET). */
     enum outcome outcome;
     bool found;
 };
 
-/* Going through all keys, page after page (node/command/data/scan.c). */
+/* The state of a paged scan of the keyspace. */
 struct walk {
     enum walk_kind {
         WALK_NONE,
@@ -37,42 +37,42 @@ struct walk {
         WALK_SLOT,
         WALK_DIGEST
     } kind;
-    bool all_keys; /* No pattern. */
-    bool no_type;  /* SCAN TYPE of what no key is. */
+    bool all_keys; /* No pattern filters the keys. */
+    bool no_type;  /* SCAN's TYPE names a type that no key has. */
     bool pumping, listing, over;
-    bool over_budget; /* The pattern is too expensive for some page. */
-    bool redrawn;     /* WALK_RANDOM has drawn a position inside the slot that it found. */
-    struct buf after; /* See list_query. */
-    uint32_t bucket, bucket_end; /* WALK_SCAN: the buckets of `position` that this call returns. */
+    bool over_budget;            /* Matching the pattern exceeded its work limit. */
+    bool redrawn;                /* RANDOMKEY has made its second draw, inside one slot. */
+    struct buf after;            /* See list_query. */
+    uint32_t bucket, bucket_end; /* The buckets of `position` that this SCAN returns. */
     struct bytes pattern;        /* Owned. */
     uint8_t database;
-    uint64_t position, end; /* Of the range being read; */
-    uint64_t limit;         /* where the whole walk ends. */
-    uint64_t begin;         /* WALK_RANDOM: where it began, until it has passed the end. */
-    uint32_t wanted, pages; /* SCAN: keys to look at, pages read. */
+    uint64_t position, end; /* The range being read. */
+    uint64_t limit;         /* The position at which the scan ends. */
+    uint64_t begin;         /* RANDOMKEY's start position; 0 after wrapping around. */
+    uint32_t wanted, pages; /* The number of keys to examine, and of pages requested. */
     uint64_t seen, matched;
     struct buf found;     /* Matching keys, as bulk strings. */
-    uint8_t digest[20];   /* WALK_DIGEST: of all databases so far; */
-    bool digest_begun;    /* of `database` there was a key. */
-    struct op_result bad; /* Why it ended early, when its outcome is not OUTCOME_DONE. */
+    uint8_t digest[20];   /* DEBUG DIGEST's running checksum. */
+    bool digest_begun;    /* The checksum includes the number of `database`. */
+    struct op_result bad; /* The failure that ended the scan, unless OUTCOME_DONE. */
 };
 
 struct multi {
-    struct arena arena; /* Keys and values: the input is gone before they are used. */
+    struct arena arena; /* Copies of the keys and values, which outlive the input buffer. */
     struct multi_part *parts;
     uint32_t parts_count, next, in_flight;
-    uint64_t stamp;    /* The timestamp of all that it writes; 0: each has its own. */
-    uint32_t stamps;   /* How often it has begun with one. */
-    bool stale;        /* Some part was not written because a newer one is needed. */
-    uint32_t timeouts; /* Parts that have waited for their owners in vain. */
+    uint64_t stamp;    /* The timestamp of all writes; 0: each write gets its own. */
+    uint32_t stamps;   /* The number of timestamps requested. */
+    bool stale;        /* A replica rejected `stamp` as too old. */
+    uint32_t timeouts; /* The number of parts that timed out. */
     enum op_kind kind;
     bool pumping, failed;
-    bool try_all;          /* However many have waited in vain. */
-    bool keep_values;      /* MGET: reads keep what they found, */
-    const char *too_large; /* unless that became more than this limit; else NULL. */
+    bool try_all;          /* Start every part, regardless of timeouts. */
+    bool keep_values;      /* Keep the values read, for the reply. */
+    const char *too_large; /* The name of the limit that the values exceeded, or NULL. */
     uint64_t value_bytes;
-    struct op_result first_bad;    /* Without anything lent. */
-    void (*on_end)(struct call *); /* All parts have ended; answers and finishes the call. */
+    struct op_result first_bad;    /* The first failure. Holds no borrowed pointers. */
+    void (*on_end)(struct call *); /* Replies and finishes the call after the last part. */
     struct walk walk;
 };
 

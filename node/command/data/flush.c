@@ -6,7 +6,8 @@
  * (quorum/clear.c). Both answer when it is done. On the cluster face: the partitions whose primary
  * this node is. */
 
-/* All done, all refused, or a mixture, in words. */
+/* Reply with OK, with the first error if nothing was deleted, or with counts after a partial
+ * flush. */
 static void on_end_flush(struct call *call)
 {
     struct multi *multi = call->multi;
@@ -53,8 +54,8 @@ enum run run_flush(struct invocation *in)
             multi->parts[count++].key = key_encode_clear(&multi->arena, database, slot);
         }
     }
-    /* At least a majority, however little the database asks for: what one holds is not overlooked.
-     */
+    /* Use at least majority quorums, whatever the database's options are, so that the flush covers
+     * every write that a majority holds. */
     struct terms *terms = &in->call->terms;
     unsigned majority = view->n / 2 + 1;
     terms->one_round = terms->sloppy = false;
@@ -62,7 +63,7 @@ enum run run_flush(struct invocation *in)
     terms->w = (uint8_t)MAX(terms->w == 0 ? view->w : terms->w, majority);
     multi->parts_count = count;
     multi->kind = OP_SET;
-    multi->try_all = true; /* Repeated, it would else never come to the last partitions. */
+    multi->try_all = true; /* Otherwise no retry might ever reach the last partitions. */
     multi->on_end = on_end_flush;
     multi_pump(in->call);
     return RUN_STARTED;

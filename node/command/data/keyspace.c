@@ -42,7 +42,7 @@ static void on_type(struct call *call, uint32_t part, const struct op_result *re
     call_finish(call);
 }
 
-enum { TTL_MS = 1, TTL_AT = 2 }; /* Variants: in ms; as a point in time. */
+enum { TTL_MS = 1, TTL_AT = 2 }; /* Flags in the variant: milliseconds, Unix time. */
 
 static void on_ttl(struct call *call, uint32_t part, const struct op_result *result)
 {
@@ -89,7 +89,7 @@ enum run run_ttl(struct invocation *in)
 
 /* ---- Several keys ---- */
 
-/* The keys argv[1], argv[1 + step], ... as parts, in order. */
+/* Create one part for each of the keys argv[1], argv[1 + step] and so on. */
 static struct multi *multi_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
 {
     uint32_t count = (in->argc - 1) / step;
@@ -159,7 +159,8 @@ enum run run_mget(struct invocation *in)
 
 /* ---- Writes of several keys ---- */
 
-/* Keep the last of equal keys: DEL a a counts once, MSET a 1 a 2 writes 2. */
+/* Merge parts with equal keys; the last value wins. DEL a a counts once, and MSET a 1 a 2 writes
+ * 2. */
 static void drop_duplicates(struct clients *clients, struct multi *multi)
 {
     struct map seen;
@@ -168,7 +169,7 @@ static void drop_duplicates(struct clients *clients, struct multi *multi)
     map_init(&seen);
     for (uint32_t i = 0; i < multi->parts_count; i++) {
         struct multi_part *part = multi->parts + i;
-        /* Chains of equal hashes: the map holds the first, the others follow by adding one. */
+        /* Hash collisions are resolved by linear probing. */
         uint64_t hash = hash_seeded(part->user, clients->seed);
         struct multi_part *other = map_get(&seen, hash);
         while (other != NULL && !bytes_equal(other->user, part->user)) {
@@ -188,10 +189,12 @@ static void drop_duplicates(struct clients *clients, struct multi *multi)
 
 enum { NAMES_SIZE_MAX = 512 };
 
-/* Append up to NAMES_SIZE_MAX bytes of the keys of one class, unreadable bytes as '?'. */
-static void put_names(struct buf *words, const struct multi *multi, const char *title, bool unknown)
+/* Append `title` and up to NAMES_SIZE_MAX bytes of the keys whose writes are uncertain (`unknown`)
+ * or were refused. Unprintable bytes become '?'. */
+static void put_names(struct buf *message, const struct multi *multi, const char *title,
+                      bool unknown)
 {
-    size_t begun = words->size;
+    size_t start = message->size;
     bool first = true;
 
     for (uint32_t i = 0; i < multi->parts_count; i++) {
@@ -200,39 +203,39 @@ static void put_names(struct buf *words, const struct multi *multi, const char *
         if (part->outcome == OUTCOME_DONE || is_unknown != unknown) {
             continue;
         }
-        buf_printf(words, "%s ", first ? title : "");
+        buf_printf(message, "%s ", first ? title : "");
         first = false;
-        if (words->size - begun + MIN(part->user.size, (size_t)64) > NAMES_SIZE_MAX) {
-            buf_printf(words, "...");
+        if (message->size - start + MIN(part->user.size, (size_t)64) > NAMES_SIZE_MAX) {
+            buf_printf(message, "...");
             return;
         }
         for (size_t at = 0; at < MIN(part->user.size, (size_t)64); at++) {
             uint8_t byte = part->user.data[at];
-            buf_put_u8(words, byte > ' ' && byte < 0x7f ? byte : '?');
+            buf_put_u8(message, byte > ' ' && byte < 0x7f ? byte : '?');
         }
     }
 }
 
-/* Some keys were written and some were not: say which. */
+/* Reply with -UNCERTAIN and the keys that were not written, or may not have been. */
 static void reply_partial(struct call *call, struct reply *reply, const char *name, uint32_t done,
                           uint32_t unknown)
 {
     struct multi *multi = call->multi;
-    struct buf words;
+    struct buf message;
 
-    buf_init(&words, 4096);
-    buf_printf(&words, "UNCERTAIN %s: done %u of %u", name, done, multi->parts_count);
+    buf_init(&message, 4096);
+    buf_printf(&message, "UNCERTAIN %s: done %u of %u", name, done, multi->parts_count);
     if (unknown > 0) {
-        put_names(&words, multi, ", unknown:", true);
+        put_names(&message, multi, ", unknown:", true);
     }
     if (done + unknown < multi->parts_count) {
-        put_names(&words, multi, ", not written:", false);
+        put_names(&message, multi, ", not written:", false);
     }
-    reply_error_bytes(reply, buf_bytes(&words));
-    buf_release(&words);
+    reply_error_bytes(reply, buf_bytes(&message));
+    buf_release(&message);
 }
 
-/* All done, nothing done, or a mixture. Return true when all is done; else it is answered. */
+/* Return true if every write succeeded. Otherwise reply with an error. */
 static bool writes_done(struct call *call, struct reply *reply, const char *name)
 {
     struct multi *multi = call->multi;

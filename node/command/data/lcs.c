@@ -6,11 +6,12 @@
  * strings, by the table of lengths that every textbook has. It takes N * M steps on the loop that
  * serves everybody, so their product is limited. */
 
-enum { LCS_LEN = 1, LCS_INDEXES = 2, LCS_MATCH_LEN = 4 }; /* In call->variant. */
+enum { LCS_LEN = 1, LCS_INDEXES = 2, LCS_MATCH_LEN = 4 }; /* Flags in call->variant. */
 enum { LCS_CELLS_MAX = 16 * 1024 * 1024 };
 
-/* lengths[i * (b.size + 1) + j]: of the LCS of the first i bytes of `a` and the first j of `b`. The
- * shorter string is below 65536 bytes by LCS_CELLS_MAX. */
+/* Return the table of lengths, which the caller frees. Entry i * (b.size + 1) + j is the length of
+ * the LCS of the first i bytes of `a` and the first j of `b`. LCS_CELLS_MAX keeps it within 16
+ * bits. */
 static uint16_t *lcs_table(struct bytes a, struct bytes b)
 {
     size_t width = b.size + 1;
@@ -45,10 +46,10 @@ static void put_match(struct reply *reply, const struct call *call, size_t a, si
     }
 }
 
-/* Walk back through the table. `text` receives the subsequence, `matches` the runs that both
- * strings share, last first. Return how many those are. */
-static size_t lcs_walk(const struct call *call, struct bytes a, struct bytes b,
-                       const uint16_t *lengths, uint8_t *text, struct reply *matches)
+/* Trace back through the table. Write the subsequence to `text`, and the matching ranges to
+ * `matches`, last first. Return the number of ranges. */
+static size_t lcs_backtrack(const struct call *call, struct bytes a, struct bytes b,
+                            const uint16_t *lengths, uint8_t *text, struct reply *matches)
 {
     size_t width = b.size + 1;
     size_t left = lengths[a.size * width + b.size];
@@ -93,7 +94,7 @@ static void reply_lcs(const struct call *call, struct reply *reply, struct bytes
     struct reply matches = {.buf = &runs, .resp = reply->resp};
     uint8_t *text = mem_alloc(size + 1);
     buf_init(&runs, (size_t)1 << 32);
-    size_t count = lcs_walk(call, a, b, lengths, text, &matches);
+    size_t count = lcs_backtrack(call, a, b, lengths, text, &matches);
     if ((call->variant & LCS_INDEXES) != 0) {
         reply_map(reply, 2);
         reply_bulk_text(reply, "matches");
@@ -128,7 +129,7 @@ static void on_end_lcs(struct call *call)
     call_finish(call);
 }
 
-/* False: answered. */
+/* Parse the options into the call. Return false after replying with an error. */
 static bool lcs_options(struct invocation *in)
 {
     unsigned options = 0;

@@ -8,11 +8,11 @@
 /* What a value is like inside: OBJECT, DIGEST. Redis's answers for the same string, where it has
  * them from how it keeps strings in memory. */
 
-enum object_question { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_IDLETIME, OBJECT_REFCOUNT };
+enum object_subcommand { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_IDLETIME, OBJECT_REFCOUNT };
 
 enum {
-    EMBEDDED_SIZE_MAX = 44, /* Longer strings are "raw". */
-    SHARED_INTEGERS = 10000 /* All keys with one of the first integers share it. */
+    EMBEDDED_SIZE_MAX = 44, /* Redis encodes longer strings as "raw". */
+    SHARED_INTEGERS = 10000 /* Redis shares one object for each smaller integer. */
 };
 
 const char *value_encoding(struct bytes value)
@@ -32,15 +32,14 @@ static int64_t value_references(struct bytes value)
     return shared ? INT32_MAX : 1;
 }
 
-/* ---- Who has read a key ----
+/* ---- Access times ----
  *
- * Nothing is written for a reading. This node remembers the keys that it was asked for last, one
- * for each place of a table. */
+ * Reads write nothing to disk. Each node keeps recent access times in a direct-mapped table. */
 
 static struct use *use_at(const struct clients *clients, uint8_t database, uint64_t position,
                           uint32_t *tag)
 {
-    /* The bits of the hash that are not the place; and some of the slot, and the database. */
+    /* The tag combines the remaining hash bits, part of the slot, and the database. */
     *tag = (uint32_t)(position / USES_COUNT) ^ (uint32_t)database << 28;
     return clients->uses + position % USES_COUNT;
 }
@@ -71,7 +70,7 @@ static int64_t idle_s(const struct call *call, int64_t written_ms)
 void reply_object_details(struct reply *reply, const struct call *call,
                           const struct op_result *result)
 {
-    const int frame = 1 + 2 + 8; /* Of DUMP: type, version and checksum. */
+    const int frame = 1 + 2 + 8; /* DUMP's type, version and checksum bytes. */
     int64_t idle = idle_s(call, (int64_t)(result->timestamp >> 16));
     struct buf dump;
     char text[200];

@@ -6,11 +6,12 @@
 /* SUBSCRIBE, PUBLISH, PUBSUB and their kin. What a connection has subscribed to lies in
  * node/session/pubsub.c. */
 
-enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* Names in one question to other nodes. */
+enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* The size of the channel names in one query to peers. */
 
-/* One element of the reply, which is itself a push in RESP3. `name` NULL: there was none. */
-static void reply_change(struct reply *reply, const char *word, const struct bytes *name,
-                         uint32_t count)
+/* Write one subscribe or unsubscribe confirmation, which is a push in RESP3. `name` is NULL if the
+ * session had no subscription. */
+static void reply_confirmation(struct reply *reply, const char *word, const struct bytes *name,
+                               uint32_t count)
 {
     if (reply->resp >= 3) {
         reply_push(reply, 3);
@@ -26,7 +27,8 @@ static void reply_change(struct reply *reply, const char *word, const struct byt
     reply_integer(reply, count);
 }
 
-/* Channels and patterns are counted together, shard channels by themselves. */
+/* Return the count for a confirmation. Channels and patterns share one; shard channels have their
+ * own. */
 static uint32_t count_of(const struct session *session, enum channel_kind kind)
 {
     const uint32_t *counts = session->subscriptions_count;
@@ -34,15 +36,16 @@ static uint32_t count_of(const struct session *session, enum channel_kind kind)
     return kind == CHANNEL_SHARD ? counts[kind] : counts[CHANNEL_NAME] + counts[CHANNEL_PATTERN];
 }
 
-/* CLIENT REPLY OFF is about replies; these are none to Redis. */
-static void speak_up(struct invocation *in)
+/* Send confirmations even after CLIENT REPLY OFF, as Redis does. */
+static void unsilence(struct invocation *in)
 {
     in->call->silent = false;
     in->reply = call_reply(in->call);
 }
 
-/* All names or none: their sizes, and the room that is left. False: answered. */
-static bool may_join(struct invocation *in)
+/* Check that all the subscriptions fit the size and memory limits. Return false after replying with
+ * an error. */
+static bool check_subscription_limits(struct invocation *in)
 {
     const struct clients *clients = in->clients;
     uint64_t cost = 0;
@@ -69,9 +72,9 @@ static bool may_join(struct invocation *in)
     return true;
 }
 
-/* Who subscribes to this channel has another connection that is to ask for CLIENT TRACKING, which
- * is refused. Without a word here it would wait for ever. */
-static bool wants_invalidations(struct invocation *in)
+/* Reply with an error and return true if the client subscribes to invalidation messages. CLIENT
+ * TRACKING is not supported, so the client would otherwise wait for them indefinitely. */
+static bool refuse_invalidation_channel(struct invocation *in)
 {
     for (uint32_t i = 1; i < in->argc; i++) {
         if (bytes_equal(in->argv[i], BYTES_LITERAL("__redis__:invalidate"))) {
@@ -90,13 +93,15 @@ enum run run_subscribe(struct invocation *in)
 {
     enum channel_kind kind = in->command->variant;
 
-    if ((kind == CHANNEL_NAME && wants_invalidations(in)) || !may_join(in)) {
+    if ((kind == CHANNEL_NAME && refuse_invalidation_channel(in)) ||
+        !check_subscription_limits(in)) {
         return RUN_REPLIED;
     }
-    speak_up(in);
+    unsilence(in);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_join(in->session, kind, in->argv[i]);
-        reply_change(&in->reply, in->command->name, &in->argv[i], count_of(in->session, kind));
+        reply_confirmation(&in->reply, in->command->name, &in->argv[i],
+                           count_of(in->session, kind));
     }
     return RUN_REPLIED;
 }
@@ -106,22 +111,23 @@ enum run run_unsubscribe(struct invocation *in)
     enum channel_kind kind = in->command->variant;
     const struct topic *topic;
 
-    speak_up(in);
+    unsilence(in);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_leave(in->session, kind, in->argv[i]);
-        reply_change(&in->reply, in->command->name, &in->argv[i], count_of(in->session, kind));
+        reply_confirmation(&in->reply, in->command->name, &in->argv[i],
+                           count_of(in->session, kind));
     }
     if (in->argc > 1) {
         return RUN_REPLIED;
     }
     if (pubsub_first(in->session, kind) == NULL) {
-        reply_change(&in->reply, in->command->name, NULL, count_of(in->session, kind));
+        reply_confirmation(&in->reply, in->command->name, NULL, count_of(in->session, kind));
     }
     while ((topic = pubsub_first(in->session, kind)) != NULL) {
         struct bytes name =
             arena_copy_bytes(&in->clients->arena, (struct bytes){topic->name, topic->size});
         pubsub_leave(in->session, kind, name);
-        reply_change(&in->reply, in->command->name, &name, count_of(in->session, kind));
+        reply_confirmation(&in->reply, in->command->name, &name, count_of(in->session, kind));
     }
     return RUN_REPLIED;
 }
@@ -150,7 +156,8 @@ enum run run_publish(struct invocation *in)
     }
     uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
     share_drop(publication.share);
-    in->reply = call_reply(in->call); /* Whoever listens to itself has been told before. */
+    in->reply =
+        call_reply(in->call); /* A subscribed publisher has received its own message first. */
     reply_integer(&in->reply, receivers);
     return RUN_REPLIED;
 }
@@ -202,9 +209,9 @@ static void on_listeners(struct call *call, const uint64_t *others)
     }
     reply_array(&reply, 2 * (size_t)count);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t own = pubsub_count(&clients->pubsub, call->variant, names[i]);
+        uint64_t local = pubsub_count(&clients->pubsub, call->variant, names[i]);
         reply_bulk(&reply, names[i]);
-        reply_integer(&reply, (int64_t)(own + others[i]));
+        reply_integer(&reply, (int64_t)(local + others[i]));
     }
     call_finish(call);
 }

@@ -21,13 +21,13 @@
 
 enum {
     PAGE_KEYS = 1000,
-    SCAN_PAGES_MAX = 64,           /* Ranges that one SCAN may look into for its COUNT. */
-    SCAN_REPLY_SIZE = 1024 * 1024, /* Enough for one reply. */
-    SCAN_MS = 100,                 /* Or it took so long: others wait behind many deleted keys. */
-    RANDOM_KEYS = 16,              /* RANDOMKEY: one of so many neighbours. */
+    SCAN_PAGES_MAX = 64,           /* The most pages that one SCAN reads. */
+    SCAN_REPLY_SIZE = 1024 * 1024, /* A SCAN stops reading at this reply size. */
+    SCAN_MS = 100,                 /* A SCAN stops reading after this time. */
+    RANDOM_KEYS = 16,              /* RANDOMKEY picks one of this many adjacent keys. */
     POSITION_BITS = 46,
     BUCKETS_COUNT = 1 << (64 - POSITION_BITS),
-    CROWDED_REPLY_PART = 8, /* Of client-output-max-bytes: the reply size for colliding keys. */
+    CROWDED_REPLY_PART = 8, /* Colliding keys may fill 1/8 of client-output-max-bytes. */
 };
 
 static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
@@ -45,14 +45,15 @@ static uint64_t slot_position(const struct place *place, uint32_t partition)
     return (uint64_t)slot_partition_first(partition, place->partitions_count) << 32;
 }
 
-/* A SCAN may show a key twice, by two nodes, and leaves out none. */
-static bool is_walked(const struct call *call, uint32_t partition)
+/* Return true if the scan covers the partition in cluster mode. SCAN includes partitions that have
+ * just moved away, because it may return a key twice but must not miss one. */
+static bool covers_partition(const struct call *call, uint32_t partition)
 {
     return partition_is_ours(clients_view(call->clients), partition) ||
            (call->multi->walk.kind == WALK_SCAN && partition_was_ours(call->session, partition));
 }
 
-/* Set position and end to the next range to read. False: there is none. */
+/* Set `position` and `end` to the next range to read. Return false if none is left. */
 static bool next_range(struct call *call, struct walk *walk)
 {
     const struct view *view = clients_view(call->clients);
@@ -67,11 +68,11 @@ static bool next_range(struct call *call, struct walk *walk)
     }
     const struct place *place = view->place;
     uint32_t partition = slot_partition((uint16_t)(walk->position >> 32), place->partitions_count);
-    while (partition < place->partitions_count && !is_walked(call, partition)) {
+    while (partition < place->partitions_count && !covers_partition(call, partition)) {
         partition++;
     }
     walk->position = MAX(walk->position, slot_position(place, partition));
-    while (partition < place->partitions_count && is_walked(call, partition)) {
+    while (partition < place->partitions_count && covers_partition(call, partition)) {
         partition++;
     }
     walk->end = MIN(walk->limit, slot_position(place, partition));
@@ -215,7 +216,7 @@ static void on_listed(struct call *call, const struct list_result *result)
     walk_pump(call);
 }
 
-/* ---- The walk ---- */
+/* ---- The scan loop ---- */
 
 static uint32_t scan_left_ms(const struct call *call)
 {
@@ -224,8 +225,8 @@ static uint32_t scan_left_ms(const struct call *call)
     return SCAN_MS - (uint32_t)MIN(passed_ms, (uint64_t)SCAN_MS);
 }
 
-/* Nothing more is to be read: because of a failure, a limit, or the end. */
-static bool is_enough(struct call *call)
+/* Return true if the scan should stop, because it failed or reached a limit. */
+static bool should_stop(struct call *call)
 {
     struct walk *walk = &call->multi->walk;
 
@@ -247,13 +248,13 @@ static bool is_enough(struct call *call)
             walk->found.size > SCAN_REPLY_SIZE);
 }
 
-/* Ask for the next page. False: the end. */
+/* Request the next page. Return false at the end of the scan. */
 static bool next_page(struct call *call)
 {
     struct walk *walk = &call->multi->walk;
 
     while (!next_range(call, walk)) {
-        if (walk->kind == WALK_RANDOM && walk->begin > 0) { /* Go on with what lies before. */
+        if (walk->kind == WALK_RANDOM && walk->begin > 0) { /* Wrap around. */
             walk->limit = walk->begin;
             walk->position = walk->begin = 0;
             continue;
@@ -267,7 +268,8 @@ static bool next_page(struct call *call)
         walk->position = walk->limit;
         return false;
     }
-    /* RANDOMKEY goes on until it has met a key, which may stand behind many that were deleted. */
+    /* RANDOMKEY reads full pages after the first, because many deleted keys may precede a live
+     * one. */
     bool all = walk->wanted == 0 || (walk->kind == WALK_SCAN && walk->after.size > 0) ||
                (walk->kind == WALK_RANDOM && walk->pages > 0);
     uint64_t wanted = all ? PAGE_KEYS : walk->wanted - walk->seen;
@@ -329,8 +331,6 @@ static void walk_reply(struct call *call)
     }
 }
 
-/* Go on until something is in flight or the walk is over. Pages may be answered while they are
- * asked for; then the loop goes on instead of a recursion. */
 void walk_pump(struct call *call)
 {
     struct multi *multi = call->multi;
@@ -341,7 +341,7 @@ void walk_pump(struct call *call)
     }
     walk->pumping = true;
     while (!walk->listing && multi->in_flight == 0 && !walk->over) {
-        if (is_enough(call) || !next_page(call)) {
+        if (should_stop(call) || !next_page(call)) {
             walk->over = true;
         }
     }
@@ -385,8 +385,8 @@ enum run run_keys(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* As strtoul(3) reads it, which Redis uses: up to a zero byte; a sign is allowed, and so is nothing
- * at all. */
+/* Parse a cursor as strtoul(3) does in Redis: a NUL byte ends it, a sign is allowed, and an empty
+ * string is 0. */
 static bool parse_cursor(struct bytes text, uint64_t *out)
 {
     size_t at = text.size > 0 && (text.data[0] == '-' || text.data[0] == '+') ? 1 : 0;
@@ -406,7 +406,7 @@ static bool parse_cursor(struct bytes text, uint64_t *out)
     return true;
 }
 
-/* [MATCH pattern] [COUNT count] [TYPE type]. False: answered. */
+/* Parse [MATCH pattern] [COUNT count] [TYPE type]. Return false after replying with an error. */
 static bool scan_options(struct invocation *in, struct walk *walk)
 {
     for (uint32_t i = 2; i < in->argc; i += 2) {
@@ -483,7 +483,7 @@ static void on_counted(struct call *call, const struct count_result *result)
 
 enum run run_dbsize(struct invocation *in)
 {
-    if (in->session->listener_mode == LISTENER_CLUSTER) { /* Of this node's slots only. */
+    if (in->session->listener_mode == LISTENER_CLUSTER) { /* Count this node's slots only. */
         walk_new(in, WALK_COUNT);
         walk_pump(in->call);
         return RUN_STARTED;
@@ -493,21 +493,22 @@ enum run run_dbsize(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* The slot of argv[2]. False: answered. */
-static bool slot_parse(struct invocation *in, int64_t *slot, const char *words)
+/* Parse the slot in argv[2]. Return false after replying with an error, which is `error` for a slot
+ * out of range. */
+static bool slot_parse(struct invocation *in, int64_t *slot, const char *error)
 {
     if (in->session->listener_mode == LISTENER_STANDALONE) {
         (void)run_cluster_refused(in);
         return false;
     }
     int64_t count;
-    /* Redis reads both numbers before it judges them. */
+    /* Redis parses both numbers before it checks their ranges. */
     if (!command_i64(in, in->argv[2], slot) ||
         (in->argc > 3 && !command_i64(in, in->argv[3], &count))) {
         return false;
     }
     if (*slot < 0 || *slot >= SLOTS_COUNT) {
-        reply_error(&in->reply, words);
+        reply_error(&in->reply, error);
         return false;
     }
     return true;

@@ -83,16 +83,16 @@ enum expiry_fault expiry_read(const struct clients *clients, enum expiry_unit un
     if (!bytes_to_i64(number, &ms)) {
         return EXPIRY_NOT_INTEGER;
     }
-    bool good = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
-    if (good && seconds) {
+    bool valid = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
+    if (valid && seconds) {
         ms *= 1000;
     }
-    if (good && relative) {
-        good = ms <= INT64_MAX - clients->now.wall_ms;
-        ms = good ? ms + clients->now.wall_ms : 0;
+    if (valid && relative) {
+        valid = ms <= INT64_MAX - clients->now.wall_ms;
+        ms = valid ? ms + clients->now.wall_ms : 0;
     }
-    *out = good ? ms : *out;
-    return good ? EXPIRY_GOOD : EXPIRY_INVALID;
+    *out = valid ? ms : *out;
+    return valid ? EXPIRY_GOOD : EXPIRY_INVALID;
 }
 
 void expiry_refuse(struct reply *reply, enum expiry_fault fault, const char *command)
@@ -124,8 +124,8 @@ struct set_options {
     struct bytes expiry;
 };
 
-/* In any order, as Redis 7.0.15 takes them: a repeated option is allowed, a second way to expire is
- * not. */
+/* Parse SET's options, in any order. As in Redis, an option may repeat, but two kinds of expiry
+ * conflict. Return false for a syntax error. */
 static bool set_options_parse(const struct invocation *in, struct set_options *out)
 {
     for (uint32_t i = 3; i < in->argc; i++) {
