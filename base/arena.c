@@ -8,7 +8,7 @@ enum { ARENA_ALIGN = 16, ARENA_KEEP_FACTOR = 64 };
 
 struct arena_block {
     struct arena_block *next;
-    size_t size; /* Of the data behind this header. */
+    size_t size; /* Bytes of data that follow this header. */
 };
 
 _Static_assert(sizeof(struct arena_block) % ARENA_ALIGN == 0, "data behind a block is aligned");

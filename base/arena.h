@@ -1,8 +1,8 @@
-/* base/arena.h - memory that is freed all at once.
+/* base/arena.h - a region allocator: many allocations that are freed together.
  *
- * A step arena is reset before every node_step; a request arena is released when its request ends.
- * Blocks grow from `block_size` on; reset keeps the newest block, so that a steady state allocates
- * nothing. */
+ * The step arena is reset before every node_step, and a request arena is released when its request
+ * ends. Each block is twice as large as the previous one, up to 64 * `block_size`. A reset keeps
+ * the newest block, so a steady workload does not call malloc. The arena owns every allocation. */
 #pragma once
 
 #include "base/base.h"
@@ -14,20 +14,24 @@ struct arena {
     struct arena_block *blocks; /* Newest first. */
     uint8_t *at, *end;          /* Free part of the newest block. */
     size_t block_size;
-    size_t used; /* Bytes handed out since the last reset. */
+    size_t used; /* Bytes allocated since the last reset. */
 };
 
-/* `block_size` in bytes: the size of the first block, allocated at the first use. */
+/* Initialise an empty arena. The first allocation creates a block of `block_size` bytes. */
 void arena_init(struct arena *arena, size_t block_size);
+/* Free all blocks. The arena remains usable. */
 void arena_release(struct arena *arena);
-/* Everything handed out becomes invalid; one block of at most 64 * block_size stays for reuse. */
+/* Invalidate all allocations. Keep one block of at most 64 * block_size bytes for reuse. */
 void arena_reset(struct arena *arena);
-/* Return `size` bytes aligned to 16; never NULL. */
+/* Return `size` uninitialised bytes, aligned to 16. The result is never NULL. */
 void *arena_alloc(struct arena *arena, size_t size);
+/* Return `size` zeroed bytes, aligned to 16. */
 void *arena_alloc_zero(struct arena *arena, size_t size);
+/* Return a copy of `size` bytes. `data` may be NULL if `size` is 0. */
 void *arena_copy(struct arena *arena, const void *data, size_t size);
+/* Return a copy of `bytes` that lives in the arena. */
 struct bytes arena_copy_bytes(struct arena *arena, struct bytes bytes);
-/* A NUL-terminated formatted string. */
+/* Return a formatted, NUL-terminated string that lives in the arena. */
 char *arena_printf(struct arena *arena, const char *format, ...) PRINTF_LIKE(2, 3);
 
 #define ARENA_ARRAY(arena, type, count) ((type *)arena_alloc((arena), sizeof(type) * (count)))

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Worker threads allocate as well; only a statistic, so no order is needed. */
+/* Worker threads allocate too. The counter is only a statistic, so relaxed ordering suffices. */
 static atomic_size_t mem_live;
 
 void assert_failed(const char *condition, const char *file, int line, const char *function)

@@ -1,11 +1,11 @@
-/* base/base.h - what every file needs: assertions, memory that cannot fail, a few macros.
+/* base/base.h - assertions, memory allocation and common macros.
  *
- * Assertions stay on in production: a broken invariant stops the process before it can spread to
- * the other replicas. They are for programmer errors only, never for what a peer, client, disk or
- * operator can cause.
+ * Assertions stay enabled in production: a broken invariant stops the process before bad state
+ * reaches other replicas. Assert only programmer errors, never a condition that a peer, client,
+ * disk or operator can cause.
  *
- * Memory: mem_alloc aborts instead of returning NULL, because every size is already bounded by a
- * limit of node/options.h. The only malloc and free of the project are in base/. */
+ * Allocation aborts instead of returning NULL, because the options in node/config/options.h bound
+ * every size. Only base/ calls malloc and free. */
 #pragma once
 
 #include <stdbool.h>
@@ -22,32 +22,32 @@
 #define MIN(a, b) ((a) < (b) ? (a) : (b))
 #define MAX(a, b) ((a) > (b) ? (a) : (b))
 
-/* One condition per ASSERT. The expression is always evaluated. */
+/* Abort unless `condition` holds. The condition is always evaluated. Use one ASSERT per
+ * condition. */
 #define ASSERT(condition)                                                                          \
     ((condition) ? (void)0 : assert_failed(#condition, __FILE__, __LINE__, __func__))
 
-/* Marks a condition that is normal both ways, where a reader might expect an ASSERT. */
+/* Document that `condition` may be true or false, where a reader might expect an ASSERT. */
 #define MAYBE(condition) ((void)sizeof(condition))
 
-/* Print the broken condition with its place on standard error and abort. */
+/* Print the failed condition and its source location to standard error, then abort. */
 NORETURN void assert_failed(const char *condition, const char *file, int line,
                             const char *function);
 
-/* Return `size` bytes, uninitialised; `size` may be 0. Abort when there is no memory. */
+/* Return `size` uninitialised bytes. `size` may be 0. Abort if memory is exhausted. */
 void *mem_alloc(size_t size);
-/* Return `count * size` zeroed bytes. Abort when there is no memory or the product overflows. */
+/* Return `count * size` zeroed bytes. Abort if memory is exhausted or the product overflows. */
 void *mem_alloc_zero(size_t count, size_t size);
-/* Resize as realloc(3) does, `old` may be NULL. Abort when there is no memory. */
+/* Resize a block like realloc(3). `old` may be NULL. Abort if memory is exhausted. */
 void *mem_resize(void *old, size_t size);
-/* Free what one of the above returned; NULL is allowed. */
+/* Free a block from mem_alloc, mem_alloc_zero or mem_resize. NULL is allowed. */
 void mem_free(void *memory);
-/* Ask the processor to fetch `size` bytes into its caches while other work goes on. Changes
- * nothing; the address may be any. */
+/* Prefetch `size` bytes into the CPU cache. The address need not be valid. */
 static inline void mem_ahead(const void *memory, size_t size)
 {
     for (size_t at = 0; at < size; at += 64) {
         __builtin_prefetch((const void *)((uintptr_t)memory + at));
     }
 }
-/* Bytes held by mem_alloc and mem_resize just now (malloc_usable_size of all live blocks). */
+/* Return the bytes currently allocated: the sum of malloc_usable_size over all live blocks. */
 size_t mem_used(void);

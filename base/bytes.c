@@ -32,7 +32,7 @@ static uint8_t lower(uint8_t byte)
 bool bytes_equal_nocase(struct bytes a, const char *text)
 {
     for (size_t i = 0; i < a.size; i++) {
-        /* A NUL in `text` differs from every byte before its end, a NUL in `a` included. */
+        /* Stop at the end of `text`, even if `a` has a NUL byte at the same position. */
         if (text[i] == '\0' || lower(a.data[i]) != lower((uint8_t)text[i])) {
             return false;
         }
@@ -98,7 +98,8 @@ void buf_clear_shrink(struct buf *buf, size_t keep_max)
     buf->size = 0;
 }
 
-/* Apart from buf_reserve, which is called some 60 times for one write and hardly ever grows. */
+/* Not inlined, to keep buf_reserve small: one write calls buf_reserve about 60 times, and the
+ * buffer rarely grows. */
 __attribute__((noinline)) static void grow(struct buf *buf, size_t needed)
 {
     size_t capacity = MAX(needed, MAX((size_t)BUF_CAPACITY_MIN, buf->capacity * 2));
@@ -219,7 +220,7 @@ struct reader reader_of(struct bytes bytes)
     return (struct reader){.at = at, .end = at + bytes.size};
 }
 
-/* Return where `size` bytes begin, or NULL after a failure. */
+/* Consume `size` bytes and return their address, or NULL if the reader has failed. */
 static const uint8_t *reader_take(struct reader *reader, size_t size)
 {
     if (reader->failed || size > (size_t)(reader->end - reader->at)) {

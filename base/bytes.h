@@ -1,7 +1,7 @@
-/* base/bytes.h - borrowed bytes, growing buffers, and big-endian and varint coding.
+/* base/bytes.h - byte slices, bounded growable buffers, and big-endian and varint encoding.
  *
- * `struct bytes` never owns. `struct buf` owns, and cannot grow past the `size_max` it was given
- * (curl's dynbuf): an append that would is refused as a whole and reported. */
+ * A `struct bytes` always borrows its data. A `struct buf` owns its data and cannot grow beyond its
+ * `size_max`, like curl's dynbuf. */
 #pragma once
 
 #include "base/base.h"
@@ -16,17 +16,19 @@ struct bytes {
 
 #define BYTES_LITERAL(text) ((struct bytes){(const uint8_t *)(text), sizeof(text) - 1})
 
-/* Borrow a NUL-terminated string, without its NUL. */
+/* Return a slice that borrows `text`, without the terminating NUL. */
 struct bytes bytes_of(const char *text);
+/* Return whether the slices have the same contents. */
 bool bytes_equal(struct bytes a, struct bytes b);
-/* Order as memcmp, a prefix before what it begins. Return <0, 0 or >0. */
+/* Compare lexicographically, with a prefix before any longer slice. Return <0, 0 or >0. */
 int bytes_compare(struct bytes a, struct bytes b);
-/* True when `a` equals the ASCII string `text` in any mixture of case. */
+/* Return whether `a` equals the ASCII string `text`, ignoring case. */
 bool bytes_equal_nocase(struct bytes a, const char *text);
-/* The same, but `a` ends before its first zero byte: so Redis reads the words of options. */
+/* Like bytes_equal_nocase, but `a` ends at its first NUL byte. Redis matches command options this
+ * way. */
 bool bytes_word_is(struct bytes a, const char *text);
-/* Parse a decimal int64 exactly as Redis's string2ll: optional '-', no '+', no leading zeros, no
- * spaces, whole input. Return false and leave *out alone when it is none. */
+/* Parse a decimal int64 by Redis's rules: an optional '-', and no '+', leading zeros or spaces.
+ * Return false, leaving *out unchanged, if `text` is not such a number. */
 bool bytes_to_i64(struct bytes text, int64_t *out);
 
 struct buf {
@@ -34,53 +36,65 @@ struct buf {
     size_t size, capacity, size_max;
 };
 
-/* Start empty; nothing is allocated before the first append. `size_max` in bytes, > 0. */
+/* Initialise an empty buffer that may grow to `size_max` (> 0) bytes. Nothing is allocated yet. */
 void buf_init(struct buf *buf, size_t size_max);
-/* Free the contents; the buffer is as after buf_init. */
+/* Free the contents. The buffer remains usable. */
 void buf_release(struct buf *buf);
-/* Forget the contents, keep the memory. */
+/* Empty the buffer and keep its memory. */
 void buf_clear(struct buf *buf);
-/* Forget the contents, and the memory too when more than `keep_max` bytes are held. */
+/* Empty the buffer, and free its memory if the capacity exceeds `keep_max` bytes. */
 void buf_clear_shrink(struct buf *buf, size_t keep_max);
-/* Append. Return ERR_TOO_LARGE, changing nothing, when size_max would be passed. */
+/* Append `size` bytes. Return ERR_TOO_LARGE, changing nothing, if size_max would be exceeded. */
 MUST_CHECK enum err buf_append(struct buf *buf, const void *data, size_t size);
-/* As buf_append for callers that have already bounded the size: passing size_max aborts. */
+/* Append `size` bytes. All buf_put functions, buf_printf and buf_reserve abort if size_max would be
+ * exceeded, so the caller must have bounded the size. */
 void buf_put(struct buf *buf, const void *data, size_t size);
+/* Append a slice. */
 void buf_put_bytes(struct buf *buf, struct bytes bytes);
+/* Append an unsigned integer of 1, 2, 4 or 8 bytes in big-endian order. */
 void buf_put_u8(struct buf *buf, uint8_t value);
 void buf_put_be16(struct buf *buf, uint16_t value);
 void buf_put_be32(struct buf *buf, uint32_t value);
 void buf_put_be64(struct buf *buf, uint64_t value);
-/* LEB128, 1..10 bytes. */
+/* Append an unsigned LEB128 integer (1 to 10 bytes). */
 void buf_put_varint(struct buf *buf, uint64_t value);
+/* Append formatted text without a terminating NUL. One spare byte must fit below size_max. */
 void buf_printf(struct buf *buf, const char *format, ...) PRINTF_LIKE(2, 3);
-/* Make room for `size` more bytes and return where they go; buf->size grows by `size`. */
+/* Extend the buffer by `size` uninitialised bytes and return their address, which is valid until
+ * the buffer grows again. */
 uint8_t *buf_reserve(struct buf *buf, size_t size);
-/* Drop the first `size` bytes, moving the rest down. */
+/* Remove the first `size` bytes and move the rest to the front. */
 void buf_consume(struct buf *buf, size_t size);
-/* Fetch the place where the next bytes go into the processor's caches. */
+/* Prefetch the memory that the next append will write. */
 void buf_ahead(const struct buf *buf);
+/* Return the contents, borrowed until the buffer changes. */
 struct bytes buf_bytes(const struct buf *buf);
 
-/* A cursor over borrowed bytes. The first read past the end sets `failed`; from then on every read
- * returns 0 or empty, so that a caller checks once, at the end. */
+/* A cursor over borrowed bytes. The first read past the end sets `failed`, and all later reads
+ * return 0 or an empty slice, so the caller checks for errors once at the end. */
 struct reader {
     const uint8_t *at, *end;
     bool failed;
 };
 
+/* Return a reader at the start of `bytes`. */
 struct reader reader_of(struct bytes bytes);
+/* Read an unsigned big-endian integer of 1, 2, 4 or 8 bytes. */
 uint8_t reader_u8(struct reader *reader);
 uint16_t reader_be16(struct reader *reader);
 uint32_t reader_be32(struct reader *reader);
 uint64_t reader_be64(struct reader *reader);
-/* Refuses non-minimal encodings and more than 64 bits, so that every value has one encoding. */
+/* Read an unsigned LEB128 integer. Fail on overflow or a non-minimal encoding, so that every value
+ * has exactly one encoding. */
 uint64_t reader_varint(struct reader *reader);
+/* Read `size` bytes. The result points into the input. */
 struct bytes reader_bytes(struct reader *reader, size_t size);
+/* Return the number of unread bytes, or 0 after a failure. */
 size_t reader_left(const struct reader *reader);
-/* True when nothing failed and everything was read. */
+/* Return whether the whole input was read without a failure. */
 bool reader_done(const struct reader *reader);
 
+/* Load (_at) or store (_set) a big-endian integer at an address of any alignment. */
 static inline uint16_t be16_at(const uint8_t *at)
 {
     return (uint16_t)(at[0] << 8 | at[1]);

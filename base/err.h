@@ -1,7 +1,7 @@
-/* base/err.h - the errors that the environment can cause: bytes, disk, sockets.
+/* base/err.h - error codes for failures caused by input, disks and sockets.
  *
- * Programmer errors are ASSERTs, outcomes of the protocol (quorum lost, busy) are ordinary enums
- * of their modules. Texts are for people; nothing parses them. */
+ * Programmer errors are assertions. Protocol outcomes, such as a lost quorum, are enums of their
+ * own modules. The error texts are for people and are never parsed. */
 #pragma once
 
 #define ERR_LIST(X)                                                                                \
@@ -13,9 +13,9 @@
     X(ERR_UNSUPPORTED, "unknown version or type")                                                  \
     X(ERR_NOT_FOUND, "not found")                                                                  \
     X(ERR_WOULD_BLOCK, "not in memory")                                                            \
-    X(ERR_IO, "input or output failed")                                                            \
+    X(ERR_IO, "I/O error")                                                                         \
     X(ERR_INVALID, "invalid value")                                                                \
-    X(ERR_EXISTS, "exists already")                                                                \
+    X(ERR_EXISTS, "already exists")                                                                \
     X(ERR_DENIED, "not allowed")                                                                   \
     X(ERR_CLOSED, "closed")
 
@@ -25,5 +25,5 @@ enum err {
 #undef X
 };
 
-/* Return a short constant text such as "malformed bytes". */
+/* Return a static description of `err`, such as "malformed bytes". */
 const char *err_text(enum err err);

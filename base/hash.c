@@ -12,8 +12,8 @@
 #endif
 #include <xxhash.h>
 
-/* Inlined and with sanitizers it was a third of what the simulator did, whose builds so call the
- * library and look at its input here. */
+/* Return the data of `bytes`. ASan builds call the uninstrumented xxHash library and check its
+ * input here, because instrumented XXH3 took a third of the simulator's time. */
 static const uint8_t *readable(struct bytes bytes)
 {
 #ifdef __SANITIZE_ADDRESS__
@@ -31,7 +31,7 @@ uint64_t hash_xxh3_2(struct bytes first, struct bytes second)
 {
     uint8_t joined[1024];
 
-    /* The streaming state costs more than hashing a small record; joining those is cheaper. */
+    /* For small inputs, concatenating is cheaper than setting up the streaming state. */
     if (first.size + second.size <= sizeof(joined)) {
         if (first.size > 0) {
             memcpy(joined, first.data, first.size);
@@ -105,7 +105,7 @@ void hash_siphash128(struct bytes bytes, const uint8_t key[16], uint8_t out[16])
 
 void hash_hmac_sha256(struct bytes key, struct bytes message, uint8_t out[32])
 {
-    static const uint8_t nothing[1]; /* OpenSSL takes NULL for "no key given", which is an error. */
+    static const uint8_t nothing[1]; /* OpenSSL rejects a NULL key, even an empty one. */
     const uint8_t *secret = key.size > 0 ? key.data : nothing;
     const uint8_t *text = message.size > 0 ? message.data : nothing;
     unsigned size = 0;

@@ -1,23 +1,24 @@
-/* base/hash.h - checksums and keyed hashes: XXH3 (libxxhash), SipHash-2-4, HMAC-SHA256 (OpenSSL).
+/* base/hash.h - checksums and keyed hashes: XXH3, SipHash-2-4, SHA-1, SHA-256 and HMAC.
  *
- * The only file that includes <xxhash.h> and <openssl/...>. */
+ * hash.c is the only file that includes the xxHash and OpenSSL headers. */
 #pragma once
 
 #include "base/bytes.h"
 
-/* XXH3-64, seed 0: checksums of values and frames, not for data chosen to collide. */
+/* Return XXH3-64 with seed 0, for checksums. The hash does not resist deliberate collisions. */
 uint64_t hash_xxh3(struct bytes bytes);
-/* XXH3-64 over two parts as if they were joined. */
+/* Return XXH3-64 of the concatenation of `first` and `second`. */
 uint64_t hash_xxh3_2(struct bytes first, struct bytes second);
-/* XXH3-64 with a secret seed: hash tables over keys that clients choose. */
+/* Return XXH3-64 with a secret seed, for hash tables whose keys come from clients. */
 uint64_t hash_seeded(struct bytes bytes, uint64_t seed);
-/* SipHash-2-4 with 128-bit output (Aumasson, Bernstein 2012): authenticates contexts. */
+/* Compute 128-bit SipHash-2-4 (Aumasson and Bernstein, 2012), which authenticates causal
+ * contexts. */
 void hash_siphash128(struct bytes bytes, const uint8_t key[16], uint8_t out[16]);
-/* HMAC-SHA256 (RFC 2104): authenticates handshakes. */
+/* Compute HMAC-SHA256 (RFC 2104), which authenticates peer handshakes and gossip. */
 void hash_hmac_sha256(struct bytes key, struct bytes message, uint8_t out[32]);
-/* SHA-256 (FIPS 180-4): how Redis shows passwords. */
+/* Compute SHA-256 (FIPS 180-4), the form in which Redis ACLs display passwords. */
 void hash_sha256(struct bytes bytes, uint8_t out[32]);
-/* SHA-1 (FIPS 180-4), for what Redis shows with it; it protects nothing. */
+/* Compute SHA-1 (FIPS 180-4), for Redis-compatible digests. Do not use SHA-1 for security. */
 void hash_sha1(struct bytes bytes, uint8_t out[20]);
-/* Constant-time comparison of `size` bytes. */
+/* Return whether two blocks of `size` bytes are equal, in constant time. */
 bool hash_equal(const void *a, const void *b, size_t size);

@@ -1,12 +1,14 @@
-/* base/heap.h - an intrusive binary min-heap of deadlines; each item knows its place. */
+/* base/heap.h - an intrusive binary min-heap, used for deadlines.
+ *
+ * Each item stores its index, so any item can be removed in O(log n). The caller owns the items. */
 #pragma once
 
 #include "base/base.h"
 
 struct heap_item {
-    uint64_t key;   /* Smallest first; equal keys in order of insertion. */
-    uint64_t order; /* Set by heap_insert. */
-    size_t place;   /* 1-based index in the heap; 0 while in none. */
+    uint64_t key;   /* The smallest key comes first. Equal keys keep their insertion order. */
+    uint64_t order; /* Insertion sequence number. */
+    size_t place;   /* 1-based index in the heap, or 0 if the item is not in a heap. */
 };
 
 struct heap {
@@ -15,12 +17,13 @@ struct heap {
     uint64_t order_next;
 };
 
+/* Initialise an empty heap. */
 void heap_init(struct heap *heap);
-/* The items themselves are the caller's. */
+/* Free the heap's array, but not the items. */
 void heap_release(struct heap *heap);
-/* The item must be in no heap (place 0). */
+/* Insert `item`, which must not be in a heap, with the given key. */
 void heap_insert(struct heap *heap, struct heap_item *item, uint64_t key);
-/* Does nothing for an item in no heap. */
+/* Remove `item`. Do nothing if it is not in a heap. */
 void heap_remove(struct heap *heap, struct heap_item *item);
-/* Return the smallest item, or NULL. */
+/* Return the item with the smallest key, or NULL if the heap is empty. */
 struct heap_item *heap_first(const struct heap *heap);

@@ -81,7 +81,7 @@ void *map_remove(struct map *map, uint64_t key)
     }
     map->slots[hole].value = NULL;
     map->count--;
-    /* Move back what linear probing had pushed past the hole (Knuth, vol. 3, 6.4, algorithm R). */
+    /* Shift back the entries that had probed past the hole (Knuth, TAOCP 6.4, Algorithm R). */
     for (size_t at = (hole + 1) & mask; map->slots[at].value != NULL; at = (at + 1) & mask) {
         size_t home = map_home(map, map->slots[at].key);
         bool stays = hole <= at ? (hole < home && home <= at) : (hole < home || home <= at);

@@ -1,14 +1,14 @@
-/* base/map.h - a hash table from u64 to pointers: open addressing, linear probing, no tombstones.
+/* base/map.h - a hash table from 64-bit keys to pointers, with open addressing and linear probing.
  *
- * Iteration order depends on the keys only through map_for's index order; pure code must not let it
- * decide anything. */
+ * The caller owns the values. MAP_FOR visits entries in slot order, which is arbitrary, so the
+ * behaviour of pure code must not depend on it. */
 #pragma once
 
 #include "base/base.h"
 
 struct map_slot {
     uint64_t key;
-    void *value; /* NULL: the slot is free. */
+    void *value; /* NULL if the slot is free. */
 };
 
 struct map {
@@ -16,16 +16,18 @@ struct map {
     size_t count, capacity; /* Capacity is 0 or a power of two. */
 };
 
+/* Initialise an empty map. */
 void map_init(struct map *map);
+/* Free the table, but not the values. */
 void map_release(struct map *map);
-/* Return the value of `key`, or NULL. */
+/* Return the value of `key`, or NULL if the key is absent. */
 void *map_get(const struct map *map, uint64_t key);
-/* Set or replace; `value` is not NULL. Return the value that was there, or NULL. */
+/* Set `key` to `value`, which must not be NULL. Return the previous value, or NULL. */
 void *map_set(struct map *map, uint64_t key, void *value);
-/* Return the value that was removed, or NULL. */
+/* Remove `key`. Return its value, or NULL if the key was absent. */
 void *map_remove(struct map *map, uint64_t key);
 
-/* Bring the place of `key` into the processor's caches, for a map_get that follows. */
+/* Prefetch the slot of `key` for a later map_get. */
 void map_ahead(const struct map *map, uint64_t key);
 
 #define MAP_FOR(index, map)                                                                        \

@@ -1,18 +1,17 @@
-/* base/mutant.h - named switches that re-introduce known bugs, for a test build only.
+/* base/mutant.h - named switches that reintroduce known bugs in test builds (mutation testing).
  *
- * A checker that has never failed proves nothing: the program ringfort-sim-mutants is built from
- * the same sources with -DRINGFORT_MUTANTS, switches on one mutant at a time, and the simulator
- * must notice each. Without that define MUTANT() is the constant false: the release binary holds
- * no hook.
+ * A checker is only trustworthy if it can fail. ringfort-sim-mutants is built from the production
+ * sources with -DRINGFORT_MUTANTS and enables one mutant at a time; the simulator must detect each
+ * one. In other builds MUTANT() is the constant false and generates no code.
  *
  *     if (!MUTANT(low_tag)) {
  *         timestamp = MAX(timestamp, seen);
  *     }
  *
- * The second word tells where the bug is from: "model", an executable model in model/ knows it by
- * the same name; a letter and a number, other stores of this kind have had one like it; "own", it
- * was found here. Where drawing everything meets its trouble too rarely, AIMS in
- * tests/sim/sim_mutants.c names a swarm that is aimed at it. */
+ * Each entry is X(name, origin, description). The origin is "model" if a model in model/ has a
+ * mutant of the same name, a letter and a number for a class of bug known from similar stores, or
+ * "own" for a bug found in this project. If random faults rarely trigger a mutant, the simulator
+ * (tests/sim) assigns it a fault profile that does. */
 #pragma once
 
 #define MUTANT_LIST(X)                                                                             \

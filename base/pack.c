@@ -57,9 +57,8 @@ void pack_bin(struct buf *buf, struct bytes value)
     buf_put_bytes(buf, value);
 }
 
-/* -- Reading: msgpack-c's own parser, with callbacks that write one token per value into an array.
- * A container's token comes before those of its items. Nothing is allocated by an announced length.
- */
+/* -- Reading. The callbacks of msgpack-c's parser append one token per value to an array, with a
+ * container before its items. A length in the input never determines the size of an allocation. */
 
 enum token_type {
     TOKEN_OTHER,
@@ -117,8 +116,7 @@ static int add_counted(struct token_list *list, enum token_type type, unsigned c
     return token_add(list, (struct unpack_token){.type = (uint8_t)type, .size = count});
 }
 
-/* The names that msgpack/unpack_template.h asks for. No objects are made: an int is in their place.
- */
+/* Hooks required by msgpack/unpack_template.h. No objects are built, so the object type is int. */
 #define msgpack_unpack_struct(name) struct token_unpack##name
 #define msgpack_unpack_func(ret, name) static __attribute__((unused)) ret token_unpack##name
 #define msgpack_unpack_callback(name) on##name
@@ -232,7 +230,7 @@ struct unpack unpack_of(struct bytes bytes, struct arena *arena)
     return (struct unpack){.at = tokens, .end = tokens + context.user.count};
 }
 
-/* The next token if it is of `type`, else NULL and failed. */
+/* Consume the next token if it has the given type. Otherwise set `failed` and return NULL. */
 static const struct unpack_token *take(struct unpack *unpack, enum token_type type)
 {
     if (unpack->failed || unpack->at == unpack->end || unpack->at->type != type) {
@@ -287,7 +285,7 @@ struct bytes unpack_bin(struct unpack *unpack)
 
 void unpack_skip(struct unpack *unpack)
 {
-    uint64_t left = 1; /* Values still to skip; containers add theirs. */
+    uint64_t left = 1; /* Values still to skip, including the items of containers. */
 
     while (left > 0 && !unpack->failed) {
         if (unpack->at == unpack->end) {

@@ -35,7 +35,7 @@ uint64_t prng_next(struct prng *prng)
 uint64_t prng_below(struct prng *prng, uint64_t bound)
 {
     ASSERT(bound > 0);
-    uint64_t threshold = (0 - bound) % bound; /* Below it a multiply would favour small results. */
+    uint64_t threshold = (0 - bound) % bound; /* Rejecting products below this removes the bias. */
     for (;;) {
         wide product = (wide)prng_next(prng) * bound;
         if ((uint64_t)product >= threshold) {

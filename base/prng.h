@@ -1,6 +1,7 @@
-/* base/prng.h - xoshiro256** (Blackman, Vigna 2018): seeded random numbers for pure code.
+/* base/prng.h - a seeded pseudo-random generator: xoshiro256** (Blackman and Vigna, 2018).
  *
- * Not for secrets: those come from the shell's getrandom(2) in the start event's seed. */
+ * Pure code draws all random numbers here, so a seed determines a run. The generator is not
+ * cryptographic: secrets come from getrandom(2), through the start event. */
 #pragma once
 
 #include "base/base.h"
@@ -9,12 +10,13 @@ struct prng {
     uint64_t state[4];
 };
 
-/* Spread `seed` over the state with splitmix64. */
+/* Initialise the state from `seed` with splitmix64. */
 void prng_init(struct prng *prng, uint64_t seed);
+/* Return 64 random bits. */
 uint64_t prng_next(struct prng *prng);
-/* Uniform in 0..bound-1, without bias; bound > 0. */
+/* Return a uniform integer in [0, bound), for bound > 0 (Lemire, 2019). */
 uint64_t prng_below(struct prng *prng, uint64_t bound);
-/* True once in `one_in` times on average; never for 0. */
+/* Return true with probability 1 / `one_in`. Return false if `one_in` is 0. */
 bool prng_chance(struct prng *prng, uint64_t one_in);
-/* Uniform in [0, 1). */
+/* Return a uniform number in [0, 1). */
 double prng_double(struct prng *prng);

@@ -1,7 +1,7 @@
-/* base/share.h - bytes with several users, which nobody copies and nobody changes.
+/* base/refbuf.h - an immutable, reference-counted buffer.
  *
- * For what is large and goes to many: a message that is on its way to other nodes and to whoever
- * listens here lies in memory once, and no step of the loop takes the time to copy it. */
+ * A large published message goes to many subscribers and peers. Sharing one buffer stores the
+ * message once and keeps the event loop from stalling on copies. The count is not atomic. */
 #pragma once
 
 #include "base/bytes.h"
@@ -9,15 +9,15 @@
 
 struct share {
     struct buf buf;
-    uint32_t users;
-    struct list link; /* For one of them. */
+    uint32_t users;   /* Number of references. */
+    struct list link; /* List link for use by one holder. */
 };
 
-/* Take over what is in the buffer, which is empty afterwards. The caller is the first user. */
+/* Move the contents of `buf`, leaving it empty, into a new refbuf with one reference. */
 struct share *share_of(struct buf *buf);
-/* One more. Return the same; `share` may be NULL. */
+/* Add a reference and return `refbuf`. NULL is allowed. */
 struct share *share_use(struct share *share);
-/* One less; the last one frees it. NULL: nothing. */
+/* Drop a reference, and free the buffer with the last one. NULL is allowed. */
 void share_drop(struct share *share);
-/* Whether these bytes lie in it. False for NULL. */
+/* Return whether `bytes` lies within the buffer. Return false if `refbuf` is NULL. */
 bool share_holds(const struct share *share, struct bytes bytes);

@@ -20,6 +20,8 @@ void datagram_begin(struct buf *out, const struct datagram_key *key,
                     const struct datagram *datagram)
 {
     ASSERT(out->size == 0);
+    ASSERT(datagram->kind >= DATAGRAM_PING);
+    ASSERT(datagram->kind < DATAGRAM_KINDS);
     ASSERT(datagram->address.size <= DATAGRAM_ADDRESS_MAX);
     buf_put(out, MAGIC, sizeof(MAGIC));
     buf_put(out, key->cluster_id, sizeof(key->cluster_id));

@@ -1,25 +1,23 @@
-/* gossip/datagram.h - one message of the failure detector, as it travels by UDP.
+/* gossip/datagram.h - the UDP wire format of the failure detector.
  *
- *      0  "RFG1"                            4
- *      4  cluster id                       16
- *     20  who sends                        16   node id
- *     36  its incarnation                   8
- *     44  its life                          8   drawn at the start of the process
- *     52  the receiver's life               8   as last heard; 0: not known
- *     60  sequence                          8   counts all that this life sends
- *     68  kind                              1
- *     69  number of the probe               4
- *     73  about whom                       16   PING: the receiver; ASK: whom to probe;
- *                                               else: who answered
- *     89  address                        1 + n  PING: where the sender listens; ACK for who
- *                                               has asked: where that one answered; else empty
- *         rumors                        to the end
- *    end  mac                              16
+ *     offset  field                 bytes
+ *          0  "RFG1"                    4
+ *          4  cluster id               16
+ *         20  sender's node id         16
+ *         36  sender's incarnation      8
+ *         44  sender's run id           8  random, chosen at process start
+ *         52  receiver's run id         8  as last seen; 0 if unknown
+ *         60  sequence number           8  counts the datagrams of this run
+ *         68  kind                      1
+ *         69  probe number              4
+ *         73  subject's node id        16  the member that is being probed
+ *         89  address               1 + n  PING: the sender's; relayed ACK: the subject's
+ *             rumors             variable
+ *        end  MAC                      16
  *
- * The mac is HMAC-SHA256 (RFC 2104, cut to 128 bits) with the cluster's secret; without one it is
- * SipHash with the cluster id as key, against damage only. Whoever replays a message finds its
- * receiver's life gone, or its sequence used: see gossip_on_datagram. At most 1,400 bytes, so that
- * no network cuts it up. Pure. */
+ * The MAC is HMAC-SHA256 (RFC 2104) of the cluster secret, truncated to 128 bits. Without a secret
+ * it is SipHash keyed by the cluster id, which only detects corruption. The run ids and the
+ * sequence number defeat replays. The limit of 1,400 bytes avoids IP fragmentation. Pure. */
 #pragma once
 
 #include "base/bytes.h"
@@ -35,9 +33,9 @@ enum {
 enum datagram_kind {
     DATAGRAM_PING = 1,
     DATAGRAM_ACK,  /* `about` is alive. */
-    DATAGRAM_ASK,  /* SWIM's ping-req: probe `about` for me. */
-    DATAGRAM_NACK, /* Lifeguard: I have tried, and it is silent; but I am here. */
-    DATAGRAM_NEWS, /* Rumors only. */
+    DATAGRAM_ASK,  /* SWIM's ping-req: probe `about` for the sender. */
+    DATAGRAM_NACK, /* Lifeguard: the sender probed `about` and got no reply. */
+    DATAGRAM_NEWS, /* Carries only rumors. */
     DATAGRAM_KINDS,
 };
 
@@ -45,23 +43,24 @@ struct datagram {
     const uint8_t *from, *about; /* Node ids. */
     uint64_t incarnation, life, to_life, sequence;
     enum datagram_kind kind;
-    uint32_t number;
+    uint32_t number; /* Probe number; 0 if no probe waits for the reply. */
     struct bytes address;
     struct bytes rumors;
 };
 
 struct datagram_key {
     uint8_t cluster_id[16];
-    struct bytes secret; /* Borrowed; empty: none. */
-    struct bytes accept; /* Good in what comes, too, while the secret is being changed. */
+    struct bytes secret; /* Borrowed. Empty if the cluster has no secret. */
+    struct bytes accept; /* A second secret accepted during rotation, or empty. */
 };
 
-/* Begin a message in an empty buffer; rumors are appended by the caller (datagram->rumors is not
- * looked at), who stops at DATAGRAM_SIZE_MAX - DATAGRAM_MAC_SIZE; then it is sealed. */
+/* Write the header into the empty buffer `out`, ignoring datagram->rumors. The caller appends
+ * rumors up to DATAGRAM_SIZE_MAX - DATAGRAM_MAC_SIZE bytes and then calls datagram_seal. */
 void datagram_begin(struct buf *out, const struct datagram_key *key,
                     const struct datagram *datagram);
+/* Append the MAC, which completes the datagram. */
 void datagram_seal(struct buf *out, const struct datagram_key *key);
-/* Return ERR_MALFORMED for what is no message of this cluster, ERR_CORRUPT for a wrong mac. Strings
- * point into the input; the rumors have not been looked at. */
+/* Authenticate and decode a datagram, except for its rumors. *out points into `in`. Return
+ * ERR_CORRUPT for a wrong MAC, or ERR_MALFORMED for invalid input or another cluster's datagram. */
 MUST_CHECK enum err datagram_get(struct bytes in, const struct datagram_key *key,
                                  struct datagram *out);

@@ -1,15 +1,440 @@
-/* gossip/gossip.c - whom to believe, what follows from it, and life. */
 #include "gossip/gossip.h"
 
 #include "base/mutant.h"
-#include "gossip/inside.h"
+#include "base/prng.h"
+#include "gossip/probe_order.h"
+#include "gossip/replay_window.h"
 
 #include <string.h>
 
 enum {
-    LEAVE_TELLS_MAX = 16,
-    WINDOW = 64, /* Messages that may overtake each other. */
+    RELAYS_MAX = 32,    /* Concurrent probes for other members. Further requests are dropped. */
+    DEAD_PINGS_MAX = 3, /* Pings to dead members per period. */
+    LEAVE_MESSAGES_MAX = 16, /* Members that are notified of a graceful shutdown. */
 };
+
+/* Per-member state, created when the member's first valid datagram arrives. */
+struct link {
+    struct replay_window window;
+    uint32_t srtt_us, rttvar_us; /* Smoothed round-trip time and its variation (RFC 6298). */
+};
+
+/* This period's probe: idle -> direct (PING sent) -> indirect (PING_REQs sent) -> idle. */
+struct probe {
+    uint16_t member; /* ROSTER_NONE when idle. */
+    uint32_t number;
+    bool acked, answered;           /* Any ACK arrived; a direct ACK arrived. */
+    uint64_t began_ns, indirect_ns; /* Start of the probe and of its indirect phase. */
+    uint16_t asked[PACE_INDIRECT_MAX];
+    unsigned asked_count, nacks; /* Bit i of `nacks`: asked[i] sent a NACK. */
+};
+
+/* A probe on behalf of another member. */
+struct relay {
+    uint16_t target; /* ROSTER_NONE if the entry is free. */
+    uint16_t asker;
+    uint32_t number, asker_number;
+    uint64_t began_ns, end_ns;
+};
+
+struct gossip {
+    struct gossip_options options;
+    struct prng prng;
+    struct table table;
+    struct link **links; /* Indexed by member. */
+    struct probe_order order;
+    struct probe probe;
+    struct relay relays[RELAYS_MAX];
+    uint64_t period_ns; /* Start of the next period. */
+    uint64_t relays_ns; /* Earliest relay timeout, or UINT64_MAX. */
+    uint32_t number;    /* Last probe number. Pings that need no reply use 0. */
+    uint64_t sequence;
+    struct buf out;
+    struct gossip_stats stats;
+};
+
+/* The addressing and header fields of an outgoing datagram. */
+struct envelope {
+    uint16_t to;
+    const char *address; /* NULL selects the member's known address. */
+    uint64_t to_life;
+    enum datagram_kind kind;
+    uint32_t number;
+    uint16_t about;
+    const char *listens; /* Relayed ACK: the address of `about`, or NULL. */
+    bool brief;          /* Include only the rumor about the receiver. */
+};
+
+/* -- Sending. */
+
+static unsigned tells_max(const struct gossip *gossip)
+{
+    return pace_tells(&gossip->options.pace, gossip->table.active_count);
+}
+
+/* Lifeguard's buddy system: a datagram to a suspect starts with the rumor about that suspect. */
+static void put_accusation(struct gossip *gossip, uint16_t to)
+{
+    const struct link *link = gossip->links[to];
+    const struct rumor *rumor = &gossip->table.records[to].rumor;
+    bool outdated = link != NULL && rumor->incarnation > link->window.incarnation;
+
+    if ((rumor->state != RUMOR_ALIVE || outdated) && !MUTANT(gossip_no_buddy)) {
+        rumor_put(&gossip->out, gossip->options.roster, rumor);
+    }
+}
+
+/* Fill the datagram with the least transmitted rumors. */
+static void put_news(struct gossip *gossip, uint16_t to)
+{
+    enum { LIST_MAX = DATAGRAM_SIZE_MAX / RUMOR_SIZE_MIN };
+    uint16_t members[LIST_MAX];
+    struct buf *out = &gossip->out;
+    const struct record *records = gossip->table.records;
+    size_t room = DATAGRAM_SIZE_MAX - DATAGRAM_MAC_SIZE;
+    unsigned count = news_list(&gossip->table.news, members, LIST_MAX);
+
+    for (unsigned i = 0; i < count && out->size + RUMOR_SIZE_MAX <= room; i++) {
+        if (members[i] != to) {
+            rumor_put(out, gossip->options.roster, &records[members[i]].rumor);
+            news_told(&gossip->table.news, members[i], tells_max(gossip));
+        }
+    }
+}
+
+static void post(struct gossip *gossip, const struct envelope *envelope)
+{
+    const struct gossip_options *options = &gossip->options;
+    const char *listens = envelope->kind == DATAGRAM_PING ? options->address : envelope->listens;
+    const struct datagram datagram = {
+        .from = roster_id(options->roster, options->self),
+        .about = roster_id(options->roster, envelope->about),
+        .incarnation = gossip->table.records[options->self].rumor.incarnation,
+        .life = options->life,
+        .life = options->life,
+        .sequence = ++gossip->sequence,
+        .kind = envelope->kind,
+        .number = envelope->number,
+        .address = listens != NULL ? bytes_of(listens) : (struct bytes){NULL, 0},
+    };
+
+    ASSERT(envelope->to != options->self);
+    buf_clear(&gossip->out);
+    datagram_begin(&gossip->out, &options->key, &datagram);
+    if (envelope->to_life != 0) { /* The receiver ignores rumors without its run id. */
+        put_accusation(gossip, envelope->to);
+        if (!envelope->brief) {
+            put_news(gossip, envelope->to);
+        }
+    }
+    datagram_seal(&gossip->out, &options->key);
+    gossip->stats.sent++;
+    gossip->stats.bytes_sent += gossip->out.size;
+    options->io.send(options->io.context, envelope->to, envelope->address, buf_bytes(&gossip->out));
+}
+
+/* Send a datagram to the member's known address and run id. */
+static void post_usual(struct gossip *gossip, uint16_t to, enum datagram_kind kind, uint32_t number,
+                       uint16_t about)
+{
+    const struct link *link = gossip->links[to];
+    const struct envelope envelope = {
+        .to = to,
+        .to_life = link != NULL ? link->window.life : 0,
+        .kind = kind,
+        .number = number,
+        .about = about,
+    };
+
+    post(gossip, &envelope);
+}
+
+static void post_ping(struct gossip *gossip, uint16_t to, uint32_t number)
+{
+    post_usual(gossip, to, DATAGRAM_PING, number, to);
+}
+
+/* -- Probing. */
+
+/* Record evidence that this node is slow (Lifeguard, section IV-A). */
+static void probe_worse(struct gossip *gossip, unsigned by)
+{
+    gossip->stats.health = MIN(gossip->stats.health + by, gossip->options.pace.health_max);
+}
+
+static void measure(struct link *link, uint64_t rtt_ns)
+{
+    uint32_t rtt_us = (uint32_t)MIN(rtt_ns / 1000 + 1, (uint64_t)UINT32_MAX / 8);
+
+    if (link->srtt_us == 0) {
+        link->srtt_us = rtt_us;
+        link->rttvar_us = rtt_us / 2;
+        return;
+    }
+    uint32_t apart = rtt_us > link->srtt_us ? rtt_us - link->srtt_us : link->srtt_us - rtt_us;
+    link->rttvar_us = (3 * link->rttvar_us + apart) / 4;
+    link->srtt_us = (7 * link->srtt_us + rtt_us) / 8;
+}
+
+static bool was_heard(const struct gossip *gossip, uint16_t member, uint64_t since_ns)
+{
+    const struct gossip_io *io = &gossip->options.io;
+
+    return io->was_heard != NULL && io->was_heard(io->context, member, since_ns);
+}
+
+/* Adopt the address from a relayed ACK if the member is otherwise unreachable. Two members that
+ * both restarted on new addresses have no other way to find each other. */
+static void learn_where(struct gossip *gossip, uint16_t member, struct bytes address)
+{
+    const struct gossip_io *io = &gossip->options.io;
+    const struct probe *probe = &gossip->probe;
+
+    ASSERT(member == probe->member);
+    if (address.size > 0 && io->moved != NULL && !probe->answered &&
+        !was_heard(gossip, member, probe->began_ns) && !MUTANT(gossip_moved_untold)) {
+        io->moved(io->context, member, address);
+    }
+}
+
+/* Forward the target's ACK to the member that requested the probe. */
+static void relay_found(struct gossip *gossip, const struct relay *relay)
+{
+    const struct gossip_io *io = &gossip->options.io;
+    const struct link *link = gossip->links[relay->asker];
+    const char *where = io->where != NULL ? io->where(io->context, relay->target) : NULL;
+    const struct envelope envelope = {
+        .to = relay->asker,
+        .to_life = link != NULL ? link->window.life : 0,
+        .kind = DATAGRAM_ACK,
+        .number = relay->asker_number,
+        .about = relay->target,
+        .listens = where != NULL && strlen(where) <= DATAGRAM_ADDRESS_MAX ? where : NULL,
+    };
+
+    ASSERT(relay->target != ROSTER_NONE);
+    post(gossip, &envelope);
+}
+
+/* Handle a direct or relayed ACK, for this node's probe or for a relay. */
+static void probe_on_ack(struct gossip *gossip, uint64_t now_ns, uint16_t from, uint16_t about,
+                         const struct datagram *ack)
+{
+    struct probe *probe = &gossip->probe;
+    uint32_t number = ack->number;
+
+    if (number != 0 && probe->number == number && probe->member == about) {
+        if (from == about && !probe->answered) {
+            measure(gossip->links[from], now_ns - probe->began_ns);
+            probe->answered = true;
+            table_vouch(&gossip->table, now_ns, from);
+        } else if (from != about) {
+            learn_where(gossip, about, ack->address);
+        }
+        probe->acked = true;
+    }
+    for (unsigned i = 0; i < RELAYS_MAX && number != 0; i++) {
+        struct relay *relay = &gossip->relays[i];
+        if (relay->target == from && relay->number == number) {
+            relay_found(gossip, relay);
+            relay->target = ROSTER_NONE;
+        }
+    }
+}
+
+static void probe_on_nack(struct gossip *gossip, uint16_t from, uint32_t number)
+{
+    struct probe *probe = &gossip->probe;
+
+    ASSERT(probe->asked_count <= PACE_INDIRECT_MAX);
+    for (unsigned i = 0; i < probe->asked_count && probe->number == number; i++) {
+        if (probe->asked[i] == from) {
+            probe->nacks |= 1U << i;
+        }
+    }
+}
+
+/* Probe `target` for `asker`. The relay times out after 0.3 periods, because the asker waits for
+ * only about half a period. */
+static void probe_on_ask(struct gossip *gossip, uint64_t now_ns, uint16_t asker, uint16_t target,
+                         uint32_t number)
+{
+    if (target == ROSTER_NONE || target == gossip->options.self || target == asker) {
+        return;
+    }
+    for (unsigned i = 0; i < RELAYS_MAX; i++) {
+        struct relay *relay = &gossip->relays[i];
+        if (relay->target == ROSTER_NONE) {
+            *relay = (struct relay){
+                .target = target,
+                .asker = asker,
+                .number = ++gossip->number,
+                .asker_number = number,
+                .began_ns = now_ns,
+                .end_ns = now_ns + gossip->options.pace.probe_ms * 300000ULL,
+            };
+            gossip->relays_ns = MIN(gossip->relays_ns, relay->end_ns);
+            post_ping(gossip, target, relay->number);
+            return;
+        }
+    }
+}
+
+/* Return the next alive or suspect member to probe, or ROSTER_NONE. Ping the dead members that are
+ * skipped, so that they can rejoin. */
+static uint16_t next_target(struct gossip *gossip)
+{
+    unsigned knocks = 0;
+
+    for (unsigned i = 0; i < gossip->order.count; i++) {
+        uint16_t member = probe_order_next(&gossip->order, &gossip->prng);
+        if (table_is_active(&gossip->table, member)) {
+            return member;
+        }
+        if (knocks++ < DEAD_PINGS_MAX && !MUTANT(gossip_dead_forgotten)) {
+            post_ping(gossip, member, 0);
+        }
+    }
+    return ROSTER_NONE;
+}
+
+static void probe_begin(struct gossip *gossip, uint64_t now_ns)
+{
+    const struct gossip_pace *pace = &gossip->options.pace;
+    struct probe *probe = &gossip->probe;
+    unsigned health = gossip->stats.health;
+
+    *probe = (struct probe){.member = next_target(gossip), .began_ns = now_ns};
+    gossip->period_ns = now_ns + pace_period_ms(pace, health) * 1000000ULL;
+    if (probe->member == ROSTER_NONE) {
+        probe->indirect_ns = UINT64_MAX;
+        return;
+    }
+    const struct link *link = gossip->links[probe->member];
+    uint32_t timeout_ms =
+        pace_timeout_ms(pace, health, link ? link->srtt_us : 0, link ? link->rttvar_us : 0);
+    probe->indirect_ns = now_ns + timeout_ms * 1000000ULL;
+    probe->number = ++gossip->number;
+    gossip->stats.probes++;
+    post_ping(gossip, probe->member, probe->number);
+}
+
+/* Ask other members to probe the target, in case the direct path is at fault (SWIM, section
+ * 3.1). */
+static void probe_indirect(struct gossip *gossip)
+{
+    struct probe *probe = &gossip->probe;
+    const unsigned wanted = gossip->options.pace.indirect;
+    unsigned seen = 0;
+
+    ASSERT(probe->member != ROSTER_NONE);
+    ASSERT(probe->asked_count == 0);
+    probe->indirect_ns = UINT64_MAX;
+    if (probe->acked || MUTANT(gossip_no_indirect)) {
+        return;
+    }
+    /* Reservoir sampling of the alive members. */
+    for (unsigned i = 0; i < gossip->order.count; i++) {
+        uint16_t member = gossip->order.members[i];
+        const struct record *record = &gossip->table.records[member];
+        if (member == probe->member || record->rumor.state != RUMOR_ALIVE) {
+            continue;
+        }
+        uint64_t at = seen < wanted ? seen : prng_below(&gossip->prng, seen + 1);
+        if (at < wanted) {
+            probe->asked[at] = member;
+        }
+        seen++;
+    }
+    probe->asked_count = MIN(seen, wanted);
+    for (unsigned i = 0; i < probe->asked_count; i++) {
+        post_usual(gossip, probe->asked[i], DATAGRAM_ASK, probe->number, probe->member);
+    }
+}
+
+static void probe_end(struct gossip *gossip, uint64_t now_ns)
+{
+    struct probe *probe = &gossip->probe;
+
+    if (probe->member == ROSTER_NONE || !gossip->table.records[probe->member].is_member) {
+        return;
+    }
+    if (probe->acked || was_heard(gossip, probe->member, probe->began_ns)) {
+        gossip->stats.health -= gossip->stats.health > 0;
+        return;
+    }
+    /* Each helper owes an ACK or a NACK. A missing reply suggests that this node is at fault. */
+    unsigned nacks = (unsigned)__builtin_popcount(probe->nacks);
+    ASSERT(nacks <= probe->asked_count);
+    probe_worse(gossip, probe->asked_count == 0 ? 1 : probe->asked_count - nacks);
+    gossip->stats.probes_failed++;
+    table_accuse(&gossip->table, now_ns, probe->member);
+}
+
+static void relays_end(struct gossip *gossip, uint64_t now_ns)
+{
+    gossip->relays_ns = UINT64_MAX;
+    for (unsigned i = 0; i < RELAYS_MAX; i++) {
+        struct relay *relay = &gossip->relays[i];
+        if (relay->target == ROSTER_NONE) {
+            continue;
+        }
+        if (relay->end_ns > now_ns) {
+            gossip->relays_ns = MIN(gossip->relays_ns, relay->end_ns);
+            continue;
+        }
+        bool alive = was_heard(gossip, relay->target, relay->began_ns);
+        post_usual(gossip, relay->asker, alive ? DATAGRAM_ACK : DATAGRAM_NACK, relay->asker_number,
+                   relay->target);
+        relay->target = ROSTER_NONE;
+    }
+}
+
+uint64_t gossip_deadline_ns(const struct gossip *gossip)
+{
+    uint64_t deadline_ns = MIN(gossip->period_ns, gossip->probe.indirect_ns);
+
+    deadline_ns = MIN(deadline_ns, gossip->table.expire_ns);
+    return gossip->table.left ? UINT64_MAX : MIN(deadline_ns, gossip->relays_ns);
+}
+
+/* Detect that this process was paused, and compensate. The replies to its probes are probably
+ * waiting in the socket, so the pause must not count against other members. */
+static bool has_slept(struct gossip *gossip, uint64_t now_ns)
+{
+    uint64_t late_ns = now_ns - MIN(now_ns, gossip->period_ns);
+
+    if (late_ns < gossip->options.pace.probe_ms * 1000000ULL || MUTANT(gossip_sleeper_accuses)) {
+        return false;
+    }
+    gossip->stats.slept++;
+    probe_worse(gossip, 1);
+    table_pardon(&gossip->table, late_ns);
+    return true;
+}
+
+void gossip_on_timer(struct gossip *gossip, uint64_t now_ns)
+{
+    if (now_ns < gossip_deadline_ns(gossip)) {
+        return;
+    }
+    if (has_slept(gossip, now_ns)) {
+        gossip->probe.member = ROSTER_NONE;
+    }
+    if (gossip->probe.indirect_ns <= now_ns && gossip->probe.member != ROSTER_NONE) {
+        probe_indirect(gossip);
+    }
+    if (gossip->relays_ns <= now_ns) {
+        relays_end(gossip, now_ns);
+    }
+    if (gossip->period_ns <= now_ns) {
+        probe_end(gossip, now_ns);
+        probe_begin(gossip, now_ns);
+    }
+    table_expire(&gossip->table, now_ns);
+}
+
+/* -- Receiving. */
 
 static void hear(struct gossip *gossip, uint64_t now_ns, const struct rumor *rumor)
 {
@@ -18,37 +443,13 @@ static void hear(struct gossip *gossip, uint64_t now_ns, const struct rumor *rum
     }
     gossip->stats.refutations++;
     for (unsigned i = 0; i < rumor->words_count; i++) {
-        /* A node that is deaf itself accuses everybody; that says nothing of our health. */
+        /* A node that receives nothing accuses everyone, so only a live accuser counts against
+         * local health. */
         if (gossip->table.records[rumor->words[i]].rumor.state == RUMOR_ALIVE) {
             probe_worse(gossip, 1);
             return;
         }
     }
-}
-
-/* Whether this message is new: of the life that we know or of a later one, and not heard before. */
-static bool link_accept(struct link *link, const struct datagram *in)
-{
-    if (link->life != in->life) {
-        if (in->incarnation <= link->incarnation && link->life != 0 && !MUTANT(gossip_replay)) {
-            return false;
-        }
-        link->life = in->life;
-        link->seen_max = link->seen = 0;
-    }
-    link->incarnation = MAX(link->incarnation, in->incarnation);
-    if (in->sequence > link->seen_max) {
-        uint64_t ahead = in->sequence - link->seen_max;
-        link->seen = (ahead >= WINDOW ? 0 : link->seen << ahead) | 1;
-        link->seen_max = in->sequence;
-        return true;
-    }
-    uint64_t behind = link->seen_max - in->sequence;
-    if (behind >= WINDOW || (link->seen >> behind & 1) != 0) {
-        return MUTANT(gossip_replay);
-    }
-    link->seen |= (uint64_t)1 << behind;
-    return true;
 }
 
 static void hear_rumors(struct gossip *gossip, uint64_t now_ns, struct bytes rumors)
@@ -61,7 +462,7 @@ static void hear_rumors(struct gossip *gossip, uint64_t now_ns, struct bytes rum
     }
 }
 
-/* To where the question came from, and to the life that asked. */
+/* Send an ACK to the source address and run id of `in`. */
 static void answer(struct gossip *gossip, uint16_t to, const char *address,
                    const struct datagram *in, bool brief)
 {
@@ -76,13 +477,15 @@ static void answer(struct gossip *gossip, uint16_t to, const char *address,
     post(gossip, &envelope);
 }
 
-/* A message that was meant for this process and comes for the first time. */
+/* Handle an authenticated datagram that is addressed to this run and is not a replay. */
 static void on_proven(struct gossip *gossip, uint64_t now_ns, uint16_t from, const char *address,
                       const struct datagram *in)
 {
     const struct rumor itself = {.member = from, .incarnation = in->incarnation};
     uint16_t about = roster_find(gossip->options.roster, in->about);
 
+    ASSERT(from != gossip->options.self);
+    ASSERT(gossip->links[from] != NULL);
     hear(gossip, now_ns, &itself);
     hear_rumors(gossip, now_ns, in->rumors);
     if (in->kind == DATAGRAM_PING && in->address.size > 0 && gossip->options.io.moved != NULL) {
@@ -107,7 +510,7 @@ static void on_proven(struct gossip *gossip, uint64_t now_ns, uint16_t from, con
     }
 }
 
-/* Whose message this is, or ROSTER_NONE when it is none of our business. */
+/* Return the member that sent `in`, or ROSTER_NONE if the datagram must be ignored. */
 static uint16_t sender_of(const struct gossip *gossip, const struct datagram *in)
 {
     const struct gossip_options *options = &gossip->options;
@@ -116,7 +519,7 @@ static uint16_t sender_of(const struct gossip *gossip, const struct datagram *in
     if (from == ROSTER_NONE || from == options->self || !gossip->table.records[from].is_member) {
         return ROSTER_NONE;
     }
-    /* Another node listened here before us, or will. */
+    /* Addresses get reused, so a PING may be meant for another node. */
     bool misled = in->kind == DATAGRAM_PING &&
                   memcmp(in->about, roster_id(options->roster, options->self), ROSTER_ID_SIZE) != 0;
     return misled ? ROSTER_NONE : from;
@@ -139,8 +542,8 @@ void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *addr
         return;
     }
     if (in.to_life != gossip->options.life && !MUTANT(gossip_replay)) {
-        /* Perhaps it does not know this process yet, perhaps it is a recording. An answer proves
-         * nothing to us, and tells it which life to speak to. */
+        /* The sender does not know this run yet, or the datagram is a replay. Ignore its contents,
+         * but reply so that a real sender learns the current run id. */
         gossip->stats.replayed += in.to_life != 0;
         if (in.kind == DATAGRAM_PING) {
             answer(gossip, from, address, &in, true /* brief */);
@@ -151,17 +554,17 @@ void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *addr
     if (link == NULL) {
         link = gossip->links[from] = mem_alloc_zero(1, sizeof(*link));
     }
-    uint64_t life = link->life;
-    if (!link_accept(link, &in)) {
+    uint64_t life = link->window.life;
+    if (!replay_window_accept(&link->window, &in)) {
         gossip->stats.replayed++;
-        if (life != in.life) { /* Older than what is said of it: it learns that, and goes above. */
+        if (life != in.life) { /* The reply makes a restarted sender raise its incarnation. */
             answer(gossip, from, address, &in, true /* brief */);
         }
         return;
     }
     on_proven(gossip, now_ns, from, address, &in);
-    if (life != link->life && in.kind == DATAGRAM_ACK) {
-        post_ping(gossip, from, 0); /* What we said before was not believed. */
+    if (life != link->window.life && in.kind == DATAGRAM_ACK) {
+        post_ping(gossip, from, 0); /* Earlier datagrams had the wrong run id and were ignored. */
     }
 }
 
@@ -192,7 +595,7 @@ enum err gossip_on_state(struct gossip *gossip, uint64_t now_ns, struct bytes st
     return OK;
 }
 
-/* -- Life. */
+/* -- Lifecycle. */
 
 struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
 {
@@ -208,7 +611,7 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
                options->io.context);
     table_add(&gossip->table, now_ns, options->self, options->incarnation);
     gossip->links = mem_alloc_zero(capacity, sizeof(gossip->links[0]));
-    gossip->order = mem_alloc_zero(capacity, sizeof(gossip->order[0]));
+    probe_order_init(&gossip->order, capacity);
     gossip->probe = (struct probe){.member = ROSTER_NONE, .indirect_ns = UINT64_MAX};
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
         gossip->relays[i].target = ROSTER_NONE;
@@ -225,7 +628,7 @@ void gossip_free(struct gossip *gossip)
         mem_free(gossip->links[i]);
     }
     buf_release(&gossip->out);
-    mem_free(gossip->order);
+    probe_order_release(&gossip->order);
     mem_free(gossip->links);
     table_release(&gossip->table);
     mem_free(gossip);
@@ -234,11 +637,7 @@ void gossip_free(struct gossip *gossip)
 void gossip_add(struct gossip *gossip, uint64_t now_ns, uint16_t member)
 {
     table_add(&gossip->table, now_ns, member, 0);
-    /* Anywhere in what is left of this round: its turn comes as soon as anybody's. */
-    uint64_t left = gossip->order_count - gossip->order_at;
-    uint64_t at = gossip->order_at + prng_below(&gossip->prng, left + 1);
-    gossip->order[gossip->order_count++] = gossip->order[at];
-    gossip->order[at] = member;
+    probe_order_add(&gossip->order, &gossip->prng, member);
 }
 
 void gossip_remove(struct gossip *gossip, uint16_t member)
@@ -246,18 +645,7 @@ void gossip_remove(struct gossip *gossip, uint16_t member)
     table_remove(&gossip->table, member);
     mem_free(gossip->links[member]);
     gossip->links[member] = NULL;
-    for (unsigned i = 0; i < gossip->order_count; i++) {
-        if (gossip->order[i] == member) {
-            unsigned hole = i;
-            if (hole <
-                gossip->order_at) { /* Its turn is over: so is that of who takes its place. */
-                gossip->order[hole] = gossip->order[--gossip->order_at];
-                hole = gossip->order_at;
-            }
-            gossip->order[hole] = gossip->order[--gossip->order_count];
-            break;
-        }
-    }
+    probe_order_remove(&gossip->order, member);
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
         struct relay *relay = &gossip->relays[i];
         if (relay->target == member || relay->asker == member) {
@@ -274,9 +662,9 @@ void gossip_leave(struct gossip *gossip, uint64_t now_ns)
         return;
     }
     table_leave(&gossip->table, now_ns);
-    for (unsigned i = 0; i < gossip->order_count && told < LEAVE_TELLS_MAX; i++) {
-        if (table_is_active(&gossip->table, gossip->order[i])) {
-            post_usual(gossip, gossip->order[i], DATAGRAM_NEWS, 0, gossip->options.self);
+    for (unsigned i = 0; i < gossip->order.count && told < LEAVE_MESSAGES_MAX; i++) {
+        if (table_is_active(&gossip->table, gossip->order.members[i])) {
+            post_usual(gossip, gossip->order.members[i], DATAGRAM_NEWS, 0, gossip->options.self);
             told++;
         }
     }

@@ -1,21 +1,23 @@
-/* gossip/gossip.h - who is up, who is dead, and on whose word: SWIM with Lifeguard.
+/* gossip/gossip.h - failure detection and membership gossip: SWIM with Lifeguard.
  *
- * Das, Gupta, Motivala, SWIM (DSN 2002): in each period a node probes one member, going round in a
- * shuffled order; who does not answer is probed through three others; who is silent then is
- * suspected, and declared dead unless it refutes in time. News travel in the same messages.
- * Dadgar, Phillips, Currey, Lifeguard (2018): a node that misses answers it should have had takes
- * itself for slow and gives the others more time; suspicion shortens with independent accusers;
- * whoever is suspected is told so in the next message.
+ * SWIM (Das, Gupta and Motivala, DSN 2002): in each period a node probes one member, in shuffled
+ * round-robin order. If the member does not reply, three others probe it. If they fail too, the
+ * member becomes suspect, and is declared dead unless it refutes the suspicion in time. Rumors are
+ * piggybacked on the probes.
+ *
+ * Lifeguard (Dadgar, Phillips and Currey, 2018): a node that misses expected replies assumes that
+ * it is slow itself and extends its timeouts. Independent accusers shorten a suspicion. A suspect
+ * learns of the suspicion in the next datagram that it receives.
  *
  *       period begins          srtt + 4 rttvar              period ends
  *     -----+--------------------------+--------------------------+-----------
- *          | PING                     | ASK x 3                  | SUSPECT, unless
- *          |                          | (they: PING, ACK | NACK) | it was heard by TCP
+ *          | PING                     | PING_REQ to 3 members,   | SUSPECT, unless the
+ *          |                          | which reply ACK or NACK  | member was seen on TCP
  *
- * Who is dead is knocked at whenever its turn comes, for ever: so a split of any length heals.
+ * Dead members are still pinged in their turn, so a network partition of any length heals.
  *
- * It owns no address and no socket: `send` takes the number of a member, whose address its owner
- * knows. Time comes with the calls, randomness from the seed. Pure. */
+ * The module owns no sockets or addresses: it names members by number, and the caller delivers the
+ * datagrams. Time comes from the arguments and randomness from the seed. Pure. */
 #pragma once
 
 #include "base/bytes.h"
@@ -27,60 +29,69 @@ struct gossip;
 
 struct gossip_io {
     void *context;
-    /* Send to a member; to `address` if there is one (an answer goes where the question came from),
-     * else to where it usually is. Lost or not, nobody is told. */
+    /* Send a borrowed datagram to `address`, or to the member's known address if that is NULL.
+     * Delivery is best effort. */
     void (*send)(void *context, uint16_t member, const char *address, struct bytes datagram);
-    /* Its state, or who accuses it, has changed. */
+    /* Report that the member's state or its accusers changed. */
     void (*changed)(void *context, uint16_t member);
-    /* It says itself that it listens there; or one whom we had probe it has just reached it there,
-     * while we did not. */
+    /* Report the member's address, learned from its own PING or from an indirect probe. */
     void (*moved)(void *context, uint16_t member, struct bytes address);
-    /* Where `send` sends to without an address. */
+    /* Return the member's known address. */
     const char *(*where)(void *context, uint16_t member);
-    /* Whether it was heard on another way (TCP) since then: a network that loses datagrams, or
-     * drops them all, kills nobody. */
+    /* Return whether the member was seen on TCP since `since_ns`. This keeps a network that drops
+     * UDP from causing false deaths. */
     bool (*was_heard)(void *context, uint16_t member, uint64_t since_ns);
 };
 
 struct gossip_options {
-    struct datagram_key key;     /* The secret is borrowed for the life of the gossip. */
-    const struct roster *roster; /* Borrowed; may be shared, and changed with add and remove. */
+    struct datagram_key key;     /* The secrets must outlive the gossip instance. */
+    const struct roster *roster; /* Borrowed. Report changes with gossip_add and gossip_remove. */
     uint16_t self;
-    uint64_t incarnation; /* rumor_incarnation of this process. */
-    uint64_t life;        /* Not 0; drawn by this process. */
+    uint64_t incarnation; /* This process's first incarnation, from rumor_incarnation. */
+    uint64_t life;        /* Random per process, and never 0. */
     uint64_t seed;
     struct gossip_pace pace;
-    char address[DATAGRAM_ADDRESS_MAX + 1]; /* Where we listen, as others reach it; may be empty. */
-    struct gossip_io io;                    /* All but send may be NULL. */
+    char address[DATAGRAM_ADDRESS_MAX + 1]; /* This node's advertised address; may be empty. */
+    struct gossip_io io;                    /* Every callback except `send` may be NULL. */
 };
 
 struct gossip_stats {
     uint64_t sent, received, bytes_sent, bytes_received;
-    uint64_t refused;  /* Not of this cluster, a wrong mac, malformed, or of no member. */
-    uint64_t replayed; /* Of an earlier life, or heard before. */
+    uint64_t refused;  /* Malformed, unauthenticated, or not from a member. */
+    uint64_t replayed; /* Duplicates, and datagrams of an earlier run. */
     uint64_t probes, probes_failed, refutations;
-    uint64_t slept;  /* Times that this process itself was late by more than a period. */
-    unsigned health; /* Lifeguard's multiplier: 0 is well, health_max the worst. */
+    uint64_t slept;  /* Times that this process was paused for more than a period. */
+    unsigned health; /* Lifeguard's local health multiplier: 0 is healthy. */
 };
 
-/* The first probe comes within one period. */
+/* Create an instance whose only member is this node. The first probe is due within one period.
+ * `options` is copied. Free the result with gossip_free. */
 struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns);
+/* Free the instance without notifying other members. */
 void gossip_free(struct gossip *gossip);
-/* The member is in the roster (add), and still or no longer so (remove). */
+/* Start monitoring `member`, which must be in the roster and not yet monitored. */
 void gossip_add(struct gossip *gossip, uint64_t now_ns, uint16_t member);
+/* Stop monitoring `member`, which may already have been removed from the roster. */
 void gossip_remove(struct gossip *gossip, uint16_t member);
 
-/* `address`: where it came from. */
+/* Handle a datagram received from `address`. Invalid datagrams are counted and dropped. */
 void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *address,
                         struct bytes datagram);
+/* Return when gossip_on_timer is next due, or UINT64_MAX after gossip_leave. */
 uint64_t gossip_deadline_ns(const struct gossip *gossip);
+/* Run the probes and timeouts that are due. An early call does nothing. */
 void gossip_on_timer(struct gossip *gossip, uint64_t now_ns);
-/* Tell some members that we stop on purpose; nothing happens afterwards. */
+/* Announce a graceful shutdown to up to 16 members, and stop taking part in gossip. */
 void gossip_leave(struct gossip *gossip, uint64_t now_ns);
 
-/* Push-pull: all that is known, for a connection that has proved who is at its other end. */
+/* Append the state of every member to `out`, for a push-pull exchange with an authenticated
+ * peer. */
 void gossip_put_state(const struct gossip *gossip, struct buf *out);
+/* Merge a peer's push-pull state. Return ERR_MALFORMED at the first invalid rumor; earlier rumors
+ * remain applied. */
 MUST_CHECK enum err gossip_on_state(struct gossip *gossip, uint64_t now_ns, struct bytes state);
 
+/* Return the state of `member`, borrowed from the instance. */
 const struct record *gossip_record(const struct gossip *gossip, uint16_t member);
+/* Copy the counters to *out. */
 void gossip_stats(const struct gossip *gossip, struct gossip_stats *out);

@@ -69,14 +69,15 @@ unsigned news_list(const struct news *news, uint16_t *out, unsigned max)
             out[count++] = at;
         }
     }
+    ASSERT(count == all);
     return count;
 }
 
 void news_told(struct news *news, uint16_t member, unsigned tells_max)
 {
-    unsigned told = news->items[member].told + 1U;
-
+    ASSERT(member < news->capacity);
     ASSERT(news->items[member].told != NEWS_IDLE);
+    unsigned told = news->items[member].told + 1U;
     news_remove(news, member);
     if (told < MIN(tells_max, (unsigned)NEWS_TELLS_MAX) && !MUTANT(gossip_told_once)) {
         append(news, member, told);

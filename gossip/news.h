@@ -1,8 +1,8 @@
-/* gossip/news.h - whose rumors are still to be passed on, those told least often first.
+/* gossip/broadcast.h - the queue of rumors to piggyback, least transmitted first.
  *
- * SWIM 4.1: rumors travel in the messages of the failure detector; "elements that have been
- * gossiped fewer times" are preferred, and each is told lambda * log n times. One place per member:
- * newer news of a member replaces older, so that the queue is never longer than the table. */
+ * Rumors travel in the failure detector's datagrams, and each is transmitted lambda * log n times
+ * (SWIM, section 4.1). A newer rumor about a member replaces the older one, so the queue has at
+ * most one entry per member. Pure. */
 #pragma once
 
 #include "gossip/roster.h"
@@ -11,21 +11,24 @@ enum { NEWS_TELLS_MAX = 63 };
 
 struct news_item {
     uint16_t next, prev;
-    uint8_t told; /* How often; NEWS_IDLE: not in the queue. */
+    uint8_t told; /* Times transmitted, or BROADCAST_IDLE if not queued. */
 };
 
 struct news {
-    struct news_item *items;                              /* By member. */
-    uint16_t first[NEWS_TELLS_MAX], last[NEWS_TELLS_MAX]; /* By how often they were told. */
+    struct news_item *items;                              /* Indexed by member. */
+    uint16_t first[NEWS_TELLS_MAX], last[NEWS_TELLS_MAX]; /* One list per transmit count. */
     uint16_t count, capacity;
 };
 
+/* Initialise an empty queue for members 0 to capacity - 1. */
 void news_init(struct news *news, uint16_t capacity);
+/* Free the queue's array. */
 void news_release(struct news *news);
-/* There is something new of this member, told to nobody yet. */
+/* Queue `member`, or reset its transmit count to 0 if it is already queued. */
 void news_add(struct news *news, uint16_t member);
+/* Remove `member` if it is queued. */
 void news_remove(struct news *news, uint16_t member);
-/* The next members to speak of, at most `max`. Return their count. */
+/* Write up to `max` queued members to `out`, least transmitted first. Return their count. */
 unsigned news_list(const struct news *news, uint16_t *out, unsigned max);
-/* It was told once more, and goes after `tells_max` times. */
+/* Count one transmission for the queued `member`, and remove it after `transmits_max`. */
 void news_told(struct news *news, uint16_t member, unsigned tells_max);

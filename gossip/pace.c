@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 
-/* 1000 * log10(n), within 2 %: the bits of n, and a straight line between powers of two. */
+/* Approximate 1000 * log10(n) within 2%, by interpolating between powers of two. */
 static uint64_t log10_permille(unsigned n)
 {
     unsigned bits = 0;
@@ -31,6 +31,7 @@ uint32_t pace_timeout_ms(const struct gossip_pace *pace, unsigned health, uint32
 {
     uint32_t usual = srtt_us == 0 ? UINT32_MAX : (srtt_us + 4 * rttvar_us) / 1000;
 
+    ASSERT(health <= pace->health_max);
     return slowed(MIN(MAX(usual, pace->timeout_min_ms), pace->probe_ms / 2), health);
 }
 

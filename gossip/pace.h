@@ -1,37 +1,36 @@
-/* gossip/pace.h - the formulas of SWIM and Lifeguard: how long, how often, by how many.
+/* gossip/timing.h - the timeouts and retransmit counts of SWIM and Lifeguard.
  *
- * n is the number of members that are not dead, `health` Lifeguard's local health multiplier, 0
- * (well) .. health_max. Pure arithmetic. */
+ * Throughout, n is the number of alive or suspect members, and `health` is Lifeguard's local health
+ * multiplier, from 0 (healthy) to health_max. Pure. */
 #pragma once
 
 #include "base/base.h"
 
 enum {
-    PACE_CONFIRMATIONS = 3, /* With so many a suspicion has its shortest time (Lifeguard's K). */
-    PACE_INDIRECT_MAX = 8,  /* What `indirect` may be at most. */
+    PACE_CONFIRMATIONS = 3, /* Confirmations that minimise the suspicion timeout (Lifeguard's K). */
+    PACE_INDIRECT_MAX = 8,  /* Upper limit of `indirect`. */
 };
 
-/* What an operator may choose: the options gossip-probe-ms, gossip-timeout-min-ms and so on. Each
- * is told in the formula that it is part of. */
+/* The gossip-* options. Each comment gives the formula that uses the option. */
 struct gossip_pace {
-    /* A member is probed every probe_ms * (health + 1). */
+    /* The probe period is probe_ms * (health + 1). */
     uint32_t probe_ms;
-    /* It has min(max(srtt + 4 rttvar, timeout_min_ms), probe_ms / 2) * (health + 1) to answer: RFC
-     * 6298 within limits. */
+    /* The direct probe timeout is min(max(srtt + 4 rttvar, timeout_min_ms), probe_ms / 2) * (health
+     * + 1), after RFC 6298. */
     uint32_t timeout_min_ms;
-    /* Then min(indirect, n - 2) others are asked to probe it: SWIM's k. */
+    /* After that timeout, min(indirect, n - 2) members probe indirectly (SWIM's k). */
     uint32_t indirect;
-    /* health = min(health + answers missed, health_max): Lifeguard's S. */
+    /* health = min(health + missed replies, health_max) (Lifeguard's S). */
     uint32_t health_max;
-    /* A rumor is told tells * ceil(log10(n + 1)) times: SWIM's lambda. */
-    uint32_t tells;
-    /* With `words` accusers a suspect has max - (max - min) * log(words) / log(K + 1) to refute,
-     * where min = suspicion_min * max(1, log10 n) * probe_ms, max = suspicion_max * min and K =
-     * min(PACE_CONFIRMATIONS, n - 2): Lifeguard's alpha and beta. */
+    /* A rumor is transmitted retransmits * ceil(log10(n + 1)) times (SWIM's lambda). */
+    uint32_t retransmits;
+    /* The suspicion timeout is max - (max - min) * log(accusers) / log(K + 1), where min =
+     * suspicion_min * max(1, log10 n) * probe_ms, max = suspicion_max * min and K =
+     * min(TIMING_CONFIRMATIONS, n - 2) (Lifeguard's alpha and beta). */
     uint32_t suspicion_min, suspicion_max;
 };
 
-/* What the options are when nobody sets them. */
+/* The default options. */
 #define PACE_USUAL                                                                                 \
     ((struct gossip_pace){.probe_ms = 500,                                                         \
                           .timeout_min_ms = 50,                                                    \
@@ -41,14 +40,14 @@ struct gossip_pace {
                           .suspicion_min = 5,                                                      \
                           .suspicion_max = 6})
 
-/* Who is slow itself probes less often. */
+/* Return the probe period. An unhealthy node probes less often. */
 uint32_t pace_period_ms(const struct gossip_pace *pace, unsigned health);
-/* Time for a direct answer. `srtt_us` 0: never measured, as long as may be. */
+/* Return the direct probe timeout. An `srtt_us` of 0 (not measured) gives the maximum. */
 uint32_t pace_timeout_ms(const struct gossip_pace *pace, unsigned health, uint32_t srtt_us,
                          uint32_t rttvar_us);
-/* How often a rumor is told. */
+/* Return how many times a rumor is transmitted. */
 unsigned pace_tells(const struct gossip_pace *pace, unsigned n);
-/* How long a suspect has to refute, with `words` independent accusers. */
+/* Return the time that a suspect with `accusers` independent accusers has to refute. */
 uint64_t pace_suspicion_ms(const struct gossip_pace *pace, unsigned n, unsigned words);
-/* Words that it takes to declare a member dead: two, or one where nobody else is left to ask. */
+/* Return the accusers needed to declare a member dead: two, or one if n < 3. */
 unsigned pace_words_needed(unsigned n);

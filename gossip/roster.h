@@ -1,7 +1,7 @@
-/* gossip/roster.h - who the members are: node ids, and the numbers that stand for them here.
+/* gossip/roster.h - maps node ids to local member numbers and back.
  *
- * On the wire a member is its node id, never an address and never a number: nodes come back on
- * other addresses, and two may swap theirs. Pure; owns its table. */
+ * Datagrams identify a member by node id, because numbers are local and addresses can change or be
+ * swapped. The roster owns its tables. Pure. */
 #pragma once
 
 #include "base/map.h"
@@ -13,19 +13,21 @@ enum {
 };
 
 struct roster {
-    uint8_t (*ids)[ROSTER_ID_SIZE]; /* By number; all 0: free. */
+    uint8_t (*ids)[ROSTER_ID_SIZE]; /* Indexed by number; all zero if the number is free. */
     uint16_t capacity;
-    struct map numbers; /* First 8 bytes of the id -> its place in `ids`. */
+    struct map numbers; /* Maps the first 8 bytes of an id to its entry in `ids`. */
 };
 
-/* Numbers are 0 .. capacity-1. */
+/* Initialise an empty roster for the numbers 0 to capacity - 1. */
 void roster_init(struct roster *roster, uint16_t capacity);
+/* Free the roster's tables. */
 void roster_release(struct roster *roster);
-/* The number is free. Return false, changing nothing, when the id is taken (or, once in 2^64, looks
- * like another's): the caller must not go on with two members of one identity. */
+/* Assign the free `number` to `id`. Return false, changing nothing, if the id is zero or its first
+ * 8 bytes match another member's. The caller must then reject the member. */
 MUST_CHECK bool roster_add(struct roster *roster, uint16_t number, const uint8_t *id);
-/* Nothing for a number that is free. */
+/* Free `number`. Do nothing if it is already free. */
 void roster_remove(struct roster *roster, uint16_t number);
-/* The member with this id, or ROSTER_NONE. */
+/* Return the number of the member with this id, or ROSTER_NONE. */
 uint16_t roster_find(const struct roster *roster, const uint8_t *id);
+/* Return the id of member `number`, borrowed from the roster; all zero if the number is free. */
 const uint8_t *roster_id(const struct roster *roster, uint16_t number);

@@ -28,6 +28,7 @@ bool rumor_is_sane(const struct rumor *heard, uint64_t known)
 
 bool rumor_has_word(const struct rumor *rumor, uint16_t accuser)
 {
+    ASSERT(rumor->words_count <= RUMOR_WORDS_MAX);
     for (unsigned i = 0; i < rumor->words_count; i++) {
         if (rumor->words[i] == accuser) {
             return true;
@@ -36,7 +37,7 @@ bool rumor_has_word(const struct rumor *rumor, uint16_t accuser)
     return false;
 }
 
-/* The smallest numbers stay: so it does not matter in which order words come. */
+/* Keeping the lowest member numbers makes the result independent of arrival order. */
 void rumor_add_word(struct rumor *rumor, uint16_t accuser)
 {
     unsigned at = rumor->words_count;
@@ -79,6 +80,8 @@ bool rumor_join(struct rumor *known, const struct rumor *heard)
 
 void rumor_put(struct buf *out, const struct roster *roster, const struct rumor *rumor)
 {
+    ASSERT(rumor->state <= RUMOR_LEFT);
+    ASSERT(rumor->words_count <= RUMOR_WORDS_MAX);
     buf_put_u8(out, (uint8_t)(rumor->state << 4 | rumor->words_count));
     buf_put(out, roster_id(roster, rumor->member), ROSTER_ID_SIZE);
     buf_put_be64(out, rumor->incarnation);

@@ -1,13 +1,13 @@
-/* gossip/rumor.h - what is said of one member, and how two rumors about it become one.
+/* gossip/rumor.h - a statement about one member's liveness, and the rule for merging two.
  *
- * SWIM 4.2: a higher incarnation overrides; in one incarnation SUSPECT overrides ALIVE, and DEAD
- * both. Only the member itself raises its incarnation. Beyond the paper a rumor names who accuses,
- * so that everybody can count independent words: joining adds them up. Joining is idempotent,
- * commutative and associative, so that order and repetition of messages change nothing.
+ * A higher incarnation overrides a lower one. Within an incarnation, SUSPECT overrides ALIVE and
+ * DEAD overrides both (SWIM, section 4.2). Only the member itself raises its incarnation. Unlike in
+ * SWIM, a rumor lists its accusers, so that every node can count independent reports. Merging is
+ * idempotent, commutative and associative, so reordered and duplicate messages are harmless.
  *
- * An incarnation is 10 bits of store epoch, 24 of boot and 28 that count refutations: a process
- * that started later is above all that was ever said of earlier ones, whatever they have lived
- * through, and no wall clock is asked. Pure; nothing is allocated. */
+ * An incarnation consists of a 10-bit store epoch, a 24-bit boot count and a 28-bit refutation
+ * count. A restarted process therefore overrides all rumors about its predecessors without using a
+ * wall clock. Pure; nothing is allocated. */
 #pragma once
 
 #include "gossip/roster.h"
@@ -19,11 +19,11 @@ enum rumor_state {
     RUMOR_ALIVE,
     RUMOR_SUSPECT,
     RUMOR_DEAD,
-    RUMOR_LEFT, /* It said itself that it stops. */
+    RUMOR_LEFT, /* The member announced a graceful shutdown. */
 };
 
 enum {
-    RUMOR_WORDS_MAX = 4, /* Accusers that are named: the first, and three that confirm. */
+    RUMOR_WORDS_MAX = 4, /* The first accuser and three confirmations. */
     RUMOR_SIZE_MIN = 1 + ROSTER_ID_SIZE + 8,
     RUMOR_SIZE_MAX = RUMOR_SIZE_MIN + RUMOR_WORDS_MAX * ROSTER_ID_SIZE,
 };
@@ -33,26 +33,31 @@ struct rumor {
     uint16_t member;
     uint8_t state;
     uint8_t words_count;
-    uint16_t words[RUMOR_WORDS_MAX]; /* Who accuses, ascending. */
+    uint16_t words[RUMOR_WORDS_MAX]; /* Member numbers, in ascending order. */
 };
 
-/* Add what was heard to what is known of the same member. Return true when that was news. */
+/* Merge `received` into `known`, which must be about the same member. Return whether `known`
+ * changed. */
 bool rumor_join(struct rumor *known, const struct rumor *heard);
-/* Add one accuser, if there is room. */
+/* Add an accuser. If the list is full, the lowest member numbers are kept. */
 void rumor_add_word(struct rumor *rumor, uint16_t accuser);
+/* Return whether the rumor lists `accuser`. */
 bool rumor_has_word(const struct rumor *rumor, uint16_t accuser);
 
-/* The first incarnation of a process. Past their bits epoch and boot stay at their greatest. */
+/* Return the first incarnation of a process. `epoch` and `boot` saturate at their field widths. */
 uint64_t rumor_incarnation(uint64_t epoch, uint64_t boot);
-/* Epoch and boot of an incarnation, as one number that grows with each process. */
+/* Return the epoch and boot fields of an incarnation as one number, which grows with each
+ * restart. */
 uint64_t rumor_boot(uint64_t incarnation);
-/* Half of the numbers, and far above what a process can begin with: nobody goes on from there, so
- * that none ever begins at 0 again. */
+/* The highest valid incarnation. The limit is far above any first incarnation and prevents
+ * wraparound. */
 #define RUMOR_INCARNATION_MAX ((uint64_t)1 << 63)
-/* Nothing that is said takes a member of which we know some incarnation far beyond it. */
+/* Return whether the rumor's incarnation is valid and at most 64 store epochs above `known`. A
+ * `known` of 0 allows any valid incarnation. */
 bool rumor_is_sane(const struct rumor *heard, uint64_t known);
 
+/* Append the encoding of `rumor`, at most RUMOR_SIZE_MAX bytes, to `out`. */
 void rumor_put(struct buf *out, const struct roster *roster, const struct rumor *rumor);
-/* Read one. A member that is not in the roster becomes ROSTER_NONE, accusers who are not are left
- * out. Return false when it is malformed. */
+/* Decode one rumor. An unknown member becomes ROSTER_NONE, and unknown accusers are dropped. Return
+ * false if the input is malformed. */
 MUST_CHECK bool rumor_get(struct reader *in, const struct roster *roster, struct rumor *out);

@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 
-enum { EXPIRES_PER_PERIOD = 5 }; /* So often the suspects are looked through, at most. */
+enum { EXPIRES_PER_PERIOD = 5 }; /* Maximum scans of the suspects per probe period. */
 
 void table_init(struct table *table, uint16_t capacity, uint16_t self,
                 const struct gossip_pace *pace, void (*changed)(void *context, uint16_t member),
@@ -82,9 +82,10 @@ void table_remove(struct table *table, uint16_t member)
     *record = (struct record){0};
 }
 
-/* When a suspect has to be declared dead; never, while too few accuse it. */
+/* Return when a suspect is to be declared dead, or UINT64_MAX while it has too few accusers. */
 static uint64_t deadline_ns(const struct table *table, const struct record *record)
 {
+    ASSERT(record->rumor.state == RUMOR_SUSPECT);
     if (record->rumor.words_count < pace_words_needed(table->active_count)) {
         return UINT64_MAX;
     }
@@ -97,7 +98,7 @@ static uint64_t pause_ns(const struct table *table)
     return table->pace->probe_ms * 1000000ULL / EXPIRES_PER_PERIOD;
 }
 
-/* The record has changed from `before`. */
+/* Update the counts, timers and broadcast queue after the member's rumor changed from `before`. */
 static void note_change(struct table *table, uint64_t now_ns, uint16_t member,
                         const struct rumor *before)
 {
@@ -105,6 +106,8 @@ static void note_change(struct table *table, uint64_t now_ns, uint16_t member,
     const struct rumor *rumor = &record->rumor;
     bool same_state = rumor->state == before->state;
 
+    ASSERT(member != table->self);
+    ASSERT(record->is_member);
     news_add(&table->news, member);
     if (!same_state ||
         (rumor->state == RUMOR_SUSPECT && rumor->incarnation != before->incarnation)) {
@@ -117,9 +120,11 @@ static void note_change(struct table *table, uint64_t now_ns, uint16_t member,
             unsuspect(table, member);
         }
         if (rumor->state == RUMOR_SUSPECT) {
+            ASSERT(table->suspects_count < table->capacity);
             table->suspects[table->suspects_count++] = member;
         }
-        if (table->suspects_count > 0) { /* How many must agree depends on who is left. */
+        /* The accusers needed depend on the number of active members. */
+        if (table->suspects_count > 0) {
             table->expire_ns = MIN(table->expire_ns, now_ns + pause_ns(table));
         }
     }
@@ -132,12 +137,13 @@ static void note_change(struct table *table, uint64_t now_ns, uint16_t member,
     }
 }
 
-/* Somebody says that we are not what we are: only a higher incarnation convinces. */
+/* Refute a rumor about this node by moving to a higher incarnation. */
 static enum heard refute(struct table *table, const struct rumor *heard)
 {
     struct rumor *own = &table->records[table->self].rumor;
     bool accused = heard->state != RUMOR_ALIVE;
 
+    ASSERT(heard->member == table->self);
     if (table->left || heard->incarnation < own->incarnation ||
         (heard->incarnation == own->incarnation && !accused) ||
         heard->incarnation >= RUMOR_INCARNATION_MAX || MUTANT(gossip_no_refutation)) {
@@ -166,7 +172,8 @@ enum heard table_hear(struct table *table, uint64_t now_ns, const struct rumor *
     struct rumor weighed = *heard;
     if (weighed.state == RUMOR_DEAD &&
         weighed.words_count < pace_words_needed(table->active_count)) {
-        weighed.state = RUMOR_SUSPECT; /* Whoever said so had fewer to ask than we have. */
+        /* The sender saw a smaller cluster, which needs fewer accusers. */
+        weighed.state = RUMOR_SUSPECT;
     }
     if (!rumor_join(&record->rumor, &weighed)) {
         return HEARD_NOTHING;
@@ -192,6 +199,7 @@ void table_vouch(struct table *table, uint64_t now_ns, uint16_t member)
 {
     struct record *record = &table->records[member];
 
+    ASSERT(member != table->self);
     if (record->is_member && record->rumor.state == RUMOR_SUSPECT) {
         record->since_ns = now_ns;
     }
@@ -216,7 +224,7 @@ void table_expire(struct table *table, uint64_t now_ns)
         struct rumor before = record->rumor;
         record->rumor.state = RUMOR_DEAD;
         note_change(table, now_ns, member, &before);
-        i--; /* Another one has taken its place. */
+        i--; /* Another suspect has moved into this position. */
     }
     table->expire_ns = next_ns == UINT64_MAX ? next_ns : MAX(next_ns, now_ns + pause_ns(table));
 }
@@ -226,13 +234,15 @@ void table_pardon(struct table *table, uint64_t slept_ns)
     for (unsigned i = 0; i < table->suspects_count; i++) {
         table->records[table->suspects[i]].since_ns += slept_ns;
     }
-    table->expire_ns = table->suspects_count > 0 ? 0 : UINT64_MAX; /* To be reckoned anew. */
+    /* Force table_expire to recompute the deadline. */
+    table->expire_ns = table->suspects_count > 0 ? 0 : UINT64_MAX;
 }
 
 void table_leave(struct table *table, uint64_t now_ns)
 {
     struct record *own = &table->records[table->self];
 
+    ASSERT(!table->left);
     own->rumor.incarnation++;
     own->rumor.state = RUMOR_LEFT;
     own->since_ns = now_ns;

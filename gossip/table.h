@@ -1,13 +1,13 @@
-/* gossip/table.h - what one node holds of every member, and what follows from hearing more.
+/* gossip/table.h - this node's view of every member's liveness, and the suspicion state machine.
  *
- *            accused, by anybody                 enough words, and time is up
+ *              any accusation                enough accusers, and timeout
  *     ALIVE ---------------------> SUSPECT ---------------------------------> DEAD
  *       ^                             |                                        |
- *       +-------- refuted: the member has said a higher incarnation -----------+---- LEFT
+ *       +------- refutation: the member announces a higher incarnation --------+---- LEFT
  *
- * SWIM 4.2 (suspicion before death) with Lifeguard's suspicion: it starts long, and each
- * independent accuser makes it shorter. Beyond the papers no member dies by one word where there
- * are three: a node that hears nobody goes on suspecting everybody, and kills none. Pure. */
+ * Suspicion follows SWIM, section 4.2, with Lifeguard's timeout, which starts long and shrinks with
+ * each independent accuser. In addition, with three or more active members a single accuser never
+ * marks a member dead, so a node that cannot receive causes no false deaths. Pure. */
 #pragma once
 
 #include "gossip/news.h"
@@ -16,51 +16,55 @@
 
 struct record {
     struct rumor rumor;
-    uint64_t since_ns; /* In this state. */
+    uint64_t since_ns; /* When the member entered its state, or its suspicion restarted. */
     bool is_member;
 };
 
+/* The effect of a received rumor. */
 enum heard {
-    HEARD_NOTHING, /* Known already, or of a stranger. */
+    HEARD_NOTHING, /* The rumor was stale, implausible or about a non-member. */
     HEARD_NEWS,
-    HEARD_REFUTED, /* It was about ourselves, and is denied from now on. */
+    HEARD_REFUTED, /* The rumor was about this node, which raised its incarnation. */
 };
 
 struct table {
-    struct record *records; /* By member. */
+    struct record *records; /* Indexed by member. */
     uint16_t capacity, self;
-    uint16_t members_count; /* With ourselves; */
-    uint16_t active_count;  /* those that are alive or suspect. */
+    uint16_t members_count; /* Including this node. */
+    uint16_t active_count;  /* Members that are alive or suspect. */
     uint16_t *suspects;
     uint16_t suspects_count;
     const struct gossip_pace *pace;
-    uint64_t expire_ns; /* When some suspect may have to be declared dead. */
-    bool left;          /* We have said so: nothing is refuted any more. */
+    uint64_t expire_ns; /* Next time that a suspicion may expire. */
+    bool left;          /* This node has announced its shutdown and no longer refutes. */
     struct news news;
-    uint64_t insane; /* Rumors that no member can have caused. */
-    void *context;   /* Of changed. */
+    uint64_t insane; /* Rumors dropped because of an implausible incarnation. */
+    void *context;   /* Passed to `changed`. */
     void (*changed)(void *context, uint16_t member);
 };
 
-/* `pace` is borrowed. `changed` is called after every change of a state, or of its accusers; may be
- * NULL. */
+/* Initialise an empty table. `timing` is borrowed. `changed` may be NULL; it is called whenever
+ * another member's state or number of accusers changes. */
 void table_init(struct table *table, uint16_t capacity, uint16_t self,
                 const struct gossip_pace *pace, void (*changed)(void *context, uint16_t member),
                 void *context);
+/* Free the table's arrays. */
 void table_release(struct table *table);
-/* A member of which nothing is known yet, or ourselves with our incarnation. */
+/* Add `member` as alive. `incarnation` is 0, except for this node. */
 void table_add(struct table *table, uint64_t now_ns, uint16_t member, uint64_t incarnation);
+/* Remove `member`, which must not be this node. Do nothing if it is absent. */
 void table_remove(struct table *table, uint16_t member);
+/* Merge a received rumor, and queue any resulting change for broadcast. */
 enum heard table_hear(struct table *table, uint64_t now_ns, const struct rumor *heard);
-/* We have probed the member in vain. */
+/* Add this node as an accuser of `member` after a failed probe. */
 void table_accuse(struct table *table, uint64_t now_ns, uint16_t member);
-/* It has answered ourselves: for us its time begins anew, until it has heard of the suspicion. */
+/* Restart a suspect's timeout after its direct ACK, to give it time to refute. */
 void table_vouch(struct table *table, uint64_t now_ns, uint16_t member);
-/* Declare dead whose time is up. */
+/* Mark the suspects whose timeout has passed as dead. */
 void table_expire(struct table *table, uint64_t now_ns);
-/* Time that we have slept through proves nothing: every suspect gets it back. */
+/* Extend every suspicion by the time for which this process was paused. */
 void table_pardon(struct table *table, uint64_t slept_ns);
-/* We stop, and say so. */
+/* Mark this node as LEFT and queue that rumor. Call this at most once. */
 void table_leave(struct table *table, uint64_t now_ns);
-/* Alive or suspect. */
+/* Return whether `member` is alive or suspect. */
 bool table_is_active(const struct table *table, uint16_t member);

@@ -1,6 +1,7 @@
 #include "ring/change.h"
 
 #include "base/mutant.h"
+#include "ring/change_target.h"
 #include "ring/place.h"
 
 #include <string.h>
@@ -17,9 +18,11 @@ static bool owns_something(const struct configuration *configuration, uint16_t m
     return false;
 }
 
-/* In one step: what the other one had moves once, and not all over the ring. */
+/* Activate a joining member. The member that it replaces starts leaving in the same configuration,
+ * so the data moves once instead of being rebalanced twice. */
 static void take_in(struct configuration *next, struct configured_member *member)
 {
+    ASSERT(member->standing == STANDING_JOINING);
     if (member->replaces < next->members_count) {
         struct configured_member *replaced = &next->members[member->replaces];
         replaced->standing = MAX(replaced->standing, STANDING_LEAVING);
@@ -38,8 +41,9 @@ bool change_is_replaced(const struct configuration *configuration, uint16_t memb
     return found && configuration->members[member].standing == STANDING_LEAVING;
 }
 
-/* Were it only cut off, it could still answer a read, alone or with others that were given up,
- * while the new owners write: nothing but an operator's word makes it one that does not. */
+/* Return whether `member`, together with members already removed, forms a read quorum of some
+ * partition. If such a member is only partitioned from the cluster, it could serve stale reads
+ * while the new replicas accept writes, so only an operator may remove it. */
 static bool reads_alone(const struct configuration *configuration, uint16_t member)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
@@ -59,7 +63,8 @@ static bool reads_alone(const struct configuration *configuration, uint16_t memb
     return false;
 }
 
-/* Take in who is there, name store epochs anew, and let go who has handed over everything. */
+/* Activate joining members that are live, record new store epochs, remove dead members that were
+ * replaced, and retire members that hold no partition. Return whether anything changed. */
 static bool settle_members(struct configuration *next, const struct change_facts *facts)
 {
     bool changed = false;
@@ -93,9 +98,12 @@ static bool same_shape(const struct configured_set *a, const struct configured_s
     return a->count == b->count && a->r == b->r && a->w == b->w;
 }
 
-/* Newcomers; and with other numbers of copies, R or W, the owners that stay as well. */
+/* Return whether `replica` must copy the partition from the old replicas. New replicas always must.
+ * Remaining replicas must too if N, R or W changes. */
 static bool must_join(const struct configured_partition *partition, uint16_t owner)
 {
+    ASSERT(partition->old.count > 0);
+    ASSERT(configured_set_has(&partition->new, replica));
     return !configured_set_has(&partition->old, owner) ||
            !same_shape(&partition->old, &partition->new);
 }
@@ -111,9 +119,12 @@ static bool has_joined(const struct configured_partition *partition,
     return true;
 }
 
-/* The new owners alone from now on; the others have to hand over what only they may hold. */
+/* End the joint epoch. Replicas that are only in the old set start handing off their data. */
 static void cut_over(struct configured_partition *partition, uint64_t number)
 {
+    ASSERT(partition->old.count > 0);
+    ASSERT(partition->new.count > 0);
+    ASSERT(partition->epoch <= number);
     for (unsigned i = 0; i < partition->old.count; i++) {
         uint16_t member = partition->old.members[i];
         if (!configured_set_has(&partition->new, member)) {
@@ -125,7 +136,7 @@ static void cut_over(struct configured_partition *partition, uint64_t number)
     partition->epoch = number;
 }
 
-/* The old owners have all that was acknowledged: back to them. */
+/* Abort a move. The old replicas hold every acknowledged write, so they take over again. */
 static void turn_back(struct configured_partition *partition, uint64_t number)
 {
     struct configured_set new = partition->new;
@@ -137,13 +148,16 @@ static void turn_back(struct configured_partition *partition, uint64_t number)
     cut_over(partition, number);
 }
 
-/* Who has handed over, or never will, goes. */
+/* Drop the leaving replicas that finished their handoff or were removed. Return whether any was
+ * dropped. */
 static bool let_go(const struct configuration *next, struct configured_partition *partition,
                    const struct change_report *report)
 {
     unsigned kept = 0;
     unsigned before = partition->leaving_count;
 
+    ASSERT(partition->old.count == 0);
+    ASSERT(before <= CONFIGURATION_LEAVING_MAX);
     for (unsigned i = 0; i < before; i++) {
         bool dead = next->members[partition->leaving[i]].standing == STANDING_REMOVED;
         if ((report->drained >> i & 1) == 0 && !dead && !MUTANT(leaver_dropped)) {
@@ -155,7 +169,8 @@ static bool let_go(const struct configuration *next, struct configured_partition
     return kept < before;
 }
 
-/* It was given up, or goes itself and has no room: nothing can be handed over to it. */
+/* Return whether `member` can never accept a handoff: it was removed, or is leaving with a full
+ * disk. */
 static bool takes_nothing(const struct configuration *next, const struct change_facts *facts,
                           uint16_t member)
 {
@@ -165,7 +180,7 @@ static bool takes_nothing(const struct configuration *next, const struct change_
     return standing == STANDING_REMOVED || (standing == STANDING_LEAVING && full);
 }
 
-/* No newcomers: the others part with some, see part_with_others. */
+/* Return whether the move adds no replica, as after drop_blocked_replicas. */
 static bool only_parts(const struct configured_partition *partition)
 {
     unsigned stay = 0;
@@ -176,9 +191,10 @@ static bool only_parts(const struct configured_partition *partition)
     return stay == partition->new.count;
 }
 
-/* A newcomer that is to go again. It may be dead, or have no room for what it is sent: then it
- * would never have joined. Where owners only part with others, one that leaves as well is waited
- * for as long as it can take something: to turn back would be to begin the same again, for ever. */
+/* Return whether the move waits for a new replica that is itself leaving. Such a replica may be
+ * dead or out of disk space and never catch up, so the move must be rolled back. A move that only
+ * shrinks the set keeps waiting while that replica can accept data, because a rollback would
+ * restart the same move forever. */
 static bool waits_for_leaver(const struct configuration *next, const struct change_facts *facts,
                              const struct configured_partition *partition)
 {
@@ -194,13 +210,16 @@ static bool waits_for_leaver(const struct configuration *next, const struct chan
     return false;
 }
 
-/* Who leaves hands over to every owner. One that never takes it must go first, and the next owners
- * come after that: nobody owns a partition again before it has left it. */
+/* Start a move that drops the replicas that can never accept a handoff, and return whether there
+ * are any. A leaving replica hands off to every replica, so these would block it. Replacements are
+ * added later, because a member cannot rejoin a partition that it is still leaving. */
 static bool part_with_others(const struct configuration *next, const struct change_facts *facts,
                              struct configured_partition *partition)
 {
     struct configured_set kept = {0};
 
+    ASSERT(partition->old.count == 0);
+    ASSERT(partition->leaving_count > 0);
     for (unsigned i = 0; i < partition->new.count; i++) {
         uint16_t member = partition->new.members[i];
         if (!takes_nothing(next, facts, member)) {
@@ -221,6 +240,7 @@ static bool is_moving(const struct configured_partition *partition)
     return partition->old.count > 0 || partition->leaving_count > 0;
 }
 
+/* Advance each move by one stage where the reports allow it. Return whether any move advanced. */
 static bool advance(struct configuration *next, const struct change_facts *facts)
 {
     bool changed = false;
@@ -228,7 +248,7 @@ static bool advance(struct configuration *next, const struct change_facts *facts
     for (uint32_t p = 0; p < next->partitions_count; p++) {
         struct configured_partition *partition = &next->partitions[p];
         if (partition->old.count > 0 && waits_for_leaver(next, facts, partition)) {
-            turn_back(partition, next->number); /* And begin anew. */
+            turn_back(partition, next->number); /* begin_moves picks new replicas. */
             changed = true;
         } else if (partition->old.count > 0 && has_joined(partition, &facts->reports[p])) {
             cut_over(partition, next->number);
@@ -241,7 +261,7 @@ static bool advance(struct configuration *next, const struct change_facts *facts
     return changed;
 }
 
-/* -- The wanted table. */
+/* -- Moves towards the target table. */
 
 static unsigned newcomers(const struct configured_set *set, const uint16_t *wanted, unsigned count)
 {
@@ -253,7 +273,7 @@ static unsigned newcomers(const struct configured_set *set, const uint16_t *want
     return more;
 }
 
-/* Copies to be made until these are the owners, with the R and W that the configuration says. */
+/* Return the vnodes to copy to get from `set` to the target replicas and the configured R and W. */
 static unsigned copies_left(const struct configured_set *set, const struct place *target,
                             uint32_t partition)
 {
@@ -281,17 +301,19 @@ static bool same_set(const struct configured_set *a, const struct configured_set
     return same_shape(a, b) && memcmp(a->members, b->members, a->count * sizeof(uint16_t)) == 0;
 }
 
-/* Return false when the partition has the wanted owners, or is on its way. */
+/* Start moving partition `p`. Return false if it is already moving or has its target replicas. */
 static bool begin_move(struct configuration *next, const struct place *target, uint32_t p)
 {
     struct configured_partition *partition = &next->partitions[p];
     struct configured_set wanted = {.count = (uint8_t)place_owners_count(target)};
 
+    ASSERT(wanted.count > 0);
+    ASSERT(wanted.count <= CONFIGURATION_OWNERS_MAX);
     memcpy(wanted.members, place_owners(target, p), wanted.count * sizeof(wanted.members[0]));
     if ((is_moving(partition) && !MUTANT(moves_overlap)) || same_set(&partition->new, &wanted)) {
         return false;
     }
-    if (copies_left(&partition->new, target, p) > 0) { /* Else only the order changes. */
+    if (copies_left(&partition->new, target, p) > 0) { /* Otherwise only the order changes. */
         partition->old = partition->new;
     }
     partition->new = wanted;
@@ -309,7 +331,7 @@ static bool is_away(const struct change_facts *facts, const uint16_t *members, u
     return away;
 }
 
-/* What it was sent so far has filled its disk. */
+/* Return whether the move is stalled because the disk of a new replica is full. */
 static bool awaits_room(const struct change_facts *facts,
                         const struct configured_partition *partition)
 {
@@ -324,8 +346,8 @@ static bool awaits_room(const struct change_facts *facts,
     return awaits;
 }
 
-/* Those on their way that go on: who waits for somebody that is away, or has no room, must not hold
- * up the others. */
+/* Count the moves that can make progress. A move that waits for an unreachable member or for disk
+ * space must not hold up the others. */
 static uint32_t going(const struct configuration *next, const struct change_facts *facts)
 {
     uint32_t count = 0;
@@ -340,7 +362,7 @@ static uint32_t going(const struct configuration *next, const struct change_fact
     return count;
 }
 
-/* How many more partitions may be on their way. */
+/* Return how many more moves may start. */
 static uint32_t room_for_moves(const struct configuration *next, const struct change_facts *facts)
 {
     uint32_t most = MIN((next->partitions_count + 1) / 2, (uint32_t)CHANGE_MOVES_MAX);
@@ -352,7 +374,7 @@ static uint32_t room_for_moves(const struct configuration *next, const struct ch
     return MIN(room, facts->moves - MIN(going(next, facts), facts->moves));
 }
 
-/* Count those who come to own a partition as it goes from `old` to `members`. */
+/* Increment counts[m] for each member m of `members` that is not in `old`. */
 static void count_newcomers(const struct configured_set *old, const uint16_t *members,
                             unsigned count, uint32_t *counts)
 {
@@ -361,7 +383,7 @@ static void count_newcomers(const struct configured_set *old, const uint16_t *me
     }
 }
 
-/* On their way to each member. */
+/* Add to counts[m] the partitions that are currently moving to member m. */
 static void count_coming(const struct configuration *configuration, uint32_t *counts)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
@@ -372,7 +394,7 @@ static void count_coming(const struct configuration *configuration, uint32_t *co
     }
 }
 
-/* Whoever is to have the partition has room for it, beside what is on its way there already. */
+/* Return whether each new replica of `p` has disk space for it, besides its `coming` partitions. */
 static bool finds_room(const struct change_facts *facts, const struct configured_set *now,
                        const struct place *target, uint32_t p, const uint32_t *coming)
 {
@@ -386,7 +408,7 @@ static bool finds_room(const struct change_facts *facts, const struct configured
     return found || MUTANT(full_disk_joins);
 }
 
-/* Whose state the new owners are still to be handed, of all partitions on their way. */
+/* Add to counts[m] the partitions that member m is currently handing off. */
 static void count_going(const struct configuration *configuration, uint32_t *counts)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
@@ -401,7 +423,7 @@ static void count_going(const struct configuration *configuration, uint32_t *cou
     }
 }
 
-/* Those who are to hand over partitions share that work: among so many. */
+/* Return the number of members that must hand off a partition to reach `target`, at least 1. */
 static uint32_t givers(const struct configuration *next, const struct place *target)
 {
     bool gives[CONFIGURATION_MEMBERS_MAX] = {false};
@@ -418,7 +440,7 @@ static uint32_t givers(const struct configuration *next, const struct place *tar
     return MAX(count, 1U);
 }
 
-/* Nobody hands over more than `most` at a time if the partition moves as well. */
+/* Return whether each replica that would give up `p` has fewer than `most` handoffs in progress. */
 static bool spares(const struct configured_set *now, const struct place *target, uint32_t p,
                    const uint32_t *going, uint32_t most)
 {
@@ -431,7 +453,8 @@ static bool spares(const struct configured_set *now, const struct place *target,
     return spared;
 }
 
-/* With those that leave nobody more than `most` to hand over. */
+/* Start up to *budget moves, with at most `most` handoffs per member. Return whether any
+ * started. */
 static bool begin_some(struct configuration *next, const struct change_facts *facts,
                        const struct place *target, uint32_t most, uint32_t *room, uint32_t *coming)
 {
@@ -453,16 +476,16 @@ static bool begin_some(struct configuration *next, const struct change_facts *fa
     return begun;
 }
 
-/* Begin with as many partitions as are allowed to be on their way: first with those whose owners
- * have little to hand over, else one member would have all the work, and its clients would wait for
- * it. `changed`: something else has. */
+/* Start as many moves as allowed. Partitions whose replicas have few handoffs go first, so that no
+ * single member does all the work and slows its clients. `changed` says whether `next` already
+ * differs from its predecessor; the result says so after this step. */
 static bool begin_moves(struct configuration *next, const struct change_facts *facts, bool changed)
 {
     uint32_t room = room_for_moves(next, facts), coming[CONFIGURATION_MEMBERS_MAX] = {0};
     struct place target;
 
     if (room == 0 && !changed) {
-        return false; /* The table costs time. */
+        return false; /* Skip the expensive computation of the target table. */
     }
     change_target(next, &target);
     count_coming(next, coming);
@@ -476,7 +499,7 @@ static bool begin_moves(struct configuration *next, const struct change_facts *f
     return changed;
 }
 
-/* Return whether anything is. */
+/* Apply `request` if it is valid and not blocked. Return whether `next` changed. */
 static bool grant(struct configuration *next, const struct change_wish *wish)
 {
     if (wish_problem(next, wish) != NULL || wish_waits(next, wish) != NULL ||
@@ -491,7 +514,7 @@ static bool grant(struct configuration *next, const struct change_wish *wish)
     return true;
 }
 
-/* Who is a member is there, and nothing is to be changed. */
+/* Return whether all members are active and live, and no data remains to be copied. */
 static bool is_whole(const struct configuration *next, const struct change_facts *facts)
 {
     bool whole = !next->paused && next->copies == 0 && facts->members_count >= next->members_count;
@@ -509,8 +532,10 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
     bool joins = wish->kind == CHANGE_JOIN && now->members_count < CONFIGURATION_MEMBERS_MAX;
     struct configuration made;
 
+    ASSERT(now->number > 0);
+    ASSERT(next != now);
     configuration_copy(&made, now, joins ? 1 : 0);
-    made.members_count = now->members_count; /* `grant` may use the place. */
+    made.members_count = now->members_count; /* A join request may use the spare entry. */
     made.number = now->number + 1;
     bool changed = grant(&made, wish);
     changed |= advance(&made, facts);
@@ -522,7 +547,7 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
         configuration_release(&made);
         return false;
     }
-    if (change_left_of_shape(&made) == 0) { /* It is done: no cancel takes it back. */
+    if (change_left_of_shape(&made) == 0) { /* The new N, R and W can no longer be cancelled. */
         made.settled = (struct configured_shape){made.n, made.r, made.w};
     }
     if (!made.paused && made.copies + change_moving(&made) == 0) {
@@ -535,6 +560,7 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
 void change_suppose(const struct configuration *now, const struct change_wish *wish,
                     struct configuration *then)
 {
+    ASSERT(then != now);
     configuration_copy(then, now, now->members_count < CONFIGURATION_MEMBERS_MAX ? 1 : 0);
     then->members_count = now->members_count;
     if (wish_problem(now, wish) == NULL && wish_waits(now, wish) == NULL) {

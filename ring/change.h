@@ -1,70 +1,68 @@
-/* ring/change.h - from a configuration that is in force to the next one, a step at a time.
+/* ring/change.h - computes the next cluster configuration, one rebalancing step at a time.
  *
- * What is wanted is part of the configuration itself: who is JOINING and who is LEAVING, and the
- * table that ring/place.h makes of the ACTIVE members. So whoever is alive can drive a change on:
- * it computes the next step from the configuration and from what members report, and has it chosen.
+ * The goal of a change is part of the configuration: the JOINING and LEAVING members, and the table
+ * that ring/place.h computes for the ACTIVE members. Any live member can therefore drive a change.
+ * It computes the next step from the configuration and the members' reports, and proposes the
+ * result through Paxos. Each partition moves in stages, as in Raft's joint consensus (Ongaro and
+ * Ousterhout 2014, section 6; checked in model/move_model.py):
  *
- *     settled --> joint (old and new owners) --> new owners, old ones leaving --> settled
- *                 until all newcomers have       until these have handed over
- *                 joined
+ *     stable --> joint epoch: old and new --> new replicas serve, old --> stable
+ *                replicas serve until the     replicas are leaving until
+ *                new ones have caught up      their handoff is complete
  *
- * Not more than CHANGE_MOVES_MAX partitions, nor more than half of all, are on their way at a time;
- * fewer where nodes have much to do, since a partition on its way costs each write one owner more.
- * A partition stays where it is as long as one of those who are to have it has no room for it.
- * A cancelled move ends with the old owners: they have all that was acknowledged. Pure. */
+ * At most CHANGE_MOVES_MAX partitions, and at most half of all, move at once. Busy nodes lower the
+ * limit, because each write to a moving partition goes to more replicas. A move starts only if
+ * every new replica has disk space for it. A cancelled move returns to the old replicas, which hold
+ * every acknowledged write. Pure. */
 #pragma once
 
 #include "ring/configuration.h"
 #include "ring/renew.h"
 #include "ring/wish.h"
 
-struct place;
-
 enum { CHANGE_MOVES_MAX = 64 };
 
-/* What members say of a partition in the configuration that is in force. */
+/* Progress of one partition's move, as reported by members under the current configuration. */
 struct change_report {
-    uint8_t joined;   /* Bit i: new.members[i] holds the state of the old owners. */
-    uint16_t drained; /* Bit i: the new owners hold all that leaving[i] has. */
+    uint8_t joined;   /* Bit i: new.members[i] has caught up with the old replicas. */
+    uint16_t drained; /* Bit i: the new replicas hold all data of leaving[i]. */
 };
 
+/* The proposer's view of the cluster. All arrays are borrowed. */
 struct change_facts {
-    unsigned members_count; /* Who comes after them has not been heard. */
-    const bool *live;       /* Of each member: connected with us and serving or ready to. */
-    const uint32_t *epochs; /* Of each member: its store epoch as it is known here. */
-    const struct change_report *reports; /* Of each partition. */
-    const bool *dead; /* Of each member: all agree that it is, and for a while. NULL: nobody. */
-    const bool *full; /* Of each member: its disk takes nothing more. NULL: of nobody. */
-    uint32_t moves;   /* So many partitions may be on their way, beside those that wait for somebody
-                         who is away. 0: as many as ever. */
-    const uint32_t *takes; /* Of each member: so many partitions more find room on its disk, those
-                              on their way to it among them. NULL: any number. */
+    unsigned members_count; /* Length of the per-member arrays. Later members are not known yet. */
+    const bool *live;       /* Per member: connected, and serving or ready to serve. */
+    const uint32_t *epochs; /* Per member: the store epoch known to this node. */
+    const struct change_report *reports; /* Per partition. */
+    const bool *dead; /* Per member: declared dead for long enough. NULL: none is. */
+    const bool *full; /* Per member: its disk is full. NULL: none is. */
+    uint32_t moves;   /* Limit on concurrent moves, not counting stalled ones. 0: the default. */
+    /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:
+     * unlimited. */
+    const uint32_t *takes;
     struct renew_facts renewal;
 };
 
-/* Make the next configuration. Return false, making nothing, when there is nothing to change yet.
- */
+/* Compute the successor of `now`, applying `request` if it is valid. The caller releases *next.
+ * Return false, leaving *next untouched, if nothing can change yet. */
 bool change_next(const struct configuration *now, const struct change_facts *facts,
                  const struct change_wish *wish, struct configuration *next);
-/* The configuration as it would be with the wish granted and who joins taken in, its table still
- * that of now: for plans. */
+/* For dry runs: set *then to `now` with `request` applied and all joining members active, but with
+ * the partitions unmoved. The caller releases *then. */
 void change_suppose(const struct configuration *now, const struct change_wish *wish,
                     struct configuration *then);
-/* It leaves for another member, and is not waited for when it is dead: the new owners have what was
- * acknowledged, and nobody has to say `remove`. */
+/* Return whether `member` is leaving because an active member replaces it. If such a member dies,
+ * it is removed automatically, because the new replicas hold every acknowledged write. */
 bool change_is_replaced(const struct configuration *configuration, uint16_t member);
-/* Some partition cannot go on without it: it has to join the others, or to hand over or take what
- * is handed over. */
+/* Return whether some move waits for `member` to catch up, hand off or accept a handoff. */
 bool change_awaits(const struct configuration *configuration, uint16_t member);
-/* Partitions that are on their way. */
+/* Return the number of partitions that are moving. */
 uint32_t change_moving(const struct configuration *configuration);
-/* The vnodes that have still to be copied until the table is the wanted one. With another number of
- * copies, R or W, these are all of a partition: its owners join one another. */
+/* Return the vnodes that must still be copied to reach the target table. When N, R or W changes,
+ * every vnode counts, because the replicas of a partition copy from each other. */
 uint32_t change_left(const struct configuration *configuration);
-/* The same of those partitions only that have not got their n, r and w yet. */
+/* Return the vnodes of the partitions that do not have the configured N, R and W yet. */
 uint32_t change_left_of_shape(const struct configuration *configuration);
-/* The partitions that each member has still to get, with those that are on their way to it.
- * `counts` has room for all members. */
+/* Set counts[m] to the partitions that member m has yet to receive, including those moving now.
+ * `counts` has members_count entries. */
 void change_incoming(const struct configuration *configuration, uint32_t *counts);
-/* The table that the ACTIVE members are to have; its member indexes are the configuration's. */
-void change_target(const struct configuration *configuration, struct place *target);

@@ -1,12 +1,11 @@
-/* ring/change_target.c - who is to own what, once nothing moves any more. */
-#include "ring/change.h"
+#include "ring/change_target.h"
 
 #include "ring/place.h"
 
 #include <string.h>
 
-/* The table of today as place_init takes it. Sets can differ in size while members are fewer than
- * n: what is missing belongs to a member without a name, whom nobody finds. */
+/* Build the current table in the form that place_init accepts. Replica sets can differ in size, so
+ * short sets are padded with a nameless member that matches no real one. */
 static void table_of(const struct configuration *configuration, struct place *table)
 {
     unsigned nobody = configuration->members_count, owners_count = 0;

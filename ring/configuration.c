@@ -30,6 +30,7 @@ void configuration_copy(struct configuration *copy, const struct configuration *
 {
     struct configuration room;
 
+    ASSERT(copy != from);
     configuration_init(&room, from->members_count + more, from->partitions_count);
     memcpy(room.members, from->members, from->members_count * sizeof(room.members[0]));
     memcpy(room.partitions, from->partitions, from->partitions_count * sizeof(room.partitions[0]));
@@ -39,10 +40,11 @@ void configuration_copy(struct configuration *copy, const struct configuration *
     copy->members_count = room.members_count;
 }
 
-/* -- Questions. */
+/* -- Queries. */
 
 bool configured_set_has(const struct configured_set *set, uint16_t member)
 {
+    ASSERT(set->count <= CONFIGURATION_OWNERS_MAX);
     for (unsigned i = 0; i < set->count; i++) {
         if (set->members[i] == member) {
             return true;
@@ -53,6 +55,7 @@ bool configured_set_has(const struct configured_set *set, uint16_t member)
 
 static bool is_leaving(const struct configured_partition *partition, uint16_t member)
 {
+    ASSERT(partition->leaving_count <= CONFIGURATION_LEAVING_MAX);
     for (unsigned i = 0; i < partition->leaving_count; i++) {
         if (partition->leaving[i] == member) {
             return true;
@@ -81,9 +84,11 @@ unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX])
 {
     const struct configured_member *members = configuration->members;
-    unsigned of_rack[CONFIGURATION_MEMBERS_MAX]; /* How many of its rack come before it. */
+    /* Per member: the earlier active members in its rack. */
+    unsigned of_rack[CONFIGURATION_MEMBERS_MAX];
     unsigned count = 0;
 
+    ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
     for (unsigned i = 0; i < configuration->members_count; i++) {
         of_rack[i] = 0;
         for (unsigned j = 0; j < i; j++) {
@@ -91,7 +96,7 @@ unsigned configuration_voters(const struct configuration *configuration,
                           strcmp(members[j].ring.rack, members[i].ring.rack) == 0;
         }
     }
-    /* The first of every rack, then the second, and so on. */
+    /* Take the first member of every rack, then the second, and so on. */
     for (unsigned round = 0; round < configuration->members_count; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
             if (count < CONFIGURATION_VOTERS_MAX && members[i].standing == STANDING_ACTIVE &&
@@ -103,7 +108,7 @@ unsigned configuration_voters(const struct configuration *configuration,
     return count;
 }
 
-/* -- Shapes. */
+/* -- Replication settings. */
 
 void configuration_shape(const struct configuration *configuration,
                          const struct configured_set *set, uint8_t *r, uint8_t *w)
@@ -153,16 +158,18 @@ void configuration_settle(struct configuration *configuration)
     }
 }
 
-/* -- Bytes. */
+/* -- Encoding. */
 
 static void put_text(struct buf *out, const char *text)
 {
+    ASSERT(strlen(text) <= UINT8_MAX);
     buf_put_u8(out, (uint8_t)strlen(text));
     buf_put_bytes(out, bytes_of(text));
 }
 
 static void put_members(struct buf *out, const uint16_t *members, unsigned count)
 {
+    ASSERT(count <= CONFIGURATION_LEAVING_MAX);
     buf_put_u8(out, (uint8_t)count);
     for (unsigned i = 0; i < count; i++) {
         buf_put_varint(out, members[i]);
@@ -255,7 +262,7 @@ static bool get_member(struct reader *in, uint8_t format, struct configured_memb
     return true;
 }
 
-/* Distinct members that are there. */
+/* Read a list of members. Fail on a duplicate, unknown or GONE member. */
 static bool get_members(struct reader *in, const struct configuration *configuration,
                         uint16_t *members, unsigned count_max, uint8_t *count)
 {
@@ -335,7 +342,7 @@ static bool renewal_is_sound(const struct configuration *head)
            head->closed_number <= head->number;
 }
 
-/* Return false for what no configuration begins with. */
+/* Read the fixed-size header. Return false if it is truncated or invalid. */
 static bool get_head(struct reader *in, uint8_t *format, struct configuration *head)
 {
     *format = reader_u8(in);
@@ -396,7 +403,8 @@ enum err configuration_decode(struct bytes bytes, struct configuration *out)
         return ERR_MALFORMED;
     }
     if (format == FORMAT_FIRST) {
-        configuration_settle(&head); /* What was under way then cannot be cancelled. */
+        /* Format 1 has no baseline, so a change in progress cannot be cancelled. */
+        configuration_settle(&head);
     }
     *out = head;
     return OK;

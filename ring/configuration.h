@@ -1,19 +1,18 @@
-/* ring/configuration.h - who the members are and who owns what, agreed by all, one number at a
- * time.
+/* ring/configuration.h - the cluster configuration: members, N, R, W and the partition table.
  *
- * Configuration e + 1 is chosen by the voters of configuration e (ring/paxos.h) and says everything
- * that must be the same on every node: members, racks, weights, n, r, w, and for each partition its
- * owners and the configuration that last changed them: its epoch. A member's number is its index
- * here plus one and is never given again: who has gone keeps its place in the list.
+ * Configurations are numbered. The voters of configuration e choose configuration e + 1 through
+ * Paxos (ring/paxos.h). A configuration holds everything that must be identical on all nodes. Each
+ * partition has an epoch: the number of the configuration that last changed its replicas. A
+ * member's number is its index plus one. Numbers are never reused, so former members stay listed.
  *
- *     JOINING ----> ACTIVE ----> LEAVING ----> GONE
- *     named, not    votes, owns  hands over    owns nothing; its
- *     heard yet     partitions   what it owns  name may not return
- *                      |            |            ^
- *                      +------------+--> REMOVED-+
- *                                        dead: the others take over without it
+ *     JOINING ----> ACTIVE -----> LEAVING ----> GONE
+ *     listed, not   votes, holds  hands off     holds nothing; its
+ *     yet live      partitions    its data      name cannot be reused
+ *                      |             |            ^
+ *                      +-------------+-> REMOVED -+
+ *                                        dead; replaced without a handoff
  *
- * Encoded it is the value of an agreement and a record in each member's store. Pure. */
+ * The encoded form is both the Paxos value and a record in each member's store. Pure. */
 #pragma once
 
 #include "ring/ring.h"
@@ -37,75 +36,81 @@ enum standing {
 
 struct configured_member {
     struct ring_member ring;
-    char address[128]; /* Of its peer port. */
+    char address[128]; /* Address of the peer port. */
     uint8_t id[16];    /* Node id. */
-    uint32_t epoch;    /* The store epoch under which it may vote. */
+    uint32_t epoch;    /* The store epoch under which the member may vote. */
     enum standing standing;
-    uint16_t replaces; /* Who leaves when this one is taken in, or has; or CONFIGURATION_NOBODY. */
-    uint16_t settled;  /* Its weight when no change was under way last; 0: it was no member. */
+    uint16_t replaces; /* Index of the member that this one replaces, or CONFIGURATION_NOBODY. */
+    uint16_t settled;  /* Weight before the current change began; 0 if not active then. */
 };
 
-/* How many copies there are, and how many of them a read and a write need. */
+/* The replication factor and the read and write quorum sizes. */
 struct configured_shape {
     uint8_t n, r, w;
 };
 
+/* The replicas of one partition, as member indexes. */
 struct configured_set {
     uint8_t count;
-    uint8_t r, w; /* 0: what configuration_shape makes of the configuration's. */
+    uint8_t r, w; /* Overrides; 0 selects the default of configuration_quorums. */
     uint16_t members[CONFIGURATION_OWNERS_MAX]; /* In order of preference. */
 };
 
-/* As struct owners of quorum/owners.h, which says what each field means to reads and writes. */
+/* The placement of one partition. Reads and writes need a quorum of `new` and, during a joint
+ * epoch, of `old` as well. */
 struct configured_partition {
     uint64_t epoch;
-    struct configured_set old, new;
+    struct configured_set old, new; /* `old` is empty except during a joint epoch. */
     uint8_t leaving_count;
-    uint16_t leaving[CONFIGURATION_LEAVING_MAX];
+    uint16_t leaving[CONFIGURATION_LEAVING_MAX]; /* Former replicas that are handing off. */
 };
 
 struct configuration {
-    uint64_t number; /* From 1, which is what `initial-members` say. */
+    uint64_t number; /* Configuration 1 is built from `initial-members`. */
     uint8_t cluster_id[16], genesis[16];
     uint8_t n, r, w;
-    struct configured_shape settled; /* The same when no change was under way last. */
-    bool paused;                     /* No partition begins to move, and nothing is copied. */
+    struct configured_shape settled; /* N, R and W before the current change began. */
+    bool paused;                     /* Rebalancing is paused: no move starts or copies data. */
     uint32_t copies;                 /* Vnodes that are still to be copied. */
-    uint32_t grants;                 /* Of wishes but for members to come or go (ring/wish.h). */
-    uint16_t generation, closed;     /* Of actors; and closed_number: see ring/renew.h. */
-    uint64_t closed_number;
+    uint32_t grants; /* Count of applied requests other than joins, leaves and removals. */
+    uint16_t generation, closed; /* Current and oldest open actor generation (ring/generation.h). */
+    uint64_t closed_number;      /* The configuration that last advanced `closed`. */
     uint16_t members_count;
     uint32_t partitions_count;
     struct configured_member *members;
     struct configured_partition *partitions;
 };
 
-/* Room for so many members and partitions, all zero. */
+/* Allocate zeroed members and partitions. `partitions_count` must be a valid power of two. */
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count);
+/* Free the member and partition arrays and zero the struct. */
 void configuration_release(struct configuration *configuration);
-/* `more` members are added, all zero. */
+/* Make a deep copy with `more` zeroed members appended. The caller releases the copy. */
 void configuration_copy(struct configuration *copy, const struct configuration *from,
                         unsigned more);
 
+/* Append the encoding of `configuration`, in the newest format, to `out`. */
 void configuration_encode(const struct configuration *configuration, struct buf *out);
-/* Return ERR_MALFORMED, making nothing, for what breaks any rule above or any limit. */
+/* Decode any supported format. The caller releases *out. Return ERR_MALFORMED, leaving *out
+ * untouched, if the input is truncated, exceeds a limit or is inconsistent. */
 MUST_CHECK enum err configuration_decode(struct bytes bytes, struct configuration *out);
 
-/* Who chooses the next one: the ACTIVE members, or CONFIGURATION_VOTERS_MAX of them from as many
- * racks as can be. Return how many. */
+/* List the members that choose the next configuration and return their count. The voters are up to
+ * CONFIGURATION_VOTERS_MAX active members, spread over as many racks as possible. */
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX]);
-/* R and W of a set of owners: while they are fewer than n, majorities. */
+/* Get R and W for a replica set: its overrides if any, majorities if it has fewer than N replicas,
+ * and otherwise the configured values. */
 void configuration_shape(const struct configuration *configuration,
                          const struct configured_set *set, uint8_t *r, uint8_t *w);
-/* Change n, r and w; every set of owners keeps the R and W that it has until its partition moves.
- */
+/* Change N, R and W. Each replica set keeps its current R and W until its partition moves. */
 void configuration_reshape(struct configuration *configuration, struct configured_shape shape);
-/* No change is under way: what there is now is what a cancelled one comes back to. */
+/* Record the current weights, N, R and W as the baseline that a cancel request restores. */
 void configuration_settle(struct configuration *configuration);
-/* Index of the member with that name; -1: there is none. */
+/* Return the index of the member named `name`, or -1. */
 int configuration_find(const struct configuration *configuration, const char *name);
+/* Return whether `member` is in `set`. */
 bool configured_set_has(const struct configured_set *set, uint16_t member);
-/* It owns the partition, will own it, or still has to hand it over. */
+/* Return whether `member` is an old, new or leaving replica of the partition. */
 bool configured_partition_has(const struct configured_partition *partition, uint16_t member);

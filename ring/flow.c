@@ -39,10 +39,11 @@ uint32_t *flow_edges(struct flow *flow, unsigned from, unsigned to, unsigned cos
 {
     ASSERT(from < flow->nodes_count);
     ASSERT(to < flow->nodes_count);
+    ASSERT(cost_index < FLOW_COSTS_COUNT);
     return &flow->edges[((size_t)from * flow->nodes_count + to) * FLOW_COSTS_COUNT + cost_index];
 }
 
-/* The lowest cost index of an edge from -> to, or FLOW_COSTS_COUNT when there is none. */
+/* Return the lowest cost index of an edge from -> to, or FLOW_COSTS_COUNT if there is no edge. */
 static unsigned flow_cheapest(struct flow *flow, unsigned from, unsigned to)
 {
     const uint32_t *edges = flow_edges(flow, from, to, 0);
@@ -54,9 +55,9 @@ static unsigned flow_cheapest(struct flow *flow, unsigned from, unsigned to)
     return cost_index;
 }
 
-/* Distances from the nodes whose load is above give_above[node] (Bellman, Ford, with a queue). An
- * edge is as long as its cost, and by one step out of very many longer: of the cheapest paths the
- * one with the fewest steps wins. Such a path never wants one unit twice. */
+/* Compute distances from the nodes whose load exceeds give_above[node] (queue-based Bellman-Ford).
+ * An edge's length is its cost plus a small constant, so the cheapest path with the fewest steps
+ * wins. Such a path never moves the same unit twice. */
 static void flow_search(struct flow *flow, const uint32_t *give_above)
 {
     unsigned n = flow->nodes_count, room = n + 1, head = 0, tail = 0;
@@ -96,7 +97,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
     }
 }
 
-/* The nearest node whose load is below take_below[node], or FLOW_NOWHERE. */
+/* Return the nearest node whose load is below take_below[node], or FLOW_NOWHERE. */
 static unsigned flow_nearest(const struct flow *flow, const uint32_t *take_below)
 {
     unsigned best = FLOW_NOWHERE;
@@ -139,7 +140,7 @@ unsigned flow_path(struct flow *flow, struct flow_step *steps)
     }
     if (above) {
         flow_search(flow, flow->high);
-        if (below) { /* One step cures two. */
+        if (below) { /* Prefer a path that fixes both of its ends. */
             to = flow_nearest(flow, flow->low);
         }
         to = to != FLOW_NOWHERE ? to : flow_nearest(flow, flow->high);

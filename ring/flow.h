@@ -1,8 +1,9 @@
-/* ring/flow.h - shortest paths that bring loads into their bounds (minimum-cost flow).
+/* ring/flow.h - a minimum-cost flow solver that brings member loads within their bounds.
  *
- * Nodes are members. An edge from a to b says that a could hand one unit of its load to b; there
- * may be many, each of cost -1, 0 or 1. Successive shortest paths (Busacker, Gowen 1960): as long
- * as each path taken is a cheapest one, no cheaper way to the same loads exists. Pure. */
+ * The graph's nodes are members. An edge from a to b means that a could hand one unit of load to b,
+ * at a cost of -1, 0 or 1. Parallel edges are allowed. The algorithm is successive shortest paths
+ * (Busacker and Gowen, 1960): if every path taken is a cheapest one, the total cost is minimal.
+ * Pure. */
 #pragma once
 
 #include "base/base.h"
@@ -11,10 +12,10 @@ enum { FLOW_COSTS_COUNT = 3 }; /* Index 0, 1, 2 for the costs -1, 0, 1. */
 
 struct flow {
     unsigned nodes_count;
-    uint32_t *edges; /* [from][to][cost index]: how many there are. The caller keeps it current. */
-    uint32_t *loads; /* The caller's. */
-    const uint32_t *low, *high; /* Wanted: low[i] <= loads[i] <= high[i]. The caller's. */
-    int32_t *distance;
+    uint32_t *edges; /* Edge counts by [from][to][cost index], maintained by the caller. */
+    uint32_t *loads; /* Borrowed, and updated by the caller. */
+    const uint32_t *low, *high; /* Borrowed. The goal is low[i] <= loads[i] <= high[i]. */
+    int32_t *distance; /* This and the following fields are scratch space for the search. */
     uint16_t *parent, *queue;
     uint8_t *parent_cost, *queued;
 };
@@ -24,14 +25,16 @@ struct flow_step {
     uint8_t cost_index;
 };
 
-/* `loads`, `low` and `high` have nodes_count entries and outlive the flow. No edges yet. */
+/* Create a graph without edges. `loads`, `low` and `high` have `nodes_count` entries and must
+ * outlive the flow. */
 void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const uint32_t *low,
                const uint32_t *high);
+/* Free the graph, but not the borrowed arrays. */
 void flow_release(struct flow *flow);
-/* The number of edges from -> to with that cost. */
+/* Return the counter of edges from -> to with the given cost, for the caller to update. */
 uint32_t *flow_edges(struct flow *flow, unsigned from, unsigned to, unsigned cost_index);
-/* Find the cheapest and then shortest path whose first node has load to give and whose last has
- * room, one of them being out of bounds. Write its steps, at most nodes_count, and return how many;
- * 0 when all loads are within bounds. The caller then makes the steps, updating loads and edges.
- * Aborts when there is no path: the caller has made sure that the bounds can be met. */
+/* Find the cheapest, then shortest, path from a node with spare load to a node with spare capacity,
+ * at least one of them out of bounds. Write at most nodes_count steps and return their number, or 0
+ * if all loads are within bounds. The caller applies the steps to the loads and edges. Abort if no
+ * path exists: the bounds must be feasible. */
 unsigned flow_path(struct flow *flow, struct flow_step *steps);

@@ -144,11 +144,11 @@ enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,
 {
     if (answer->number != proposal->number || proposal->number == 0 ||
         ballot_compare(answer->ballot, proposal->ballot) != 0) {
-        return PROPOSAL_WAITS; /* Of an earlier ballot. */
+        return PROPOSAL_WAITS; /* The reply belongs to an earlier ballot. */
     }
     ASSERT(voter < proposal->voters_count);
     if (answer->kind == PAXOS_PASSED) {
-        /* The next one begins above what passed us. */
+        /* The next attempt starts above the ballot that preempted this one. */
         proposal->ballot.round = MAX(proposal->ballot.round, answer->accepted.round);
         return PROPOSAL_PASSED;
     }
@@ -160,10 +160,12 @@ enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,
             buf_put_bytes(&proposal->value, answer->value);
         }
         proposal->promises |= 1U << voter;
+        ASSERT(proposal->votes == 0);
         proposal->asked = is_majority(proposal, proposal->promises);
         return proposal->asked ? PROPOSAL_ASKS : PROPOSAL_WAITS;
     }
     if (answer->kind == PAXOS_ACCEPTED && proposal->asked) {
+        ASSERT(is_majority(proposal, proposal->promises));
         proposal->votes |= 1U << voter;
         return is_majority(proposal, proposal->votes) ? PROPOSAL_CHOSEN : PROPOSAL_WAITS;
     }

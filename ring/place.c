@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-/* Find `name` among the members of `place`, or return -1. Not hot: only place_moves asks. */
+/* Return the index of the member named `name`, or -1. Only place_moves calls this linear search. */
 static int place_find(const struct place *place, const char *name)
 {
     for (unsigned m = 0; m < place->members_count; m++) {
@@ -104,7 +104,9 @@ void place_loads(const struct place *place, uint32_t *loads, uint32_t *primaries
     }
     for (uint32_t p = 0; p < place->partitions_count; p++) {
         const uint16_t *owners = place_owners(place, p);
+        ASSERT(place->owners_count > 0);
         for (unsigned i = 0; i < place->owners_count; i++) {
+            ASSERT(owners[i] < place->members_count);
             loads[owners[i]]++;
         }
         if (primaries != NULL) {

@@ -1,5 +1,7 @@
 #include "ring/plan.h"
 
+#include "base/hash.h"
+#include "ring/flow.h"
 #include "ring/place.h"
 #include "ring/share.h"
 #include "ring/slot.h"
@@ -104,6 +106,7 @@ void plan_release(struct plan *plan)
 
 static uint16_t *plan_owners(const struct plan *plan, uint32_t partition)
 {
+    ASSERT(partition < plan->partitions_count);
     return &plan->owners[(size_t)partition * plan->owners_count];
 }
 
@@ -124,9 +127,9 @@ static void plan_add(struct plan *plan, uint32_t partition, unsigned index, unsi
     plan->loads[member]++;
 }
 
-/* Taking whoever fits keeps as many owners of a partition as any choice would; which of a rack's
- * they are does not matter, since plan_balance exchanges them at no cost. It relies on the former:
- * there is no cheaper table with the same loads to begin with. */
+/* A greedy choice keeps the maximum number of replicas of each partition, which plan_balance
+ * requires: no cheaper table with the same loads may exist. The choice within a rack does not
+ * matter, because plan_balance swaps those replicas at no cost. */
 void plan_keep(struct plan *plan, const struct place *current)
 {
     uint16_t *of = mem_alloc_zero(current->members_count, sizeof(uint16_t));
@@ -156,7 +159,8 @@ void plan_keep(struct plan *plan, const struct place *current)
     mem_free(of);
 }
 
-/* The first member clockwise of `token` that may own `partition`; with `bounded`, and has room. */
+/* Return the first member clockwise from `token` that may hold `partition`, or PLAN_VACANT. If
+ * `bounded`, skip members that have reached their upper bound. */
 static unsigned plan_walk(const struct plan *plan, uint32_t token, uint32_t partition, bool bounded)
 {
     const struct ring *ring = &plan->ring;
@@ -184,10 +188,332 @@ void plan_fill(struct plan *plan)
             }
             unsigned m = plan_walk(plan, token, p, true);
             if (m == PLAN_VACANT) {
-                m = plan_walk(plan, token, p, false); /* plan_balance moves it on. */
+                m = plan_walk(plan, token, p, false); /* plan_balance corrects the excess. */
             }
             ASSERT(m != PLAN_VACANT);
             plan_add(plan, p, i, m);
         }
+    }
+}
+
+/* -- Balancing loads. */
+
+/* Return whether replica `from` may hand `partition` to member `to`. */
+static bool balance_may(const struct plan *plan, uint32_t partition, unsigned from, unsigned to)
+{
+    return !plan->owns[(size_t)partition * plan->members_count + to] &&
+           (plan->racks[from] == plan->racks[to] ||
+            *plan_rack_used(plan, partition, to) < plan->rack_limit);
+}
+
+/* Return the cost index of a step: 0 if it saves a copy, 1 if it is neutral, 2 if it adds a
+ * copy. */
+static unsigned balance_cost(const struct plan *plan, uint32_t partition, unsigned from,
+                             unsigned to)
+{
+    const bool *owned = &plan->owned[(size_t)partition * plan->members_count];
+
+    return 1u + !owned[to] - !owned[from];
+}
+
+/* Add (sign 1) or remove (sign -1) the edges that `partition` contributes to the flow graph. */
+static void balance_count(const struct plan *plan, struct flow *flow, uint32_t partition,
+                          uint32_t sign)
+{
+    const uint16_t *owners = plan_owners(plan, partition);
+
+    for (unsigned i = 0; i < plan->owners_count; i++) {
+        for (unsigned to = 0; to < plan->members_count; to++) {
+            if (balance_may(plan, partition, owners[i], to)) {
+                unsigned cost = balance_cost(plan, partition, owners[i], to);
+                *flow_edges(flow, owners[i], to, cost) += sign;
+            }
+        }
+    }
+}
+
+/* A cursor for finding a partition to move between one pair of members. Each pair starts at a
+ * different position, which spreads a new member's partitions around the ring. A skipped partition
+ * is examined again only after it changes. */
+struct search {
+    uint32_t start;
+    /* Per cost: no candidate lies at a smaller offset from `start`. */
+    uint32_t first[FLOW_COSTS_COUNT];
+};
+
+/* Return cursors indexed by [from][to]. The caller frees them. */
+static struct search *search_new(const struct plan *plan)
+{
+    unsigned count = plan->members_count;
+    struct search *searches = mem_alloc_zero((size_t)count * count, sizeof(searches[0]));
+
+    for (unsigned i = 0; i < count * count; i++) {
+        struct bytes from = bytes_of(plan->members[i / count]->name);
+        struct bytes to = bytes_of(plan->members[i % count]->name);
+        searches[i].start = (uint32_t)(hash_xxh3_2(from, to) % plan->partitions_count);
+    }
+    return searches;
+}
+
+static struct search *search_of(const struct plan *plan, struct search *searches, unsigned from,
+                                unsigned to)
+{
+    return &searches[(size_t)from * plan->members_count + to];
+}
+
+/* Rewind the cursor if needed, because `partition` has become a candidate. */
+static void search_note(const struct plan *plan, struct search *search, unsigned cost,
+                        uint32_t partition)
+{
+    ASSERT(cost < FLOW_COSTS_COUNT);
+    ASSERT(partition < plan->partitions_count);
+    uint32_t at = partition >= search->start ? partition - search->start
+                                             : partition + plan->partitions_count - search->start;
+
+    search->first[cost] = MIN(search->first[cost], at);
+}
+
+/* Update the cursors for every step that the changed `partition` now allows. */
+static void balance_note(const struct plan *plan, struct search *searches, uint32_t partition)
+{
+    const uint16_t *owners = plan_owners(plan, partition);
+
+    for (unsigned i = 0; i < plan->owners_count; i++) {
+        for (unsigned to = 0; to < plan->members_count; to++) {
+            if (balance_may(plan, partition, owners[i], to)) {
+                search_note(plan, search_of(plan, searches, owners[i], to),
+                            balance_cost(plan, partition, owners[i], to), partition);
+            }
+        }
+    }
+}
+
+static void balance_move(struct plan *plan, struct flow *flow, uint32_t partition,
+                         struct flow_step step)
+{
+    uint16_t *owners = plan_owners(plan, partition);
+    bool *owns = &plan->owns[(size_t)partition * plan->members_count];
+    unsigned index = 0;
+
+    ASSERT(owns[step.from]);
+    ASSERT(!owns[step.to]);
+    balance_count(plan, flow, partition, (uint32_t)-1);
+    while (owners[index] != step.from) {
+        index++;
+    }
+    ASSERT(index < plan->owners_count);
+    owners[index] = step.to;
+    owns[step.from] = false;
+    owns[step.to] = true;
+    --*plan_rack_used(plan, partition, step.from);
+    ++*plan_rack_used(plan, partition, step.to);
+    ASSERT(*plan_rack_used(plan, partition, step.to) <= plan->rack_limit);
+    plan->loads[step.from]--;
+    plan->loads[step.to]++;
+    balance_count(plan, flow, partition, 1);
+}
+
+static void balance_step(struct plan *plan, struct flow *flow, struct search *searches,
+                         struct flow_step step)
+{
+    struct search *search = search_of(plan, searches, step.from, step.to);
+
+    for (uint32_t i = search->first[step.cost_index];; i++) {
+        ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
+        uint32_t p = (search->start + i) % plan->partitions_count;
+        if (plan->owns[(size_t)p * plan->members_count + step.from] &&
+            balance_may(plan, p, step.from, step.to) &&
+            balance_cost(plan, p, step.from, step.to) == step.cost_index) {
+            search->first[step.cost_index] = i;
+            balance_move(plan, flow, p, step);
+            balance_note(plan, searches, p);
+            return;
+        }
+    }
+}
+
+void plan_balance(struct plan *plan)
+{
+    struct flow_step *steps = mem_alloc(plan->members_count * sizeof(steps[0]));
+    struct search *searches = search_new(plan);
+    struct flow flow;
+    unsigned count;
+
+    flow_init(&flow, plan->members_count, plan->loads, plan->low, plan->high);
+    for (uint32_t p = 0; p < plan->partitions_count; p++) {
+        balance_count(plan, &flow, p, 1);
+    }
+    while ((count = flow_path(&flow, steps)) > 0) {
+        for (unsigned i = 0; i < count; i++) {
+            balance_step(plan, &flow, searches, steps[i]);
+        }
+    }
+    for (unsigned m = 0; m < plan->members_count; m++) {
+        ASSERT(plan->loads[m] >= plan->low[m]);
+        ASSERT(plan->loads[m] <= plan->high[m]);
+    }
+    flow_release(&flow);
+    mem_free(searches);
+    mem_free(steps);
+}
+
+/* Add or remove the edges from the primary to the other replicas. Such a swap copies no data. */
+static void primaries_count(const struct plan *plan, struct flow *flow, uint32_t partition,
+                            uint32_t sign)
+{
+    const uint16_t *owners = plan_owners(plan, partition);
+
+    for (unsigned i = 1; i < plan->owners_count; i++) {
+        *flow_edges(flow, owners[0], owners[i], 1) += sign;
+    }
+}
+
+/* Return the position of `member` in the preference list, or 0 if it is the primary or absent. */
+static unsigned primaries_index(const struct plan *plan, uint32_t partition, unsigned member)
+{
+    const uint16_t *owners = plan_owners(plan, partition);
+
+    for (unsigned i = 1; i < plan->owners_count; i++) {
+        if (owners[i] == member) {
+            return i;
+        }
+    }
+    return 0;
+}
+
+static void primaries_step(struct plan *plan, struct flow *flow, struct search *searches,
+                           struct flow_step step)
+{
+    struct search *search = search_of(plan, searches, step.from, step.to);
+
+    for (uint32_t i = search->first[step.cost_index];; i++) {
+        ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
+        uint32_t p = (search->start + i) % plan->partitions_count;
+        uint16_t *owners = plan_owners(plan, p);
+        unsigned index = primaries_index(plan, p, step.to);
+        if (owners[0] == step.from && index > 0) {
+            primaries_count(plan, flow, p, (uint32_t)-1);
+            owners[0] = step.to;
+            owners[index] = step.from;
+            flow->loads[step.from]--;
+            flow->loads[step.to]++;
+            primaries_count(plan, flow, p, 1);
+            search->first[step.cost_index] = i;
+            for (unsigned o = 1; o < plan->owners_count; o++) {
+                search_note(plan, search_of(plan, searches, owners[0], owners[o]), 1, p);
+            }
+            return;
+        }
+    }
+}
+
+void plan_balance_primaries(struct plan *plan)
+{
+    struct flow_step *steps = mem_alloc(plan->members_count * sizeof(steps[0]));
+    uint32_t *loads = mem_alloc_zero(plan->members_count, sizeof(uint32_t));
+    uint32_t *low = mem_alloc_zero(plan->members_count, sizeof(uint32_t));
+    uint32_t *high = mem_alloc_zero(plan->members_count, sizeof(uint32_t));
+    struct search *searches = search_new(plan);
+    struct flow flow;
+    unsigned count;
+
+    for (unsigned m = 0; m < plan->members_count; m++) {
+        low[m] = plan->low[m] / plan->owners_count;
+        high[m] = (plan->high[m] + plan->owners_count - 1) / plan->owners_count;
+    }
+    flow_init(&flow, plan->members_count, loads, low, high);
+    for (uint32_t p = 0; p < plan->partitions_count; p++) {
+        loads[plan_owners(plan, p)[0]]++;
+        primaries_count(plan, &flow, p, 1);
+    }
+    while ((count = flow_path(&flow, steps)) > 0) {
+        for (unsigned i = 0; i < count; i++) {
+            primaries_step(plan, &flow, searches, steps[i]);
+        }
+    }
+    flow_release(&flow);
+    mem_free(searches);
+    mem_free(steps);
+    mem_free(loads);
+    mem_free(low);
+    mem_free(high);
+}
+
+/* -- Fallbacks. */
+
+/* Candidates to examine for rack diversity. A longer walk costs too much in a large cluster. */
+enum { WALK_MAX = 32 };
+
+struct walk {
+    uint16_t found[WALK_MAX]; /* Distinct non-replica members, in clockwise order. */
+    unsigned count;
+};
+
+static bool walk_has(const struct walk *walk, unsigned member)
+{
+    for (unsigned i = 0; i < walk->count; i++) {
+        if (walk->found[i] == member) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void walk_on(struct walk *walk, const struct plan *plan, uint32_t partition)
+{
+    const struct ring *ring = &plan->ring;
+    uint64_t arc = UINT64_MAX / plan->partitions_count;
+    uint32_t token = ring_first(ring, partition * arc);
+    unsigned others = MIN((unsigned)WALK_MAX, plan->members_count - plan->owners_count);
+
+    walk->count = 0;
+    for (uint32_t i = 0; i < ring->tokens_count && walk->count < others; i++) {
+        unsigned m = ring->tokens[(token + i) % ring->tokens_count].member;
+        if (!plan->owns[(size_t)partition * plan->members_count + m] && !walk_has(walk, m)) {
+            walk->found[walk->count++] = (uint16_t)m;
+        }
+    }
+    ASSERT(walk->count == others); /* Every member has a token. */
+}
+
+static bool rack_is_new(const struct plan *plan, uint32_t partition, const uint16_t *chosen,
+                        unsigned count, unsigned member)
+{
+    unsigned rack = plan->racks[member];
+
+    if (plan->rack_used[(size_t)partition * plan->racks_count + rack] > 0) {
+        return false;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (plan->racks[chosen[i]] == rack) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks, unsigned count)
+{
+    struct walk walk;
+
+    ASSERT(count <= PLACE_FALLBACKS_MAX);
+    ASSERT(count <= plan->members_count - plan->owners_count);
+    for (uint32_t p = 0; p < plan->partitions_count && count > 0; p++) {
+        uint16_t *chosen = &fallbacks[(size_t)p * count];
+        bool taken[WALK_MAX] = {false};
+        unsigned chosen_count = 0;
+        walk_on(&walk, plan, p);
+        for (unsigned i = 0; i < walk.count && chosen_count < count; i++) {
+            taken[i] = rack_is_new(plan, p, chosen, chosen_count, walk.found[i]);
+            if (taken[i]) {
+                chosen[chosen_count++] = walk.found[i];
+            }
+        }
+        for (unsigned i = 0; i < walk.count && chosen_count < count; i++) {
+            if (!taken[i]) {
+                chosen[chosen_count++] = walk.found[i];
+            }
+        }
+        ASSERT(chosen_count == count);
     }
 }

@@ -1,8 +1,8 @@
-/* ring/plan.h - the work of place_init: a table in the making, members sorted by name.
+/* ring/plan.h - the placement algorithm behind place_init, and its working state.
  *
- * Only ring/place.c uses it. Members are numbered by name here, so that nothing depends on the
- * order in which they were given. Call plan_init, plan_keep where there is a current table,
- * plan_fill, plan_balance, plan_balance_primaries, plan_release. */
+ * Only ring/place.c uses this module. Members are numbered in name order, so the result does not
+ * depend on the input order. The steps are plan_init, plan_keep (if a current table exists),
+ * plan_fill, plan_balance, plan_balance_primaries, plan_fallbacks and plan_release. Pure. */
 #pragma once
 
 #include "ring/ring.h"
@@ -12,30 +12,32 @@ struct place;
 enum { PLAN_VACANT = UINT16_MAX };
 
 struct plan {
-    const struct ring_member **members; /* By name. */
-    uint16_t *racks;                    /* Of each member: a number. */
+    const struct ring_member **members; /* Sorted by name. */
+    uint16_t *racks;                    /* Rack number of each member. */
     struct ring ring;
     unsigned members_count, racks_count;
     uint32_t partitions_count;
-    unsigned owners_count;        /* Of each partition: min(n, members). */
-    unsigned rack_limit;          /* Of these, in one rack at most. */
-    uint16_t *owners;             /* [partition][owners_count] members, or PLAN_VACANT. */
-    bool *owns, *owned;           /* [partition][member]: now; in the current table. */
-    uint16_t *rack_used;          /* [partition][rack]: owners in it now. */
-    uint32_t *loads, *low, *high; /* Of each member. */
+    unsigned owners_count;        /* Replicas per partition: min(N, members). */
+    unsigned rack_limit;          /* Maximum replicas of a partition in one rack. */
+    uint16_t *owners;             /* [partition][replica]: member, or PLAN_VACANT. */
+    bool *owns, *owned;           /* [partition][member]: in this plan; in the current table. */
+    uint16_t *rack_used;          /* [partition][rack]: replicas assigned so far. */
+    uint32_t *loads, *low, *high; /* Vnodes per member, and their bounds. */
 };
 
+/* Start a plan with every vnode vacant. `members` must outlive the plan. */
 void plan_init(struct plan *plan, const struct ring_member *members, unsigned members_count,
                uint32_t partitions_count, unsigned n);
+/* Free the plan's arrays. */
 void plan_release(struct plan *plan);
-/* Take over the owners of `current` that are still members and that n and the racks allow. */
+/* Keep the replicas in `current` that are still members, as far as N and the rack limit allow. */
 void plan_keep(struct plan *plan, const struct place *current);
-/* Fill what is vacant by walking the ring clockwise from each partition's place on it. */
+/* Fill vacant vnodes by walking the ring clockwise from each partition's position. */
 void plan_fill(struct plan *plan);
-/* Move vnodes, as few as possible, until every load is within its bounds. */
+/* Move as few vnodes as possible to bring every load within its bounds. */
 void plan_balance(struct plan *plan);
-/* Swap owners within partitions, as few as possible, until first owners are balanced. */
+/* Reorder preference lists, as few as possible, to balance the primaries. */
 void plan_balance_primaries(struct plan *plan);
-/* fallbacks[partition][count]: members that stand in for owners that are down; `count` is at most
- * members_count - owners_count, and PLACE_FALLBACKS_MAX. */
+/* Write `count` fallbacks per partition to fallbacks[partition][count]. `count` is at most
+ * PLACE_FALLBACKS_MAX and at most the number of members that are not replicas. */
 void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks, unsigned count);

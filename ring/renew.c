@@ -4,6 +4,8 @@
 
 bool renew_next(struct configuration *next, const struct renew_facts *facts)
 {
+    ASSERT(next->closed <= next->generation);
+    ASSERT(next->generation <= CONFIGURATION_GENERATION_MAX);
     if (next->generation > next->closed) {
         if (!facts->all_promised) {
             return facts->too_late;

@@ -1,26 +1,28 @@
-/* ring/renew.h - how the clock entries of actors that are no more end; model/retire_model.py.
+/* ring/generation.h - actor GC: removes retired actors from version vectors, a generation at a
+ * time.
  *
- * An actor names the *generation* in which it began. When clocks have grown long, the configuration
- * begins the next one, and every member goes on under a new actor. From then on nobody issues dots
- * of an earlier generation, and each member looks whether all that there is of them has arrived
- * everywhere. Once it has, the member promises, durably, to take in nothing more of them as long as
- * the configuration has this number (quorum/retire.c). When all have, the earlier generations are
- * closed: every dot of theirs counts as known, and no clock lists them any more.
+ * Every actor belongs to the generation in which it was created. When version vectors grow long,
+ * the configuration starts a new generation and every member switches to a new actor, so no more
+ * dots of older generations are issued. Once a member has verified that all such dots have reached
+ * every replica, it durably promises to accept no more of them under the current configuration
+ * number. When all members have promised, the older generations are closed: all their dots count as
+ * seen, and version vectors omit them. model/actor_gc_model.py checks the protocol.
  *
- *     generation = closed --clocks are long--> generation + 1 --all have promised--> closed too
+ *     generation == closed --long vectors--> generation + 1 --all promised--> closed = generation
  *
- * Both steps change the epoch of every partition, so that nothing that was sent before is taken in
- * after them. Pure. */
+ * Both steps raise the epoch of every partition, which fences off messages sent earlier. Pure. */
 #pragma once
 
 #include "ring/configuration.h"
 
 struct renew_facts {
-    bool long_clocks;  /* It is worth while. */
-    bool promised;     /* Somebody has, in the configuration that is in force; */
-    bool all_promised; /* all have. */
-    bool too_late;     /* Some have, and others cannot: another number sets them free. */
+    bool long_clocks;  /* Version vectors are long enough to justify a new generation. */
+    bool promised;     /* Some member has promised under the current configuration. */
+    bool all_promised; /* Every member has promised. */
+    /* Some members cannot promise. A new configuration number releases the others. */
+    bool too_late;
 };
 
-/* Make the next step, if there is one, of a configuration that is settled but for its number. */
+/* Start or close a generation in `next`, which must have no change in progress and already carry
+ * its new number. Return whether `next` should be proposed. */
 bool renew_next(struct configuration *next, const struct renew_facts *facts);

@@ -15,7 +15,7 @@ static int ring_compare(const void *a, const void *b)
     return left->member < right->member ? -1 : left->member > right->member;
 }
 
-/* Hash of the name and the token's number, both of which are the same everywhere. */
+/* Hash the member's name and the token's index, which are identical on every node. */
 static uint64_t ring_position(const struct ring_member *member, unsigned index)
 {
     uint8_t number[4];
@@ -67,5 +67,5 @@ uint32_t ring_first(const struct ring *ring, uint64_t position)
             high = middle;
         }
     }
-    return low == ring->tokens_count ? 0 : low; /* Past the last token the circle begins anew. */
+    return low == ring->tokens_count ? 0 : low; /* Wrap around after the last token. */
 }

@@ -2,11 +2,11 @@
 
 struct share {
     const struct share_input *input;
-    bool *member_full; /* Owns every partition. */
-    bool *rack_full;   /* Owns every partition rack_limit times. */
+    bool *member_full; /* Per member: capped at one replica of every partition. */
+    bool *rack_full;   /* Per rack: capped at rack_limit replicas of every partition. */
     uint32_t *rack_members_full;
-    uint64_t *rack_weight; /* Of the members that are not full. */
-    uint64_t left, weight; /* A share is left * weights[m] / weight, unless full. */
+    uint64_t *rack_weight; /* Per rack: the total weight of its uncapped members. */
+    uint64_t left, weight; /* An uncapped member's share is left * weights[m] / weight. */
 };
 
 unsigned share_rack_limit(const struct share_input *input)
@@ -16,6 +16,7 @@ unsigned share_rack_limit(const struct share_input *input)
 
     ASSERT(input->owners_count <= input->members_count);
     for (unsigned m = 0; m < input->members_count; m++) {
+        ASSERT(input->racks[m] < input->racks_count);
         sizes[input->racks[m]]++;
     }
     while (found < input->owners_count) {
@@ -29,7 +30,7 @@ unsigned share_rack_limit(const struct share_input *input)
     return limit;
 }
 
-/* What each unit of weight would get if nobody but the full ones was limited. */
+/* Compute the vnodes and the total weight that remain for the uncapped members. */
 static void share_level(struct share *share)
 {
     const struct share_input *in = share->input;
@@ -58,8 +59,8 @@ static void share_level(struct share *share)
     ASSERT(share->left <= q * in->owners_count);
 }
 
-/* Mark what would get more than it can take. The level only ever rises by that, so nobody who is
- * marked once would have to be unmarked. Return whether anything was marked. */
+/* Cap the members or racks whose share exceeds their limit, and return whether there were any.
+ * Capping only raises the other shares, so a cap never has to be undone. */
 static bool share_mark(struct share *share)
 {
     const struct share_input *in = share->input;
@@ -74,10 +75,11 @@ static bool share_mark(struct share *share)
         }
     }
     if (marked) {
-        return true; /* First what a rack's members cannot take: it may be all that is too much. */
+        return true; /* Capping members may already bring their rack within its limit. */
     }
     for (unsigned r = 0; r < in->racks_count; r++) {
-        uint64_t weight = MAX(share->weight, 1u); /* 0 once every member is full: left is 0 too. */
+        /* If all members are capped, both weight and left are 0. */
+        uint64_t weight = MAX(share->weight, 1u);
         uint64_t asked =
             share->left * share->rack_weight[r] + share->rack_members_full[r] * q * weight;
         if (!share->rack_full[r] && asked > in->rack_limit * q * weight) {
@@ -103,7 +105,7 @@ static void share_write(const struct share *share, unsigned member, uint32_t *lo
     ASSERT(high[member] <= in->partitions_count);
 }
 
-/* A full rack is a small world of its own: its members share rack_limit owners per partition. */
+/* Divide the rack_limit replicas per partition of a capped rack among its members. */
 static void share_full_rack(const struct share *share, unsigned rack, uint32_t *low, uint32_t *high)
 {
     const struct share_input *in = share->input;
@@ -111,6 +113,7 @@ static void share_full_rack(const struct share *share, unsigned rack, uint32_t *
     struct share inner = {.input = in, .member_full = share->member_full};
     bool marked = true;
 
+    ASSERT(share->rack_full[rack]);
     for (unsigned m = 0; m < in->members_count; m++) {
         inner.member_full[m] = in->racks[m] == rack ? false : inner.member_full[m];
     }
@@ -149,6 +152,8 @@ void share_bounds(const struct share_input *input, uint32_t *low, uint32_t *high
         .rack_weight = mem_alloc_zero(input->racks_count, sizeof(uint64_t)),
     };
 
+    ASSERT(input->rack_limit > 0);
+    ASSERT(input->owners_count <= input->members_count);
     do {
         share_level(&share);
     } while (share_mark(&share));

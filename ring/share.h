@@ -1,24 +1,24 @@
-/* ring/share.h - the fair share of each member: what its load may be, in whole vnodes.
+/* ring/fair_share.h - computes how many vnodes each member should hold.
  *
- * Shares are proportional to weight, except that a member can own each partition once at most and a
- * rack at most `rack_limit` times; what those cannot take goes to the others in proportion (water
- * filling). Bounds made this way can always be met: the fractional table that gives every partition
- * the same mixture keeps to them, and such networks have a whole solution if any. Pure. */
+ * Shares are proportional to weight, except that a member holds a partition at most once and a rack
+ * at most `rack_limit` times. The excess is divided among the other members in proportion (water
+ * filling). The bounds are always feasible: the fractional table that treats all partitions alike
+ * meets them, and a flow network with a fractional solution has an integral one. Pure. */
 #pragma once
 
 #include "base/base.h"
 
 struct share_input {
-    const uint32_t *weights; /* Of each member, above 0. */
-    const uint16_t *racks;   /* Of each member, below racks_count. */
+    const uint32_t *weights; /* Per member; greater than 0. */
+    const uint16_t *racks;   /* Per member; less than racks_count. */
     unsigned members_count, racks_count;
     uint32_t partitions_count;
-    unsigned owners_count; /* Of each partition. */
-    unsigned rack_limit;   /* Owners of one partition in one rack, at most. */
+    unsigned owners_count; /* Replicas per partition; at most members_count. */
+    unsigned rack_limit;   /* Maximum replicas of a partition in one rack. */
 };
 
-/* The least limit on owners per rack with which `owners_count` owners can be found: 1 where there
- * are as many racks. `owners_count` is at most members_count. */
+/* Return the smallest per-rack limit that allows a full replica set: 1 if there are at least as
+ * many racks as replicas. input->rack_limit is ignored. */
 unsigned share_rack_limit(const struct share_input *input);
-/* Set low[m] and high[m] to the fair share of member m rounded down and up. */
+/* Set low[m] and high[m] to the fair share of member m in vnodes, rounded down and up. */
 void share_bounds(const struct share_input *input, uint32_t *low, uint32_t *high);

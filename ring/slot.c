@@ -28,7 +28,7 @@ static const uint16_t slot_crc16[256] = {
     0x2e93, 0x3eb2, 0x0ed1, 0x1ef0,
 };
 
-/* The part of `key` that decides its slot. */
+/* Return the hash tag of `key`, or the whole key if it has none. */
 static struct bytes slot_tag(struct bytes key)
 {
     const uint8_t *open = key.size > 0 ? memchr(key.data, '{', key.size) : NULL;
@@ -39,7 +39,7 @@ static struct bytes slot_tag(struct bytes key)
     size_t left = key.size - (size_t)(open + 1 - key.data);
     const uint8_t *close = left > 0 ? memchr(open + 1, '}', left) : NULL;
     if (close == NULL || close == open + 1) {
-        return key; /* "{}x" has no tag: clients hash it whole, even if "{y}" follows. */
+        return key; /* An empty "{}" disables the tag, even if "{y}" follows. */
     }
     return (struct bytes){open + 1, (size_t)(close - open - 1)};
 }

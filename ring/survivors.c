@@ -7,8 +7,8 @@
 
 enum { ERA_SHIFT = 32, ERA_RANDOM_SHIFT = 12 };
 
-/* Above every number of this era, and with room for 4096 changes before the next that could be
- * drawn. */
+/* Return the first number of a new configuration series. The high 32 bits count forced
+ * reconfigurations. The low bits are random, with 4096 numbers between possible starting points. */
 static uint64_t next_era(uint64_t number, uint32_t random)
 {
     uint64_t first = (uint64_t)(random >> 1 >> ERA_RANDOM_SHIFT) << ERA_RANDOM_SHIFT;
@@ -16,7 +16,7 @@ static uint64_t next_era(uint64_t number, uint32_t random)
     return ((number >> ERA_SHIFT) + 1) << ERA_SHIFT | (first + 1);
 }
 
-/* Append those of `from` that are not lost and not there yet. */
+/* Append the surviving members of `from` that are not yet in `to`. Return the new count. */
 static unsigned append(const uint16_t *from, unsigned count, const bool *lost, uint16_t *to,
                        unsigned to_count)
 {
@@ -32,7 +32,7 @@ static unsigned append(const uint16_t *from, unsigned count, const bool *lost, u
     return to_count;
 }
 
-/* The owners that have all that was acknowledged. */
+/* Return the replica set that holds every acknowledged write. */
 static const struct configured_set *full_owners(const struct configured_partition *partition)
 {
     return partition->old.count > 0 ? &partition->old : &partition->new;
@@ -44,6 +44,7 @@ static void note_toll(const struct configuration *now, const struct configured_s
     unsigned gone = owners->count - left;
     uint8_t r, w;
 
+    ASSERT(left <= replicas->count);
     configuration_shape(now, owners, &r, &w);
     if (left > 0) {
         toll->at_risk += gone >= w;
@@ -51,7 +52,8 @@ static void note_toll(const struct configuration *now, const struct configured_s
     }
 }
 
-/* Who is left of the owners; else whoever has at least something; else nobody. */
+/* Return the surviving replicas or, if none survives, members that hold part of the data. The set
+ * is empty if no copy is left. */
 static struct configured_set heirs(const struct configured_partition *partition, const bool *lost)
 {
     const struct configured_set *owners = full_owners(partition);
@@ -71,6 +73,7 @@ static struct configured_set heirs(const struct configured_partition *partition,
     return left;
 }
 
+/* Reassign `partition` to its survivors, or to `anybody` if it has none, and update `loss`. */
 static void inherit(const struct configuration *now, const bool *lost, uint16_t anybody,
                     struct configured_partition *partition, struct survivors_toll *toll)
 {
@@ -80,6 +83,7 @@ static void inherit(const struct configuration *now, const bool *lost, uint16_t 
     struct configured_set left = heirs(&before, lost);
     unsigned still = 0;
 
+    ASSERT(!lost[anybody]);
     for (unsigned i = 0; i < owners->count; i++) {
         still += !lost[owners->members[i]];
     }
@@ -89,14 +93,15 @@ static void inherit(const struct configuration *now, const bool *lost, uint16_t 
     if (empty) {
         left = (struct configured_set){.count = 1, .members = {anybody}};
     }
-    if (still == owners->count) { /* Nothing is lost here. */
+    if (still == owners->count) { /* No replica was lost, so R and W remain valid. */
         left.r = owners->r;
         left.w = owners->w;
     }
     *partition = (struct configured_partition){.new = left};
     if (empty || (still > 1 && still < owners->count)) {
-        /* A write that was acknowledged may be left on one of them only. And who is given what
-         * nobody has must not take itself for an owner that has forgotten it. */
+        /* Enter a joint epoch in which reads need every survivor, because an acknowledged write may
+         * remain on only one. An empty partition does so too, so that its new replica does not
+         * conclude that it has lost data. */
         partition->old = left;
         partition->old.r = left.count;
         partition->old.w = 1;
@@ -118,6 +123,7 @@ void survivors_configure(const struct configuration *now, const bool *lost, cons
     unsigned active = 0;
     uint16_t anybody = CONFIGURATION_NOBODY;
 
+    ASSERT(next != now);
     *toll = (struct survivors_toll){0};
     configuration_copy(next, now, 0);
     next->number = next_era(now->number, random);
@@ -132,7 +138,7 @@ void survivors_configure(const struct configuration *now, const bool *lost, cons
     for (uint16_t i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
         if (active == 0 && member->standing == STANDING_LEAVING) {
-            member->standing = STANDING_ACTIVE; /* There is nobody to take over from it. */
+            member->standing = STANDING_ACTIVE; /* No active member is left to take over. */
         }
         if (member->standing == STANDING_ACTIVE && anybody == CONFIGURATION_NOBODY) {
             anybody = i;

@@ -1,22 +1,24 @@
-/* ring/survivors.h - the configuration in which those go on who are left, when too many members are
- * lost for good to agree on anything.
+/* ring/forced_reconfig.h - builds a configuration from the survivors after a majority is lost.
  *
- * Not chosen, but made by one node on an operator's word, in a new era: model/topology_model.py
- * says why its number is drawn, and above all that the lost ones could still choose. Who is lost is
- * GONE in it, and turned away. Of each partition the owners that are left know what there is to
- * know only together: so reads need all of them until each has joined the others. Pure. */
+ * Without a majority Paxos cannot choose a configuration, so one node builds it at the operator's
+ * request (`ringfort recover`). Its number is random and above any number that the lost members
+ * could still choose; model/topology_model.py shows why. Lost members become GONE and are rejected
+ * if they return. Only all survivors of a partition together hold its remaining data, so reads need
+ * all of them until they have synchronised. Pure. */
 #pragma once
 
 #include "ring/configuration.h"
 
+/* The data loss that a forced reconfiguration may cause. */
 struct survivors_toll {
-    unsigned lost;        /* Members. */
-    uint32_t empty;       /* Partitions of which no copy is left. */
-    uint32_t at_risk;     /* Others that have lost as many owners as a write waited for, or more. */
-    uint32_t cannot_move; /* Others with fewer owners left than a new one would have to join. */
+    unsigned lost;        /* Lost members. */
+    uint32_t empty;       /* Partitions with no copy left. */
+    uint32_t at_risk;     /* Other partitions that lost at least W replicas. */
+    uint32_t cannot_move; /* Other partitions with too few replicas left to fill a new one. */
 };
 
-/* Who is lost of each member, and the store epochs of the others. `random` draws the era's first
- * number. At least one member that is not lost was ACTIVE or LEAVING. */
+/* Build *next, which the caller releases, and fill in *loss. `lost` and `epochs` (the survivors'
+ * store epochs) are indexed by member. `random` selects the new configuration number. At least one
+ * survivor must be ACTIVE or LEAVING. */
 void survivors_configure(const struct configuration *now, const bool *lost, const uint32_t *epochs,
                          uint32_t random, struct configuration *next, struct survivors_toll *toll);

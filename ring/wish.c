@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-/* -- Problems. */
+/* -- Validation. */
 
 static const char *join_problem(const struct configuration *now, const struct change_wish *wish,
                                 int index)
@@ -12,14 +12,14 @@ static const char *join_problem(const struct configuration *now, const struct ch
                "that is lost, run `ringfort remove` for it, and join under another node-name";
     }
     if (index >= 0 && now->members[index].standing > STANDING_LEAVING) {
-        return "a node of this name has left the cluster: its name is not given again, choose "
+        return "a node with this name has left the cluster, and names cannot be reused; choose "
                "another node-name";
     }
     if (wish->replaces[0] != '\0' && configuration_find(now, wish->replaces) < 0) {
-        return "no member has the name of the one that it is to replace";
+        return "the node to be replaced is not a member";
     }
     return index < 0 && now->members_count == CONFIGURATION_MEMBERS_MAX
-               ? "the cluster has had as many members as it can number"
+               ? "the cluster has reached its limit of 256 current and former members"
                : NULL;
 }
 
@@ -28,17 +28,17 @@ static const char *weights_problem(const struct configuration *now, const uint16
     for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
         if (weights[i] > 0 &&
             (i >= now->members_count || now->members[i].standing > STANDING_ACTIVE)) {
-            return "who leaves, or has left, has no share to be changed";
+            return "cannot change the weight of a member that is leaving or has left";
         }
     }
     return NULL;
 }
 
-/* How the member was when no change was under way last. */
+/* Return the status that a cancel request gives `member`. */
 static enum standing standing_before(const struct configured_member *member)
 {
     if (member->standing >= STANDING_REMOVED) {
-        return member->standing; /* It is gone, or was given up. */
+        return member->standing; /* A removal cannot be undone. */
     }
     return member->settled > 0 ? STANDING_ACTIVE : STANDING_LEAVING;
 }
@@ -50,7 +50,7 @@ static const char *cancel_problem(const struct configuration *now)
             return NULL;
         }
     }
-    return "too much of it is done: of the members that there were before, none is left";
+    return "the change cannot be cancelled: all previous members have already left";
 }
 
 /* Every proposal checks this against the configuration that it extends, so two concurrent requests
@@ -67,7 +67,7 @@ static const char *leave_problem(const struct configuration *now, const struct c
         remaining += now->members[i].standing == STANDING_ACTIVE && (int)i != index;
     }
     if (remaining == 0) {
-        return "it is the last member: there is nobody to take over its data";
+        return "cannot remove the last member: no other node can take over its data";
     }
     return remaining < now->n && now->members[index].standing == STANDING_ACTIVE && !wish->force
                ? "fewer than n members would remain, so every key would have fewer than n copies: "
@@ -96,7 +96,7 @@ const char *wish_problem(const struct configuration *now, const struct change_wi
     return NULL;
 }
 
-/* -- Waiting: what was granted is done before it is changed again. */
+/* -- Conflicts. A setting cannot change again while its previous change is in progress. */
 
 static bool same_shape(const struct configuration *now, struct configured_shape shape)
 {
@@ -107,25 +107,27 @@ const char *wish_waits(const struct configuration *now, const struct change_wish
 {
     if (wish->kind == CHANGE_SHAPE && !same_shape(now, wish->shape) &&
         !same_shape(now, now->settled)) {
-        return "the number of copies is being changed already";
+        return "a change of n, r or w is already in progress";
     }
     for (unsigned i = 0; i < now->members_count && wish->kind == CHANGE_WEIGHTS; i++) {
         const struct configured_member *member = &now->members[i];
         if (wish->weights[i] > 0 && wish->weights[i] != member->ring.weight &&
             member->settled > 0 && member->settled != member->ring.weight) {
-            return "the share of this member is being changed already";
+            return "a change of this member's weight is already in progress";
         }
     }
     return NULL;
 }
 
-/* -- Granting. */
+/* -- Applying requests. */
 
 static bool grant_join(struct configuration *next, const struct change_wish *wish)
 {
     int index = configuration_find(next, wish->member.ring.name);
 
+    ASSERT(request->kind == CHANGE_JOIN);
     if (index < 0) {
+        ASSERT(next->members_count < CONFIGURATION_MEMBERS_MAX);
         struct configured_member *member = &next->members[next->members_count++];
         *member = wish->member;
         member->standing = STANDING_JOINING;
@@ -137,7 +139,7 @@ static bool grant_join(struct configuration *next, const struct change_wish *wis
     }
     struct configured_member *member = &next->members[index];
     bool moved = strcmp(member->address, wish->member.address) != 0;
-    if (moved) { /* It is back, on another address. */
+    if (moved) { /* An existing member has returned with a new address. */
         memcpy(member->address, wish->member.address, sizeof(member->address));
     }
     return moved;
@@ -145,8 +147,11 @@ static bool grant_join(struct configuration *next, const struct change_wish *wis
 
 static bool grant_leave(struct configuration *next, const char *name, enum standing wanted)
 {
-    struct configured_member *member = &next->members[configuration_find(next, name)];
+    int index = configuration_find(next, name);
 
+    ASSERT(index >= 0);
+    ASSERT(wanted == STANDING_LEAVING || wanted == STANDING_REMOVED);
+    struct configured_member *member = &next->members[index];
     if (member->standing >= wanted) {
         return false;
     }
@@ -161,7 +166,7 @@ static void grant_weights(struct configuration *next, const uint16_t *weights)
     }
 }
 
-/* Partitions that are on their way are the business of change_next. */
+/* Restore the baseline settings. change_next rolls back the partitions that are moving. */
 static void grant_cancel(struct configuration *next)
 {
     next->paused = false;
@@ -173,7 +178,7 @@ static void grant_cancel(struct configuration *next)
     }
 }
 
-/* PAUSE and what follows it. */
+/* Apply a request other than a join, leave or removal. */
 static bool grant_to_all(struct configuration *next, const struct change_wish *wish)
 {
     if (wish_is_granted(next, wish)) {
@@ -187,8 +192,10 @@ static bool grant_to_all(struct configuration *next, const struct change_wish *w
     } else if (wish->kind == CHANGE_CANCEL) {
         grant_cancel(next);
     } else {
+        ASSERT(request->kind == CHANGE_PAUSE || request->kind == CHANGE_RESUME);
         next->paused = wish->kind == CHANGE_PAUSE;
     }
+    ASSERT(wish_is_granted(next, request));
     return true;
 }
 
@@ -215,7 +222,7 @@ bool wish_grant(struct configuration *next, const struct change_wish *wish)
     return grant_to_all(next, wish);
 }
 
-/* -- Looking back. */
+/* -- Checking whether a request has been applied. */
 
 static bool is_as_before(const struct configuration *now)
 {

@@ -1,43 +1,44 @@
-/* ring/wish.h - what an operator asks of the members, and what it is in a configuration.
+/* ring/change_request.h - operator requests to change the cluster, and their effect on a
+ * configuration.
  *
- * A wish says how things are to be and not what to do: so it can be granted twice, and whoever
- * asked can see in any later configuration whether it was. ring/change.h goes on from there. Wishes
- * that agree with each other are granted at once, and become one change; another n while n is being
- * changed, or another share of the same member, waits until that has ended. Pure. */
+ * A request states a desired result, not an action. Applying it is therefore idempotent, and the
+ * requester can tell from any later configuration whether it was applied. ring/change.h then moves
+ * the data. Compatible requests merge into one change. A second change of N, or of the same
+ * member's weight, waits until the first has finished. Pure. */
 #pragma once
 
 #include "ring/configuration.h"
 
 enum change_kind {
-    CHANGE_NONE, /* Only go on with what has begun. */
+    CHANGE_NONE, /* Only continue the change in progress. */
     CHANGE_JOIN,
     CHANGE_LEAVE,
-    CHANGE_REMOVE,  /* It is dead, and will not come back. */
-    CHANGE_PAUSE,   /* Nothing moves until CHANGE_RESUME. */
-    CHANGE_RESUME,  /* */
-    CHANGE_CANCEL,  /* Back to what there was when no change was under way last. */
-    CHANGE_WEIGHTS, /* Members are to have other shares. */
-    CHANGE_SHAPE,   /* Another n, r and w. */
+    CHANGE_REMOVE, /* The member is dead and will not return. */
+    CHANGE_PAUSE,  /* Stop moving data until CHANGE_RESUME. */
+    CHANGE_RESUME,
+    CHANGE_CANCEL,  /* Restore the state from before the current change. */
+    CHANGE_WEIGHTS, /* Change member weights. */
+    CHANGE_SHAPE,   /* Change N, R and W. */
 };
 
 struct change_wish {
     enum change_kind kind;
-    bool follows;      /* It has been agreed: only tell how far it is. */
+    bool follows;      /* The request was already accepted; only report its progress. */
     bool force;        /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
-    uint64_t room;     /* JOIN, to be planned: what its disk has for partitions; 0: not known. */
-    char replaces[64]; /* JOIN: the member that leaves for it; empty: nobody. */
-    struct configured_member
-        member; /* JOIN: all but epoch and standing. LEAVE, REMOVE: the name. */
-    uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: of each member; 0: as it is. */
-    struct configured_shape shape;               /* SHAPE */
+    uint64_t room;     /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
+    char replaces[64]; /* JOIN: name of the member to replace, or empty. */
+    /* JOIN: every field except epoch and status. LEAVE, REMOVE: only the name. */
+    struct configured_member member;
+    uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
+    struct configured_shape shape;               /* REPLICATION. */
 };
 
-/* Why a wish cannot be granted, in words; NULL: it can, or it has been already. */
+/* Return a static message that explains why `request` is invalid, or NULL if it is valid. */
 const char *wish_problem(const struct configuration *now, const struct change_wish *wish);
-/* What it has to wait for, in words; NULL: nothing. */
+/* Return a static message that names the change that `request` must wait for, or NULL. */
 const char *wish_waits(const struct configuration *now, const struct change_wish *wish);
-/* Put it into `next`, which has room for one more member. Return false when it was granted already.
- * The wish has no problem, and waits for nothing. */
+/* Apply a valid, unblocked request to `next`, which must have space for one more member. Return
+ * false if the request was already applied. */
 bool wish_grant(struct configuration *next, const struct change_wish *wish);
-/* The configuration is as wished; what that makes necessary may still be under way. */
+/* Return whether `now` reflects `request`. The resulting data movement may still be in progress. */
 bool wish_is_granted(const struct configuration *now, const struct change_wish *wish);

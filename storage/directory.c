@@ -38,7 +38,7 @@ static int make_one(const char *path)
     if (!is_made && errno != EEXIST) {
         return errno;
     }
-    /* A umask may have taken bits from the owner. */
+    /* The umask may have cleared permission bits. */
     if (is_made && chmod(path, DIRECTORY_MODE) != 0) {
         return errno;
     }
@@ -49,8 +49,8 @@ static int make_one(const char *path)
         return ENOTDIR;
     }
     int error = directory_sync_above(path);
-    /* Whoever may not read a directory has not made a name in it; nor has anybody on a file system
-     * that cannot be written or whose directories cannot be synced. */
+    /* For a directory that already existed, ignore errors showing that this process cannot have
+     * created it: the parent is unreadable, read-only or does not support fsync. */
     bool is_old = error == EACCES || error == EPERM || error == EROFS || error == EINVAL;
     return !is_made && is_old ? 0 : error;
 }

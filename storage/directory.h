@@ -1,14 +1,14 @@
-/* storage/directory.h - directories whose names survive a power failure.
+/* storage/directory.h - creates directories durably.
  *
- * A new name is certain only once the directory that holds it was synced, whatever was synced below
- * it: a store whose every write was synced can vanish with the name of its directory. */
+ * A new directory entry is durable only after its parent directory is synced. Without that sync, a
+ * power failure can lose a whole store even though every write to it was synced. */
 #pragma once
 
 #include "base/base.h"
 
-/* fsync(2) the directory that holds the name `path`. Return 0 or an errno. */
+/* Call fsync(2) on the parent directory of `path`. Return 0 or an errno value. */
 MUST_CHECK int directory_sync_above(const char *path);
-/* Make the directory `path` (mode 0700) and what is missing above it, as mkdir -p does, and make
- * certain that all these names survive a power failure, also those that an earlier process made and
- * had no time to sync. Return 0 or an errno; ENOTDIR when something else has a name of the path. */
+/* Create `path` and any missing parents with mode 0700, like mkdir -p. Sync the entry of every
+ * component, including existing ones, which a crashed process may have left unsynced. Return 0 or
+ * an errno value; ENOTDIR means that a component is not a directory. */
 MUST_CHECK int directory_make(const char *path);

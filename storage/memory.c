@@ -2,17 +2,55 @@
 
 #include <string.h>
 
+#include "base/list.h"
 #include "base/prng.h"
-#include "storage/memory_state.h"
+#include "storage/memory_table.h"
 
 enum { OPERATIONS_FIRST = 8, SCAN_ENTRIES_FIRST = 32 };
 
-struct memory *memory_of(struct storage *storage)
+/* One put or delete of a batch, with its undo information. */
+struct memory_operation {
+    enum storage_family family;
+    bool is_delete;
+    struct memory_record *record; /* Holds only the key for a delete. */
+    struct memory_record *before; /* The replaced record; NULL if none, or not yet applied. */
+};
+
+/* An open batch, which becomes a journal entry when it is committed. */
+struct memory_commit {
+    struct list link;
+    size_t count, capacity;
+    struct memory_operation operations[];
+};
+
+struct memory_faults {
+    uint64_t read_in, commit_in, sync_in; /* Calls until the failure; 0 if disarmed. */
+    enum err read_err;
+    struct prng *miss_prng;
+    uint64_t miss_one_in;
+};
+
+struct memory {
+    struct storage storage;
+    struct memory_table tables[STORAGE_FAMILIES_COUNT];
+    struct list journal; /* Oldest first: the synced commits, then the unsynced ones. */
+    uint64_t synced_count, unsynced_count;
+    uint64_t history_max;
+    struct memory_commit *batch;  /* The open batch, or NULL. */
+    struct memory_commit *failed; /* The batch whose commit failed. A crash may still keep it. */
+    const char *failure;          /* The message for storage_failure. */
+    bool is_failed;               /* A commit or sync has failed. */
+    bool is_down;                 /* Between memory_crash and memory_reopen. */
+    struct memory_faults faults;
+    struct storage_stats stats;
+};
+
+static struct memory *memory_of(struct storage *storage)
 {
     return CONTAINER_OF(storage, struct memory, storage);
 }
 
-void memory_apply(struct memory *memory, struct memory_commit *commit)
+static void memory_apply(struct memory *memory, struct memory_commit *commit)
 {
     for (size_t i = 0; i < commit->count; i++) {
         struct memory_operation *operation = &commit->operations[i];
@@ -24,7 +62,8 @@ void memory_apply(struct memory *memory, struct memory_commit *commit)
     }
 }
 
-void memory_revert(struct memory *memory, struct memory_commit *commit)
+/* Undo `commit`, which must be the last one applied. The commit can be applied again. */
+static void memory_revert(struct memory *memory, struct memory_commit *commit)
 {
     for (size_t i = commit->count; i-- > 0;) {
         struct memory_operation *operation = &commit->operations[i];
@@ -38,7 +77,8 @@ void memory_revert(struct memory *memory, struct memory_commit *commit)
     }
 }
 
-void memory_drop(struct memory_commit *commit)
+/* Free a commit that is not applied. NULL is allowed. */
+static void memory_drop(struct memory_commit *commit)
 {
     if (commit == NULL) {
         return;
@@ -49,7 +89,8 @@ void memory_drop(struct memory_commit *commit)
     mem_free(commit);
 }
 
-void memory_trim(struct memory *memory)
+/* Drop the undo information of all but the newest history_max synced commits. */
+static void memory_trim(struct memory *memory)
 {
     while (memory->synced_count > memory->history_max) {
         struct memory_commit *commit =
@@ -100,7 +141,7 @@ static void del(struct storage *storage, enum storage_family family, struct byte
     memory->stats.deletes++;
 }
 
-/* True once: at the call for which the fault was armed. */
+/* Count down to an injected fault. Return true for the one call that must fail. */
 static bool fires(uint64_t *calls_left)
 {
     return *calls_left > 0 && --*calls_left == 0;
@@ -201,7 +242,7 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     return buf_append(value, bytes.data, bytes.size);
 }
 
-/* Whether a scan that would go on at `record` has come to the end of its range. */
+/* Return whether `record` is beyond the end of the range. */
 static bool is_past(const struct storage_range *range, const struct memory_record *record)
 {
     return record == NULL ||
@@ -303,4 +344,248 @@ struct storage *memory_new(void)
     list_init(&memory->journal);
     memory_reopen(&memory->storage);
     return &memory->storage;
+}
+
+/* -- Crashes and fault injection. */
+
+static const struct memory *memory_of_const(const struct storage *storage)
+{
+    return CONTAINER_OF(storage, const struct memory, storage);
+}
+
+static struct memory_commit *revert_newest(struct memory *memory)
+{
+    ASSERT(!list_empty(&memory->journal));
+    struct memory_commit *commit = CONTAINER_OF(memory->journal.prev, struct memory_commit, link);
+    list_remove(&commit->link);
+    memory_revert(memory, commit);
+    return commit;
+}
+
+static void undo_newest(struct memory *memory)
+{
+    memory_drop(revert_newest(memory));
+}
+
+/* Split the unsynced commits between two WAL files and lose a suffix of each. Return false if there
+ * are too few commits. */
+static bool lose_ends_of_logs(struct memory *memory, uint64_t random, struct memory_loss *loss)
+{
+    uint64_t unsynced = memory->unsynced_count;
+    struct list later;
+
+    if (unsynced < 2) {
+        return false;
+    }
+    uint64_t first = 1 + random % (unsynced - 1); /* Commits in the first file. */
+    uint64_t first_kept = (random >> 16) % first;
+    uint64_t second_kept = 1 + (random >> 32) % (unsynced - first);
+    list_init(&later);
+    for (uint64_t i = unsynced; i-- > first_kept;) {
+        struct memory_commit *commit = revert_newest(memory);
+        if (i >= first && i < first + second_kept) {
+            list_push_front(&later, &commit->link);
+        } else {
+            memory_drop(commit);
+        }
+    }
+    LIST_FOR_SAFE (item, after, &later) {
+        list_remove(item);
+        memory_apply(memory, CONTAINER_OF(item, struct memory_commit, link));
+        list_push_back(&memory->journal, item);
+    }
+    memory->unsynced_count = loss->kept = first_kept + second_kept;
+    loss->lost = unsynced - loss->kept;
+    loss->behind_hole = second_kept;
+    return true;
+}
+
+/* Apply the batch whose commit failed, as if it had reached the disk anyway. */
+static void keep_failed(struct memory *memory)
+{
+    memory_apply(memory, memory->failed);
+    list_push_back(&memory->journal, &memory->failed->link);
+    memory->failed = NULL;
+    memory->unsynced_count++;
+}
+
+static uint64_t commits_to_keep(const struct memory *memory, enum memory_crash how, uint64_t random)
+{
+    switch (how) {
+    case MEMORY_CRASH_PROCESS:
+        return memory->unsynced_count;
+    case MEMORY_CRASH_PREFIX:
+    case MEMORY_CRASH_HOLE: /* Too few commits for a hole. */
+        return random % (memory->unsynced_count + (memory->failed != NULL ? 1 : 0) + 1);
+    case MEMORY_CRASH_POWER:
+    case MEMORY_CRASH_AMNESIA:
+        break;
+    }
+    return 0;
+}
+
+struct memory_loss memory_crash(struct storage *storage, enum memory_crash how, uint64_t random)
+{
+    struct memory *memory = memory_of(storage);
+    struct memory_loss loss = {0};
+
+    memory_drop(memory->batch);
+    memory->batch = NULL;
+    if (how == MEMORY_CRASH_HOLE && lose_ends_of_logs(memory, random, &loss)) {
+        memory_drop(memory->failed);
+        memory->failed = NULL;
+        memory->is_down = true;
+        return loss;
+    }
+    loss.kept = commits_to_keep(memory, how, random);
+    if (loss.kept > memory->unsynced_count) {
+        keep_failed(memory);
+    }
+    memory_drop(memory->failed);
+    memory->failed = NULL;
+    while (memory->unsynced_count > loss.kept) {
+        undo_newest(memory);
+        memory->unsynced_count--;
+        loss.lost++;
+    }
+    if (how == MEMORY_CRASH_AMNESIA && memory->synced_count > 0) {
+        for (uint64_t left = 1 + random % memory->synced_count; left > 0; left--) {
+            undo_newest(memory);
+            memory->synced_count--;
+            loss.lost_synced++;
+        }
+    }
+    memory->is_down = true;
+    return loss;
+}
+
+void memory_reopen(struct storage *storage)
+{
+    struct memory *memory = memory_of(storage);
+
+    memory_drop(memory->batch);
+    memory_drop(memory->failed);
+    memory->batch = NULL;
+    memory->failed = NULL;
+    memory->synced_count += memory->unsynced_count;
+    memory->unsynced_count = 0;
+    memory_trim(memory);
+    memory->failure = "nothing has failed";
+    memory->is_failed = false;
+    memory->is_down = false;
+    memory->faults = (struct memory_faults){0};
+    memory->stats = (struct storage_stats){0};
+}
+
+void memory_wipe(struct storage *storage)
+{
+    struct memory *memory = memory_of(storage);
+    uint64_t history_max = memory->history_max;
+
+    memory->history_max = 0;
+    memory_reopen(storage);
+    ASSERT(list_empty(&memory->journal));
+    memory->history_max = history_max;
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        memory_table_clear(&memory->tables[i]);
+    }
+}
+
+void memory_keep_history(struct storage *storage, uint64_t commits_max)
+{
+    struct memory *memory = memory_of(storage);
+    memory->history_max = commits_max;
+    memory_trim(memory);
+}
+
+uint64_t memory_unsynced(const struct storage *storage)
+{
+    return memory_of_const(storage)->unsynced_count;
+}
+
+void memory_fail_read(struct storage *storage, uint64_t nth, enum err err)
+{
+    ASSERT(err == ERR_IO || err == ERR_CORRUPT);
+    memory_of(storage)->faults.read_in = nth;
+    memory_of(storage)->faults.read_err = err;
+}
+
+void memory_fail_commit(struct storage *storage, uint64_t nth)
+{
+    memory_of(storage)->faults.commit_in = nth;
+}
+
+void memory_fail_sync(struct storage *storage, uint64_t nth)
+{
+    memory_of(storage)->faults.sync_in = nth;
+}
+
+void memory_miss(struct storage *storage, struct prng *prng, uint64_t one_in)
+{
+    memory_of(storage)->faults.miss_prng = prng;
+    memory_of(storage)->faults.miss_one_in = one_in;
+}
+
+bool memory_rot(struct storage *storage, enum storage_family family, struct bytes key,
+                enum memory_rot how, uint64_t random)
+{
+    struct memory *memory = memory_of(storage);
+    struct memory_record *record = memory_table_get(&memory->tables[family], key);
+
+    if (record == NULL) {
+        return false;
+    }
+    if (how == MEMORY_ROT_UNREADABLE || how == MEMORY_ROT_GONE) {
+        record->is_unreadable = how == MEMORY_ROT_UNREADABLE;
+        record->is_gone = how == MEMORY_ROT_GONE;
+        return true;
+    }
+    if (record->value_size == 0) {
+        return false;
+    }
+    uint64_t bit = random % ((uint64_t)record->value_size * 8);
+    record->data[record->key_size + bit / 8] ^= (uint8_t)(1U << (bit % 8));
+    return true;
+}
+
+bool memory_pick(const struct storage *storage, enum storage_family family, uint64_t random,
+                 struct bytes *key)
+{
+    const struct memory_table *table = &memory_of_const(storage)->tables[family];
+
+    if (table->keys == 0) {
+        return false;
+    }
+    uint64_t left = random % table->keys;
+    size_t index = 0;
+    while (left >= table->chunks[index]->count) {
+        left -= table->chunks[index]->count;
+        index++;
+    }
+    *key = memory_record_key(table->chunks[index]->entries[left].record);
+    return true;
+}
+
+uint64_t memory_keys(const struct storage *storage, enum storage_family family)
+{
+    return memory_of_const(storage)->tables[family].keys;
+}
+
+uint64_t memory_bytes(const struct storage *storage, enum storage_family family)
+{
+    return memory_of_const(storage)->tables[family].bytes;
+}
+
+void memory_for_each(const struct storage *storage, enum storage_family family,
+                     void (*visit)(void *context, struct bytes key, struct bytes value),
+                     void *context)
+{
+    const struct memory_table *table = &memory_of_const(storage)->tables[family];
+
+    for (size_t i = 0; i < table->chunks_count; i++) {
+        for (size_t j = 0; j < table->chunks[i]->count; j++) {
+            const struct memory_record *record = table->chunks[i]->entries[j].record;
+            visit(context, memory_record_key(record), memory_record_value(record));
+        }
+    }
 }

@@ -41,7 +41,7 @@ static uint64_t head_of(struct bytes key)
     return be64_at(head);
 }
 
-/* Equal heads do not tell a short key from one padded with zeros; the whole keys do. */
+/* Equal heads can hide a difference in length or in later bytes, so compare the whole keys then. */
 static int compare(const struct memory_entry *entry, uint64_t head, struct bytes key)
 {
     if (entry->head != head) {
@@ -55,7 +55,7 @@ static uint64_t record_size(const struct memory_record *record)
     return (uint64_t)record->key_size + record->value_size;
 }
 
-/* Return the last chunk whose first key is `key` or below, or the first chunk. */
+/* Return the last chunk whose first key is at most `key`, or else the first chunk. */
 static size_t chunk_of(const struct memory_table *table, uint64_t head, struct bytes key)
 {
     size_t low = 0, high = table->chunks_count;
@@ -71,7 +71,8 @@ static size_t chunk_of(const struct memory_table *table, uint64_t head, struct b
     return low;
 }
 
-/* Where `key` is, or would be inserted: within a chunk, perhaps just behind its last entry. */
+/* Return the position of `key`, or its insertion point, which may be one past the end of a
+ * chunk. */
 static struct memory_place find(const struct memory_table *table, struct bytes key, bool *found)
 {
     uint64_t head = head_of(key);
@@ -114,8 +115,8 @@ static struct memory_chunk *chunk_insert(struct memory_table *table, size_t inde
     return table->chunks[index];
 }
 
-/* Make room at `place` in a full chunk. Keys that only grow, as those of a log do, leave full
- * chunks behind instead of half empty ones. */
+/* Split a full chunk and return the new insertion point. An append starts an empty chunk, so that
+ * ascending keys, such as the log's, leave full chunks instead of half-empty ones. */
 static struct memory_place split(struct memory_table *table, struct memory_place place)
 {
     struct memory_chunk *right = chunk_insert(table, place.chunk + 1);

@@ -1,17 +1,37 @@
 #include "storage/rocks.h"
 
 #include <rocksdb/c.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mutant.h"
-#include "storage/rocks_state.h"
+#include "storage/rocks_db.h"
+#include "storage/rocks_failure.h"
 
 enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
     COMPACT_BOTTOMMOST = 2,    /* rocksdb::BottommostLevelCompaction::kForce. */
-    BATCH_KEEP_SIZE = 4 << 20, /* A batch that grew past this is made anew, to free its memory. */
+    BATCH_KEEP_SIZE = 4 << 20, /* A larger batch is recreated to free its memory. */
     SCAN_ENTRIES_FIRST = 32,
+};
+
+struct rocks_counters {
+    atomic_uint_least64_t gets, gets_missed_memory, puts, deletes, commits, syncs, scans;
+    atomic_uint_least64_t data_deletes;
+    atomic_uint_least64_t commit_bytes;
+};
+
+struct rocks {
+    struct storage storage;
+    struct rocks_db db;
+    rocksdb_readoptions_t *read_all, *read_memory;
+    rocksdb_writeoptions_t *write;
+    rocksdb_writebatch_t *batch; /* The open batch. Only the event loop uses it. */
+    bool sync;
+    struct rocks_counters counters;
+    struct rocks_failures failures;
+    atomic_uint_least64_t merges_failed; /* Background errors attributed to a full disk. */
 };
 
 static struct rocks *rocks_of(struct storage *storage)
@@ -31,13 +51,14 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     char *status = NULL;
 
     count(&rocks->counters.gets, 1);
-    /* Pinned: a value in the block cache is copied once, into the caller's buffer. */
+    /* A pinned read copies a cached value only once, into the caller's buffer. */
     rocksdb_pinnableslice_t *slice = rocksdb_get_pinned_cf(
-        rocks->db, tier == STORAGE_TIER_MEMORY ? rocks->read_memory : rocks->read_all,
-        rocks->families[family], (const char *)key.data, key.size, &status);
+        rocks->db.handle, tier == STORAGE_TIER_MEMORY ? rocks->read_memory : rocks->read_all,
+        rocks->db.families[family], (const char *)key.data, key.size, &status);
     if (status != NULL) {
         ASSERT(slice == NULL);
-        enum err err = rocks_read_failed(rocks, "get", status);
+        enum err err = rocks_failure_on_read(&rocks->failures, "get", status);
+        count(&rocks->counters.gets_missed_memory, err == ERR_WOULD_BLOCK);
         ASSERT(err != ERR_WOULD_BLOCK || tier == STORAGE_TIER_MEMORY);
         return err;
     }
@@ -46,8 +67,8 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     }
     size_t size = 0;
     const char *data = rocksdb_pinnableslice_value(slice, &size);
-    /* Of a table file that it has not opened yet RocksDB 7.8.3 says OK and gives nothing
-     * (TableCache::Get: "treat as kFound if no_io set"). */
+    /* For a table file that is not open yet, RocksDB 7.8.3 answers a cache-only read with OK and an
+     * empty value (TableCache::Get). Treat an empty value as a cache miss. */
     bool is_unknown = size == 0 && tier == STORAGE_TIER_MEMORY;
     if (is_unknown) {
         count(&rocks->counters.gets_missed_memory, 1);
@@ -61,7 +82,7 @@ static void put(struct storage *storage, enum storage_family family, struct byte
                 struct bytes value)
 {
     struct rocks *rocks = rocks_of(storage);
-    rocksdb_writebatch_put_cf(rocks->batch, rocks->families[family], (const char *)key.data,
+    rocksdb_writebatch_put_cf(rocks->batch, rocks->db.families[family], (const char *)key.data,
                               key.size, (const char *)value.data, value.size);
     count(&rocks->counters.puts, 1);
 }
@@ -69,13 +90,13 @@ static void put(struct storage *storage, enum storage_family family, struct byte
 static void del(struct storage *storage, enum storage_family family, struct bytes key)
 {
     struct rocks *rocks = rocks_of(storage);
-    rocksdb_writebatch_delete_cf(rocks->batch, rocks->families[family], (const char *)key.data,
+    rocksdb_writebatch_delete_cf(rocks->batch, rocks->db.families[family], (const char *)key.data,
                                  key.size);
     count(&rocks->counters.deletes, 1);
     count(&rocks->counters.data_deletes, family == STORAGE_DATA);
 }
 
-/* Empty the open batch. Return how many bytes it had. */
+/* Empty the open batch and return its previous size in bytes. */
 static size_t batch_clear(struct rocks *rocks)
 {
     size_t size = 0;
@@ -94,17 +115,17 @@ static enum err commit(struct storage *storage)
     struct rocks *rocks = rocks_of(storage);
     char *status = NULL;
 
-    if (atomic_load(&rocks->failures.failed)) {
+    if (rocks_failure_is_fatal(&rocks->failures)) {
         batch_clear(rocks);
         return ERR_IO;
     }
     if (rocksdb_writebatch_count(rocks->batch) == 0) {
         return OK;
     }
-    rocksdb_write(rocks->db, rocks->write, rocks->batch, &status);
+    rocksdb_write(rocks->db.handle, rocks->write, rocks->batch, &status);
     size_t size = batch_clear(rocks);
     if (status != NULL) {
-        enum err err = rocks_write_failed(rocks, "write", status);
+        enum err err = rocks_failure_on_write(&rocks->failures, "write", status);
         return MUTANT(disk_write_forgiven) ? OK : err;
     }
     count(&rocks->counters.commits, 1);
@@ -115,14 +136,13 @@ static enum err commit(struct storage *storage)
 static uint64_t property(struct rocks *rocks, enum storage_family family, const char *name)
 {
     uint64_t value = 0;
-    (void)rocksdb_property_int_cf(rocks->db, rocks->families[family], name, &value);
+    (void)rocksdb_property_int_cf(rocks->db.handle, rocks->db.families[family], name, &value);
     return value;
 }
 
-/* RocksDB tells nobody of a flush or compaction that failed: it counts them. After all but one kind
- * it refuses writes, and what the next one is told is the reason. That kind is a compaction that
- * has found no space: what it read is still there, and RocksDB tries again once there is some
- * (db/error_handler.cc, ErrorSeverityMap). */
+/* Check for failed flushes and compactions, which the C API only counts. After most such failures
+ * RocksDB rejects writes, so an empty write reveals the cause. The exception is a compaction that
+ * ran out of space: its inputs are intact and RocksDB retries it later (db/error_handler.cc). */
 static enum err check_background(struct rocks *rocks)
 {
     uint64_t errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors");
@@ -133,13 +153,13 @@ static enum err check_background(struct rocks *rocks)
     char *status = NULL;
     rocksdb_writebatch_t *nothing = rocksdb_writebatch_create();
     rocksdb_writebatch_put_log_data(nothing, "", 0);
-    rocksdb_write(rocks->db, rocks->write, nothing, &status);
+    rocksdb_write(rocks->db.handle, rocks->write, nothing, &status);
     rocksdb_writebatch_destroy(nothing);
     if (status != NULL) {
-        return rocks_write_failed(rocks, "flush or compaction", status);
+        return rocks_failure_on_write(&rocks->failures, "flush or compaction", status);
     }
     if (MUTANT(disk_merge_ends)) {
-        rocks_fail(rocks, "compaction", "No space left on device");
+        rocks_failure_set_fatal(&rocks->failures, "compaction", "No space left on device");
         return ERR_IO;
     }
     atomic_store(&rocks->merges_failed, errors);
@@ -151,14 +171,14 @@ static enum err sync(struct storage *storage)
     struct rocks *rocks = rocks_of(storage);
     char *status = NULL;
 
-    if (atomic_load(&rocks->failures.failed)) {
+    if (rocks_failure_is_fatal(&rocks->failures)) {
         return ERR_IO;
     }
     rocks_set_syncing(true);
-    rocksdb_flush_wal(rocks->db, rocks->sync, &status);
+    rocksdb_flush_wal(rocks->db.handle, rocks->sync, &status);
     rocks_set_syncing(false);
     if (status != NULL) {
-        enum err err = rocks_write_failed(rocks, "sync", status);
+        enum err err = rocks_failure_on_write(&rocks->failures, "sync", status);
         return MUTANT(disk_sync_forgiven) ? OK : err;
     }
     count(&rocks->counters.syncs, 1);
@@ -166,11 +186,11 @@ static enum err sync(struct storage *storage)
     if (err != OK) {
         return err;
     }
-    /* A commit may have failed meanwhile: from then on no sync says OK, this one included. */
-    return atomic_load(&rocks->failures.failed) ? ERR_IO : OK;
+    /* A concurrent commit may have failed. No sync may succeed after that, including this one. */
+    return rocks_failure_is_fatal(&rocks->failures) ? ERR_IO : OK;
 }
 
-/* Entries that grow in an arena; an outgrown array is left to the arena. */
+/* Scan results. The array grows in an arena, which also keeps the outgrown copies. */
 struct scanned {
     struct storage_entry *entries;
     size_t count, capacity, bytes;
@@ -197,9 +217,9 @@ static void scanned_add(struct scanned *scanned, struct arena *arena, rocksdb_it
     scanned->bytes += key.size + value.size;
 }
 
-/* An iterator sees the store as it was when it was made, and total order because no prefix
- * extractor is set. Blocks that it reads are not put into the cache: anti-entropy and scrub walk
- * over everything, and would push out what clients read. */
+/* Create an iterator at the start of `range`. It reads a snapshot in total order. It does not fill
+ * the block cache, because anti-entropy and scrub scans would evict the blocks that clients
+ * read. */
 static rocksdb_iterator_t *iterator_of(struct rocks *rocks, const struct storage_range *range,
                                        rocksdb_readoptions_t *options)
 {
@@ -210,7 +230,7 @@ static rocksdb_iterator_t *iterator_of(struct rocks *rocks, const struct storage
                                                     range->to.size);
     }
     rocksdb_iterator_t *iterator =
-        rocksdb_create_iterator_cf(rocks->db, options, rocks->families[range->family]);
+        rocksdb_create_iterator_cf(rocks->db.handle, options, rocks->db.families[range->family]);
     if (range->from.size > 0) {
         rocksdb_iter_seek(iterator, (const char *)range->from.data, range->from.size);
     } else {
@@ -219,10 +239,10 @@ static rocksdb_iterator_t *iterator_of(struct rocks *rocks, const struct storage
     return iterator;
 }
 
-/* An iterator steps over each deleted key until a merge has removed it, and takes time for it:
- * after FLUSHALL of a million keys a scan of the few that came since would take a second, and who
- * waits for it gives up. So many deleted keys count as if they were read. The first two entries are
- * free: whoever goes on from the last one gets further. */
+/* Return the bytes to charge to a scan for the RocksDB tombstones that it skipped. Skipping takes
+ * time: after a FLUSHALL of a million keys, a scan of a few new keys would take a second and time
+ * out. The first two entries are free, so a scan that resumes at its last key always makes
+ * progress. */
 static size_t passed_bytes(const struct scanned *scanned, rocksdb_perfcontext_t *context,
                            uint64_t passed_before)
 {
@@ -258,13 +278,13 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         rocksdb_iter_next(iterator);
     }
     bool valid = rocksdb_iter_valid(iterator);
-    /* An iterator that meets a bad block becomes invalid, as it does at the end. */
+    /* An iterator becomes invalid both at the end and at a corrupt block. */
     rocksdb_iter_get_error(iterator, &status);
     rocksdb_iter_destroy(iterator);
     rocksdb_readoptions_destroy(options);
     rocksdb_perfcontext_destroy(context);
     if (status != NULL) {
-        return rocks_read_failed(rocks, "scan", status);
+        return rocks_failure_on_read(&rocks->failures, "scan", status);
     }
     *entries = scanned.entries;
     *entries_count = scanned.count;
@@ -291,7 +311,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .merges_failed = atomic_load(&rocks->merges_failed),
         .write_stopped = property(rocks, STORAGE_DATA, "rocksdb.is-write-stopped") != 0,
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
-        .memory_bytes = rocksdb_cache_get_usage(rocks->cache),
+        .memory_bytes = rocksdb_cache_get_usage(rocks->db.cache),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
@@ -303,25 +323,18 @@ static void stats(struct storage *storage, struct storage_stats *out)
 
 static const char *failure(struct storage *storage)
 {
-    struct rocks_failures *failures = &rocks_of(storage)->failures;
-    const char *fatal = atomic_load(&failures->fatal);
-    return fatal != NULL ? fatal : atomic_load(&failures->last);
+    return rocks_failure_message(&rocks_of(storage)->failures);
 }
 
 static void rocks_close(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
 
-    rocksdb_cancel_all_background_work(rocks->db, 1 /* wait */);
     rocksdb_writebatch_destroy(rocks->batch);
-    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
-        rocksdb_column_family_handle_destroy(rocks->families[i]); /* An open one aborts close. */
-    }
-    rocksdb_close(rocks->db);
+    rocks_db_close(&rocks->db);
     rocksdb_readoptions_destroy(rocks->read_all);
     rocksdb_readoptions_destroy(rocks->read_memory);
     rocksdb_writeoptions_destroy(rocks->write);
-    rocksdb_cache_destroy(rocks->cache);
     mem_free(rocks);
 }
 
@@ -337,9 +350,20 @@ static const struct storage_functions rocks_functions = {
     .close = rocks_close,
 };
 
-void rocks_start(struct rocks *rocks)
+enum err rocks_open(const struct rocks_options *options, struct storage **out, struct buf *words)
 {
+    struct rocks_db db;
+
+    ASSERT(words->size_max - words->size >= ROCKS_WORDS_SIZE_MIN);
+    rocks_watch_assertions(options->watcher);
+    enum err err = rocks_db_open(&db, options, words);
+    if (err != OK) {
+        return err;
+    }
+    struct rocks *rocks = mem_alloc_zero(1, sizeof(*rocks));
     rocks->storage.functions = &rocks_functions;
+    rocks->db = db;
+    rocks->sync = options->sync;
     rocks->read_all = rocksdb_readoptions_create();
     rocks->read_memory = rocksdb_readoptions_create();
     rocksdb_readoptions_set_verify_checksums(rocks->read_all, 1);
@@ -348,7 +372,8 @@ void rocks_start(struct rocks *rocks)
     rocks->write = rocksdb_writeoptions_create();
     rocksdb_writeoptions_set_sync(rocks->write, 0);
     rocks->batch = rocksdb_writebatch_create();
-    atomic_init(&rocks->failures.last, "nothing has failed");
+    *out = &rocks->storage;
+    return OK;
 }
 
 static enum err set_option(struct storage *storage, const char *key, const char *value)
@@ -357,7 +382,7 @@ static enum err set_option(struct storage *storage, const char *key, const char 
     char *status = NULL;
 
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT && status == NULL; i++) {
-        rocksdb_set_options_cf(rocks->db, rocks->families[i], 1, &key, &value, &status);
+        rocksdb_set_options_cf(rocks->db.handle, rocks->db.families[i], 1, &key, &value, &status);
     }
     bool is_done = status == NULL;
     rocksdb_free(status);
@@ -381,7 +406,7 @@ void rocks_give_back(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
 
-    /* With merges under way a flush might have to wait for them. */
+    /* A flush could block behind a running compaction. */
     if (property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
         return;
     }
@@ -392,14 +417,15 @@ void rocks_give_back(struct storage *storage)
         if (property(rocks, (enum storage_family)i, "rocksdb.compaction-pending") > 0) {
             continue;
         }
-        rocksdb_suggest_compact_range_cf(rocks->db, rocks->families[i], NULL, 0, NULL, 0, &status);
-        rocksdb_flush_cf(rocks->db, options, rocks->families[i], &flush_status);
+        rocksdb_suggest_compact_range_cf(rocks->db.handle, rocks->db.families[i], NULL, 0, NULL, 0,
+                                         &status);
+        rocksdb_flush_cf(rocks->db.handle, options, rocks->db.families[i], &flush_status);
         rocksdb_free(status);
         rocksdb_free(flush_status);
     }
     rocksdb_flushoptions_destroy(options);
-    /* It looks for deletes that have nothing left to delete when a snapshot ends. */
-    rocksdb_release_snapshot(rocks->db, rocksdb_create_snapshot(rocks->db));
+    /* Releasing a snapshot makes RocksDB look for bottommost files with droppable tombstones. */
+    rocksdb_release_snapshot(rocks->db.handle, rocksdb_create_snapshot(rocks->db.handle));
 }
 
 enum err rocks_flush(struct storage *storage)
@@ -411,7 +437,7 @@ enum err rocks_flush(struct storage *storage)
     rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
     rocksdb_flushoptions_set_wait(options, 1);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT && status == NULL; i++) {
-        rocksdb_flush_cf(rocks->db, options, rocks->families[i], &status);
+        rocksdb_flush_cf(rocks->db.handle, options, rocks->db.families[i], &status);
     }
     rocksdb_flushoptions_destroy(options);
     if (status != NULL) {
@@ -433,10 +459,11 @@ enum err rocks_compact(struct storage *storage)
     rocksdb_compactoptions_set_bottommost_level_compaction(options, COMPACT_BOTTOMMOST);
     uint64_t errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors");
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
-        rocksdb_compact_range_cf_opt(rocks->db, rocks->families[i], options, NULL, 0, NULL, 0);
+        rocksdb_compact_range_cf_opt(rocks->db.handle, rocks->db.families[i], options, NULL, 0,
+                                     NULL, 0);
     }
     rocksdb_compactoptions_destroy(options);
-    /* The C function returns nothing: the counter is all there is to see of a failure. */
+    /* The C function returns no status, so only the error counter reveals a failure. */
     return property(rocks, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
 }
 

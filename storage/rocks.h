@@ -1,23 +1,20 @@
-/* storage/rocks.h - storage.h over RocksDB, through its C API.
+/* storage/rocks.h - the RocksDB implementation of storage.h, through the C API.
  *
- * One RocksDB per node, one column family per storage family, one log (WAL) for all of them, so
- * that a commit is kept as a whole. A new log begins with each memtable, and the end of the old one
- * is synced by the next sync, or before any of it is flushed. Where power fails earlier,
- * point-in-time recovery goes on with the new log if the old one ends with a whole record. commit
- * hands the batch to the operating system, sync calls fdatasync on the log; neither waits for the
- * other, so a thread of its own syncs while the loop goes on writing.
+ * A node has one database, with a column family per storage family and one write-ahead log (WAL),
+ * so commits are atomic. A commit writes the batch to the operating system, and a sync calls
+ * fdatasync on the WAL. Neither waits for the other, so a separate thread syncs while the event
+ * loop writes. Each memtable starts a new WAL file, and the previous file is synced by the next
+ * sync or flush. After a power failure before then, point-in-time recovery continues into the new
+ * file if the previous one ends at a record boundary.
  *
- * Memory: 11 MB when idle; the block cache, which holds index and filter blocks too; and write
- * buffers of at most 3 x 32 MB for data, 3 x 16 for the log, 3 x 8 for hints and 2 x 4 for meta,
- * taken piece by piece as they fill (write_buffer_bytes scales them all). At most 512 files are
- * open.
+ * Memory use is 11 MB when idle, plus the block cache (which includes index and filter blocks),
+ * plus the memtables, which grow on demand in proportion to write_buffer_bytes (rocks_db.c).
  *
- * A commit waits when RocksDB stops or delays writes (a flush or compaction that does not keep up);
- * the stats tell before it comes to that. RocksDB's threads belong to the process: after a fork the
- * child has none of them, so a process that will fork must do so before its first rocks_open.
+ * A commit blocks during a write stall, when flushes or compactions fall behind; storage_stats
+ * gives advance warning. RocksDB's threads do not survive fork(2), so fork before rocks_open.
  *
- * Not promised: that a log whose synced tail was lost by the disk is noticed. RocksDB opens such a
- * store without a word, whatever its recovery mode; the node's anchor finds it out (DESIGN, 4). */
+ * RocksDB does not notice when the disk loses the synced tail of the WAL, in any recovery mode. The
+ * node's commit marker detects that (node/io/commit_marker.h). */
 #pragma once
 
 #include "storage/storage.h"
@@ -28,46 +25,49 @@ enum {
     ROCKS_WRITE_BUFFER_BYTES_MIN = 64 << 10,
 };
 
-/* RocksDB sometimes ends the process after a failed write instead of answering (rocks_failure.c).
- * Called then, from any thread and once: words for the log. It should end the process; if it
- * returns, or none is given, the process aborts. One for the whole process. */
+/* A process-wide callback for when RocksDB aborts after a failed write instead of returning an
+ * error (rocks_failure.c). It receives a log message, on any thread, and should end the process.
+ * The process aborts if the callback returns or is NULL. */
 struct rocks_watcher {
     void (*on_failed_file)(void *context, const char *words);
     void *context;
 };
 
 struct rocks_options {
-    const char *directory;     /* Its parent must exist. Nothing else may live in it. */
+    const char *directory;     /* Reserved for the store. The parent must exist. */
     size_t cache_bytes;        /* Block cache, at least 1 MB. */
-    size_t write_buffer_bytes; /* Of data, before it is flushed, at least 64 KB; 0: 32 MB. */
-    bool sync;                 /* False: sync hands over to the operating system only. */
-    bool create;   /* Make the directory (mode 0700) and the store if they are not there. */
-    bool is_short; /* The disk has little room: nothing is compacted before rocks_set_merging. */
+    size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
+    bool sync;                 /* If false, storage_sync does not call fdatasync. */
+    bool create;   /* Create the directory (mode 0700) and the store if they are missing. */
+    bool is_short; /* Disk space is low: start with compaction disabled. */
     struct rocks_watcher watcher;
 };
 
-/* Open the store in `directory`, after replaying its log. On failure append to `words`, whose
- * size_max is at least ROCKS_WORDS_SIZE_MIN, one line that says what is wrong and what to do.
- * Return OK; ERR_NOT_FOUND: no store there and `create` not given, or no parent directory;
- * ERR_EXISTS: another process has the store open; ERR_DENIED: permission missing; ERR_INVALID: not
- * a directory; ERR_CORRUPT: damaged; ERR_IO: anything else, such as a full disk. */
+/* Open the store and replay its WAL. Close *out with storage_close. On failure, append one line
+ * with the cause and the remedy to `message`, which needs ROCKS_MESSAGE_SIZE_MIN free bytes, and
+ * return:
+ *   ERR_NOT_FOUND  the parent directory is missing, or the store is and `create` is false
+ *   ERR_EXISTS     the store is already open
+ *   ERR_DENIED     permission is denied
+ *   ERR_INVALID    the path is not a directory
+ *   ERR_CORRUPT    the store is corrupt
+ *   ERR_IO         any other failure, such as a full disk */
 MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct storage **out,
                                struct buf *words);
 
-/* From now on files are compacted, or none that are not being compacted now. Return OK or ERR_IO.
- */
+/* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_set_merging(struct storage *storage, bool on);
-/* From now on each new file is merged at once, or as usual when there are several. Return OK or
+/* If `on`, compact each new level-0 file at once instead of waiting for several. Return OK or
  * ERR_IO. */
 MUST_CHECK enum err rocks_set_thorough(struct storage *storage, bool on);
-/* Begin to merge what was deleted with what it deletes, one level further at each call: RocksDB
- * leaves that for as long as little is written. To be called now and then while the disk has little
- * room. It does not wait; a failure is that of the next sync. */
+/* Start compactions that reclaim the space of deleted keys, one level per call. RocksDB postpones
+ * that work while writes are few, so call this periodically when disk space is low. The call does
+ * not wait; the next sync reports any failure. */
 void rocks_give_back(struct storage *storage);
-/* Write all memtables to table files. For tests, and before a backup. Return OK or ERR_IO. */
+/* Flush all memtables to table files and wait. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_flush(struct storage *storage);
-/* Flush, then rewrite every family whole, so that nothing deleted or replaced stays on the disk.
- * Takes as long as the store is large. Return OK or ERR_IO. */
+/* Flush, then compact every family fully to remove deleted and overwritten data. The time is
+ * proportional to the size of the store. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_compact(struct storage *storage);
-/* Bytes of the live table files of one family; its memtable and the log do not count. */
+/* Return the size of a family's live table files, excluding its memtables and the WAL. */
 uint64_t rocks_count_bytes(struct storage *storage, enum storage_family family);

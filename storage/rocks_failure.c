@@ -1,4 +1,5 @@
-/* storage/rocks_failure.c - failures: how they are remembered, and RocksDB's own assertions. */
+#include "storage/rocks_failure.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <rocksdb/c.h>
@@ -8,11 +9,10 @@
 #include <time.h>
 
 #include "base/mutant.h"
-#include "storage/rocks_state.h"
 
 enum { WAIT_FOR_WORDS_NS = 200 * 1000 * 1000 };
 
-/* RocksDB's C API tells kinds of failures apart by the text of their status only. */
+/* Classify a RocksDB status. The C API exposes only its text. */
 static enum err err_of_status(const char *status)
 {
     if (strncmp(status, "Result incomplete", 17) == 0) {
@@ -25,7 +25,7 @@ void rocks_note_failure(struct rocks_failures *failures, const char *what, const
 {
     unsigned place = atomic_load(&failures->taken);
     if (place >= ROCKS_FAILURES_MAX) {
-        return; /* The first ones tell as much. */
+        return; /* The first messages are the most informative. */
     }
     place = atomic_fetch_add(&failures->taken, 1);
     if (place < ROCKS_FAILURES_MAX) {
@@ -34,24 +34,21 @@ void rocks_note_failure(struct rocks_failures *failures, const char *what, const
     }
 }
 
-enum err rocks_read_failed(struct rocks *rocks, const char *what, char *status)
+enum err rocks_failure_on_read(struct rocks_failures *failures, const char *what, char *status)
 {
     enum err err = err_of_status(status);
-    if (err == ERR_WOULD_BLOCK) {
-        atomic_fetch_add_explicit(&rocks->counters.gets_missed_memory, 1, memory_order_relaxed);
-    } else {
-        rocks_note_failure(&rocks->failures, what, status);
+    if (err != ERR_WOULD_BLOCK) {
+        rocks_note_failure(failures, what, status);
     }
     rocksdb_free(status);
     return err;
 }
 
-/* Remember for ever that a commit or a sync failed. After ENOSPC RocksDB's next flush_wal can
- * answer OK, and later writes succeed, over a log with a hole; after a failed fsync Linux marks the
- * pages clean and the next one says OK. So nothing may be believed any more. */
-void rocks_fail(struct rocks *rocks, const char *what, const char *why)
+/* The failure is permanent because later successes cannot be trusted. After ENOSPC, RocksDB can
+ * accept writes to a WAL that has a hole. After a failed fsync, Linux marks the pages clean and the
+ * next fsync succeeds. */
+void rocks_failure_set_fatal(struct rocks_failures *failures, const char *what, const char *why)
 {
-    struct rocks_failures *failures = &rocks->failures;
     if (!atomic_exchange(&failures->fatal_taken, true)) {
         snprintf(failures->fatal_words, ROCKS_FAILURE_SIZE_MAX, "%s: %s", what, why);
         atomic_store(&failures->fatal, failures->fatal_words);
@@ -61,23 +58,36 @@ void rocks_fail(struct rocks *rocks, const char *what, const char *why)
     }
 }
 
-enum err rocks_write_failed(struct rocks *rocks, const char *what, char *status)
+enum err rocks_failure_on_write(struct rocks_failures *failures, const char *what, char *status)
 {
     if (strstr(status, "previous error") != NULL) {
-        /* What failed is another thread's sync, which is about to be told why and to say so. */
+        /* Another thread's sync failed first. Give that thread time to record the real cause. */
         nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_WORDS_NS}, NULL);
     }
-    rocks_fail(rocks, what, status);
+    rocks_failure_set_fatal(failures, what, status);
     rocksdb_free(status);
     return ERR_IO;
 }
 
-/* --- assertions ------------------------------------------------------------------------------- */
+bool rocks_failure_is_fatal(const struct rocks_failures *failures)
+{
+    return atomic_load(&failures->failed);
+}
 
-/* Debian's library has its assertions on, and one of them does not hold after a failed write: a
- * file writer that has failed is flushed or closed once more (AssertFalseAndGetStatusForPrevError
- * in 7.8.3). That ends the process, which is right, but says nothing to whoever reads the log. So
- * __assert_fail takes the place of libc's function, for the whole process. */
+const char *rocks_failure_message(const struct rocks_failures *failures)
+{
+    const char *fatal = atomic_load(&failures->fatal);
+    const char *last = atomic_load(&failures->last);
+
+    return fatal != NULL ? fatal : last != NULL ? last : "no failure";
+}
+
+/* -- RocksDB's assertions. */
+
+/* Debian builds RocksDB with assertions, and one fails when a file writer is flushed or closed
+ * after a failed write (AssertFalseAndGetStatusForPrevError in 7.8.3). Stopping is correct, but the
+ * log would not explain why. This file therefore overrides libc's __assert_fail for the whole
+ * process. */
 static struct rocks_watcher watcher;
 static _Thread_local bool is_syncing;
 
@@ -93,9 +103,8 @@ void rocks_watch_assertions(struct rocks_watcher given)
     }
 }
 
-/* Why a file could not be written, going by errno at the assertion. It is the failed call's as long
- * as only calls that went well came after it; one like EINVAL is of a later call that RocksDB tries
- * and does without, and would send its reader the wrong way. */
+/* Describe a failed write from errno at the time of the assertion. Only disk errors are trusted: a
+ * value such as EINVAL comes from a later, harmless call and would mislead the operator. */
 static const char *reason_of_lost_write(int error)
 {
     switch (error) {
@@ -108,7 +117,7 @@ static const char *reason_of_lost_write(int error)
     case ENXIO:
         return strerror(error);
     default:
-        return "it has not kept the reason";
+        return "cause unknown";
     }
 }
 
@@ -118,11 +127,11 @@ void __assert_fail(const char *assertion, const char *file, unsigned line, const
     if (strstr(file, "writable_file_writer") != NULL && watcher.on_failed_file != NULL) {
         char words[ROCKS_FAILURE_SIZE_MAX];
         if (is_syncing) {
-            /* The write that failed is another thread's, which is about to be told why and to say
-             * so. Nothing is acknowledged meanwhile, since nothing is synced. */
+            /* Another thread's write failed. Give that thread time to report the real cause. No
+             * write is acknowledged meanwhile, because this sync does not complete. */
             nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_WORDS_NS}, NULL);
         }
-        snprintf(words, sizeof(words), "RocksDB ended itself in %s:%u: %s", file, line,
+        snprintf(words, sizeof(words), "RocksDB aborted in %s:%u: %s", file, line,
                  reason_of_lost_write(error));
         watcher.on_failed_file(watcher.context, words);
     }

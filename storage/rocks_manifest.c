@@ -36,8 +36,8 @@ static uint32_t crc32c(const uint8_t *data, size_t size)
     return ~crc;
 }
 
-/* The checksum of a record as it is stored: over type and payload, rotated and moved, so that the
- * checksum of data that holds checksums is no fixed point. */
+/* Return a record's checksum as RocksDB stores it: the CRC of type and payload, rotated and
+ * offset. */
 static uint32_t masked_checksum(const uint8_t *record, size_t length)
 {
     uint32_t crc = crc32c(record + HEADER_SIZE - 1, length + 1);
@@ -49,24 +49,24 @@ static uint32_t le32_at(const uint8_t *at)
     return at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
 }
 
-/* Return the end of the last whole logical record; *torn: something follows that RocksDB would not
- * take for the end of the file. */
+/* Return the offset after the last complete logical record. Set *torn if the bytes that follow
+ * would make RocksDB report corruption. */
 static uint64_t whole_until(const uint8_t *data, uint64_t size, bool *torn)
 {
     uint64_t at = 0, whole = 0;
-    bool inside = false; /* Behind a FIRST, before its LAST. */
+    bool inside = false; /* Between a FIRST fragment and its LAST. */
 
     *torn = false;
     while (at + HEADER_SIZE <= size) {
         uint64_t left = BLOCK_SIZE - at % BLOCK_SIZE;
         if (left < HEADER_SIZE) {
-            at += left; /* Filled with zeros. */
+            at += left; /* Skip the block's zero padding. */
             continue;
         }
         size_t length = data[at + 4] | (size_t)data[at + 5] << 8;
         uint8_t type = data[at + 6];
         if (HEADER_SIZE + length > size - at) {
-            return whole; /* Cut short: RocksDB forgives that. */
+            return whole; /* RocksDB tolerates a truncated record. */
         }
         bool begins = type == TYPE_FULL || type == TYPE_FIRST;
         bool goes_on = type == TYPE_MIDDLE || type == TYPE_LAST;
@@ -96,11 +96,11 @@ static bool read_whole(const char *path, struct buf *out)
         buf_put(out, part, size);
     } while (size == sizeof(part) && out->size < FILE_SIZE_MAX);
     bool whole = ferror(file) == 0 && out->size < FILE_SIZE_MAX;
-    (void)fclose(file); /* Only read. */
+    (void)fclose(file); /* Closing a read-only file cannot lose data. */
     return whole;
 }
 
-/* CURRENT holds the name and a newline. */
+/* Build the path of the current MANIFEST. CURRENT contains its name and a newline. */
 static bool manifest_path(const char *directory, char *path, size_t path_size)
 {
     struct buf name;
@@ -183,7 +183,7 @@ int rocks_manifest_choose(const char *directory, const char *path)
     char made[PATH_MAX], current[PATH_MAX];
     const char *name = strrchr(path, '/') + 1;
 
-    /* RocksDB deletes files of such names. */
+    /* RocksDB deletes leftover *.dbtmp files. */
     if (snprintf(made, sizeof(made), "%s/000000.dbtmp", directory) >= (int)sizeof(made) ||
         snprintf(current, sizeof(current), "%s/CURRENT", directory) >= (int)sizeof(current)) {
         return ENAMETOOLONG;
@@ -238,7 +238,8 @@ int rocks_manifest_keep(const char *from, const char *to)
          entry = readdir(dir)) {
         const char *name = entry->d_name;
         if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "LOCK") == 0 ||
-            strcmp(name, "pieces") == 0) { /* Of large values, beside RocksDB's files. */
+            /* Chunks of large values, which are not RocksDB files. */
+            strcmp(name, "pieces") == 0) {
             continue;
         }
         if (snprintf(source, sizeof(source), "%s/%s", from, name) >= (int)sizeof(source) ||
@@ -253,7 +254,7 @@ int rocks_manifest_keep(const char *from, const char *to)
     if (dir != NULL) {
         closedir(dir);
     }
-    /* A name in it stands for all: its directory is what is synced. */
+    /* Sync the directory `to`, by naming any entry in it. */
     return error == 0 && snprintf(target, sizeof(target), "%s/CURRENT", to) > 0
                ? directory_sync_above(target)
                : error;

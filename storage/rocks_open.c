@@ -1,5 +1,5 @@
-/* storage/rocks_open.c - opening the store: its directory, its lock, its options, and words for
- * what fails. */
+#include "storage/rocks_db.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
-#include "storage/rocks_state.h"
 
 enum {
     MEGABYTE = 1 << 20,
@@ -21,7 +20,7 @@ enum {
     TABLE_FORMAT = 5,
     BLOOM_BITS_PER_KEY = 10,
     FILES_OPEN_MAX = 512,
-    WAL_BUFFERS_MAX = 8, /* Bounds the space of the log, and how long replaying it takes. */
+    WAL_BUFFERS_MAX = 8, /* Bounds the size of the WAL and its replay time. */
     CACHE_SIZE_MIN = MEGABYTE,
     MANIFEST_PIECE = 64 * 1024,
     WRITE_BUFFER_MIN = 64 * 1024,
@@ -29,23 +28,23 @@ enum {
     CACHE_SHARD_BITS_MAX = 4,
     DIRECTORY_MODE = 0700,
     ARENA_BLOCK_MIN = 4096,
-    WORDS_PART_MAX = 1000, /* Of a path or a status, in words. */
+    WORDS_PART_MAX = 1000, /* Maximum length of a path or status in a message. */
 };
 
-/* Records of keys go into small memtables, flushed eight at a time into one table file: keys are
- * hashed, so an insert looks at nodes all over its memtable, and what counts is that few of them
- * have to come from main memory (4 MB against 32 MB, and against a hint per slot: 3 to 4 us of CPU
- * less per SET on three nodes). The log's keys are ascending numbers: its inserts begin their
- * search where the last one went in. The C API has no setter for that.
+/* Per-family tuning. Data uses small memtables that are flushed eight at a time: keys are hashed,
+ * so inserts touch the whole skip list, and a small one stays in the CPU cache (4 MB instead of 32
+ * MB saves 3 to 4 us of CPU per SET on three nodes). Log keys ascend, so their inserts use a
+ * position hint, which the C API can set only through an option string.
  *
- * When there are two and a half times as many as are flushed together, writes wait: that bounds the
- * memory, and the table files that replaying the log makes, to fewer than slow writes down. */
+ * Writes stall when 2.5 times the flushed number of memtables are full. That bounds memory, and
+ * keeps the table files created by WAL replay below the slowdown trigger. */
 static const struct rocks_family {
     const char *name;
     const char *hint;
-    unsigned write_buffer_part; /* This part of the option has one write buffer: 1/1, 1/2, ... */
-    unsigned write_buffers_flushed; /* Together, at least; less if they would be too small. */
-    double bloom_part;              /* Of a memtable's memory, for a filter of its keys. */
+    unsigned write_buffer_part; /* One memtable is write_buffer_bytes divided by this. */
+    /* Memtables flushed together; fewer if they would be too small. */
+    unsigned write_buffers_flushed;
+    double bloom_part; /* Fraction of a memtable used for its Bloom filter. */
 } families[STORAGE_FAMILIES_COUNT] = {
     [STORAGE_DATA] = {"default", "", 8, 8, 0.02},
     [STORAGE_LOG] = {"log", "memtable_insert_with_hint_prefix_extractor=fixed:4", 2, 1, 0},
@@ -66,7 +65,7 @@ static int make_directory(const char *directory)
     if (mkdir(directory, DIRECTORY_MODE) != 0) {
         return errno;
     }
-    /* A umask may have taken bits from the owner. */
+    /* The umask may have cleared permission bits. */
     return chmod(directory, DIRECTORY_MODE) != 0 ? errno : 0;
 }
 
@@ -74,16 +73,15 @@ static enum err directory_failed(const char *directory, int error, struct buf *w
 {
     switch (error) {
     case ENOENT:
-        words_add(words, directory, "it, or the directory it belongs in, does not exist; make it",
-                  "");
+        words_add(words, directory, "the directory or its parent does not exist; create it", "");
         return ERR_NOT_FOUND;
     case ENOTDIR:
-        words_add(words, directory, "not a directory; name another one", "");
+        words_add(words, directory, "not a directory; choose another path", "");
         return ERR_INVALID;
     case EACCES:
     case EPERM:
         words_add(words, directory,
-                  "not permitted; let the user that runs this program read and write there",
+                  "permission denied; give the user that runs ringfort read and write access",
                   strerror(error));
         return ERR_DENIED;
     default:
@@ -93,9 +91,8 @@ static enum err directory_failed(const char *directory, int error, struct buf *w
     }
 }
 
-/* RocksDB takes a directory without the file CURRENT for a new one, begins an empty store in it and
- * deletes the table files it does not know. Return the name of a file that speaks against it in
- * `name`, or 0: nothing does. */
+/* Return whether `directory` has table or WAL files but no CURRENT, and write one such file to
+ * `name`. RocksDB would treat the directory as new and delete those files. */
 static bool has_lost_current(const char *directory, char name[NAME_MAX + 1])
 {
     bool has_current = false;
@@ -133,25 +130,24 @@ static enum err prepare_directory(const struct rocks_options *options, struct bu
         error = errno;
     }
     if (error == 0 && options->create) {
-        /* Also when it is there: who made it may have had no time for this. */
+        /* Sync an existing directory too: its creator may have crashed before syncing. */
         error = directory_sync_above(directory);
     }
     if (error != 0) {
         return directory_failed(directory, error, words);
     }
     if (has_lost_current(directory, name)) {
-        words_add(
-            words, directory,
-            "damaged: the file CURRENT is missing beside a file of a store; restore a backup, "
-            "or empty the directory and let the other replicas fill this node again",
-            name);
+        words_add(words, directory,
+                  "corrupt: store files exist but CURRENT is missing; restore a backup, "
+                  "or empty the directory to rebuild this node from the other replicas",
+                  name);
         return ERR_CORRUPT;
     }
     return OK;
 }
 
-/* The process that holds the store's lock, or 0. Must not be asked by that process itself: closing
- * any descriptor of the file would release its lock. */
+/* Return the pid that holds the store's lock, or 0. The lock holder must not call this, because
+ * closing any descriptor of the file releases a POSIX lock. */
 static int lock_holder(const char *directory)
 {
     char path[PATH_MAX];
@@ -175,13 +171,14 @@ static int lock_holder(const char *directory)
 static enum err open_failed(const char *directory, const char *status, struct buf *words)
 {
     if (strstr(status, "lock hold by current process") != NULL) {
-        words_add(words, directory, "this process has it open already", "");
+        words_add(words, directory, "already open in this process", "");
         return ERR_EXISTS;
     }
     if (strstr(status, "While lock file") != NULL) {
         int pid = lock_holder(directory);
         words_add(words, directory,
-                  "another process holds its lock; stop that one or name another directory", "");
+                  "another process holds its lock; stop that process or choose another directory",
+                  "");
         if (pid != 0) {
             buf_printf(words, " (pid %d)", pid);
         }
@@ -193,15 +190,15 @@ static enum err open_failed(const char *directory, const char *status, struct bu
     }
     if (strstr(status, "Permission denied") != NULL) {
         words_add(words, directory,
-                  "not permitted; let the user that runs this program read and write there",
+                  "permission denied; give the user that runs ringfort read and write access",
                   status);
         return ERR_DENIED;
     }
-    /* The directory is there and may be used: so one of the store's own files is missing. */
+    /* The directory is accessible, so a missing file must be one of the store's own. */
     if (strncmp(status, "Corruption", 10) == 0 || strstr(status, "No such file") != NULL) {
         words_add(words, directory,
-                  "damaged; restore a backup, or empty the directory and let the other replicas "
-                  "fill this node again",
+                  "corrupt; restore a backup, or empty the directory to rebuild this node from "
+                  "the other replicas",
                   status);
         return ERR_CORRUPT;
     }
@@ -220,22 +217,23 @@ static void set_process_wide(rocksdb_options_t *db, bool create, size_t write_bu
     rocksdb_options_set_max_open_files(db, FILES_OPEN_MAX);
     rocksdb_options_set_bytes_per_sync(db, MEGABYTE);
     rocksdb_options_set_is_fd_close_on_exec(db, 1);
-    /* One thread writes; only then does the insert hint apply. */
+    /* Only one thread writes, and the insert hint requires this setting. */
     rocksdb_options_set_allow_concurrent_memtable_write(db, 0);
     rocksdb_options_set_skip_stats_update_on_db_open(db, 1);
     rocksdb_options_set_info_log_level(db, INFO_LOG_WARN);
     rocksdb_options_set_keep_log_file_num(db, 2);
     rocksdb_options_set_max_log_file_size(db, MEGABYTE);
     rocksdb_options_set_max_manifest_file_size(db, 16 * MEGABYTE);
-    /* Each start makes a new one: 4 MB, the default, are most of a small disk's spare file. */
+    /* Every start creates a MANIFEST. The default of 4 MB would use up most of a small ballast
+     * file. */
     rocksdb_options_set_manifest_preallocation_size(db, MANIFEST_PIECE);
     rocksdb_options_set_stats_dump_period_sec(db, 0);
     rocksdb_options_set_stats_persist_period_sec(db, 0);
 }
 
-/* A shard must hold the index and filter block of a table file (half a megabyte each) with room to
- * spare: RocksDB's own choice, 64 shards, makes shards of half a megabyte out of 32 MB, in which
- * those blocks push each other out at every get (42 us of CPU against 5). */
+/* Create the block cache with shards large enough for index and filter blocks, which are 0.5 MB
+ * each. RocksDB's default of 64 shards makes those blocks evict each other in a 32 MB cache (42 us
+ * of CPU per get instead of 5). */
 static rocksdb_cache_t *make_cache(size_t size)
 {
     int bits = 0;
@@ -250,9 +248,8 @@ static rocksdb_cache_t *make_cache(size_t size)
     return cache;
 }
 
-/* Bloom filters hold whole keys. RocksDB's prefix extractor is left out: nothing seeks by prefix,
- * and with it each filter would hold the seven-byte prefixes as well, twice the bits for the same
- * keys. */
+/* Bloom filters cover whole keys only. No read seeks by prefix, and a prefix extractor would double
+ * the size of the filters. */
 static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache)
 {
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
@@ -271,7 +268,7 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
                                          size_t write_buffer_bytes,
                                          rocksdb_block_based_table_options_t *table)
 {
-    /* RocksDB takes no smaller buffer. */
+    /* RocksDB enforces a minimum buffer size. */
     size_t buffer_size =
         MAX(write_buffer_bytes / family->write_buffer_part, (size_t)WRITE_BUFFER_MIN);
     size_t fitting = MAX(write_buffer_bytes / buffer_size, (size_t)1);
@@ -281,7 +278,7 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     char *status = NULL;
 
     rocksdb_get_options_from_string(plain, family->hint, options, &status);
-    ASSERT(status == NULL); /* A constant string, known to the library that we are linked with. */
+    ASSERT(status == NULL); /* The option string is a constant that RocksDB accepts. */
     rocksdb_options_destroy(plain);
     rocksdb_options_set_block_based_table_factory(options, table);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
@@ -292,11 +289,11 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
         rocksdb_options_set_memtable_prefix_bloom_size_ratio(options, family->bloom_part);
         rocksdb_options_set_memtable_whole_key_filtering(options, 1);
     }
-    /* A memtable takes its memory in such pieces; the default is a megabyte. */
+    /* Memtables grow in blocks of this size. The default is 1 MB. */
     rocksdb_options_set_arena_block_size(options, MAX(buffer_size / 64, (size_t)ARENA_BLOCK_MIN));
     rocksdb_options_set_target_file_size_base(options, write_buffer_bytes);
-    /* Fewer, larger compactions: with 128 MB and four files they were a fifth of a write's CPU.
-     * What is young is rewritten soon, so compressing it does not pay. */
+    /* Prefer fewer, larger compactions: with 128 MB and four files they took a fifth of a write's
+     * CPU. The top levels are rewritten soon, so they are not compressed. */
     rocksdb_options_set_max_bytes_for_level_base(options, 16 * write_buffer_bytes);
     rocksdb_options_set_level0_file_num_compaction_trigger(options, ROCKS_FILES_MERGED);
     rocksdb_options_set_level0_slowdown_writes_trigger(options, 24);
@@ -306,8 +303,8 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     return options;
 }
 
-/* Return RocksDB's status, to be freed, or NULL: rocks->db and rocks->families are open. */
-static char *open_database(struct rocks *rocks, const struct rocks_options *from)
+/* Open db->handle and db->families. Return NULL, or a RocksDB status that the caller frees. */
+static char *open_database(struct rocks_db *db, const struct rocks_options *from)
 {
     const char *names[STORAGE_FAMILIES_COUNT];
     rocksdb_options_t *options[STORAGE_FAMILIES_COUNT];
@@ -315,46 +312,49 @@ static char *open_database(struct rocks *rocks, const struct rocks_options *from
         from->write_buffer_bytes == 0 ? ROCKS_WRITE_BUFFER_BYTES : from->write_buffer_bytes;
     char *status = NULL;
 
-    rocksdb_options_t *db = rocksdb_options_create();
-    rocksdb_block_based_table_options_t *table = table_options(rocks->cache);
-    set_process_wide(db, from->create, write_buffer_bytes);
+    rocksdb_options_t *global = rocksdb_options_create();
+    rocksdb_block_based_table_options_t *table = table_options(db->cache);
+    set_process_wide(global, from->create, write_buffer_bytes);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
         options[i] = family_options(&families[i], write_buffer_bytes, table);
         rocksdb_options_set_disable_auto_compactions(options[i], from->is_short);
     }
-    rocks->db = rocksdb_open_column_families(db, from->directory, STORAGE_FAMILIES_COUNT, names,
-                                             (const rocksdb_options_t *const *)options,
-                                             rocks->families, &status);
+    db->handle = rocksdb_open_column_families(global, from->directory, STORAGE_FAMILIES_COUNT,
+                                              names, (const rocksdb_options_t *const *)options,
+                                              db->families, &status);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         rocksdb_options_destroy(options[i]);
     }
     rocksdb_block_based_options_destroy(table);
-    rocksdb_options_destroy(db);
-    ASSERT((rocks->db == NULL) == (status != NULL));
+    rocksdb_options_destroy(global);
+    ASSERT((db->handle == NULL) == (status != NULL));
     return status;
 }
 
-enum err rocks_open(const struct rocks_options *options, struct storage **out, struct buf *words)
+enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options, struct buf *words)
 {
-    ASSERT(words->size_max - words->size >= ROCKS_WORDS_SIZE_MIN);
     enum err err = prepare_directory(options, words);
     if (err != OK) {
         return err;
     }
-    struct rocks *rocks = mem_alloc_zero(1, sizeof(*rocks));
-    rocks->sync = options->sync;
-    rocks->cache = make_cache(options->cache_bytes);
-    rocks_watch_assertions(options->watcher);
-    char *status = open_database(rocks, options);
+    db->cache = make_cache(options->cache_bytes);
+    char *status = open_database(db, options);
     if (status != NULL) {
         err = open_failed(options->directory, status, words);
         rocksdb_free(status);
-        rocksdb_cache_destroy(rocks->cache);
-        mem_free(rocks);
-        return err;
+        rocksdb_cache_destroy(db->cache);
     }
-    rocks_start(rocks);
-    *out = &rocks->storage;
-    return OK;
+    return err;
+}
+
+void rocks_db_close(struct rocks_db *db)
+{
+    rocksdb_cancel_all_background_work(db->handle, 1 /* wait */);
+    /* rocksdb_close aborts if a column family handle is still open. */
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        rocksdb_column_family_handle_destroy(db->families[i]);
+    }
+    rocksdb_close(db->handle);
+    rocksdb_cache_destroy(db->cache);
 }

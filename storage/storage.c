@@ -66,21 +66,22 @@ const char *storage_advice(const char *words)
     static const struct {
         const char *part, *advice;
     } KNOWN[] = {
-        {"No space left", "make room on the disk, then start it again"},
-        {"quota exceeded", "raise the quota or make room, then start it again"},
-        {"Read-only file", "make the file system writable, or name another directory"},
-        {"Permission denied", "give a directory that this user may write to"},
-        {"not permitted", "give a directory that this user may write to"},
-        {"Not a directory", "name a directory"},
-        {"No such file", "put it back, or start with nothing there: other replicas fill it again"},
-        {"Too many open files", "raise ulimit -n, then start it again"},
+        {"No space left", "free disk space, then restart the node"},
+        {"quota exceeded", "raise the quota or free disk space, then restart the node"},
+        {"Read-only file", "make the file system writable, or choose another directory"},
+        {"Permission denied", "choose a directory that this user can write to"},
+        {"not permitted", "choose a directory that this user can write to"},
+        {"Not a directory", "choose a path that is a directory"},
+        {"No such file",
+         "restore the file, or start with an empty directory to rebuild from replicas"},
+        {"Too many open files", "raise ulimit -n, then restart the node"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(KNOWN); i++) {
         if (strstr(words, KNOWN[i].part) != NULL) {
             return KNOWN[i].advice;
         }
     }
-    return "look at the disk (dmesg, df) before you start it again";
+    return "check the disk (dmesg, df) before restarting the node";
 }
 
 void storage_close(struct storage *storage)

@@ -1,0 +1,22 @@
+/* storage/rocks_db.h - opens and closes the RocksDB database behind storage/rocks.c.
+ *
+ * This module checks the directory, sets every RocksDB tuning option, and turns a failure to open
+ * into a message for the operator. */
+#pragma once
+
+#include "storage/rocks.h"
+
+enum { ROCKS_FILES_MERGED = 8 }; /* Level-0 files that trigger a compaction. */
+
+struct rocks_db {
+    struct rocksdb_t *handle;
+    struct rocksdb_column_family_handle_t *families[STORAGE_FAMILIES_COUNT];
+    struct rocksdb_cache_t *cache;
+};
+
+/* Open the database. The errors and `message` are those of rocks_open. After a failure there is
+ * nothing to close. */
+MUST_CHECK enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
+                                  struct buf *words);
+/* Wait for background work to stop, then close the database and free its handles. */
+void rocks_db_close(struct rocks_db *db);
