@@ -27,6 +27,10 @@ bool bytes_equal_nocase(struct bytes a, const char *text);
 /* Like bytes_equal_nocase, but `a` ends at its first NUL byte. Redis matches command options this
  * way. */
 bool bytes_word_is(struct bytes a, const char *text);
+/* Return whether `text` consists of ASCII letters, digits and characters of `more`; empty text
+ * does.
+ */
+bool bytes_is_alphanumeric(struct bytes text, const char *more);
 /* Parse a decimal int64 by Redis's rules: an optional '-', and no '+', leading zeros or spaces.
  * Return false, leaving *out unchanged, if `text` is not such a number. */
 bool bytes_to_i64(struct bytes text, int64_t *out);

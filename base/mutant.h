@@ -216,7 +216,7 @@
     X(disk_names_unsynced, "G10", "the names of new directories are not synced")
 
 /* Bugs of the failure detector: ringfort-gossip-mutants has them, and its simulation of gossip
- * alone (tests/gossip) must notice each. */
+ * alone (tests/sim/gossip) must notice each. */
 #define MUTANT_GOSSIP_LIST(X)                                                                      \
     X(gossip_one_word, "E15", "one accuser is enough to declare a member dead")                    \
     X(gossip_no_indirect, "E12", "nobody is asked to probe whom we cannot hear")                   \

@@ -1,3 +1,11 @@
+# Hardening of the shipped code. _FORTIFY_SOURCE needs optimisation and hides calls from sanitizers. It also
+# makes glibc warn about results that are cast to void; the other builds still check unused results.
+set(HARDENING_LINK -pie LINKER:-z,relro LINKER:-z,now LINKER:-z,noexecstack)
+if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize" AND (CMAKE_C_FLAGS MATCHES "-O[23s]" OR CMAKE_BUILD_TYPE MATCHES "Rel"))
+  set(HARDENING -fPIE -fstack-protector-strong -fstack-clash-protection -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
+                -Wno-unused-result)
+endif()
+
 # One library per folder; arrows only downward. A new file needs no registration.
 function(folder_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;LINK")
@@ -7,26 +15,25 @@ function(folder_library name)
   else()
     add_library(${name} STATIC ${arg_FILES})
     target_link_libraries(${name} PUBLIC ${arg_LINK})
+    target_compile_options(${name} PRIVATE ${HARDENING})
   endif()
 endfunction()
 
 file(GLOB BASE_FILES CONFIGURE_DEPENDS base/*.c)
 file(GLOB RING_FILES CONFIGURE_DEPENDS ring/*.c)
 file(GLOB GOSSIP_FILES CONFIGURE_DEPENDS gossip/*.c)
-file(GLOB QUORUM_FILES CONFIGURE_DEPENDS quorum/*.c)
+file(GLOB_RECURSE QUORUM_FILES CONFIGURE_DEPENDS quorum/*.c)
 file(GLOB STORAGE_FILES CONFIGURE_DEPENDS storage/*.c)
-file(GLOB NODE_FILES CONFIGURE_DEPENDS node/*.c)
+file(GLOB_RECURSE NODE_FILES CONFIGURE_DEPENDS node/*.c)
 
 set(STORAGE_ROCKS_FILES ${STORAGE_FILES})
 list(FILTER STORAGE_ROCKS_FILES INCLUDE REGEX "/rocks[^/]*$")
 list(FILTER STORAGE_FILES EXCLUDE REGEX "/rocks[^/]*$")
 
-# The pure part of node/. Every other file there is shell: it knows a socket, a file, a thread or the time.
-set(NODE_PURE "/(node|acl|core|pubsub|wire|clients|resp|session|command|context|glob|options|metrics|info|dump|redis)(_[a-z0-9_]+)?\\.c$")
+# node/io and node/cli are the shell, which uses the operating system. The rest of node/ is pure.
+file(GLOB NODE_SHELL_FILES CONFIGURE_DEPENDS node/io/*.c node/cli/*.c)
 set(NODE_PURE_FILES ${NODE_FILES})
-list(FILTER NODE_PURE_FILES INCLUDE REGEX ${NODE_PURE})
-set(NODE_SHELL_FILES ${NODE_FILES})
-list(FILTER NODE_SHELL_FILES EXCLUDE REGEX ${NODE_PURE})
+list(REMOVE_ITEM NODE_PURE_FILES ${NODE_SHELL_FILES})
 set(NODE_MAIN_FILES ${NODE_SHELL_FILES})
 list(FILTER NODE_MAIN_FILES INCLUDE REGEX "/main\\.c$")
 list(FILTER NODE_SHELL_FILES EXCLUDE REGEX "/main\\.c$")
@@ -46,13 +53,15 @@ folder_library(rf_node FILES ${NODE_SHELL_FILES}
 
 # The dashboard is a page of its own; the program holds it.
 add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/dashboard.inc
-  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/node/dashboard.html
+  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/node/info/dashboard.html
           -DTO=${CMAKE_BINARY_DIR}/node/dashboard.inc -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake
-  DEPENDS node/dashboard.html cmake/embed.cmake)
+  DEPENDS node/info/dashboard.html cmake/embed.cmake)
 target_sources(rf_node PRIVATE ${CMAKE_BINARY_DIR}/node/dashboard.inc)
 target_include_directories(rf_node PRIVATE ${CMAKE_BINARY_DIR})
 
 if(NODE_MAIN_FILES)
   add_executable(ringfort ${NODE_MAIN_FILES})
   target_link_libraries(ringfort PRIVATE rf_node)
+  target_compile_options(ringfort PRIVATE ${HARDENING})
+  target_link_options(ringfort PRIVATE ${HARDENING_LINK})
 endif()

@@ -1,6 +1,7 @@
 /* node/node.c - one step of a node: an event goes to the part that it concerns. */
-#include "node/core.h"
-#include "node/core_listeners.h"
+#include "node/cluster/handshake.h"
+#include "node/env/state.h"
+#include "node/peer/subscriber_count.h"
 
 #include "base/mutant.h"
 
@@ -121,6 +122,12 @@ struct node *node_new(const struct options *options)
     topology_from_options(node);
     node->view_members = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(node->view_members[0]));
     return node;
+}
+
+void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
+{
+    ASSERT(node->clients == NULL);
+    node->clock_ns = clock_ns;
 }
 
 void node_free(struct node *node)

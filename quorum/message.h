@@ -1,8 +1,8 @@
 /* quorum/message.h - what members of a cluster say to each other about data.
  *
- * Typed here, encoded by node/wire.c. Arrays and bytes are borrowed; message_copy makes them live
- * in an arena. Every message carries the sender's hybrid clock, so that no clock falls behind what
- * its node has heard of. */
+ * Typed here, encoded by node/peer/wire.c. Arrays and bytes are borrowed; message_copy makes them
+ * live in an arena. Every message carries the sender's hybrid clock, so that no clock falls behind
+ * what its node has heard of. */
 #pragma once
 
 #include "base/arena.h"
@@ -147,6 +147,8 @@ struct message {
 
 /* It has what every message of its type must have, so that nothing behind has to look. */
 bool message_is_whole(const struct message *message);
+/* Return the highest hybrid timestamp in the header or the body of a message. */
+uint64_t message_timestamp_max(const struct message *message);
 /* Copy a message and all that it borrows into `arena`. */
 struct message *message_copy(const struct message *message, struct arena *arena);
 /* About how many bytes the keys that a message lists take, with their versions: for counters. */

@@ -36,6 +36,7 @@ struct rocks_watcher {
 struct rocks_options {
     const char *directory;     /* Reserved for the store. The parent must exist. */
     size_t cache_bytes;        /* Block cache, at least 1 MB. */
+    unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
     bool sync;                 /* If false, storage_sync does not call fdatasync. */
     bool create;   /* Create the directory (mode 0700) and the store if they are missing. */
