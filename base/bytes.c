@@ -53,7 +53,7 @@ bool bytes_is_alphanumeric(struct bytes text, const char *more)
     return true;
 }
 
-bool bytes_word_is(struct bytes a, const char *text)
+bool bytes_match_option(struct bytes a, const char *text)
 {
     const uint8_t *end = a.size == 0 ? NULL : memchr(a.data, 0, a.size);
 

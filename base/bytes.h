@@ -26,7 +26,7 @@ int bytes_compare(struct bytes a, struct bytes b);
 bool bytes_equal_nocase(struct bytes a, const char *text);
 /* Like bytes_equal_nocase, but `a` ends at its first NUL byte. Redis matches command options this
  * way. */
-bool bytes_word_is(struct bytes a, const char *text);
+bool bytes_match_option(struct bytes a, const char *text);
 /* Return whether `text` consists of ASCII letters, digits and characters of `more`; empty text
  * does.
  */

@@ -20,15 +20,13 @@ void datagram_begin(struct buf *out, const struct datagram_key *key,
                     const struct datagram *datagram)
 {
     ASSERT(out->size == 0);
-    ASSERT(datagram->kind >= DATAGRAM_PING);
-    ASSERT(datagram->kind < DATAGRAM_KINDS);
     ASSERT(datagram->address.size <= DATAGRAM_ADDRESS_MAX);
     buf_put(out, MAGIC, sizeof(MAGIC));
     buf_put(out, key->cluster_id, sizeof(key->cluster_id));
     buf_put(out, datagram->from, ROSTER_ID_SIZE);
     buf_put_be64(out, datagram->incarnation);
-    buf_put_be64(out, datagram->life);
-    buf_put_be64(out, datagram->to_life);
+    buf_put_be64(out, datagram->run_id);
+    buf_put_be64(out, datagram->to_run_id);
     buf_put_be64(out, datagram->sequence);
     buf_put_u8(out, (uint8_t)datagram->kind);
     buf_put_be32(out, datagram->number);
@@ -58,20 +56,20 @@ enum err datagram_get(struct bytes in, const struct datagram_key *key, struct da
     }
     struct bytes text = {in.data, in.size - DATAGRAM_MAC_SIZE};
     mac_of(key, text, mac);
-    bool is_sealed = hash_equal(mac, text.data + text.size, DATAGRAM_MAC_SIZE);
-    if (!is_sealed && key->accept.size > 0) {
+    bool is_authentic = hash_equal(mac, text.data + text.size, DATAGRAM_MAC_SIZE);
+    if (!is_authentic && key->accept.size > 0) {
         hash_hmac_sha256(key->accept, text, mac);
-        is_sealed = hash_equal(mac, text.data + text.size, DATAGRAM_MAC_SIZE);
+        is_authentic = hash_equal(mac, text.data + text.size, DATAGRAM_MAC_SIZE);
     }
-    if (!is_sealed) {
+    if (!is_authentic) {
         return ERR_CORRUPT;
     }
     struct reader reader = reader_of(text);
     (void)reader_bytes(&reader, 4 + 16);
     out->from = reader_bytes(&reader, ROSTER_ID_SIZE).data;
     out->incarnation = reader_be64(&reader);
-    out->life = reader_be64(&reader);
-    out->to_life = reader_be64(&reader);
+    out->run_id = reader_be64(&reader);
+    out->to_run_id = reader_be64(&reader);
     out->sequence = reader_be64(&reader);
     out->kind = (enum datagram_kind)reader_u8(&reader);
     out->number = reader_be32(&reader);
@@ -80,7 +78,7 @@ enum err datagram_get(struct bytes in, const struct datagram_key *key, struct da
     out->rumors = reader_bytes(&reader, reader_left(&reader));
     bool known = out->kind >= DATAGRAM_PING && out->kind < DATAGRAM_KINDS;
     return reader_done(&reader) && known && out->address.size <= DATAGRAM_ADDRESS_MAX &&
-                   out->incarnation <= RUMOR_INCARNATION_MAX && out->life != 0
+                   out->incarnation <= RUMOR_INCARNATION_MAX && out->run_id != 0
                ? OK
                : ERR_MALFORMED;
 }

@@ -32,16 +32,16 @@ enum {
 
 enum datagram_kind {
     DATAGRAM_PING = 1,
-    DATAGRAM_ACK,  /* `about` is alive. */
-    DATAGRAM_ASK,  /* SWIM's ping-req: probe `about` for the sender. */
-    DATAGRAM_NACK, /* Lifeguard: the sender probed `about` and got no reply. */
-    DATAGRAM_NEWS, /* Carries only rumors. */
+    DATAGRAM_ACK,      /* `about` is alive. */
+    DATAGRAM_PING_REQ, /* SWIM's ping-req: probe `about` for the sender. */
+    DATAGRAM_NACK,     /* Lifeguard: the sender probed `about` and got no reply. */
+    DATAGRAM_RUMORS,   /* Carries only rumors. */
     DATAGRAM_KINDS,
 };
 
 struct datagram {
     const uint8_t *from, *about; /* Node ids. */
-    uint64_t incarnation, life, to_life, sequence;
+    uint64_t incarnation, run_id, to_run_id, sequence;
     enum datagram_kind kind;
     uint32_t number; /* Probe number; 0 if no probe waits for the reply. */
     struct bytes address;

@@ -25,7 +25,7 @@ struct probe {
     uint32_t number;
     bool acked, answered;           /* Any ACK arrived; a direct ACK arrived. */
     uint64_t began_ns, indirect_ns; /* Start of the probe and of its indirect phase. */
-    uint16_t asked[PACE_INDIRECT_MAX];
+    uint16_t asked[TIMING_INDIRECT_MAX];
     unsigned asked_count, nacks; /* Bit i of `nacks`: asked[i] sent a NACK. */
 };
 
@@ -57,19 +57,19 @@ struct gossip {
 struct envelope {
     uint16_t to;
     const char *address; /* NULL selects the member's known address. */
-    uint64_t to_life;
+    uint64_t to_run_id;
     enum datagram_kind kind;
     uint32_t number;
     uint16_t about;
-    const char *listens; /* Relayed ACK: the address of `about`, or NULL. */
-    bool brief;          /* Include only the rumor about the receiver. */
+    const char *about_address; /* Relayed ACK: the address of `about`, or NULL. */
+    bool brief;                /* Include only the rumor about the receiver. */
 };
 
 /* -- Sending. */
 
-static unsigned tells_max(const struct gossip *gossip)
+static unsigned transmits_max(const struct gossip *gossip)
 {
-    return pace_tells(&gossip->options.pace, gossip->table.active_count);
+    return timing_transmits(&gossip->options.timing, gossip->table.active_count);
 }
 
 /* Lifeguard's buddy system: a datagram to a suspect starts with the rumor about that suspect. */
@@ -85,46 +85,47 @@ static void put_accusation(struct gossip *gossip, uint16_t to)
 }
 
 /* Fill the datagram with the least transmitted rumors. */
-static void put_news(struct gossip *gossip, uint16_t to)
+static void put_broadcasts(struct gossip *gossip, uint16_t to)
 {
     enum { LIST_MAX = DATAGRAM_SIZE_MAX / RUMOR_SIZE_MIN };
     uint16_t members[LIST_MAX];
     struct buf *out = &gossip->out;
-    const struct record *records = gossip->table.records;
-    size_t room = DATAGRAM_SIZE_MAX - DATAGRAM_MAC_SIZE;
-    unsigned count = news_list(&gossip->table.news, members, LIST_MAX);
+    const struct table_record *records = gossip->table.records;
+    size_t capacity = DATAGRAM_SIZE_MAX - DATAGRAM_MAC_SIZE;
+    unsigned count = broadcast_list(&gossip->table.broadcast, members, LIST_MAX);
 
-    for (unsigned i = 0; i < count && out->size + RUMOR_SIZE_MAX <= room; i++) {
+    for (unsigned i = 0; i < count && out->size + RUMOR_SIZE_MAX <= capacity; i++) {
         if (members[i] != to) {
             rumor_put(out, gossip->options.roster, &records[members[i]].rumor);
-            news_told(&gossip->table.news, members[i], tells_max(gossip));
+            broadcast_mark_sent(&gossip->table.broadcast, members[i], transmits_max(gossip));
         }
     }
 }
 
-static void post(struct gossip *gossip, const struct envelope *envelope)
+static void send_datagram(struct gossip *gossip, const struct envelope *envelope)
 {
     const struct gossip_options *options = &gossip->options;
-    const char *listens = envelope->kind == DATAGRAM_PING ? options->address : envelope->listens;
+    const char *about_address =
+        envelope->kind == DATAGRAM_PING ? options->address : envelope->about_address;
     const struct datagram datagram = {
         .from = roster_id(options->roster, options->self),
         .about = roster_id(options->roster, envelope->about),
         .incarnation = gossip->table.records[options->self].rumor.incarnation,
-        .life = options->life,
-        .life = options->life,
+        .run_id = options->run_id,
+        .to_run_id = envelope->to_run_id,
         .sequence = ++gossip->sequence,
         .kind = envelope->kind,
         .number = envelope->number,
-        .address = listens != NULL ? bytes_of(listens) : (struct bytes){NULL, 0},
+        .address = about_address != NULL ? bytes_of(about_address) : (struct bytes){NULL, 0},
     };
 
     ASSERT(envelope->to != options->self);
     buf_clear(&gossip->out);
     datagram_begin(&gossip->out, &options->key, &datagram);
-    if (envelope->to_life != 0) { /* The receiver ignores rumors without its run id. */
+    if (envelope->to_run_id != 0) { /* The receiver ignores rumors without its run id. */
         put_accusation(gossip, envelope->to);
         if (!envelope->brief) {
-            put_news(gossip, envelope->to);
+            put_broadcasts(gossip, envelope->to);
         }
     }
     datagram_seal(&gossip->out, &options->key);
@@ -134,35 +135,35 @@ static void post(struct gossip *gossip, const struct envelope *envelope)
 }
 
 /* Send a datagram to the member's known address and run id. */
-static void post_usual(struct gossip *gossip, uint16_t to, enum datagram_kind kind, uint32_t number,
-                       uint16_t about)
+static void send_to_member(struct gossip *gossip, uint16_t to, enum datagram_kind kind,
+                           uint32_t number, uint16_t about)
 {
     const struct link *link = gossip->links[to];
     const struct envelope envelope = {
         .to = to,
-        .to_life = link != NULL ? link->window.life : 0,
+        .to_run_id = link != NULL ? link->window.run_id : 0,
         .kind = kind,
         .number = number,
         .about = about,
     };
 
-    post(gossip, &envelope);
+    send_datagram(gossip, &envelope);
 }
 
-static void post_ping(struct gossip *gossip, uint16_t to, uint32_t number)
+static void send_ping(struct gossip *gossip, uint16_t to, uint32_t number)
 {
-    post_usual(gossip, to, DATAGRAM_PING, number, to);
+    send_to_member(gossip, to, DATAGRAM_PING, number, to);
 }
 
 /* -- Probing. */
 
 /* Record evidence that this node is slow (Lifeguard, section IV-A). */
-static void probe_worse(struct gossip *gossip, unsigned by)
+static void worsen_health(struct gossip *gossip, unsigned by)
 {
-    gossip->stats.health = MIN(gossip->stats.health + by, gossip->options.pace.health_max);
+    gossip->stats.health = MIN(gossip->stats.health + by, gossip->options.timing.health_max);
 }
 
-static void measure(struct link *link, uint64_t rtt_ns)
+static void update_rtt(struct link *link, uint64_t rtt_ns)
 {
     uint32_t rtt_us = (uint32_t)MIN(rtt_ns / 1000 + 1, (uint64_t)UINT32_MAX / 8);
 
@@ -171,49 +172,49 @@ static void measure(struct link *link, uint64_t rtt_ns)
         link->rttvar_us = rtt_us / 2;
         return;
     }
-    uint32_t apart = rtt_us > link->srtt_us ? rtt_us - link->srtt_us : link->srtt_us - rtt_us;
-    link->rttvar_us = (3 * link->rttvar_us + apart) / 4;
+    uint32_t deviation = rtt_us > link->srtt_us ? rtt_us - link->srtt_us : link->srtt_us - rtt_us;
+    link->rttvar_us = (3 * link->rttvar_us + deviation) / 4;
     link->srtt_us = (7 * link->srtt_us + rtt_us) / 8;
 }
 
-static bool was_heard(const struct gossip *gossip, uint16_t member, uint64_t since_ns)
+static bool was_seen(const struct gossip *gossip, uint16_t member, uint64_t since_ns)
 {
     const struct gossip_io *io = &gossip->options.io;
 
-    return io->was_heard != NULL && io->was_heard(io->context, member, since_ns);
+    return io->was_seen != NULL && io->was_seen(io->context, member, since_ns);
 }
 
 /* Adopt the address from a relayed ACK if the member is otherwise unreachable. Two members that
  * both restarted on new addresses have no other way to find each other. */
-static void learn_where(struct gossip *gossip, uint16_t member, struct bytes address)
+static void learn_address(struct gossip *gossip, uint16_t member, struct bytes address)
 {
     const struct gossip_io *io = &gossip->options.io;
     const struct probe *probe = &gossip->probe;
 
     ASSERT(member == probe->member);
     if (address.size > 0 && io->moved != NULL && !probe->answered &&
-        !was_heard(gossip, member, probe->began_ns) && !MUTANT(gossip_moved_untold)) {
+        !was_seen(gossip, member, probe->began_ns) && !MUTANT(gossip_moved_untold)) {
         io->moved(io->context, member, address);
     }
 }
 
 /* Forward the target's ACK to the member that requested the probe. */
-static void relay_found(struct gossip *gossip, const struct relay *relay)
+static void relay_ack(struct gossip *gossip, const struct relay *relay)
 {
     const struct gossip_io *io = &gossip->options.io;
     const struct link *link = gossip->links[relay->asker];
     const char *where = io->where != NULL ? io->where(io->context, relay->target) : NULL;
     const struct envelope envelope = {
         .to = relay->asker,
-        .to_life = link != NULL ? link->window.life : 0,
+        .to_run_id = link != NULL ? link->window.run_id : 0,
         .kind = DATAGRAM_ACK,
         .number = relay->asker_number,
         .about = relay->target,
-        .listens = where != NULL && strlen(where) <= DATAGRAM_ADDRESS_MAX ? where : NULL,
+        .about_address = where != NULL && strlen(where) <= DATAGRAM_ADDRESS_MAX ? where : NULL,
     };
 
     ASSERT(relay->target != ROSTER_NONE);
-    post(gossip, &envelope);
+    send_datagram(gossip, &envelope);
 }
 
 /* Handle a direct or relayed ACK, for this node's probe or for a relay. */
@@ -225,18 +226,18 @@ static void probe_on_ack(struct gossip *gossip, uint64_t now_ns, uint16_t from, 
 
     if (number != 0 && probe->number == number && probe->member == about) {
         if (from == about && !probe->answered) {
-            measure(gossip->links[from], now_ns - probe->began_ns);
+            update_rtt(gossip->links[from], now_ns - probe->began_ns);
             probe->answered = true;
-            table_vouch(&gossip->table, now_ns, from);
+            table_restart_suspicion(&gossip->table, now_ns, from);
         } else if (from != about) {
-            learn_where(gossip, about, ack->address);
+            learn_address(gossip, about, ack->address);
         }
         probe->acked = true;
     }
     for (unsigned i = 0; i < RELAYS_MAX && number != 0; i++) {
         struct relay *relay = &gossip->relays[i];
         if (relay->target == from && relay->number == number) {
-            relay_found(gossip, relay);
+            relay_ack(gossip, relay);
             relay->target = ROSTER_NONE;
         }
     }
@@ -246,7 +247,7 @@ static void probe_on_nack(struct gossip *gossip, uint16_t from, uint32_t number)
 {
     struct probe *probe = &gossip->probe;
 
-    ASSERT(probe->asked_count <= PACE_INDIRECT_MAX);
+    ASSERT(probe->asked_count <= TIMING_INDIRECT_MAX);
     for (unsigned i = 0; i < probe->asked_count && probe->number == number; i++) {
         if (probe->asked[i] == from) {
             probe->nacks |= 1U << i;
@@ -271,10 +272,10 @@ static void probe_on_ask(struct gossip *gossip, uint64_t now_ns, uint16_t asker,
                 .number = ++gossip->number,
                 .asker_number = number,
                 .began_ns = now_ns,
-                .end_ns = now_ns + gossip->options.pace.probe_ms * 300000ULL,
+                .end_ns = now_ns + gossip->options.timing.probe_ms * 300000ULL,
             };
             gossip->relays_ns = MIN(gossip->relays_ns, relay->end_ns);
-            post_ping(gossip, target, relay->number);
+            send_ping(gossip, target, relay->number);
             return;
         }
     }
@@ -284,15 +285,15 @@ static void probe_on_ask(struct gossip *gossip, uint64_t now_ns, uint16_t asker,
  * skipped, so that they can rejoin. */
 static uint16_t next_target(struct gossip *gossip)
 {
-    unsigned knocks = 0;
+    unsigned dead_pings = 0;
 
     for (unsigned i = 0; i < gossip->order.count; i++) {
         uint16_t member = probe_order_next(&gossip->order, &gossip->prng);
         if (table_is_active(&gossip->table, member)) {
             return member;
         }
-        if (knocks++ < DEAD_PINGS_MAX && !MUTANT(gossip_dead_forgotten)) {
-            post_ping(gossip, member, 0);
+        if (dead_pings++ < DEAD_PINGS_MAX && !MUTANT(gossip_dead_forgotten)) {
+            send_ping(gossip, member, 0);
         }
     }
     return ROSTER_NONE;
@@ -300,23 +301,23 @@ static uint16_t next_target(struct gossip *gossip)
 
 static void probe_begin(struct gossip *gossip, uint64_t now_ns)
 {
-    const struct gossip_pace *pace = &gossip->options.pace;
+    const struct gossip_timing *timing = &gossip->options.timing;
     struct probe *probe = &gossip->probe;
     unsigned health = gossip->stats.health;
 
     *probe = (struct probe){.member = next_target(gossip), .began_ns = now_ns};
-    gossip->period_ns = now_ns + pace_period_ms(pace, health) * 1000000ULL;
+    gossip->period_ns = now_ns + timing_period_ms(timing, health) * 1000000ULL;
     if (probe->member == ROSTER_NONE) {
         probe->indirect_ns = UINT64_MAX;
         return;
     }
     const struct link *link = gossip->links[probe->member];
     uint32_t timeout_ms =
-        pace_timeout_ms(pace, health, link ? link->srtt_us : 0, link ? link->rttvar_us : 0);
+        timing_timeout_ms(timing, health, link ? link->srtt_us : 0, link ? link->rttvar_us : 0);
     probe->indirect_ns = now_ns + timeout_ms * 1000000ULL;
     probe->number = ++gossip->number;
     gossip->stats.probes++;
-    post_ping(gossip, probe->member, probe->number);
+    send_ping(gossip, probe->member, probe->number);
 }
 
 /* Ask other members to probe the target, in case the direct path is at fault (SWIM, section
@@ -324,7 +325,7 @@ static void probe_begin(struct gossip *gossip, uint64_t now_ns)
 static void probe_indirect(struct gossip *gossip)
 {
     struct probe *probe = &gossip->probe;
-    const unsigned wanted = gossip->options.pace.indirect;
+    const unsigned wanted = gossip->options.timing.indirect;
     unsigned seen = 0;
 
     ASSERT(probe->member != ROSTER_NONE);
@@ -336,7 +337,7 @@ static void probe_indirect(struct gossip *gossip)
     /* Reservoir sampling of the alive members. */
     for (unsigned i = 0; i < gossip->order.count; i++) {
         uint16_t member = gossip->order.members[i];
-        const struct record *record = &gossip->table.records[member];
+        const struct table_record *record = &gossip->table.records[member];
         if (member == probe->member || record->rumor.state != RUMOR_ALIVE) {
             continue;
         }
@@ -348,7 +349,7 @@ static void probe_indirect(struct gossip *gossip)
     }
     probe->asked_count = MIN(seen, wanted);
     for (unsigned i = 0; i < probe->asked_count; i++) {
-        post_usual(gossip, probe->asked[i], DATAGRAM_ASK, probe->number, probe->member);
+        send_to_member(gossip, probe->asked[i], DATAGRAM_PING_REQ, probe->number, probe->member);
     }
 }
 
@@ -359,14 +360,14 @@ static void probe_end(struct gossip *gossip, uint64_t now_ns)
     if (probe->member == ROSTER_NONE || !gossip->table.records[probe->member].is_member) {
         return;
     }
-    if (probe->acked || was_heard(gossip, probe->member, probe->began_ns)) {
+    if (probe->acked || was_seen(gossip, probe->member, probe->began_ns)) {
         gossip->stats.health -= gossip->stats.health > 0;
         return;
     }
     /* Each helper owes an ACK or a NACK. A missing reply suggests that this node is at fault. */
     unsigned nacks = (unsigned)__builtin_popcount(probe->nacks);
     ASSERT(nacks <= probe->asked_count);
-    probe_worse(gossip, probe->asked_count == 0 ? 1 : probe->asked_count - nacks);
+    worsen_health(gossip, probe->asked_count == 0 ? 1 : probe->asked_count - nacks);
     gossip->stats.probes_failed++;
     table_accuse(&gossip->table, now_ns, probe->member);
 }
@@ -383,9 +384,9 @@ static void relays_end(struct gossip *gossip, uint64_t now_ns)
             gossip->relays_ns = MIN(gossip->relays_ns, relay->end_ns);
             continue;
         }
-        bool alive = was_heard(gossip, relay->target, relay->began_ns);
-        post_usual(gossip, relay->asker, alive ? DATAGRAM_ACK : DATAGRAM_NACK, relay->asker_number,
-                   relay->target);
+        bool alive = was_seen(gossip, relay->target, relay->began_ns);
+        send_to_member(gossip, relay->asker, alive ? DATAGRAM_ACK : DATAGRAM_NACK,
+                       relay->asker_number, relay->target);
         relay->target = ROSTER_NONE;
     }
 }
@@ -400,16 +401,16 @@ uint64_t gossip_deadline_ns(const struct gossip *gossip)
 
 /* Detect that this process was paused, and compensate. The replies to its probes are probably
  * waiting in the socket, so the pause must not count against other members. */
-static bool has_slept(struct gossip *gossip, uint64_t now_ns)
+static bool was_paused(struct gossip *gossip, uint64_t now_ns)
 {
     uint64_t late_ns = now_ns - MIN(now_ns, gossip->period_ns);
 
-    if (late_ns < gossip->options.pace.probe_ms * 1000000ULL || MUTANT(gossip_sleeper_accuses)) {
+    if (late_ns < gossip->options.timing.probe_ms * 1000000ULL || MUTANT(gossip_sleeper_accuses)) {
         return false;
     }
-    gossip->stats.slept++;
-    probe_worse(gossip, 1);
-    table_pardon(&gossip->table, late_ns);
+    gossip->stats.pauses++;
+    worsen_health(gossip, 1);
+    table_extend_suspicions(&gossip->table, late_ns);
     return true;
 }
 
@@ -418,7 +419,7 @@ void gossip_on_timer(struct gossip *gossip, uint64_t now_ns)
     if (now_ns < gossip_deadline_ns(gossip)) {
         return;
     }
-    if (has_slept(gossip, now_ns)) {
+    if (was_paused(gossip, now_ns)) {
         gossip->probe.member = ROSTER_NONE;
     }
     if (gossip->probe.indirect_ns <= now_ns && gossip->probe.member != ROSTER_NONE) {
@@ -436,75 +437,75 @@ void gossip_on_timer(struct gossip *gossip, uint64_t now_ns)
 
 /* -- Receiving. */
 
-static void hear(struct gossip *gossip, uint64_t now_ns, const struct rumor *rumor)
+static void merge_rumor(struct gossip *gossip, uint64_t now_ns, const struct rumor *rumor)
 {
-    if (table_hear(&gossip->table, now_ns, rumor) != HEARD_REFUTED) {
+    if (table_merge(&gossip->table, now_ns, rumor) != TABLE_REFUTED) {
         return;
     }
     gossip->stats.refutations++;
-    for (unsigned i = 0; i < rumor->words_count; i++) {
+    for (unsigned i = 0; i < rumor->accusers_count; i++) {
         /* A node that receives nothing accuses everyone, so only a live accuser counts against
          * local health. */
-        if (gossip->table.records[rumor->words[i]].rumor.state == RUMOR_ALIVE) {
-            probe_worse(gossip, 1);
+        if (gossip->table.records[rumor->accusers[i]].rumor.state == RUMOR_ALIVE) {
+            worsen_health(gossip, 1);
             return;
         }
     }
 }
 
-static void hear_rumors(struct gossip *gossip, uint64_t now_ns, struct bytes rumors)
+static void merge_rumors(struct gossip *gossip, uint64_t now_ns, struct bytes rumors)
 {
     struct reader in = reader_of(rumors);
     struct rumor rumor;
 
     while (reader_left(&in) > 0 && rumor_get(&in, gossip->options.roster, &rumor)) {
-        hear(gossip, now_ns, &rumor);
+        merge_rumor(gossip, now_ns, &rumor);
     }
 }
 
 /* Send an ACK to the source address and run id of `in`. */
-static void answer(struct gossip *gossip, uint16_t to, const char *address,
-                   const struct datagram *in, bool brief)
+static void send_ack(struct gossip *gossip, uint16_t to, const char *address,
+                     const struct datagram *in, bool brief)
 {
     const struct envelope envelope = {.to = to,
                                       .address = address,
-                                      .to_life = in->life,
+                                      .to_run_id = in->run_id,
                                       .kind = DATAGRAM_ACK,
                                       .number = in->kind == DATAGRAM_PING ? in->number : 0,
                                       .about = gossip->options.self,
                                       .brief = brief};
 
-    post(gossip, &envelope);
+    send_datagram(gossip, &envelope);
 }
 
 /* Handle an authenticated datagram that is addressed to this run and is not a replay. */
-static void on_proven(struct gossip *gossip, uint64_t now_ns, uint16_t from, const char *address,
-                      const struct datagram *in)
+static void on_fresh_datagram(struct gossip *gossip, uint64_t now_ns, uint16_t from,
+                              const char *address, const struct datagram *in)
 {
-    const struct rumor itself = {.member = from, .incarnation = in->incarnation};
+    const struct rumor sender_alive = {.member = from, .incarnation = in->incarnation};
     uint16_t about = roster_find(gossip->options.roster, in->about);
 
     ASSERT(from != gossip->options.self);
     ASSERT(gossip->links[from] != NULL);
-    hear(gossip, now_ns, &itself);
-    hear_rumors(gossip, now_ns, in->rumors);
+    merge_rumor(gossip, now_ns, &sender_alive);
+    merge_rumors(gossip, now_ns, in->rumors);
     if (in->kind == DATAGRAM_PING && in->address.size > 0 && gossip->options.io.moved != NULL) {
         gossip->options.io.moved(gossip->options.io.context, from, in->address);
     }
     switch (in->kind) {
     case DATAGRAM_PING:
-        answer(gossip, from, address, in, false /* brief */);
+        send_ack(gossip, from, address, in, false /* brief */);
         return;
     case DATAGRAM_ACK:
         probe_on_ack(gossip, now_ns, from, about, in);
         return;
-    case DATAGRAM_ASK:
+    case DATAGRAM_PING_REQ:
         probe_on_ask(gossip, now_ns, from, about, in->number);
         return;
     case DATAGRAM_NACK:
         probe_on_nack(gossip, from, in->number);
         return;
-    case DATAGRAM_NEWS:
+    case DATAGRAM_RUMORS:
     case DATAGRAM_KINDS:
         return;
     }
@@ -520,9 +521,10 @@ static uint16_t sender_of(const struct gossip *gossip, const struct datagram *in
         return ROSTER_NONE;
     }
     /* Addresses get reused, so a PING may be meant for another node. */
-    bool misled = in->kind == DATAGRAM_PING &&
-                  memcmp(in->about, roster_id(options->roster, options->self), ROSTER_ID_SIZE) != 0;
-    return misled ? ROSTER_NONE : from;
+    bool misdirected =
+        in->kind == DATAGRAM_PING &&
+        memcmp(in->about, roster_id(options->roster, options->self), ROSTER_ID_SIZE) != 0;
+    return misdirected ? ROSTER_NONE : from;
 }
 
 void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *address,
@@ -541,12 +543,12 @@ void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *addr
         gossip->stats.refused++;
         return;
     }
-    if (in.to_life != gossip->options.life && !MUTANT(gossip_replay)) {
+    if (in.to_run_id != gossip->options.run_id && !MUTANT(gossip_replay)) {
         /* The sender does not know this run yet, or the datagram is a replay. Ignore its contents,
          * but reply so that a real sender learns the current run id. */
-        gossip->stats.replayed += in.to_life != 0;
+        gossip->stats.replayed += in.to_run_id != 0;
         if (in.kind == DATAGRAM_PING) {
-            answer(gossip, from, address, &in, true /* brief */);
+            send_ack(gossip, from, address, &in, true /* brief */);
         }
         return;
     }
@@ -554,17 +556,17 @@ void gossip_on_datagram(struct gossip *gossip, uint64_t now_ns, const char *addr
     if (link == NULL) {
         link = gossip->links[from] = mem_alloc_zero(1, sizeof(*link));
     }
-    uint64_t life = link->window.life;
+    uint64_t run_id = link->window.run_id;
     if (!replay_window_accept(&link->window, &in)) {
         gossip->stats.replayed++;
-        if (life != in.life) { /* The reply makes a restarted sender raise its incarnation. */
-            answer(gossip, from, address, &in, true /* brief */);
+        if (run_id != in.run_id) { /* The reply makes a restarted sender raise its incarnation. */
+            send_ack(gossip, from, address, &in, true /* brief */);
         }
         return;
     }
-    on_proven(gossip, now_ns, from, address, &in);
-    if (life != link->window.life && in.kind == DATAGRAM_ACK) {
-        post_ping(gossip, from, 0); /* Earlier datagrams had the wrong run id and were ignored. */
+    on_fresh_datagram(gossip, now_ns, from, address, &in);
+    if (run_id != link->window.run_id && in.kind == DATAGRAM_ACK) {
+        send_ping(gossip, from, 0); /* Earlier datagrams had the wrong run id and were ignored. */
     }
 }
 
@@ -589,7 +591,7 @@ enum err gossip_on_state(struct gossip *gossip, uint64_t now_ns, struct bytes st
             return ERR_MALFORMED;
         }
         if (!gossip->table.left) {
-            hear(gossip, now_ns, &rumor);
+            merge_rumor(gossip, now_ns, &rumor);
         }
     }
     return OK;
@@ -602,13 +604,13 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
     struct gossip *gossip = mem_alloc_zero(1, sizeof(*gossip));
     uint16_t capacity = options->roster->capacity;
 
-    ASSERT(options->life != 0);
-    ASSERT(options->pace.probe_ms > 0);
-    ASSERT(options->pace.indirect <= PACE_INDIRECT_MAX);
+    ASSERT(options->run_id != 0);
+    ASSERT(options->timing.probe_ms > 0);
+    ASSERT(options->timing.indirect <= TIMING_INDIRECT_MAX);
     gossip->options = *options;
     prng_init(&gossip->prng, options->seed);
-    table_init(&gossip->table, capacity, options->self, &gossip->options.pace, options->io.changed,
-               options->io.context);
+    table_init(&gossip->table, capacity, options->self, &gossip->options.timing,
+               options->io.changed, options->io.context);
     table_add(&gossip->table, now_ns, options->self, options->incarnation);
     gossip->links = mem_alloc_zero(capacity, sizeof(gossip->links[0]));
     probe_order_init(&gossip->order, capacity);
@@ -617,7 +619,7 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
         gossip->relays[i].target = ROSTER_NONE;
     }
     gossip->relays_ns = UINT64_MAX;
-    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->pace.probe_ms * 1000000ULL);
+    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing.probe_ms * 1000000ULL);
     buf_init(&gossip->out, DATAGRAM_SIZE_MAX);
     return gossip;
 }
@@ -656,21 +658,22 @@ void gossip_remove(struct gossip *gossip, uint16_t member)
 
 void gossip_leave(struct gossip *gossip, uint64_t now_ns)
 {
-    unsigned told = 0;
+    unsigned notified = 0;
 
     if (gossip->table.left) {
         return;
     }
     table_leave(&gossip->table, now_ns);
-    for (unsigned i = 0; i < gossip->order.count && told < LEAVE_MESSAGES_MAX; i++) {
+    for (unsigned i = 0; i < gossip->order.count && notified < LEAVE_MESSAGES_MAX; i++) {
         if (table_is_active(&gossip->table, gossip->order.members[i])) {
-            post_usual(gossip, gossip->order.members[i], DATAGRAM_NEWS, 0, gossip->options.self);
-            told++;
+            send_to_member(gossip, gossip->order.members[i], DATAGRAM_RUMORS, 0,
+                           gossip->options.self);
+            notified++;
         }
     }
 }
 
-const struct record *gossip_record(const struct gossip *gossip, uint16_t member)
+const struct table_record *gossip_record(const struct gossip *gossip, uint16_t member)
 {
     ASSERT(member < gossip->table.capacity);
     return &gossip->table.records[member];

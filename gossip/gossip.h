@@ -22,8 +22,8 @@
 
 #include "base/bytes.h"
 #include "gossip/datagram.h"
-#include "gossip/pace.h"
 #include "gossip/table.h"
+#include "gossip/timing.h"
 
 struct gossip;
 
@@ -40,7 +40,7 @@ struct gossip_io {
     const char *(*where)(void *context, uint16_t member);
     /* Return whether the member was seen on TCP since `since_ns`. This keeps a network that drops
      * UDP from causing false deaths. */
-    bool (*was_heard)(void *context, uint16_t member, uint64_t since_ns);
+    bool (*was_seen)(void *context, uint16_t member, uint64_t since_ns);
 };
 
 struct gossip_options {
@@ -48,9 +48,9 @@ struct gossip_options {
     const struct roster *roster; /* Borrowed. Report changes with gossip_add and gossip_remove. */
     uint16_t self;
     uint64_t incarnation; /* This process's first incarnation, from rumor_incarnation. */
-    uint64_t life;        /* Random per process, and never 0. */
+    uint64_t run_id;      /* Random per process, and never 0. */
     uint64_t seed;
-    struct gossip_pace pace;
+    struct gossip_timing timing;
     char address[DATAGRAM_ADDRESS_MAX + 1]; /* This node's advertised address; may be empty. */
     struct gossip_io io;                    /* Every callback except `send` may be NULL. */
 };
@@ -60,7 +60,7 @@ struct gossip_stats {
     uint64_t refused;  /* Malformed, unauthenticated, or not from a member. */
     uint64_t replayed; /* Duplicates, and datagrams of an earlier run. */
     uint64_t probes, probes_failed, refutations;
-    uint64_t slept;  /* Times that this process was paused for more than a period. */
+    uint64_t pauses; /* Times that this process was paused for more than a period. */
     unsigned health; /* Lifeguard's local health multiplier: 0 is healthy. */
 };
 
@@ -92,6 +92,6 @@ void gossip_put_state(const struct gossip *gossip, struct buf *out);
 MUST_CHECK enum err gossip_on_state(struct gossip *gossip, uint64_t now_ns, struct bytes state);
 
 /* Return the state of `member`, borrowed from the instance. */
-const struct record *gossip_record(const struct gossip *gossip, uint16_t member);
+const struct table_record *gossip_record(const struct gossip *gossip, uint16_t member);
 /* Copy the counters to *out. */
 void gossip_stats(const struct gossip *gossip, struct gossip_stats *out);

@@ -6,12 +6,13 @@ enum { WINDOW_SIZE = 64 };
 
 bool replay_window_accept(struct replay_window *window, const struct datagram *in)
 {
-    ASSERT(in->life != 0); /* datagram_get rejects a run id of 0. */
-    if (window->life != in->life) {
-        if (in->incarnation <= window->incarnation && window->life != 0 && !MUTANT(gossip_replay)) {
+    ASSERT(in->run_id != 0); /* datagram_get rejects a run id of 0. */
+    if (window->run_id != in->run_id) {
+        if (in->incarnation <= window->incarnation && window->run_id != 0 &&
+            !MUTANT(gossip_replay)) {
             return false;
         }
-        window->life = in->life;
+        window->run_id = in->run_id;
         window->seen_max = window->seen = 0;
     }
     window->incarnation = MAX(window->incarnation, in->incarnation);

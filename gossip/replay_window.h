@@ -8,7 +8,7 @@
 #include "gossip/datagram.h"
 
 struct replay_window {
-    uint64_t life;        /* The sender's current run; 0 before the first datagram. */
+    uint64_t run_id;      /* The sender's current run; 0 before the first datagram. */
     uint64_t incarnation; /* The highest incarnation in any accepted run of the sender. */
     uint64_t seen_max;    /* The highest sequence number of this run. */
     uint64_t seen;        /* Bit i: sequence number seen_max - i has arrived. */

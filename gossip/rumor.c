@@ -20,17 +20,18 @@ uint64_t rumor_boot(uint64_t incarnation)
     return incarnation >> BOOT_SHIFT;
 }
 
-bool rumor_is_sane(const struct rumor *heard, uint64_t known)
+bool rumor_is_plausible(const struct rumor *received, uint64_t known)
 {
-    return heard->incarnation <= RUMOR_INCARNATION_MAX &&
-           (known == 0 || heard->incarnation <= known || heard->incarnation - known <= JUMP_MAX);
+    return received->incarnation <= RUMOR_INCARNATION_MAX &&
+           (known == 0 || received->incarnation <= known ||
+            received->incarnation - known <= JUMP_MAX);
 }
 
-bool rumor_has_word(const struct rumor *rumor, uint16_t accuser)
+bool rumor_has_accuser(const struct rumor *rumor, uint16_t accuser)
 {
-    ASSERT(rumor->words_count <= RUMOR_WORDS_MAX);
-    for (unsigned i = 0; i < rumor->words_count; i++) {
-        if (rumor->words[i] == accuser) {
+    ASSERT(rumor->accusers_count <= RUMOR_ACCUSERS_MAX);
+    for (unsigned i = 0; i < rumor->accusers_count; i++) {
+        if (rumor->accusers[i] == accuser) {
             return true;
         }
     }
@@ -38,55 +39,56 @@ bool rumor_has_word(const struct rumor *rumor, uint16_t accuser)
 }
 
 /* Keeping the lowest member numbers makes the result independent of arrival order. */
-void rumor_add_word(struct rumor *rumor, uint16_t accuser)
+void rumor_add_accuser(struct rumor *rumor, uint16_t accuser)
 {
-    unsigned at = rumor->words_count;
+    unsigned at = rumor->accusers_count;
 
     ASSERT(accuser != ROSTER_NONE);
-    if (rumor_has_word(rumor, accuser)) {
+    if (rumor_has_accuser(rumor, accuser)) {
         return;
     }
-    while (at > 0 && rumor->words[at - 1] > accuser) {
+    while (at > 0 && rumor->accusers[at - 1] > accuser) {
         at--;
     }
-    if (at == RUMOR_WORDS_MAX) {
+    if (at == RUMOR_ACCUSERS_MAX) {
         return;
     }
-    unsigned kept = MIN((unsigned)rumor->words_count, (unsigned)RUMOR_WORDS_MAX - 1);
-    memmove(&rumor->words[at + 1], &rumor->words[at], (kept - at) * sizeof(rumor->words[0]));
-    rumor->words[at] = accuser;
-    rumor->words_count = (uint8_t)(kept + 1);
+    unsigned kept = MIN((unsigned)rumor->accusers_count, (unsigned)RUMOR_ACCUSERS_MAX - 1);
+    memmove(&rumor->accusers[at + 1], &rumor->accusers[at],
+            (kept - at) * sizeof(rumor->accusers[0]));
+    rumor->accusers[at] = accuser;
+    rumor->accusers_count = (uint8_t)(kept + 1);
 }
 
-bool rumor_join(struct rumor *known, const struct rumor *heard)
+bool rumor_merge(struct rumor *known, const struct rumor *received)
 {
     struct rumor before = *known;
 
-    ASSERT(known->member == heard->member);
-    if (heard->incarnation != known->incarnation) {
-        if (heard->incarnation < known->incarnation && !MUTANT(gossip_old_incarnation)) {
+    ASSERT(known->member == received->member);
+    if (received->incarnation != known->incarnation) {
+        if (received->incarnation < known->incarnation && !MUTANT(gossip_old_incarnation)) {
             return false;
         }
-        *known = *heard;
+        *known = *received;
         return true;
     }
-    known->state = MAX(known->state, heard->state);
-    for (unsigned i = 0; i < heard->words_count; i++) {
-        rumor_add_word(known, heard->words[i]);
+    known->state = MAX(known->state, received->state);
+    for (unsigned i = 0; i < received->accusers_count; i++) {
+        rumor_add_accuser(known, received->accusers[i]);
     }
-    return known->state != before.state || known->words_count != before.words_count ||
-           memcmp(known->words, before.words, sizeof(before.words)) != 0;
+    return known->state != before.state || known->accusers_count != before.accusers_count ||
+           memcmp(known->accusers, before.accusers, sizeof(before.accusers)) != 0;
 }
 
 void rumor_put(struct buf *out, const struct roster *roster, const struct rumor *rumor)
 {
     ASSERT(rumor->state <= RUMOR_LEFT);
-    ASSERT(rumor->words_count <= RUMOR_WORDS_MAX);
-    buf_put_u8(out, (uint8_t)(rumor->state << 4 | rumor->words_count));
+    ASSERT(rumor->accusers_count <= RUMOR_ACCUSERS_MAX);
+    buf_put_u8(out, (uint8_t)(rumor->state << 4 | rumor->accusers_count));
     buf_put(out, roster_id(roster, rumor->member), ROSTER_ID_SIZE);
     buf_put_be64(out, rumor->incarnation);
-    for (unsigned i = 0; i < rumor->words_count; i++) {
-        buf_put(out, roster_id(roster, rumor->words[i]), ROSTER_ID_SIZE);
+    for (unsigned i = 0; i < rumor->accusers_count; i++) {
+        buf_put(out, roster_id(roster, rumor->accusers[i]), ROSTER_ID_SIZE);
     }
 }
 
@@ -96,7 +98,7 @@ bool rumor_get(struct reader *in, const struct roster *roster, struct rumor *out
     struct bytes id = reader_bytes(in, ROSTER_ID_SIZE);
 
     *out = (struct rumor){.incarnation = reader_be64(in), .state = head >> 4};
-    if (in->failed || out->state > RUMOR_LEFT || (head & 15) > RUMOR_WORDS_MAX) {
+    if (in->failed || out->state > RUMOR_LEFT || (head & 15) > RUMOR_ACCUSERS_MAX) {
         return false;
     }
     out->member = roster_find(roster, id.data);
@@ -104,7 +106,7 @@ bool rumor_get(struct reader *in, const struct roster *roster, struct rumor *out
         struct bytes accuser = reader_bytes(in, ROSTER_ID_SIZE);
         uint16_t number = in->failed ? ROSTER_NONE : roster_find(roster, accuser.data);
         if (number != ROSTER_NONE) {
-            rumor_add_word(out, number);
+            rumor_add_accuser(out, number);
         }
     }
     return !in->failed;

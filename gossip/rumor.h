@@ -23,26 +23,26 @@ enum rumor_state {
 };
 
 enum {
-    RUMOR_WORDS_MAX = 4, /* The first accuser and three confirmations. */
+    RUMOR_ACCUSERS_MAX = 4, /* The first accuser and three confirmations. */
     RUMOR_SIZE_MIN = 1 + ROSTER_ID_SIZE + 8,
-    RUMOR_SIZE_MAX = RUMOR_SIZE_MIN + RUMOR_WORDS_MAX * ROSTER_ID_SIZE,
+    RUMOR_SIZE_MAX = RUMOR_SIZE_MIN + RUMOR_ACCUSERS_MAX * ROSTER_ID_SIZE,
 };
 
 struct rumor {
     uint64_t incarnation;
     uint16_t member;
     uint8_t state;
-    uint8_t words_count;
-    uint16_t words[RUMOR_WORDS_MAX]; /* Member numbers, in ascending order. */
+    uint8_t accusers_count;
+    uint16_t accusers[RUMOR_ACCUSERS_MAX]; /* Member numbers, in ascending order. */
 };
 
 /* Merge `received` into `known`, which must be about the same member. Return whether `known`
  * changed. */
-bool rumor_join(struct rumor *known, const struct rumor *heard);
+bool rumor_merge(struct rumor *known, const struct rumor *received);
 /* Add an accuser. If the list is full, the lowest member numbers are kept. */
-void rumor_add_word(struct rumor *rumor, uint16_t accuser);
+void rumor_add_accuser(struct rumor *rumor, uint16_t accuser);
 /* Return whether the rumor lists `accuser`. */
-bool rumor_has_word(const struct rumor *rumor, uint16_t accuser);
+bool rumor_has_accuser(const struct rumor *rumor, uint16_t accuser);
 
 /* Return the first incarnation of a process. `epoch` and `boot` saturate at their field widths. */
 uint64_t rumor_incarnation(uint64_t epoch, uint64_t boot);
@@ -54,7 +54,7 @@ uint64_t rumor_boot(uint64_t incarnation);
 #define RUMOR_INCARNATION_MAX ((uint64_t)1 << 63)
 /* Return whether the rumor's incarnation is valid and at most 64 store epochs above `known`. A
  * `known` of 0 allows any valid incarnation. */
-bool rumor_is_sane(const struct rumor *heard, uint64_t known);
+bool rumor_is_plausible(const struct rumor *received, uint64_t known);
 
 /* Append the encoding of `rumor`, at most RUMOR_SIZE_MAX bytes, to `out`. */
 void rumor_put(struct buf *out, const struct roster *roster, const struct rumor *rumor);

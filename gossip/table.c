@@ -5,7 +5,7 @@
 enum { EXPIRES_PER_PERIOD = 5 }; /* Maximum scans of the suspects per probe period. */
 
 void table_init(struct table *table, uint16_t capacity, uint16_t self,
-                const struct gossip_pace *pace, void (*changed)(void *context, uint16_t member),
+                const struct gossip_timing *timing, void (*changed)(void *context, uint16_t member),
                 void *context)
 {
     ASSERT(self < capacity);
@@ -14,17 +14,17 @@ void table_init(struct table *table, uint16_t capacity, uint16_t self,
         .capacity = capacity,
         .self = self,
         .suspects = mem_alloc(capacity * sizeof(table->suspects[0])),
-        .pace = pace,
+        .timing = timing,
         .expire_ns = UINT64_MAX,
         .changed = changed,
         .context = context,
     };
-    news_init(&table->news, capacity);
+    broadcast_init(&table->broadcast, capacity);
 }
 
 void table_release(struct table *table)
 {
-    news_release(&table->news);
+    broadcast_release(&table->broadcast);
     mem_free(table->suspects);
     mem_free(table->records);
     table->records = NULL;
@@ -45,7 +45,7 @@ void table_add(struct table *table, uint64_t now_ns, uint16_t member, uint64_t i
 {
     ASSERT(member < table->capacity);
     ASSERT(!table->records[member].is_member);
-    table->records[member] = (struct record){
+    table->records[member] = (struct table_record){
         .rumor = {.member = member, .incarnation = incarnation},
         .since_ns = now_ns,
         .is_member = true,
@@ -53,7 +53,7 @@ void table_add(struct table *table, uint64_t now_ns, uint16_t member, uint64_t i
     table->members_count++;
     table->active_count++;
     if (member == table->self) {
-        news_add(&table->news, member);
+        broadcast_add(&table->broadcast, member);
     }
 }
 
@@ -71,44 +71,44 @@ void table_remove(struct table *table, uint16_t member)
 {
     ASSERT(member < table->capacity);
     ASSERT(member != table->self);
-    struct record *record = &table->records[member];
+    struct table_record *record = &table->records[member];
     if (!record->is_member) {
         return;
     }
     table->active_count = (uint16_t)(table->active_count - is_active(&record->rumor));
     table->members_count--;
-    news_remove(&table->news, member);
+    broadcast_remove(&table->broadcast, member);
     unsuspect(table, member);
-    *record = (struct record){0};
+    *record = (struct table_record){0};
 }
 
 /* Return when a suspect is to be declared dead, or UINT64_MAX while it has too few accusers. */
-static uint64_t deadline_ns(const struct table *table, const struct record *record)
+static uint64_t deadline_ns(const struct table *table, const struct table_record *record)
 {
     ASSERT(record->rumor.state == RUMOR_SUSPECT);
-    if (record->rumor.words_count < pace_words_needed(table->active_count)) {
+    if (record->rumor.accusers_count < timing_accusers_needed(table->active_count)) {
         return UINT64_MAX;
     }
-    return record->since_ns +
-           1000000 * pace_suspicion_ms(table->pace, table->active_count, record->rumor.words_count);
+    return record->since_ns + 1000000 * timing_suspicion_ms(table->timing, table->active_count,
+                                                            record->rumor.accusers_count);
 }
 
-static uint64_t pause_ns(const struct table *table)
+static uint64_t scan_interval_ns(const struct table *table)
 {
-    return table->pace->probe_ms * 1000000ULL / EXPIRES_PER_PERIOD;
+    return table->timing->probe_ms * 1000000ULL / EXPIRES_PER_PERIOD;
 }
 
 /* Update the counts, timers and broadcast queue after the member's rumor changed from `before`. */
 static void note_change(struct table *table, uint64_t now_ns, uint16_t member,
                         const struct rumor *before)
 {
-    struct record *record = &table->records[member];
+    struct table_record *record = &table->records[member];
     const struct rumor *rumor = &record->rumor;
     bool same_state = rumor->state == before->state;
 
     ASSERT(member != table->self);
     ASSERT(record->is_member);
-    news_add(&table->news, member);
+    broadcast_add(&table->broadcast, member);
     if (!same_state ||
         (rumor->state == RUMOR_SUSPECT && rumor->incarnation != before->incarnation)) {
         record->since_ns = now_ns;
@@ -125,61 +125,61 @@ static void note_change(struct table *table, uint64_t now_ns, uint16_t member,
         }
         /* The accusers needed depend on the number of active members. */
         if (table->suspects_count > 0) {
-            table->expire_ns = MIN(table->expire_ns, now_ns + pause_ns(table));
+            table->expire_ns = MIN(table->expire_ns, now_ns + scan_interval_ns(table));
         }
     }
     if (rumor->state == RUMOR_SUSPECT) {
         table->expire_ns = MIN(table->expire_ns, deadline_ns(table, record));
     }
-    bool told = !same_state || rumor->words_count != before->words_count;
-    if (told && table->changed != NULL) {
+    bool notify = !same_state || rumor->accusers_count != before->accusers_count;
+    if (notify && table->changed != NULL) {
         table->changed(table->context, member);
     }
 }
 
 /* Refute a rumor about this node by moving to a higher incarnation. */
-static enum heard refute(struct table *table, const struct rumor *heard)
+static enum table_effect refute(struct table *table, const struct rumor *received)
 {
     struct rumor *own = &table->records[table->self].rumor;
-    bool accused = heard->state != RUMOR_ALIVE;
+    bool accused = received->state != RUMOR_ALIVE;
 
-    ASSERT(heard->member == table->self);
-    if (table->left || heard->incarnation < own->incarnation ||
-        (heard->incarnation == own->incarnation && !accused) ||
-        heard->incarnation >= RUMOR_INCARNATION_MAX || MUTANT(gossip_no_refutation)) {
-        return HEARD_NOTHING;
+    ASSERT(received->member == table->self);
+    if (table->left || received->incarnation < own->incarnation ||
+        (received->incarnation == own->incarnation && !accused) ||
+        received->incarnation >= RUMOR_INCARNATION_MAX || MUTANT(gossip_no_refutation)) {
+        return TABLE_UNCHANGED;
     }
-    own->incarnation = heard->incarnation + 1;
-    news_add(&table->news, table->self);
-    return HEARD_REFUTED;
+    own->incarnation = received->incarnation + 1;
+    broadcast_add(&table->broadcast, table->self);
+    return TABLE_REFUTED;
 }
 
-enum heard table_hear(struct table *table, uint64_t now_ns, const struct rumor *heard)
+enum table_effect table_merge(struct table *table, uint64_t now_ns, const struct rumor *received)
 {
-    if (heard->member == ROSTER_NONE || !table->records[heard->member].is_member) {
-        return HEARD_NOTHING;
+    if (received->member == ROSTER_NONE || !table->records[received->member].is_member) {
+        return TABLE_UNCHANGED;
     }
-    struct record *record = &table->records[heard->member];
-    bool self = heard->member == table->self;
-    if (!rumor_is_sane(heard, record->rumor.incarnation) && !self) {
-        table->insane++;
-        return HEARD_NOTHING;
+    struct table_record *record = &table->records[received->member];
+    bool self = received->member == table->self;
+    if (!rumor_is_plausible(received, record->rumor.incarnation) && !self) {
+        table->implausible++;
+        return TABLE_UNCHANGED;
     }
     if (self) {
-        return refute(table, heard);
+        return refute(table, received);
     }
     struct rumor before = record->rumor;
-    struct rumor weighed = *heard;
-    if (weighed.state == RUMOR_DEAD &&
-        weighed.words_count < pace_words_needed(table->active_count)) {
+    struct rumor adjusted = *received;
+    if (adjusted.state == RUMOR_DEAD &&
+        adjusted.accusers_count < timing_accusers_needed(table->active_count)) {
         /* The sender saw a smaller cluster, which needs fewer accusers. */
-        weighed.state = RUMOR_SUSPECT;
+        adjusted.state = RUMOR_SUSPECT;
     }
-    if (!rumor_join(&record->rumor, &weighed)) {
-        return HEARD_NOTHING;
+    if (!rumor_merge(&record->rumor, &adjusted)) {
+        return TABLE_UNCHANGED;
     }
-    note_change(table, now_ns, heard->member, &before);
-    return HEARD_NEWS;
+    note_change(table, now_ns, received->member, &before);
+    return TABLE_UPDATED;
 }
 
 void table_accuse(struct table *table, uint64_t now_ns, uint16_t member)
@@ -191,13 +191,13 @@ void table_accuse(struct table *table, uint64_t now_ns, uint16_t member)
     };
 
     ASSERT(member != table->self);
-    rumor_add_word(&rumor, table->self);
-    (void)table_hear(table, now_ns, &rumor);
+    rumor_add_accuser(&rumor, table->self);
+    (void)table_merge(table, now_ns, &rumor);
 }
 
-void table_vouch(struct table *table, uint64_t now_ns, uint16_t member)
+void table_restart_suspicion(struct table *table, uint64_t now_ns, uint16_t member)
 {
-    struct record *record = &table->records[member];
+    struct table_record *record = &table->records[member];
 
     ASSERT(member != table->self);
     if (record->is_member && record->rumor.state == RUMOR_SUSPECT) {
@@ -215,7 +215,7 @@ void table_expire(struct table *table, uint64_t now_ns)
     table->expire_ns = UINT64_MAX;
     for (unsigned i = 0; i < table->suspects_count; i++) {
         uint16_t member = table->suspects[i];
-        struct record *record = &table->records[member];
+        struct table_record *record = &table->records[member];
         uint64_t at_ns = deadline_ns(table, record);
         if (at_ns > now_ns) {
             next_ns = MIN(next_ns, at_ns);
@@ -226,13 +226,14 @@ void table_expire(struct table *table, uint64_t now_ns)
         note_change(table, now_ns, member, &before);
         i--; /* Another suspect has moved into this position. */
     }
-    table->expire_ns = next_ns == UINT64_MAX ? next_ns : MAX(next_ns, now_ns + pause_ns(table));
+    table->expire_ns =
+        next_ns == UINT64_MAX ? next_ns : MAX(next_ns, now_ns + scan_interval_ns(table));
 }
 
-void table_pardon(struct table *table, uint64_t slept_ns)
+void table_extend_suspicions(struct table *table, uint64_t paused_ns)
 {
     for (unsigned i = 0; i < table->suspects_count; i++) {
-        table->records[table->suspects[i]].since_ns += slept_ns;
+        table->records[table->suspects[i]].since_ns += paused_ns;
     }
     /* Force table_expire to recompute the deadline. */
     table->expire_ns = table->suspects_count > 0 ? 0 : UINT64_MAX;
@@ -240,12 +241,12 @@ void table_pardon(struct table *table, uint64_t slept_ns)
 
 void table_leave(struct table *table, uint64_t now_ns)
 {
-    struct record *own = &table->records[table->self];
+    struct table_record *own = &table->records[table->self];
 
     ASSERT(!table->left);
     own->rumor.incarnation++;
     own->rumor.state = RUMOR_LEFT;
     own->since_ns = now_ns;
     table->left = true;
-    news_add(&table->news, table->self);
+    broadcast_add(&table->broadcast, table->self);
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Executable model of how the clock entries of actors that issue no more end (ring/renew.h, quorum/retire.c).
+"""Executable model of how the clock entries of actors that issue no more end (ring/generation.h, quorum/retire.c).
 
 A node that cannot prove that it remembers each of its dots goes on under a new actor, and the old one stays in the clocks of
 all partitions that it wrote to.  This is one write d of such an actor x, at three owners of its key (R = W = 2); the first is

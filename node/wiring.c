@@ -4,7 +4,7 @@
 #include "node/peer/subscriber_count.h"
 
 #include "base/hash.h"
-#include "base/share.h"
+#include "base/refbuf.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -245,10 +245,10 @@ static void client_push(void *context, uint64_t client, struct bytes kept, size_
 }
 
 /* The effects of this step use it. */
-static void keep_share(struct node *node, struct share *share)
+static void keep_share(struct node *node, struct refbuf *share)
 {
     if (list_empty(&share->link)) {
-        list_push_back(&node->shares, &share_use(share)->link);
+        list_push_back(&node->shares, &refbuf_retain(share)->link);
     }
 }
 
@@ -257,11 +257,11 @@ void node_drop_shares(struct node *node)
     while (!list_empty(&node->shares)) {
         struct list *first = node->shares.next;
         list_remove(first);
-        share_drop(CONTAINER_OF(first, struct share, link));
+        refbuf_release(CONTAINER_OF(first, struct refbuf, link));
     }
 }
 
-static void client_pass(void *context, uint64_t client, struct share *share, struct bytes bytes)
+static void client_pass(void *context, uint64_t client, struct refbuf *share, struct bytes bytes)
 {
     struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_SEND);
 
@@ -340,7 +340,8 @@ static bool client_repair(void *context, uint16_t partition)
     return quorum_repair(node->quorum, node->now, partition);
 }
 
-static void client_change(void *context, const struct change_wish *wish, struct change_result *out)
+static void client_change(void *context, const struct change_request *wish,
+                          struct change_result *out)
 {
     operator_change(node_of(context), wish, out);
 }
@@ -351,10 +352,10 @@ static uint32_t client_scrub(void *context, uint16_t first, uint16_t last)
     return quorum_scrub(node->quorum, node->now, first, last);
 }
 
-static const char *client_plan(void *context, const struct change_wish *wish, struct buf *out)
+static const char *client_plan(void *context, const struct change_request *wish, struct buf *out)
 {
     struct node *node = node_of(context);
-    const char *problem = wish_problem(&node->topology.known, wish);
+    const char *problem = change_request_error(&node->topology.known, wish);
 
     if (problem == NULL) {
         plan_put(node, wish, out);

@@ -8,7 +8,7 @@
 
 /* -- Members. */
 
-static bool owns_something(const struct configuration *configuration, uint16_t member)
+static bool holds_partition(const struct configuration *configuration, uint16_t member)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         if (configured_partition_has(&configuration->partitions[p], member)) {
@@ -20,14 +20,14 @@ static bool owns_something(const struct configuration *configuration, uint16_t m
 
 /* Activate a joining member. The member that it replaces starts leaving in the same configuration,
  * so the data moves once instead of being rebalanced twice. */
-static void take_in(struct configuration *next, struct configured_member *member)
+static void activate_member(struct configuration *next, struct configured_member *member)
 {
-    ASSERT(member->standing == STANDING_JOINING);
+    ASSERT(member->status == MEMBER_JOINING);
     if (member->replaces < next->members_count) {
         struct configured_member *replaced = &next->members[member->replaces];
-        replaced->standing = MAX(replaced->standing, STANDING_LEAVING);
+        replaced->status = MAX(replaced->status, MEMBER_LEAVING);
     }
-    member->standing = STANDING_ACTIVE;
+    member->status = MEMBER_ACTIVE;
 }
 
 bool change_is_replaced(const struct configuration *configuration, uint16_t member)
@@ -36,15 +36,15 @@ bool change_is_replaced(const struct configuration *configuration, uint16_t memb
 
     for (unsigned i = 0; i < configuration->members_count; i++) {
         const struct configured_member *other = &configuration->members[i];
-        found = found || (other->replaces == member && other->standing == STANDING_ACTIVE);
+        found = found || (other->replaces == member && other->status == MEMBER_ACTIVE);
     }
-    return found && configuration->members[member].standing == STANDING_LEAVING;
+    return found && configuration->members[member].status == MEMBER_LEAVING;
 }
 
 /* Return whether `member`, together with members already removed, forms a read quorum of some
  * partition. If such a member is only partitioned from the cluster, it could serve stale reads
  * while the new replicas accept writes, so only an operator may remove it. */
-static bool reads_alone(const struct configuration *configuration, uint16_t member)
+static bool could_serve_reads(const struct configuration *configuration, uint16_t member)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
@@ -53,9 +53,9 @@ static bool reads_alone(const struct configuration *configuration, uint16_t memb
         unsigned lost = 1;
         uint8_t r, w;
         for (unsigned i = 0; i < set->count; i++) {
-            lost += configuration->members[set->members[i]].standing >= STANDING_REMOVED;
+            lost += configuration->members[set->members[i]].status >= MEMBER_REMOVED;
         }
-        configuration_shape(configuration, set, &r, &w);
+        configuration_quorums(configuration, set, &r, &w);
         if (configured_set_has(set, member) && lost >= r) {
             return true;
         }
@@ -65,26 +65,26 @@ static bool reads_alone(const struct configuration *configuration, uint16_t memb
 
 /* Activate joining members that are live, record new store epochs, remove dead members that were
  * replaced, and retire members that hold no partition. Return whether anything changed. */
-static bool settle_members(struct configuration *next, const struct change_facts *facts)
+static bool update_members(struct configuration *next, const struct change_facts *facts)
 {
     bool changed = false;
 
     for (uint16_t i = 0; i < MIN((unsigned)next->members_count, facts->members_count); i++) {
         struct configured_member *member = &next->members[i];
-        if (member->standing == STANDING_JOINING && facts->live[i]) {
-            take_in(next, member);
+        if (member->status == MEMBER_JOINING && facts->live[i]) {
+            activate_member(next, member);
             member->epoch = facts->epochs[i];
             changed = true;
-        } else if (member->standing == STANDING_ACTIVE && facts->epochs[i] > member->epoch) {
+        } else if (member->status == MEMBER_ACTIVE && facts->epochs[i] > member->epoch) {
             member->epoch = facts->epochs[i];
             changed = true;
         } else if (facts->dead != NULL && facts->dead[i] && change_is_replaced(next, i) &&
-                   !reads_alone(next, i)) {
-            member->standing = STANDING_REMOVED;
+                   !could_serve_reads(next, i)) {
+            member->status = MEMBER_REMOVED;
             changed = true;
-        } else if ((member->standing == STANDING_LEAVING || member->standing == STANDING_REMOVED) &&
-                   (!owns_something(next, i) || MUTANT(gone_with_data))) {
-            member->standing = STANDING_GONE;
+        } else if ((member->status == MEMBER_LEAVING || member->status == MEMBER_REMOVED) &&
+                   (!holds_partition(next, i) || MUTANT(gone_with_data))) {
+            member->status = MEMBER_GONE;
             changed = true;
         }
     }
@@ -93,26 +93,26 @@ static bool settle_members(struct configuration *next, const struct change_facts
 
 /* -- Partitions. */
 
-static bool same_shape(const struct configured_set *a, const struct configured_set *b)
+static bool same_replication(const struct configured_set *a, const struct configured_set *b)
 {
     return a->count == b->count && a->r == b->r && a->w == b->w;
 }
 
 /* Return whether `replica` must copy the partition from the old replicas. New replicas always must.
  * Remaining replicas must too if N, R or W changes. */
-static bool must_join(const struct configured_partition *partition, uint16_t owner)
+static bool must_catch_up(const struct configured_partition *partition, uint16_t replica)
 {
     ASSERT(partition->old.count > 0);
     ASSERT(configured_set_has(&partition->new, replica));
-    return !configured_set_has(&partition->old, owner) ||
-           !same_shape(&partition->old, &partition->new);
+    return !configured_set_has(&partition->old, replica) ||
+           !same_replication(&partition->old, &partition->new);
 }
 
-static bool has_joined(const struct configured_partition *partition,
-                       const struct change_report *report)
+static bool has_caught_up(const struct configured_partition *partition,
+                          const struct change_report *report)
 {
     for (unsigned i = 0; i < partition->new.count; i++) {
-        if (must_join(partition, partition->new.members[i]) && (report->joined >> i & 1) == 0) {
+        if (must_catch_up(partition, partition->new.members[i]) && (report->joined >> i & 1) == 0) {
             return MUTANT(cut_over_early) && report->joined != 0;
         }
     }
@@ -137,7 +137,7 @@ static void cut_over(struct configured_partition *partition, uint64_t number)
 }
 
 /* Abort a move. The old replicas hold every acknowledged write, so they take over again. */
-static void turn_back(struct configured_partition *partition, uint64_t number)
+static void roll_back(struct configured_partition *partition, uint64_t number)
 {
     struct configured_set new = partition->new;
 
@@ -150,8 +150,8 @@ static void turn_back(struct configured_partition *partition, uint64_t number)
 
 /* Drop the leaving replicas that finished their handoff or were removed. Return whether any was
  * dropped. */
-static bool let_go(const struct configuration *next, struct configured_partition *partition,
-                   const struct change_report *report)
+static bool drop_drained(const struct configuration *next, struct configured_partition *partition,
+                         const struct change_report *report)
 {
     unsigned kept = 0;
     unsigned before = partition->leaving_count;
@@ -159,7 +159,7 @@ static bool let_go(const struct configuration *next, struct configured_partition
     ASSERT(partition->old.count == 0);
     ASSERT(before <= CONFIGURATION_LEAVING_MAX);
     for (unsigned i = 0; i < before; i++) {
-        bool dead = next->members[partition->leaving[i]].standing == STANDING_REMOVED;
+        bool dead = next->members[partition->leaving[i]].status == MEMBER_REMOVED;
         if ((report->drained >> i & 1) == 0 && !dead && !MUTANT(leaver_dropped)) {
             partition->leaving[kept++] = partition->leaving[i];
         }
@@ -171,17 +171,17 @@ static bool let_go(const struct configuration *next, struct configured_partition
 
 /* Return whether `member` can never accept a handoff: it was removed, or is leaving with a full
  * disk. */
-static bool takes_nothing(const struct configuration *next, const struct change_facts *facts,
-                          uint16_t member)
+static bool cannot_accept_data(const struct configuration *next, const struct change_facts *facts,
+                               uint16_t member)
 {
-    enum standing standing = next->members[member].standing;
+    enum member_status status = next->members[member].status;
     bool full = facts->full != NULL && member < facts->members_count && facts->full[member];
 
-    return standing == STANDING_REMOVED || (standing == STANDING_LEAVING && full);
+    return status == MEMBER_REMOVED || (status == MEMBER_LEAVING && full);
 }
 
 /* Return whether the move adds no replica, as after drop_blocked_replicas. */
-static bool only_parts(const struct configured_partition *partition)
+static bool only_shrinks(const struct configured_partition *partition)
 {
     unsigned stay = 0;
 
@@ -198,12 +198,12 @@ static bool only_parts(const struct configured_partition *partition)
 static bool waits_for_leaver(const struct configuration *next, const struct change_facts *facts,
                              const struct configured_partition *partition)
 {
-    bool parts = only_parts(partition);
+    bool shrinks = only_shrinks(partition);
 
     for (unsigned i = 0; i < partition->new.count; i++) {
         uint16_t member = partition->new.members[i];
-        if (next->members[member].standing >= STANDING_LEAVING && must_join(partition, member) &&
-            (!parts || takes_nothing(next, facts, member))) {
+        if (next->members[member].status >= MEMBER_LEAVING && must_catch_up(partition, member) &&
+            (!shrinks || cannot_accept_data(next, facts, member))) {
             return true;
         }
     }
@@ -213,8 +213,9 @@ static bool waits_for_leaver(const struct configuration *next, const struct chan
 /* Start a move that drops the replicas that can never accept a handoff, and return whether there
  * are any. A leaving replica hands off to every replica, so these would block it. Replacements are
  * added later, because a member cannot rejoin a partition that it is still leaving. */
-static bool part_with_others(const struct configuration *next, const struct change_facts *facts,
-                             struct configured_partition *partition)
+static bool drop_blocked_replicas(const struct configuration *next,
+                                  const struct change_facts *facts,
+                                  struct configured_partition *partition)
 {
     struct configured_set kept = {0};
 
@@ -222,7 +223,7 @@ static bool part_with_others(const struct configuration *next, const struct chan
     ASSERT(partition->leaving_count > 0);
     for (unsigned i = 0; i < partition->new.count; i++) {
         uint16_t member = partition->new.members[i];
-        if (!takes_nothing(next, facts, member)) {
+        if (!cannot_accept_data(next, facts, member)) {
             kept.members[kept.count++] = member;
         }
     }
@@ -248,14 +249,15 @@ static bool advance(struct configuration *next, const struct change_facts *facts
     for (uint32_t p = 0; p < next->partitions_count; p++) {
         struct configured_partition *partition = &next->partitions[p];
         if (partition->old.count > 0 && waits_for_leaver(next, facts, partition)) {
-            turn_back(partition, next->number); /* begin_moves picks new replicas. */
+            roll_back(partition, next->number); /* begin_moves picks new replicas. */
             changed = true;
-        } else if (partition->old.count > 0 && has_joined(partition, &facts->reports[p])) {
+        } else if (partition->old.count > 0 && has_caught_up(partition, &facts->reports[p])) {
             cut_over(partition, next->number);
             changed = true;
         } else if (partition->old.count == 0 && partition->leaving_count > 0) {
-            changed |= let_go(next, partition, &facts->reports[p]) ||
-                       (partition->leaving_count > 0 && part_with_others(next, facts, partition));
+            changed |=
+                drop_drained(next, partition, &facts->reports[p]) ||
+                (partition->leaving_count > 0 && drop_blocked_replicas(next, facts, partition));
         }
     }
     return changed;
@@ -279,8 +281,9 @@ static unsigned copies_left(const struct configured_set *set, const struct place
 {
     const struct configured_set wanted = {.count = (uint8_t)place_owners_count(target)};
 
-    return same_shape(set, &wanted) ? newcomers(set, place_owners(target, partition), wanted.count)
-                                    : wanted.count;
+    return same_replication(set, &wanted)
+               ? newcomers(set, place_owners(target, partition), wanted.count)
+               : wanted.count;
 }
 
 static uint32_t all_copies_left(const struct configuration *configuration,
@@ -298,7 +301,8 @@ static uint32_t all_copies_left(const struct configuration *configuration,
 
 static bool same_set(const struct configured_set *a, const struct configured_set *b)
 {
-    return same_shape(a, b) && memcmp(a->members, b->members, a->count * sizeof(uint16_t)) == 0;
+    return same_replication(a, b) &&
+           memcmp(a->members, b->members, a->count * sizeof(uint16_t)) == 0;
 }
 
 /* Start moving partition `p`. Return false if it is already moving or has its target replicas. */
@@ -308,7 +312,7 @@ static bool begin_move(struct configuration *next, const struct place *target, u
     struct configured_set wanted = {.count = (uint8_t)place_owners_count(target)};
 
     ASSERT(wanted.count > 0);
-    ASSERT(wanted.count <= CONFIGURATION_OWNERS_MAX);
+    ASSERT(wanted.count <= CONFIGURATION_REPLICAS_MAX);
     memcpy(wanted.members, place_owners(target, p), wanted.count * sizeof(wanted.members[0]));
     if ((is_moving(partition) && !MUTANT(moves_overlap)) || same_set(&partition->new, &wanted)) {
         return false;
@@ -321,19 +325,20 @@ static bool begin_move(struct configuration *next, const struct place *target, u
     return true;
 }
 
-static bool is_away(const struct change_facts *facts, const uint16_t *members, unsigned count)
+static bool any_unreachable(const struct change_facts *facts, const uint16_t *members,
+                            unsigned count)
 {
-    bool away = false;
+    bool unreachable = false;
 
     for (unsigned i = 0; i < count; i++) {
-        away = away || members[i] >= facts->members_count || !facts->live[members[i]];
+        unreachable = unreachable || members[i] >= facts->members_count || !facts->live[members[i]];
     }
-    return away;
+    return unreachable;
 }
 
 /* Return whether the move is stalled because the disk of a new replica is full. */
-static bool awaits_room(const struct change_facts *facts,
-                        const struct configured_partition *partition)
+static bool awaits_disk_space(const struct change_facts *facts,
+                              const struct configured_partition *partition)
 {
     bool awaits = false;
 
@@ -348,30 +353,31 @@ static bool awaits_room(const struct change_facts *facts,
 
 /* Count the moves that can make progress. A move that waits for an unreachable member or for disk
  * space must not hold up the others. */
-static uint32_t going(const struct configuration *next, const struct change_facts *facts)
+static uint32_t count_active_moves(const struct configuration *next,
+                                   const struct change_facts *facts)
 {
     uint32_t count = 0;
 
     for (uint32_t p = 0; p < next->partitions_count; p++) {
         const struct configured_partition *partition = &next->partitions[p];
-        count += is_moving(partition) && !awaits_room(facts, partition) &&
-                 !is_away(facts, partition->old.members, partition->old.count) &&
-                 !is_away(facts, partition->new.members, partition->new.count) &&
-                 !is_away(facts, partition->leaving, partition->leaving_count);
+        count += is_moving(partition) && !awaits_disk_space(facts, partition) &&
+                 !any_unreachable(facts, partition->old.members, partition->old.count) &&
+                 !any_unreachable(facts, partition->new.members, partition->new.count) &&
+                 !any_unreachable(facts, partition->leaving, partition->leaving_count);
     }
     return count;
 }
 
 /* Return how many more moves may start. */
-static uint32_t room_for_moves(const struct configuration *next, const struct change_facts *facts)
+static uint32_t move_budget(const struct configuration *next, const struct change_facts *facts)
 {
     uint32_t most = MIN((next->partitions_count + 1) / 2, (uint32_t)CHANGE_MOVES_MAX);
-    uint32_t room = most - MIN(change_moving(next), most);
+    uint32_t budget = most - MIN(change_moving(next), most);
 
-    if (room == 0 || facts->moves == 0) {
-        return room;
+    if (budget == 0 || facts->moves == 0) {
+        return budget;
     }
-    return MIN(room, facts->moves - MIN(going(next, facts), facts->moves));
+    return MIN(budget, facts->moves - MIN(count_active_moves(next, facts), facts->moves));
 }
 
 /* Increment counts[m] for each member m of `members` that is not in `old`. */
@@ -384,7 +390,7 @@ static void count_newcomers(const struct configured_set *old, const uint16_t *me
 }
 
 /* Add to counts[m] the partitions that are currently moving to member m. */
-static void count_coming(const struct configuration *configuration, uint32_t *counts)
+static void count_incoming(const struct configuration *configuration, uint32_t *counts)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
@@ -394,22 +400,23 @@ static void count_coming(const struct configuration *configuration, uint32_t *co
     }
 }
 
-/* Return whether each new replica of `p` has disk space for it, besides its `coming` partitions. */
-static bool finds_room(const struct change_facts *facts, const struct configured_set *now,
-                       const struct place *target, uint32_t p, const uint32_t *coming)
+/* Return whether each new replica of `p` has disk space for it, besides its `incoming` partitions.
+ */
+static bool has_disk_space(const struct change_facts *facts, const struct configured_set *now,
+                           const struct place *target, uint32_t p, const uint32_t *incoming)
 {
     const uint16_t *wanted = place_owners(target, p);
     bool found = true;
 
     for (unsigned i = 0; i < place_owners_count(target) && facts->takes != NULL; i++) {
         found = found && (wanted[i] >= facts->members_count || configured_set_has(now, wanted[i]) ||
-                          coming[wanted[i]] < facts->takes[wanted[i]]);
+                          incoming[wanted[i]] < facts->takes[wanted[i]]);
     }
     return found || MUTANT(full_disk_joins);
 }
 
 /* Add to counts[m] the partitions that member m is currently handing off. */
-static void count_going(const struct configuration *configuration, uint32_t *counts)
+static void count_outgoing(const struct configuration *configuration, uint32_t *counts)
 {
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
@@ -424,52 +431,53 @@ static void count_going(const struct configuration *configuration, uint32_t *cou
 }
 
 /* Return the number of members that must hand off a partition to reach `target`, at least 1. */
-static uint32_t givers(const struct configuration *next, const struct place *target)
+static uint32_t count_senders(const struct configuration *next, const struct place *target)
 {
-    bool gives[CONFIGURATION_MEMBERS_MAX] = {false};
+    bool sends[CONFIGURATION_MEMBERS_MAX] = {false};
     uint32_t count = 0;
 
     for (uint32_t p = 0; p < next->partitions_count; p++) {
         const struct configured_set *set = &next->partitions[p].new;
         for (unsigned i = 0; i < set->count; i++) {
-            bool stays = place_is_owner(target, p, set->members[i]);
-            count += !stays && !gives[set->members[i]];
-            gives[set->members[i]] = gives[set->members[i]] || !stays;
+            bool stays = place_is_replica(target, p, set->members[i]);
+            count += !stays && !sends[set->members[i]];
+            sends[set->members[i]] = sends[set->members[i]] || !stays;
         }
     }
     return MAX(count, 1U);
 }
 
 /* Return whether each replica that would give up `p` has fewer than `most` handoffs in progress. */
-static bool spares(const struct configured_set *now, const struct place *target, uint32_t p,
-                   const uint32_t *going, uint32_t most)
+static bool within_handoff_limit(const struct configured_set *now, const struct place *target,
+                                 uint32_t p, const uint32_t *outgoing, uint32_t most)
 {
-    bool spared = true;
+    bool within = true;
 
     for (unsigned i = 0; i < now->count; i++) {
-        spared =
-            spared && (place_is_owner(target, p, now->members[i]) || going[now->members[i]] < most);
+        within = within &&
+                 (place_is_replica(target, p, now->members[i]) || outgoing[now->members[i]] < most);
     }
-    return spared;
+    return within;
 }
 
 /* Start up to *budget moves, with at most `most` handoffs per member. Return whether any
  * started. */
-static bool begin_some(struct configuration *next, const struct change_facts *facts,
-                       const struct place *target, uint32_t most, uint32_t *room, uint32_t *coming)
+static bool begin_moves_limited(struct configuration *next, const struct change_facts *facts,
+                                const struct place *target, uint32_t most, uint32_t *budget,
+                                uint32_t *incoming)
 {
-    uint32_t going[CONFIGURATION_MEMBERS_MAX] = {0};
+    uint32_t outgoing[CONFIGURATION_MEMBERS_MAX] = {0};
     bool begun = false;
 
-    count_going(next, going);
-    for (uint32_t p = 0; *room > 0 && p < next->partitions_count; p++) {
+    count_outgoing(next, outgoing);
+    for (uint32_t p = 0; *budget > 0 && p < next->partitions_count; p++) {
         const struct configured_partition *partition = &next->partitions[p];
         struct configured_set before = partition->new;
-        if (spares(&before, target, p, going, most) &&
-            finds_room(facts, &before, target, p, coming) && begin_move(next, target, p)) {
-            *room -= partition->old.count > 0;
-            count_newcomers(&before, partition->new.members, partition->new.count, coming);
-            count_newcomers(&partition->new, before.members, before.count, going);
+        if (within_handoff_limit(&before, target, p, outgoing, most) &&
+            has_disk_space(facts, &before, target, p, incoming) && begin_move(next, target, p)) {
+            *budget -= partition->old.count > 0;
+            count_newcomers(&before, partition->new.members, partition->new.count, incoming);
+            count_newcomers(&partition->new, before.members, before.count, outgoing);
             begun = true;
         }
     }
@@ -481,18 +489,18 @@ static bool begin_some(struct configuration *next, const struct change_facts *fa
  * differs from its predecessor; the result says so after this step. */
 static bool begin_moves(struct configuration *next, const struct change_facts *facts, bool changed)
 {
-    uint32_t room = room_for_moves(next, facts), coming[CONFIGURATION_MEMBERS_MAX] = {0};
+    uint32_t budget = move_budget(next, facts), incoming[CONFIGURATION_MEMBERS_MAX] = {0};
     struct place target;
 
-    if (room == 0 && !changed) {
+    if (budget == 0 && !changed) {
         return false; /* Skip the expensive computation of the target table. */
     }
     change_target(next, &target);
-    count_coming(next, coming);
-    uint32_t fair = (change_moving(next) + room) / givers(next, &target);
+    count_incoming(next, incoming);
+    uint32_t fair = (change_moving(next) + budget) / count_senders(next, &target);
     const uint32_t most[] = {fair, fair + 1, UINT32_MAX};
     for (unsigned i = 0; i < ARRAY_COUNT(most) && !next->paused; i++) {
-        changed = begin_some(next, facts, &target, most[i], &room, coming) || changed;
+        changed = begin_moves_limited(next, facts, &target, most[i], &budget, incoming) || changed;
     }
     next->copies = all_copies_left(next, &target);
     place_release(&target);
@@ -500,75 +508,77 @@ static bool begin_moves(struct configuration *next, const struct change_facts *f
 }
 
 /* Apply `request` if it is valid and not blocked. Return whether `next` changed. */
-static bool grant(struct configuration *next, const struct change_wish *wish)
+static bool apply_request(struct configuration *next, const struct change_request *request)
 {
-    if (wish_problem(next, wish) != NULL || wish_waits(next, wish) != NULL ||
-        !wish_grant(next, wish)) {
+    if (change_request_error(next, request) != NULL ||
+        change_request_blocker(next, request) != NULL || !change_request_apply(next, request)) {
         return false;
     }
-    for (uint32_t p = 0; p < next->partitions_count && wish->kind == CHANGE_CANCEL; p++) {
+    for (uint32_t p = 0; p < next->partitions_count && request->kind == CHANGE_CANCEL; p++) {
         if (next->partitions[p].old.count > 0) {
-            turn_back(&next->partitions[p], next->number);
+            roll_back(&next->partitions[p], next->number);
         }
     }
     return true;
 }
 
 /* Return whether all members are active and live, and no data remains to be copied. */
-static bool is_whole(const struct configuration *next, const struct change_facts *facts)
+static bool is_stable(const struct configuration *next, const struct change_facts *facts)
 {
-    bool whole = !next->paused && next->copies == 0 && facts->members_count >= next->members_count;
+    bool stable = !next->paused && next->copies == 0 && facts->members_count >= next->members_count;
 
-    for (uint16_t i = 0; i < next->members_count && whole; i++) {
-        enum standing standing = next->members[i].standing;
-        whole = standing == STANDING_GONE || (standing == STANDING_ACTIVE && facts->live[i]);
+    for (uint16_t i = 0; i < next->members_count && stable; i++) {
+        enum member_status status = next->members[i].status;
+        stable = status == MEMBER_GONE || (status == MEMBER_ACTIVE && facts->live[i]);
     }
-    return whole;
+    return stable;
 }
 
 bool change_next(const struct configuration *now, const struct change_facts *facts,
-                 const struct change_wish *wish, struct configuration *next)
+                 const struct change_request *request, struct configuration *next)
 {
-    bool joins = wish->kind == CHANGE_JOIN && now->members_count < CONFIGURATION_MEMBERS_MAX;
-    struct configuration made;
+    bool joins = request->kind == CHANGE_JOIN && now->members_count < CONFIGURATION_MEMBERS_MAX;
+    struct configuration result;
 
     ASSERT(now->number > 0);
     ASSERT(next != now);
-    configuration_copy(&made, now, joins ? 1 : 0);
-    made.members_count = now->members_count; /* A join request may use the spare entry. */
-    made.number = now->number + 1;
-    bool changed = grant(&made, wish);
-    changed |= advance(&made, facts);
-    changed |= settle_members(&made, facts);
-    changed = begin_moves(&made, facts, changed);
-    changed = changed || (change_moving(&made) == 0 && is_whole(&made, facts) &&
-                          renew_next(&made, &facts->renewal));
+    configuration_copy(&result, now, joins ? 1 : 0);
+    result.members_count = now->members_count; /* A join request may use the spare entry. */
+    result.number = now->number + 1;
+    bool changed = apply_request(&result, request);
+    changed |= advance(&result, facts);
+    changed |= update_members(&result, facts);
+    changed = begin_moves(&result, facts, changed);
+    changed = changed || (change_moving(&result) == 0 && is_stable(&result, facts) &&
+                          generation_next(&result, &facts->generation));
     if (!changed) {
-        configuration_release(&made);
+        configuration_release(&result);
         return false;
     }
-    if (change_left_of_shape(&made) == 0) { /* The new N, R and W can no longer be cancelled. */
-        made.settled = (struct configured_shape){made.n, made.r, made.w};
+    if (change_replication_copies_left(&result) ==
+        0) { /* The new N, R and W can no longer be cancelled. */
+        result.settled = (struct configured_replication){result.n, result.r, result.w};
     }
-    if (!made.paused && made.copies + change_moving(&made) == 0) {
-        configuration_settle(&made);
+    if (!result.paused && result.copies + change_moving(&result) == 0) {
+        configuration_set_baseline(&result);
     }
-    *next = made;
+    *next = result;
     return true;
 }
 
-void change_suppose(const struct configuration *now, const struct change_wish *wish,
+void change_preview(const struct configuration *now, const struct change_request *request,
                     struct configuration *then)
 {
     ASSERT(then != now);
     configuration_copy(then, now, now->members_count < CONFIGURATION_MEMBERS_MAX ? 1 : 0);
     then->members_count = now->members_count;
-    if (wish_problem(now, wish) == NULL && wish_waits(now, wish) == NULL) {
-        (void)wish_grant(then, wish);
+    if (change_request_error(now, request) == NULL &&
+        change_request_blocker(now, request) == NULL) {
+        (void)change_request_apply(then, request);
     }
     for (unsigned i = 0; i < then->members_count; i++) {
-        if (then->members[i].standing == STANDING_JOINING) {
-            take_in(then, &then->members[i]);
+        if (then->members[i].status == MEMBER_JOINING) {
+            activate_member(then, &then->members[i]);
         }
     }
 }
@@ -589,26 +599,27 @@ bool change_awaits(const struct configuration *configuration, uint16_t member)
 
     for (uint32_t p = 0; p < configuration->partitions_count && !awaits; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
-        awaits = partition->old.count > 0
-                     ? configured_set_has(&partition->new, member) && must_join(partition, member)
-                     : partition->leaving_count > 0 && configured_partition_has(partition, member);
+        awaits =
+            partition->old.count > 0
+                ? configured_set_has(&partition->new, member) && must_catch_up(partition, member)
+                : partition->leaving_count > 0 && configured_partition_has(partition, member);
     }
-    return awaits && configuration->members[member].standing < STANDING_REMOVED;
+    return awaits && configuration->members[member].status < MEMBER_REMOVED;
 }
 
-uint32_t change_left_of_shape(const struct configuration *configuration)
+uint32_t change_replication_copies_left(const struct configuration *configuration)
 {
     uint32_t left = 0;
     unsigned active = 0;
 
     for (unsigned i = 0; i < configuration->members_count; i++) {
-        active += configuration->members[i].standing == STANDING_ACTIVE;
+        active += configuration->members[i].status == MEMBER_ACTIVE;
     }
     const struct configured_set wanted = {.count =
                                               (uint8_t)MIN((unsigned)configuration->n, active)};
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
-        bool is_done = partition->old.count == 0 && same_shape(&partition->new, &wanted);
+        bool is_done = partition->old.count == 0 && same_replication(&partition->new, &wanted);
         left += is_done ? 0 : wanted.count;
     }
     return left;
@@ -629,7 +640,7 @@ void change_incoming(const struct configuration *configuration, uint32_t *counts
     place_release(&target);
 }
 
-uint32_t change_left(const struct configuration *configuration)
+uint32_t change_copies_left(const struct configuration *configuration)
 {
     struct place target;
 

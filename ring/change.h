@@ -16,9 +16,9 @@
  * every acknowledged write. Pure. */
 #pragma once
 
+#include "ring/change_request.h"
 #include "ring/configuration.h"
-#include "ring/renew.h"
-#include "ring/wish.h"
+#include "ring/generation.h"
 
 enum { CHANGE_MOVES_MAX = 64 };
 
@@ -40,16 +40,16 @@ struct change_facts {
     /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:
      * unlimited. */
     const uint32_t *takes;
-    struct renew_facts renewal;
+    struct generation_facts generation;
 };
 
 /* Compute the successor of `now`, applying `request` if it is valid. The caller releases *next.
  * Return false, leaving *next untouched, if nothing can change yet. */
 bool change_next(const struct configuration *now, const struct change_facts *facts,
-                 const struct change_wish *wish, struct configuration *next);
+                 const struct change_request *request, struct configuration *next);
 /* For dry runs: set *then to `now` with `request` applied and all joining members active, but with
  * the partitions unmoved. The caller releases *then. */
-void change_suppose(const struct configuration *now, const struct change_wish *wish,
+void change_preview(const struct configuration *now, const struct change_request *request,
                     struct configuration *then);
 /* Return whether `member` is leaving because an active member replaces it. If such a member dies,
  * it is removed automatically, because the new replicas hold every acknowledged write. */
@@ -60,9 +60,9 @@ bool change_awaits(const struct configuration *configuration, uint16_t member);
 uint32_t change_moving(const struct configuration *configuration);
 /* Return the vnodes that must still be copied to reach the target table. When N, R or W changes,
  * every vnode counts, because the replicas of a partition copy from each other. */
-uint32_t change_left(const struct configuration *configuration);
+uint32_t change_copies_left(const struct configuration *configuration);
 /* Return the vnodes of the partitions that do not have the configured N, R and W yet. */
-uint32_t change_left_of_shape(const struct configuration *configuration);
+uint32_t change_replication_copies_left(const struct configuration *configuration);
 /* Set counts[m] to the partitions that member m has yet to receive, including those moving now.
  * `counts` has members_count entries. */
 void change_incoming(const struct configuration *configuration, uint32_t *counts);

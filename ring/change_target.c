@@ -41,7 +41,7 @@ void change_target(const struct configuration *configuration, struct place *targ
     struct place table;
 
     for (uint16_t i = 0; i < configuration->members_count; i++) {
-        if (configuration->members[i].standing == STANDING_ACTIVE) {
+        if (configuration->members[i].status == MEMBER_ACTIVE) {
             index[count] = i;
             ring[count++] = configuration->members[i].ring;
         }

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { FORMAT_FIRST = 1, FORMAT_SHAPED = 2, FORMAT = 3 };
+enum { FORMAT_FIRST = 1, FORMAT_BASELINE = 2, FORMAT = 3 };
 
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count)
@@ -28,23 +28,24 @@ void configuration_release(struct configuration *configuration)
 
 void configuration_copy(struct configuration *copy, const struct configuration *from, unsigned more)
 {
-    struct configuration room;
+    struct configuration arrays;
 
     ASSERT(copy != from);
-    configuration_init(&room, from->members_count + more, from->partitions_count);
-    memcpy(room.members, from->members, from->members_count * sizeof(room.members[0]));
-    memcpy(room.partitions, from->partitions, from->partitions_count * sizeof(room.partitions[0]));
+    configuration_init(&arrays, from->members_count + more, from->partitions_count);
+    memcpy(arrays.members, from->members, from->members_count * sizeof(arrays.members[0]));
+    memcpy(arrays.partitions, from->partitions,
+           from->partitions_count * sizeof(arrays.partitions[0]));
     *copy = *from;
-    copy->members = room.members;
-    copy->partitions = room.partitions;
-    copy->members_count = room.members_count;
+    copy->members = arrays.members;
+    copy->partitions = arrays.partitions;
+    copy->members_count = arrays.members_count;
 }
 
 /* -- Queries. */
 
 bool configured_set_has(const struct configured_set *set, uint16_t member)
 {
-    ASSERT(set->count <= CONFIGURATION_OWNERS_MAX);
+    ASSERT(set->count <= CONFIGURATION_REPLICAS_MAX);
     for (unsigned i = 0; i < set->count; i++) {
         if (set->members[i] == member) {
             return true;
@@ -92,14 +93,14 @@ unsigned configuration_voters(const struct configuration *configuration,
     for (unsigned i = 0; i < configuration->members_count; i++) {
         of_rack[i] = 0;
         for (unsigned j = 0; j < i; j++) {
-            of_rack[i] += members[j].standing == STANDING_ACTIVE &&
+            of_rack[i] += members[j].status == MEMBER_ACTIVE &&
                           strcmp(members[j].ring.rack, members[i].ring.rack) == 0;
         }
     }
     /* Take the first member of every rack, then the second, and so on. */
     for (unsigned round = 0; round < configuration->members_count; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
-            if (count < CONFIGURATION_VOTERS_MAX && members[i].standing == STANDING_ACTIVE &&
+            if (count < CONFIGURATION_VOTERS_MAX && members[i].status == MEMBER_ACTIVE &&
                 of_rack[i] == round) {
                 voters[count++] = i;
             }
@@ -110,8 +111,8 @@ unsigned configuration_voters(const struct configuration *configuration,
 
 /* -- Replication settings. */
 
-void configuration_shape(const struct configuration *configuration,
-                         const struct configured_set *set, uint8_t *r, uint8_t *w)
+void configuration_quorums(const struct configuration *configuration,
+                           const struct configured_set *set, uint8_t *r, uint8_t *w)
 {
     bool shrunk = set->count < configuration->n;
     uint8_t majority = (uint8_t)(set->count / 2 + 1);
@@ -120,40 +121,41 @@ void configuration_shape(const struct configuration *configuration,
     *w = set->w > 0 ? set->w : shrunk ? majority : configuration->w;
 }
 
-static void keep_shape(const struct configuration *before, const struct configuration *after,
-                       struct configured_set *set)
+static void keep_quorums(const struct configuration *before, const struct configuration *after,
+                         struct configured_set *set)
 {
     uint8_t r, w, new_r, new_w;
 
-    configuration_shape(before, set, &r, &w);
+    configuration_quorums(before, set, &r, &w);
     set->r = set->w = 0;
-    configuration_shape(after, set, &new_r, &new_w);
+    configuration_quorums(after, set, &new_r, &new_w);
     if (set->count > 0 && (r != new_r || w != new_w)) {
         set->r = r;
         set->w = w;
     }
 }
 
-void configuration_reshape(struct configuration *configuration, struct configured_shape shape)
+void configuration_set_replication(struct configuration *configuration,
+                                   struct configured_replication replication)
 {
     const struct configuration before = *configuration;
 
-    configuration->n = shape.n;
-    configuration->r = shape.r;
-    configuration->w = shape.w;
+    configuration->n = replication.n;
+    configuration->r = replication.r;
+    configuration->w = replication.w;
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
-        keep_shape(&before, configuration, &configuration->partitions[p].old);
-        keep_shape(&before, configuration, &configuration->partitions[p].new);
+        keep_quorums(&before, configuration, &configuration->partitions[p].old);
+        keep_quorums(&before, configuration, &configuration->partitions[p].new);
     }
 }
 
-void configuration_settle(struct configuration *configuration)
+void configuration_set_baseline(struct configuration *configuration)
 {
     configuration->settled =
-        (struct configured_shape){configuration->n, configuration->r, configuration->w};
+        (struct configured_replication){configuration->n, configuration->r, configuration->w};
     for (unsigned i = 0; i < configuration->members_count; i++) {
         struct configured_member *member = &configuration->members[i];
-        bool active = member->standing == STANDING_ACTIVE;
+        bool active = member->status == MEMBER_ACTIVE;
         member->settled = active ? (uint16_t)member->ring.weight : 0;
     }
 }
@@ -211,7 +213,7 @@ void configuration_encode(const struct configuration *configuration, struct buf 
         buf_put_be16(out, (uint16_t)member->ring.weight);
         buf_put(out, member->id, 16);
         buf_put_be32(out, member->epoch);
-        buf_put_u8(out, (uint8_t)member->standing);
+        buf_put_u8(out, (uint8_t)member->status);
         buf_put_be16(out, member->replaces);
         buf_put_be16(out, member->settled);
     }
@@ -240,21 +242,21 @@ static bool get_text(struct reader *in, char *out, size_t size, const char *char
 
 static bool get_member(struct reader *in, uint8_t format, struct configured_member *member)
 {
-    bool sound =
+    bool valid =
         get_text(in, member->ring.name, sizeof(member->ring.name), CONFIGURATION_NAME_CHARACTERS) &&
         get_text(in, member->ring.rack, sizeof(member->ring.rack), CONFIGURATION_RACK_CHARACTERS) &&
         get_text(in, member->address, sizeof(member->address), CONFIGURATION_ADDRESS_CHARACTERS);
 
-    if (!sound) {
+    if (!valid) {
         return false;
     }
     member->ring.weight = reader_be16(in);
     struct bytes id = reader_bytes(in, 16);
     member->epoch = reader_be32(in);
-    member->standing = (enum standing)reader_u8(in);
+    member->status = (enum member_status)reader_u8(in);
     member->replaces = reader_be16(in);
     member->settled = format == FORMAT_FIRST ? 0 : reader_be16(in);
-    if (in->failed || member->ring.name[0] == '\0' || member->standing > STANDING_GONE ||
+    if (in->failed || member->ring.name[0] == '\0' || member->status > MEMBER_GONE ||
         member->ring.weight == 0 || member->ring.weight > RING_WEIGHT_MAX ||
         member->settled > RING_WEIGHT_MAX) {
         return false;
@@ -274,7 +276,7 @@ static bool get_members(struct reader *in, const struct configuration *configura
     for (unsigned i = 0; i < *count; i++) {
         uint64_t member = reader_varint(in);
         if (in->failed || member >= configuration->members_count ||
-            configuration->members[member].standing == STANDING_GONE) {
+            configuration->members[member].status == MEMBER_GONE) {
             return false;
         }
         members[i] = (uint16_t)member;
@@ -290,7 +292,7 @@ static bool get_members(struct reader *in, const struct configuration *configura
 static bool get_set(struct reader *in, uint8_t format, const struct configuration *configuration,
                     struct configured_set *set)
 {
-    if (!get_members(in, configuration, set->members, CONFIGURATION_OWNERS_MAX, &set->count)) {
+    if (!get_members(in, configuration, set->members, CONFIGURATION_REPLICAS_MAX, &set->count)) {
         return false;
     }
     set->r = format == FORMAT_FIRST ? 0 : reader_u8(in);
@@ -331,13 +333,13 @@ static bool names_are_unique(const struct configuration *configuration)
     return true;
 }
 
-static bool shape_is_sound(struct configured_shape shape)
+static bool replication_is_valid(struct configured_replication replication)
 {
-    return shape.n > 0 && shape.n <= CONFIGURATION_OWNERS_MAX && shape.r > 0 &&
-           shape.r <= shape.n && shape.w > 0 && shape.w <= shape.n;
+    return replication.n > 0 && replication.n <= CONFIGURATION_REPLICAS_MAX && replication.r > 0 &&
+           replication.r <= replication.n && replication.w > 0 && replication.w <= replication.n;
 }
 
-static bool renewal_is_sound(const struct configuration *head)
+static bool generations_are_valid(const struct configuration *head)
 {
     return head->generation <= CONFIGURATION_GENERATION_MAX && head->closed <= head->generation &&
            head->closed_number <= head->number;
@@ -352,7 +354,7 @@ static bool get_head(struct reader *in, uint8_t *format, struct configuration *h
     head->n = reader_u8(in);
     head->r = reader_u8(in);
     head->w = reader_u8(in);
-    head->settled = (struct configured_shape){head->n, head->r, head->w};
+    head->settled = (struct configured_replication){head->n, head->r, head->w};
     if (*format != FORMAT_FIRST) {
         head->settled.n = reader_u8(in);
         head->settled.r = reader_u8(in);
@@ -361,7 +363,7 @@ static bool get_head(struct reader *in, uint8_t *format, struct configuration *h
         head->copies = reader_be32(in);
         head->grants = reader_be32(in);
     }
-    if (*format > FORMAT_SHAPED) {
+    if (*format > FORMAT_BASELINE) {
         head->generation = reader_be16(in);
         head->closed = reader_be16(in);
         head->closed_number = reader_be64(in);
@@ -369,9 +371,9 @@ static bool get_head(struct reader *in, uint8_t *format, struct configuration *h
     head->members_count = reader_be16(in);
     head->partitions_count = reader_be32(in);
     if (in->failed || *format == 0 || *format > FORMAT || head->number == 0 ||
-        !shape_is_sound((struct configured_shape){head->n, head->r, head->w}) ||
-        !shape_is_sound(head->settled) || !renewal_is_sound(head) || head->members_count == 0 ||
-        head->members_count > CONFIGURATION_MEMBERS_MAX ||
+        !replication_is_valid((struct configured_replication){head->n, head->r, head->w}) ||
+        !replication_is_valid(head->settled) || !generations_are_valid(head) ||
+        head->members_count == 0 || head->members_count > CONFIGURATION_MEMBERS_MAX ||
         !slot_partitions_count_valid(head->partitions_count)) {
         return false;
     }
@@ -383,29 +385,29 @@ static bool get_head(struct reader *in, uint8_t *format, struct configuration *h
 enum err configuration_decode(struct bytes bytes, struct configuration *out)
 {
     struct reader in = reader_of(bytes);
-    struct configuration head = {0}, made;
+    struct configuration head = {0}, result;
     uint8_t format;
 
     if (!get_head(&in, &format, &head)) {
         return ERR_MALFORMED;
     }
-    configuration_init(&made, head.members_count, head.partitions_count);
-    head.members = made.members;
-    head.partitions = made.partitions;
-    bool sound = true;
-    for (unsigned i = 0; i < head.members_count && sound; i++) {
-        sound = get_member(&in, format, &head.members[i]);
+    configuration_init(&result, head.members_count, head.partitions_count);
+    head.members = result.members;
+    head.partitions = result.partitions;
+    bool valid = true;
+    for (unsigned i = 0; i < head.members_count && valid; i++) {
+        valid = get_member(&in, format, &head.members[i]);
     }
-    for (uint32_t p = 0; p < head.partitions_count && sound; p++) {
-        sound = get_partition(&in, format, &head, &head.partitions[p]);
+    for (uint32_t p = 0; p < head.partitions_count && valid; p++) {
+        valid = get_partition(&in, format, &head, &head.partitions[p]);
     }
-    if (!sound || !reader_done(&in) || !names_are_unique(&head)) {
+    if (!valid || !reader_done(&in) || !names_are_unique(&head)) {
         configuration_release(&head);
         return ERR_MALFORMED;
     }
     if (format == FORMAT_FIRST) {
         /* Format 1 has no baseline, so a change in progress cannot be cancelled. */
-        configuration_settle(&head);
+        configuration_set_baseline(&head);
     }
     *out = head;
     return OK;

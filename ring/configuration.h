@@ -19,10 +19,10 @@
 
 enum {
     CONFIGURATION_MEMBERS_MAX = 256,
-    CONFIGURATION_OWNERS_MAX = 7,
+    CONFIGURATION_REPLICAS_MAX = 7,
     CONFIGURATION_LEAVING_MAX = 14,
     CONFIGURATION_VOTERS_MAX = 7,
-    CONFIGURATION_NOBODY = 0xffff,
+    CONFIGURATION_NO_MEMBER = 0xffff,
     CONFIGURATION_GENERATION_MAX = 4095,
 };
 
@@ -32,12 +32,12 @@ enum {
 #define CONFIGURATION_RACK_CHARACTERS "._-/"
 #define CONFIGURATION_ADDRESS_CHARACTERS "._-:[]%"
 
-enum standing {
-    STANDING_JOINING,
-    STANDING_ACTIVE,
-    STANDING_LEAVING,
-    STANDING_REMOVED,
-    STANDING_GONE,
+enum member_status {
+    MEMBER_JOINING,
+    MEMBER_ACTIVE,
+    MEMBER_LEAVING,
+    MEMBER_REMOVED,
+    MEMBER_GONE,
 };
 
 struct configured_member {
@@ -45,13 +45,13 @@ struct configured_member {
     char address[128]; /* Address of the peer port. */
     uint8_t id[16];    /* Node id. */
     uint32_t epoch;    /* The store epoch under which the member may vote. */
-    enum standing standing;
-    uint16_t replaces; /* Index of the member that this one replaces, or CONFIGURATION_NOBODY. */
+    enum member_status status;
+    uint16_t replaces; /* Index of the member that this one replaces, or CONFIGURATION_NO_MEMBER. */
     uint16_t settled;  /* Weight before the current change began; 0 if not active then. */
 };
 
 /* The replication factor and the read and write quorum sizes. */
-struct configured_shape {
+struct configured_replication {
     uint8_t n, r, w;
 };
 
@@ -59,7 +59,7 @@ struct configured_shape {
 struct configured_set {
     uint8_t count;
     uint8_t r, w; /* Overrides; 0 selects the default of configuration_quorums. */
-    uint16_t members[CONFIGURATION_OWNERS_MAX]; /* In order of preference. */
+    uint16_t members[CONFIGURATION_REPLICAS_MAX]; /* In order of preference. */
 };
 
 /* The placement of one partition. Reads and writes need a quorum of `new` and, during a joint
@@ -75,9 +75,9 @@ struct configuration {
     uint64_t number; /* Configuration 1 is built from `initial-members`. */
     uint8_t cluster_id[16], genesis[16];
     uint8_t n, r, w;
-    struct configured_shape settled; /* N, R and W before the current change began. */
-    bool paused;                     /* Rebalancing is paused: no move starts or copies data. */
-    uint32_t copies;                 /* Vnodes that are still to be copied. */
+    struct configured_replication settled; /* N, R and W before the current change began. */
+    bool paused;     /* Rebalancing is paused: no move starts or copies data. */
+    uint32_t copies; /* Vnodes that are still to be copied. */
     uint32_t grants; /* Count of applied requests other than joins, leaves and removals. */
     uint16_t generation, closed; /* Current and oldest open actor generation (ring/generation.h). */
     uint64_t closed_number;      /* The configuration that last advanced `closed`. */
@@ -108,12 +108,13 @@ unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX]);
 /* Get R and W for a replica set: its overrides if any, majorities if it has fewer than N replicas,
  * and otherwise the configured values. */
-void configuration_shape(const struct configuration *configuration,
-                         const struct configured_set *set, uint8_t *r, uint8_t *w);
+void configuration_quorums(const struct configuration *configuration,
+                           const struct configured_set *set, uint8_t *r, uint8_t *w);
 /* Change N, R and W. Each replica set keeps its current R and W until its partition moves. */
-void configuration_reshape(struct configuration *configuration, struct configured_shape shape);
+void configuration_set_replication(struct configuration *configuration,
+                                   struct configured_replication replication);
 /* Record the current weights, N, R and W as the baseline that a cancel request restores. */
-void configuration_settle(struct configuration *configuration);
+void configuration_set_baseline(struct configuration *configuration);
 /* Return the index of the member named `name`, or -1. */
 int configuration_find(const struct configuration *configuration, const char *name);
 /* Return whether `member` is in `set`. */

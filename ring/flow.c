@@ -1,7 +1,7 @@
 #include "ring/flow.h"
 
 enum { FLOW_NOWHERE = UINT16_MAX };
-static const int32_t flow_far = INT32_MAX;
+static const int32_t flow_unreachable = INT32_MAX;
 
 void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const uint32_t *low,
                const uint32_t *high)
@@ -60,12 +60,12 @@ static unsigned flow_cheapest(struct flow *flow, unsigned from, unsigned to)
  * wins. Such a path never moves the same unit twice. */
 static void flow_search(struct flow *flow, const uint32_t *give_above)
 {
-    unsigned n = flow->nodes_count, room = n + 1, head = 0, tail = 0;
+    unsigned n = flow->nodes_count, capacity = n + 1, head = 0, tail = 0;
     int32_t scale = (int32_t)n + 1;
 
     for (unsigned i = 0; i < n; i++) {
         bool gives = flow->loads[i] > give_above[i];
-        flow->distance[i] = gives ? 0 : flow_far;
+        flow->distance[i] = gives ? 0 : flow_unreachable;
         flow->parent[i] = FLOW_NOWHERE;
         flow->queued[i] = gives;
         if (gives) {
@@ -74,7 +74,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
     }
     while (head != tail) {
         unsigned from = flow->queue[head];
-        head = (head + 1) % room;
+        head = (head + 1) % capacity;
         flow->queued[from] = false;
         for (unsigned to = 0; to < n; to++) {
             unsigned cost_index = flow_cheapest(flow, from, to);
@@ -91,7 +91,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
             if (!flow->queued[to]) {
                 flow->queued[to] = true;
                 flow->queue[tail] = (uint16_t)to;
-                tail = (tail + 1) % room;
+                tail = (tail + 1) % capacity;
             }
         }
     }
@@ -103,7 +103,7 @@ static unsigned flow_nearest(const struct flow *flow, const uint32_t *take_below
     unsigned best = FLOW_NOWHERE;
 
     for (unsigned i = 0; i < flow->nodes_count; i++) {
-        if (flow->loads[i] < take_below[i] && flow->distance[i] != flow_far &&
+        if (flow->loads[i] < take_below[i] && flow->distance[i] != flow_unreachable &&
             (best == FLOW_NOWHERE || flow->distance[i] < flow->distance[best])) {
             best = i;
         }

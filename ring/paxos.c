@@ -11,7 +11,7 @@ int ballot_compare(struct ballot a, struct ballot b)
     if (a.round != b.round) {
         return a.round < b.round ? -1 : 1;
     }
-    return a.life < b.life ? -1 : a.life > b.life;
+    return a.run_id < b.run_id ? -1 : a.run_id > b.run_id;
 }
 
 /* -- The voter. */
@@ -43,7 +43,7 @@ bool voter_on_message(struct voter *voter, const struct paxos_message *message,
     *answer = (struct paxos_message){.number = message->number, .ballot = message->ballot};
     int order = ballot_compare(message->ballot, voter->promised);
     if (order < 0 && !MUTANT(vote_any_ballot)) {
-        answer->kind = PAXOS_PASSED;
+        answer->kind = PAXOS_PREEMPTED;
         answer->accepted = voter->promised;
         return false;
     }
@@ -70,10 +70,10 @@ void voter_encode(const struct voter *voter, struct buf *out)
     buf_put_u8(out, VOTER_FORMAT);
     buf_put_be64(out, voter->number);
     buf_put_be64(out, voter->promised.round);
-    buf_put_be64(out, voter->promised.life);
+    buf_put_be64(out, voter->promised.run_id);
     bool forgets = MUTANT(accepted_unkept);
     buf_put_be64(out, forgets ? 0 : voter->accepted.round);
-    buf_put_be64(out, voter->accepted.life);
+    buf_put_be64(out, voter->accepted.run_id);
     buf_put_bytes(out, forgets ? (struct bytes){NULL, 0} : buf_bytes(&voter->value));
 }
 
@@ -85,9 +85,9 @@ enum err voter_decode(struct voter *voter, struct bytes bytes)
     uint64_t number = reader_be64(&in);
     struct ballot promised, accepted;
     promised.round = reader_be64(&in);
-    promised.life = reader_be64(&in);
+    promised.run_id = reader_be64(&in);
     accepted.round = reader_be64(&in);
-    accepted.life = reader_be64(&in);
+    accepted.run_id = reader_be64(&in);
     size_t size = reader_left(&in);
     if (in.failed || format != VOTER_FORMAT || size > VALUE_MAX ||
         (accepted.round == 0) != (size == 0)) {
@@ -114,7 +114,7 @@ void proposal_release(struct proposal *proposal)
     buf_release(&proposal->value);
 }
 
-void proposal_begin(struct proposal *proposal, uint64_t number, uint64_t life,
+void proposal_begin(struct proposal *proposal, uint64_t number, uint64_t run_id,
                     unsigned voters_count, struct bytes value)
 {
     ASSERT(voters_count > 0);
@@ -122,7 +122,7 @@ void proposal_begin(struct proposal *proposal, uint64_t number, uint64_t life,
     ASSERT(value.size > 0);
     uint64_t round = number == proposal->number ? proposal->ballot.round + 1 : 1;
     proposal->number = number;
-    proposal->ballot = (struct ballot){round, MUTANT(proposal_ballot_reused) ? 1 : life};
+    proposal->ballot = (struct ballot){round, MUTANT(proposal_ballot_reused) ? 1 : run_id};
     proposal->best = (struct ballot){0};
     proposal->voters_count = voters_count;
     proposal->promises = proposal->votes = 0;
@@ -144,13 +144,13 @@ enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,
 {
     if (answer->number != proposal->number || proposal->number == 0 ||
         ballot_compare(answer->ballot, proposal->ballot) != 0) {
-        return PROPOSAL_WAITS; /* The reply belongs to an earlier ballot. */
+        return PROPOSAL_PENDING; /* The reply belongs to an earlier ballot. */
     }
     ASSERT(voter < proposal->voters_count);
-    if (answer->kind == PAXOS_PASSED) {
+    if (answer->kind == PAXOS_PREEMPTED) {
         /* The next attempt starts above the ballot that preempted this one. */
         proposal->ballot.round = MAX(proposal->ballot.round, answer->accepted.round);
-        return PROPOSAL_PASSED;
+        return PROPOSAL_PREEMPTED;
     }
     if (answer->kind == PAXOS_PROMISE && !proposal->asked) {
         if (answer->accepted.round > 0 && answer->value.size > 0 &&
@@ -162,12 +162,12 @@ enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,
         proposal->promises |= 1U << voter;
         ASSERT(proposal->votes == 0);
         proposal->asked = is_majority(proposal, proposal->promises);
-        return proposal->asked ? PROPOSAL_ASKS : PROPOSAL_WAITS;
+        return proposal->asked ? PROPOSAL_SEND_ACCEPT : PROPOSAL_PENDING;
     }
     if (answer->kind == PAXOS_ACCEPTED && proposal->asked) {
         ASSERT(is_majority(proposal, proposal->promises));
         proposal->votes |= 1U << voter;
-        return is_majority(proposal, proposal->votes) ? PROPOSAL_CHOSEN : PROPOSAL_WAITS;
+        return is_majority(proposal, proposal->votes) ? PROPOSAL_CHOSEN : PROPOSAL_PENDING;
     }
-    return PROPOSAL_WAITS;
+    return PROPOSAL_PENDING;
 }

@@ -17,7 +17,7 @@
 #include "base/bytes.h"
 
 struct ballot {
-    uint64_t round, life; /* Compared in this order. Round 0 means no ballot. */
+    uint64_t round, run_id; /* Compared in this order. Round 0 means no ballot. */
 };
 
 enum paxos_kind {
@@ -25,7 +25,7 @@ enum paxos_kind {
     PAXOS_PROMISE,
     PAXOS_ACCEPT,
     PAXOS_ACCEPTED,
-    PAXOS_PASSED, /* The voter has promised a higher ballot, given in `accepted`. */
+    PAXOS_PREEMPTED, /* The voter has promised a higher ballot, given in `accepted`. */
     PAXOS_END,
 };
 
@@ -78,15 +78,15 @@ void proposal_init(struct proposal *proposal);
 void proposal_release(struct proposal *proposal);
 /* Start phase 1 with a ballot above all ballots seen for `number`. `value` is copied and must not
  * be empty. The caller sends PREPARE to all voters. */
-void proposal_begin(struct proposal *proposal, uint64_t number, uint64_t life,
+void proposal_begin(struct proposal *proposal, uint64_t number, uint64_t run_id,
                     unsigned voters_count, struct bytes value);
 
 /* What the proposer must do after a reply. */
 enum proposal_step {
-    PROPOSAL_WAITS,
-    PROPOSAL_ASKS,   /* Send ACCEPT with proposal->value to all voters. */
-    PROPOSAL_CHOSEN, /* proposal->value is the chosen configuration. */
-    PROPOSAL_PASSED, /* A higher ballot exists: retry after a delay. */
+    PROPOSAL_PENDING,
+    PROPOSAL_SEND_ACCEPT, /* Send ACCEPT with proposal->value to all voters. */
+    PROPOSAL_CHOSEN,      /* proposal->value is the chosen configuration. */
+    PROPOSAL_PREEMPTED,   /* A higher ballot exists: retry after a delay. */
 };
 /* Handle a reply from the voter with index `voter`. Stale and duplicate replies are harmless. */
 enum proposal_step proposal_on_answer(struct proposal *proposal, unsigned voter,

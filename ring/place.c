@@ -30,10 +30,10 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
 
     unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, members_count - plan.owners_count);
     size_t vnodes = (size_t)partitions_count * plan.owners_count;
-    size_t stand_ins = (size_t)partitions_count * fallbacks_count;
+    size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
         .owners = mem_alloc_zero(vnodes, sizeof(uint16_t)),
-        .fallbacks = mem_alloc_zero(MAX(stand_ins, (size_t)1), sizeof(uint16_t)),
+        .fallbacks = mem_alloc_zero(MAX(fallbacks_total, (size_t)1), sizeof(uint16_t)),
         .names = mem_alloc_zero(members_count, sizeof(place->names[0])),
         .partitions_count = partitions_count,
         .members_count = members_count,
@@ -44,7 +44,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
         place->owners[i] = (uint16_t)(plan.members[plan.owners[i]] - members);
     }
     plan_fallbacks(&plan, place->fallbacks, fallbacks_count);
-    for (size_t i = 0; i < stand_ins; i++) {
+    for (size_t i = 0; i < fallbacks_total; i++) {
         place->fallbacks[i] = (uint16_t)(plan.members[place->fallbacks[i]] - members);
     }
     for (unsigned m = 0; m < members_count; m++) {
@@ -91,7 +91,7 @@ int place_index_of(const struct place *place, uint32_t partition, unsigned membe
     return -1;
 }
 
-bool place_is_owner(const struct place *place, uint32_t partition, unsigned member)
+bool place_is_replica(const struct place *place, uint32_t partition, unsigned member)
 {
     return place_index_of(place, partition, member) >= 0;
 }
@@ -128,7 +128,7 @@ uint32_t place_moves(const struct place *old, const struct place *new)
         const uint16_t *owners = place_owners(new, p);
         for (unsigned i = 0; i < new->owners_count; i++) {
             int before = of[owners[i]];
-            moves += before < 0 || !place_is_owner(old, p, (unsigned)before);
+            moves += before < 0 || !place_is_replica(old, p, (unsigned)before);
         }
     }
     mem_free(of);

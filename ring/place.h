@@ -51,7 +51,7 @@ const uint16_t *place_owners(const struct place *place, uint32_t partition);
  * clockwise. Members of racks that hold no replica and no earlier fallback come first. */
 const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, unsigned *count);
 /* Return whether `member` is a replica of `partition`. */
-bool place_is_owner(const struct place *place, uint32_t partition, unsigned member);
+bool place_is_replica(const struct place *place, uint32_t partition, unsigned member);
 /* Return the position of `member` in the preference list of `partition`, or -1. */
 int place_index_of(const struct place *place, uint32_t partition, unsigned member);
 /* Count the partitions that each member holds (`loads`) and is primary for (`primaries`, which may

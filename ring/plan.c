@@ -1,9 +1,9 @@
 #include "ring/plan.h"
 
 #include "base/hash.h"
+#include "ring/fair_share.h"
 #include "ring/flow.h"
 #include "ring/place.h"
-#include "ring/share.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>
@@ -31,20 +31,20 @@ static void plan_number_racks(struct plan *plan)
 static void plan_bounds(struct plan *plan)
 {
     uint32_t *weights = mem_alloc_zero(plan->members_count, sizeof(uint32_t));
-    struct share_input input = {
+    struct fair_share_input input = {
         .weights = weights,
         .racks = plan->racks,
         .members_count = plan->members_count,
         .racks_count = plan->racks_count,
         .partitions_count = plan->partitions_count,
-        .owners_count = plan->owners_count,
+        .replicas_count = plan->owners_count,
     };
 
     for (unsigned m = 0; m < plan->members_count; m++) {
         weights[m] = plan->members[m]->weight;
     }
-    plan->rack_limit = input.rack_limit = share_rack_limit(&input);
-    share_bounds(&input, plan->low, plan->high);
+    plan->rack_limit = input.rack_limit = fair_share_rack_limit(&input);
+    fair_share_bounds(&input, plan->low, plan->high);
     mem_free(weights);
 }
 
@@ -104,7 +104,7 @@ void plan_release(struct plan *plan)
     *plan = (struct plan){0};
 }
 
-static uint16_t *plan_owners(const struct plan *plan, uint32_t partition)
+static uint16_t *plan_replicas(const struct plan *plan, uint32_t partition)
 {
     ASSERT(partition < plan->partitions_count);
     return &plan->owners[(size_t)partition * plan->owners_count];
@@ -119,9 +119,9 @@ static void plan_add(struct plan *plan, uint32_t partition, unsigned index, unsi
 {
     bool *owns = &plan->owns[(size_t)partition * plan->members_count + member];
 
-    ASSERT(plan_owners(plan, partition)[index] == PLAN_VACANT);
+    ASSERT(plan_replicas(plan, partition)[index] == PLAN_VACANT);
     ASSERT(!*owns);
-    plan_owners(plan, partition)[index] = (uint16_t)member;
+    plan_replicas(plan, partition)[index] = (uint16_t)member;
     *owns = true;
     ++*plan_rack_used(plan, partition, member);
     plan->loads[member]++;
@@ -183,7 +183,7 @@ void plan_fill(struct plan *plan)
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
         uint32_t token = ring_first(&plan->ring, p * arc);
         for (unsigned i = 0; i < plan->owners_count; i++) {
-            if (plan_owners(plan, p)[i] != PLAN_VACANT) {
+            if (plan_replicas(plan, p)[i] != PLAN_VACANT) {
                 continue;
             }
             unsigned m = plan_walk(plan, token, p, true);
@@ -199,7 +199,8 @@ void plan_fill(struct plan *plan)
 /* -- Balancing loads. */
 
 /* Return whether replica `from` may hand `partition` to member `to`. */
-static bool balance_may(const struct plan *plan, uint32_t partition, unsigned from, unsigned to)
+static bool balance_may_move(const struct plan *plan, uint32_t partition, unsigned from,
+                             unsigned to)
 {
     return !plan->owns[(size_t)partition * plan->members_count + to] &&
            (plan->racks[from] == plan->racks[to] ||
@@ -220,11 +221,11 @@ static unsigned balance_cost(const struct plan *plan, uint32_t partition, unsign
 static void balance_count(const struct plan *plan, struct flow *flow, uint32_t partition,
                           uint32_t sign)
 {
-    const uint16_t *owners = plan_owners(plan, partition);
+    const uint16_t *owners = plan_replicas(plan, partition);
 
     for (unsigned i = 0; i < plan->owners_count; i++) {
         for (unsigned to = 0; to < plan->members_count; to++) {
-            if (balance_may(plan, partition, owners[i], to)) {
+            if (balance_may_move(plan, partition, owners[i], to)) {
                 unsigned cost = balance_cost(plan, partition, owners[i], to);
                 *flow_edges(flow, owners[i], to, cost) += sign;
             }
@@ -276,11 +277,11 @@ static void search_note(const struct plan *plan, struct search *search, unsigned
 /* Update the cursors for every step that the changed `partition` now allows. */
 static void balance_note(const struct plan *plan, struct search *searches, uint32_t partition)
 {
-    const uint16_t *owners = plan_owners(plan, partition);
+    const uint16_t *owners = plan_replicas(plan, partition);
 
     for (unsigned i = 0; i < plan->owners_count; i++) {
         for (unsigned to = 0; to < plan->members_count; to++) {
-            if (balance_may(plan, partition, owners[i], to)) {
+            if (balance_may_move(plan, partition, owners[i], to)) {
                 search_note(plan, search_of(plan, searches, owners[i], to),
                             balance_cost(plan, partition, owners[i], to), partition);
             }
@@ -291,7 +292,7 @@ static void balance_note(const struct plan *plan, struct search *searches, uint3
 static void balance_move(struct plan *plan, struct flow *flow, uint32_t partition,
                          struct flow_step step)
 {
-    uint16_t *owners = plan_owners(plan, partition);
+    uint16_t *owners = plan_replicas(plan, partition);
     bool *owns = &plan->owns[(size_t)partition * plan->members_count];
     unsigned index = 0;
 
@@ -322,7 +323,7 @@ static void balance_step(struct plan *plan, struct flow *flow, struct search *se
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
         uint32_t p = (search->start + i) % plan->partitions_count;
         if (plan->owns[(size_t)p * plan->members_count + step.from] &&
-            balance_may(plan, p, step.from, step.to) &&
+            balance_may_move(plan, p, step.from, step.to) &&
             balance_cost(plan, p, step.from, step.to) == step.cost_index) {
             search->first[step.cost_index] = i;
             balance_move(plan, flow, p, step);
@@ -361,7 +362,7 @@ void plan_balance(struct plan *plan)
 static void primaries_count(const struct plan *plan, struct flow *flow, uint32_t partition,
                             uint32_t sign)
 {
-    const uint16_t *owners = plan_owners(plan, partition);
+    const uint16_t *owners = plan_replicas(plan, partition);
 
     for (unsigned i = 1; i < plan->owners_count; i++) {
         *flow_edges(flow, owners[0], owners[i], 1) += sign;
@@ -371,7 +372,7 @@ static void primaries_count(const struct plan *plan, struct flow *flow, uint32_t
 /* Return the position of `member` in the preference list, or 0 if it is the primary or absent. */
 static unsigned primaries_index(const struct plan *plan, uint32_t partition, unsigned member)
 {
-    const uint16_t *owners = plan_owners(plan, partition);
+    const uint16_t *owners = plan_replicas(plan, partition);
 
     for (unsigned i = 1; i < plan->owners_count; i++) {
         if (owners[i] == member) {
@@ -389,7 +390,7 @@ static void primaries_step(struct plan *plan, struct flow *flow, struct search *
     for (uint32_t i = search->first[step.cost_index];; i++) {
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
         uint32_t p = (search->start + i) % plan->partitions_count;
-        uint16_t *owners = plan_owners(plan, p);
+        uint16_t *owners = plan_replicas(plan, p);
         unsigned index = primaries_index(plan, p, step.to);
         if (owners[0] == step.from && index > 0) {
             primaries_count(plan, flow, p, (uint32_t)-1);
@@ -423,7 +424,7 @@ void plan_balance_primaries(struct plan *plan)
     }
     flow_init(&flow, plan->members_count, loads, low, high);
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
-        loads[plan_owners(plan, p)[0]]++;
+        loads[plan_replicas(plan, p)[0]]++;
         primaries_count(plan, &flow, p, 1);
     }
     while ((count = flow_path(&flow, steps)) > 0) {
@@ -459,7 +460,7 @@ static bool walk_has(const struct walk *walk, unsigned member)
     return false;
 }
 
-static void walk_on(struct walk *walk, const struct plan *plan, uint32_t partition)
+static void walk_candidates(struct walk *walk, const struct plan *plan, uint32_t partition)
 {
     const struct ring *ring = &plan->ring;
     uint64_t arc = UINT64_MAX / plan->partitions_count;
@@ -502,7 +503,7 @@ void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks, unsigned count
         uint16_t *chosen = &fallbacks[(size_t)p * count];
         bool taken[WALK_MAX] = {false};
         unsigned chosen_count = 0;
-        walk_on(&walk, plan, p);
+        walk_candidates(&walk, plan, p);
         for (unsigned i = 0; i < walk.count && chosen_count < count; i++) {
             taken[i] = rack_is_new(plan, p, chosen, chosen_count, walk.found[i]);
             if (taken[i]) {

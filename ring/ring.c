@@ -35,8 +35,8 @@ void ring_init(struct ring *ring, const struct ring_member *const *members, unsi
         ASSERT(members[m]->weight <= RING_WEIGHT_MAX);
         weight_max = MAX(weight_max, members[m]->weight);
     }
-    size_t room = (size_t)members_count * RING_TOKENS_PER_MEMBER;
-    *ring = (struct ring){.tokens = mem_alloc_zero(room, sizeof(struct ring_token))};
+    size_t capacity = (size_t)members_count * RING_TOKENS_PER_MEMBER;
+    *ring = (struct ring){.tokens = mem_alloc_zero(capacity, sizeof(struct ring_token))};
     for (unsigned m = 0; m < members_count; m++) {
         unsigned count = RING_TOKENS_PER_MEMBER * members[m]->weight / weight_max;
         for (unsigned i = 0; i < MAX(count, 1u); i++) {
@@ -44,7 +44,7 @@ void ring_init(struct ring *ring, const struct ring_member *const *members, unsi
                 (struct ring_token){ring_position(members[m], i), (uint16_t)m};
         }
     }
-    ASSERT(ring->tokens_count <= room);
+    ASSERT(ring->tokens_count <= capacity);
     qsort(ring->tokens, ring->tokens_count, sizeof(struct ring_token), ring_compare);
 }
 

@@ -13,7 +13,7 @@
 
 enum { DIRECTORY_MODE = 0700 };
 
-int directory_sync_above(const char *path)
+int directory_sync_parent(const char *path)
 {
     char text[PATH_MAX];
     if (MUTANT(disk_names_unsynced)) {
@@ -48,7 +48,7 @@ static int make_one(const char *path)
     if (!S_ISDIR(status.st_mode)) {
         return ENOTDIR;
     }
-    int error = directory_sync_above(path);
+    int error = directory_sync_parent(path);
     /* For a directory that already existed, ignore errors showing that this process cannot have
      * created it: the parent is unreadable, read-only or does not support fsync. */
     bool is_old = error == EACCES || error == EPERM || error == EROFS || error == EINVAL;

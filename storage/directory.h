@@ -7,7 +7,7 @@
 #include "base/base.h"
 
 /* Call fsync(2) on the parent directory of `path`. Return 0 or an errno value. */
-MUST_CHECK int directory_sync_above(const char *path);
+MUST_CHECK int directory_sync_parent(const char *path);
 /* Create `path` and any missing parents with mode 0700, like mkdir -p. Sync the entry of every
  * component, including existing ones, which a crashed process may have left unsynced. Return 0 or
  * an errno value; ENOTDIR means that a component is not a directory. */

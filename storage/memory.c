@@ -232,7 +232,7 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
         return err;
     }
     const struct memory_record *record = memory_table_get(&memory->tables[family], key);
-    if (record == NULL || record->is_gone) {
+    if (record == NULL || record->is_lost) {
         return ERR_NOT_FOUND;
     }
     if (record->is_unreadable) {
@@ -281,7 +281,7 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         if (record->is_unreadable) {
             return ERR_CORRUPT;
         }
-        if (record->is_gone) {
+        if (record->is_lost) {
             memory_table_next(table, &place);
             record = memory_table_at(table, place);
             continue;
@@ -369,7 +369,7 @@ static void undo_newest(struct memory *memory)
 
 /* Split the unsynced commits between two WAL files and lose a suffix of each. Return false if there
  * are too few commits. */
-static bool lose_ends_of_logs(struct memory *memory, uint64_t random, struct memory_loss *loss)
+static bool lose_wal_tails(struct memory *memory, uint64_t random, struct memory_loss *loss)
 {
     uint64_t unsynced = memory->unsynced_count;
     struct list later;
@@ -418,7 +418,7 @@ static uint64_t commits_to_keep(const struct memory *memory, enum memory_crash h
     case MEMORY_CRASH_HOLE: /* Too few commits for a hole. */
         return random % (memory->unsynced_count + (memory->failed != NULL ? 1 : 0) + 1);
     case MEMORY_CRASH_POWER:
-    case MEMORY_CRASH_AMNESIA:
+    case MEMORY_CRASH_LOST_SYNC:
         break;
     }
     return 0;
@@ -431,7 +431,7 @@ struct memory_loss memory_crash(struct storage *storage, enum memory_crash how, 
 
     memory_drop(memory->batch);
     memory->batch = NULL;
-    if (how == MEMORY_CRASH_HOLE && lose_ends_of_logs(memory, random, &loss)) {
+    if (how == MEMORY_CRASH_HOLE && lose_wal_tails(memory, random, &loss)) {
         memory_drop(memory->failed);
         memory->failed = NULL;
         memory->is_down = true;
@@ -448,7 +448,7 @@ struct memory_loss memory_crash(struct storage *storage, enum memory_crash how, 
         memory->unsynced_count--;
         loss.lost++;
     }
-    if (how == MEMORY_CRASH_AMNESIA && memory->synced_count > 0) {
+    if (how == MEMORY_CRASH_LOST_SYNC && memory->synced_count > 0) {
         for (uint64_t left = 1 + random % memory->synced_count; left > 0; left--) {
             undo_newest(memory);
             memory->synced_count--;
@@ -470,7 +470,7 @@ void memory_reopen(struct storage *storage)
     memory->synced_count += memory->unsynced_count;
     memory->unsynced_count = 0;
     memory_trim(memory);
-    memory->failure = "nothing has failed";
+    memory->failure = "no failure";
     memory->is_failed = false;
     memory->is_down = false;
     memory->faults = (struct memory_faults){0};
@@ -526,8 +526,8 @@ void memory_miss(struct storage *storage, struct prng *prng, uint64_t one_in)
     memory_of(storage)->faults.miss_one_in = one_in;
 }
 
-bool memory_rot(struct storage *storage, enum storage_family family, struct bytes key,
-                enum memory_rot how, uint64_t random)
+bool memory_corrupt(struct storage *storage, enum storage_family family, struct bytes key,
+                    enum memory_corruption how, uint64_t random)
 {
     struct memory *memory = memory_of(storage);
     struct memory_record *record = memory_table_get(&memory->tables[family], key);
@@ -535,9 +535,9 @@ bool memory_rot(struct storage *storage, enum storage_family family, struct byte
     if (record == NULL) {
         return false;
     }
-    if (how == MEMORY_ROT_UNREADABLE || how == MEMORY_ROT_GONE) {
-        record->is_unreadable = how == MEMORY_ROT_UNREADABLE;
-        record->is_gone = how == MEMORY_ROT_GONE;
+    if (how == MEMORY_CORRUPT_UNREADABLE || how == MEMORY_CORRUPT_LOST) {
+        record->is_unreadable = how == MEMORY_CORRUPT_UNREADABLE;
+        record->is_lost = how == MEMORY_CORRUPT_LOST;
         return true;
     }
     if (record->value_size == 0) {

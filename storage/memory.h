@@ -27,7 +27,7 @@ enum memory_crash {
     MEMORY_CRASH_HOLE,
     /* The disk ignored fsync: all unsynced commits, and a random number of the synced ones retained
      * by memory_keep_history. */
-    MEMORY_CRASH_AMNESIA,
+    MEMORY_CRASH_LOST_SYNC,
 };
 
 struct memory_loss {
@@ -62,16 +62,16 @@ void memory_fail_sync(struct storage *storage, uint64_t nth);
  * never). `prng` is borrowed until the next memory_miss or memory_reopen. */
 void memory_miss(struct storage *storage, struct prng *prng, uint64_t one_in);
 
-enum memory_rot {
-    MEMORY_ROT_BIT,        /* One bit of the value flips, undetected by the storage engine. */
-    MEMORY_ROT_UNREADABLE, /* Every get or scan that reaches the entry returns ERR_CORRUPT. */
-    MEMORY_ROT_GONE,       /* The entry is silently lost: gets and scans skip it. */
+enum memory_corruption {
+    MEMORY_CORRUPT_BIT,        /* One bit of the value flips, undetected by the storage engine. */
+    MEMORY_CORRUPT_UNREADABLE, /* Every get or scan that reaches the entry returns ERR_CORRUPT. */
+    MEMORY_CORRUPT_LOST,       /* The entry is silently lost: gets and scans skip it. */
 };
 
 /* Corrupt one entry until it is next written. `random` selects the bit to flip. Return false if the
  * key does not exist or there is no bit to flip. */
-bool memory_rot(struct storage *storage, enum storage_family family, struct bytes key,
-                enum memory_rot how, uint64_t random);
+bool memory_corrupt(struct storage *storage, enum storage_family family, struct bytes key,
+                    enum memory_corruption how, uint64_t random);
 /* Set *key to the key at index `random` modulo the key count, borrowed until the next write. Return
  * false if the family is empty. */
 bool memory_pick(const struct storage *storage, enum storage_family family, uint64_t random,

@@ -9,7 +9,7 @@ struct memory_record *memory_record_new(struct bytes key, struct bytes value)
     struct memory_record *record = mem_alloc(sizeof(*record) + key.size + value.size);
     record->key_size = (uint32_t)key.size;
     record->value_size = (uint32_t)value.size;
-    record->is_unreadable = record->is_gone = false;
+    record->is_unreadable = record->is_lost = false;
     if (key.size > 0) {
         memcpy(record->data, key.data, key.size);
     }

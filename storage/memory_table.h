@@ -13,7 +13,7 @@ enum { MEMORY_CHUNK_MAX = 128 };
 /* A key and its value in one allocation. */
 struct memory_record {
     uint32_t key_size, value_size;
-    bool is_unreadable, is_gone; /* Set by memory_corrupt. */
+    bool is_unreadable, is_lost; /* Set by memory_corrupt. */
     uint8_t data[];              /* Key, then value. */
 };
 

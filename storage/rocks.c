@@ -31,7 +31,7 @@ struct rocks {
     bool sync;
     struct rocks_counters counters;
     struct rocks_failures failures;
-    atomic_uint_least64_t merges_failed; /* Background errors attributed to a full disk. */
+    atomic_uint_least64_t compactions_failed; /* Background errors attributed to a full disk. */
 };
 
 static struct rocks *rocks_of(struct storage *storage)
@@ -147,7 +147,7 @@ static enum err check_background(struct rocks *rocks)
 {
     uint64_t errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors");
 
-    if (errors == atomic_load(&rocks->merges_failed)) {
+    if (errors == atomic_load(&rocks->compactions_failed)) {
         return OK;
     }
     char *status = NULL;
@@ -162,7 +162,7 @@ static enum err check_background(struct rocks *rocks)
         rocks_failure_set_fatal(&rocks->failures, "compaction", "No space left on device");
         return ERR_IO;
     }
-    atomic_store(&rocks->merges_failed, errors);
+    atomic_store(&rocks->compactions_failed, errors);
     return OK;
 }
 
@@ -174,9 +174,9 @@ static enum err sync(struct storage *storage)
     if (rocks_failure_is_fatal(&rocks->failures)) {
         return ERR_IO;
     }
-    rocks_set_syncing(true);
+    rocks_failure_set_syncing(true);
     rocksdb_flush_wal(rocks->db.handle, rocks->sync, &status);
-    rocks_set_syncing(false);
+    rocks_failure_set_syncing(false);
     if (status != NULL) {
         enum err err = rocks_failure_on_write(&rocks->failures, "sync", status);
         return MUTANT(disk_sync_forgiven) ? OK : err;
@@ -243,14 +243,14 @@ static rocksdb_iterator_t *iterator_of(struct rocks *rocks, const struct storage
  * time: after a FLUSHALL of a million keys, a scan of a few new keys would take a second and time
  * out. The first two entries are free, so a scan that resumes at its last key always makes
  * progress. */
-static size_t passed_bytes(const struct scanned *scanned, rocksdb_perfcontext_t *context,
-                           uint64_t passed_before)
+static size_t skipped_bytes(const struct scanned *scanned, rocksdb_perfcontext_t *context,
+                            uint64_t skipped_before)
 {
     enum { FREE = 1024, BYTES_FOR_EACH = 128 };
-    uint64_t passed =
-        rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count) - passed_before;
+    uint64_t skipped =
+        rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count) - skipped_before;
 
-    return scanned->count < 2 || passed < FREE ? 0 : passed * BYTES_FOR_EACH;
+    return scanned->count < 2 || skipped < FREE ? 0 : skipped * BYTES_FOR_EACH;
 }
 
 static enum err scan(struct storage *storage, const struct storage_range *range,
@@ -269,11 +269,11 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         return OK;
     }
     rocksdb_perfcontext_t *context = rocksdb_perfcontext_create(); /* Of this thread. */
-    uint64_t passed = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
+    uint64_t skipped = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
     rocksdb_iterator_t *iterator = iterator_of(rocks, range, options);
     while (rocksdb_iter_valid(iterator) && scanned.count < range->entries_max &&
-           scanned.bytes + passed_bytes(&scanned, context, passed) <= range->bytes_max) {
+           scanned.bytes + skipped_bytes(&scanned, context, skipped) <= range->bytes_max) {
         scanned_add(&scanned, arena, iterator);
         rocksdb_iter_next(iterator);
     }
@@ -308,7 +308,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .scans = atomic_load(&counters->scans),
         .commit_bytes = atomic_load(&counters->commit_bytes),
         .background_errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors"),
-        .merges_failed = atomic_load(&rocks->merges_failed),
+        .compactions_failed = atomic_load(&rocks->compactions_failed),
         .write_stopped = property(rocks, STORAGE_DATA, "rocksdb.is-write-stopped") != 0,
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
         .memory_bytes = rocksdb_cache_get_usage(rocks->db.cache),
@@ -350,13 +350,13 @@ static const struct storage_functions rocks_functions = {
     .close = rocks_close,
 };
 
-enum err rocks_open(const struct rocks_options *options, struct storage **out, struct buf *words)
+enum err rocks_open(const struct rocks_options *options, struct storage **out, struct buf *message)
 {
     struct rocks_db db;
 
-    ASSERT(words->size_max - words->size >= ROCKS_WORDS_SIZE_MIN);
-    rocks_watch_assertions(options->watcher);
-    enum err err = rocks_db_open(&db, options, words);
+    ASSERT(message->size_max - message->size >= ROCKS_MESSAGE_SIZE_MIN);
+    rocks_failure_watch(options->watcher);
+    enum err err = rocks_db_open(&db, options, message);
     if (err != OK) {
         return err;
     }
@@ -389,20 +389,20 @@ static enum err set_option(struct storage *storage, const char *key, const char 
     return is_done ? OK : ERR_IO;
 }
 
-enum err rocks_set_merging(struct storage *storage, bool on)
+enum err rocks_set_compaction(struct storage *storage, bool on)
 {
     return set_option(storage, "disable_auto_compactions", on ? "false" : "true");
 }
 
-enum err rocks_set_thorough(struct storage *storage, bool on)
+enum err rocks_set_eager_compaction(struct storage *storage, bool on)
 {
     char usual[16];
 
-    snprintf(usual, sizeof(usual), "%d", ROCKS_FILES_MERGED);
+    snprintf(usual, sizeof(usual), "%d", ROCKS_LEVEL0_TRIGGER);
     return set_option(storage, "level0_file_num_compaction_trigger", on ? "1" : usual);
 }
 
-void rocks_give_back(struct storage *storage)
+void rocks_reclaim_space(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
 
@@ -441,7 +441,7 @@ enum err rocks_flush(struct storage *storage)
     }
     rocksdb_flushoptions_destroy(options);
     if (status != NULL) {
-        rocks_note_failure(&rocks->failures, "flush", status);
+        rocks_failure_note(&rocks->failures, "flush", status);
         rocksdb_free(status);
         return ERR_IO;
     }

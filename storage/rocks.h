@@ -20,7 +20,7 @@
 #include "storage/storage.h"
 
 enum {
-    ROCKS_WORDS_SIZE_MIN = 4096,
+    ROCKS_MESSAGE_SIZE_MIN = 4096,
     ROCKS_WRITE_BUFFER_BYTES = 32 << 20,
     ROCKS_WRITE_BUFFER_BYTES_MIN = 64 << 10,
 };
@@ -29,7 +29,7 @@ enum {
  * error (rocks_failure.c). It receives a log message, on any thread, and should end the process.
  * The process aborts if the callback returns or is NULL. */
 struct rocks_watcher {
-    void (*on_failed_file)(void *context, const char *words);
+    void (*on_failed_file)(void *context, const char *message);
     void *context;
 };
 
@@ -39,8 +39,8 @@ struct rocks_options {
     unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
     bool sync;                 /* If false, storage_sync does not call fdatasync. */
-    bool create;   /* Create the directory (mode 0700) and the store if they are missing. */
-    bool is_short; /* Disk space is low: start with compaction disabled. */
+    bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
+    bool low_space; /* Disk space is low: start with compaction disabled. */
     struct rocks_watcher watcher;
 };
 
@@ -54,17 +54,17 @@ struct rocks_options {
  *   ERR_CORRUPT    the store is corrupt
  *   ERR_IO         any other failure, such as a full disk */
 MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct storage **out,
-                               struct buf *words);
+                               struct buf *message);
 
 /* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
-MUST_CHECK enum err rocks_set_merging(struct storage *storage, bool on);
+MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
 /* If `on`, compact each new level-0 file at once instead of waiting for several. Return OK or
  * ERR_IO. */
-MUST_CHECK enum err rocks_set_thorough(struct storage *storage, bool on);
+MUST_CHECK enum err rocks_set_eager_compaction(struct storage *storage, bool on);
 /* Start compactions that reclaim the space of deleted keys, one level per call. RocksDB postpones
  * that work while writes are few, so call this periodically when disk space is low. The call does
  * not wait; the next sync reports any failure. */
-void rocks_give_back(struct storage *storage);
+void rocks_reclaim_space(struct storage *storage);
 /* Flush all memtables to table files and wait. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_flush(struct storage *storage);
 /* Flush, then compact every family fully to remove deleted and overwritten data. The time is

@@ -6,7 +6,7 @@
 
 #include "storage/rocks.h"
 
-enum { ROCKS_FILES_MERGED = 8 }; /* Level-0 files that trigger a compaction. */
+enum { ROCKS_LEVEL0_TRIGGER = 8 }; /* Level-0 files that trigger a compaction. */
 
 struct rocks_db {
     struct rocksdb_t *handle;
@@ -17,6 +17,6 @@ struct rocks_db {
 /* Open the database. The errors and `message` are those of rocks_open. After a failure there is
  * nothing to close. */
 MUST_CHECK enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
-                                  struct buf *words);
+                                  struct buf *message);
 /* Wait for background work to stop, then close the database and free its handles. */
 void rocks_db_close(struct rocks_db *db);

@@ -10,7 +10,7 @@
 
 #include "base/mutant.h"
 
-enum { WAIT_FOR_WORDS_NS = 200 * 1000 * 1000 };
+enum { WAIT_FOR_CAUSE_NS = 200 * 1000 * 1000 };
 
 /* Classify a RocksDB status. The C API exposes only its text. */
 static enum err err_of_status(const char *status)
@@ -21,7 +21,7 @@ static enum err err_of_status(const char *status)
     return strncmp(status, "Corruption", 10) == 0 ? ERR_CORRUPT : ERR_IO;
 }
 
-void rocks_note_failure(struct rocks_failures *failures, const char *what, const char *status)
+void rocks_failure_note(struct rocks_failures *failures, const char *what, const char *status)
 {
     unsigned place = atomic_load(&failures->taken);
     if (place >= ROCKS_FAILURES_MAX) {
@@ -29,8 +29,8 @@ void rocks_note_failure(struct rocks_failures *failures, const char *what, const
     }
     place = atomic_fetch_add(&failures->taken, 1);
     if (place < ROCKS_FAILURES_MAX) {
-        snprintf(failures->words[place], ROCKS_FAILURE_SIZE_MAX, "%s: %s", what, status);
-        atomic_store(&failures->last, failures->words[place]);
+        snprintf(failures->messages[place], ROCKS_FAILURE_SIZE_MAX, "%s: %s", what, status);
+        atomic_store(&failures->last, failures->messages[place]);
     }
 }
 
@@ -38,7 +38,7 @@ enum err rocks_failure_on_read(struct rocks_failures *failures, const char *what
 {
     enum err err = err_of_status(status);
     if (err != ERR_WOULD_BLOCK) {
-        rocks_note_failure(failures, what, status);
+        rocks_failure_note(failures, what, status);
     }
     rocksdb_free(status);
     return err;
@@ -50,8 +50,8 @@ enum err rocks_failure_on_read(struct rocks_failures *failures, const char *what
 void rocks_failure_set_fatal(struct rocks_failures *failures, const char *what, const char *why)
 {
     if (!atomic_exchange(&failures->fatal_taken, true)) {
-        snprintf(failures->fatal_words, ROCKS_FAILURE_SIZE_MAX, "%s: %s", what, why);
-        atomic_store(&failures->fatal, failures->fatal_words);
+        snprintf(failures->fatal_message, ROCKS_FAILURE_SIZE_MAX, "%s: %s", what, why);
+        atomic_store(&failures->fatal, failures->fatal_message);
     }
     if (!MUTANT(disk_write_forgiven) && !MUTANT(disk_sync_forgiven)) {
         atomic_store(&failures->failed, true);
@@ -62,7 +62,7 @@ enum err rocks_failure_on_write(struct rocks_failures *failures, const char *wha
 {
     if (strstr(status, "previous error") != NULL) {
         /* Another thread's sync failed first. Give that thread time to record the real cause. */
-        nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_WORDS_NS}, NULL);
+        nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_CAUSE_NS}, NULL);
     }
     rocks_failure_set_fatal(failures, what, status);
     rocksdb_free(status);
@@ -91,12 +91,12 @@ const char *rocks_failure_message(const struct rocks_failures *failures)
 static struct rocks_watcher watcher;
 static _Thread_local bool is_syncing;
 
-void rocks_set_syncing(bool on)
+void rocks_failure_set_syncing(bool on)
 {
     is_syncing = on;
 }
 
-void rocks_watch_assertions(struct rocks_watcher given)
+void rocks_failure_watch(struct rocks_watcher given)
 {
     if (given.on_failed_file != NULL) {
         watcher = given;
@@ -125,15 +125,15 @@ void __assert_fail(const char *assertion, const char *file, unsigned line, const
 {
     int error = errno;
     if (strstr(file, "writable_file_writer") != NULL && watcher.on_failed_file != NULL) {
-        char words[ROCKS_FAILURE_SIZE_MAX];
+        char message[ROCKS_FAILURE_SIZE_MAX];
         if (is_syncing) {
             /* Another thread's write failed. Give that thread time to report the real cause. No
              * write is acknowledged meanwhile, because this sync does not complete. */
-            nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_WORDS_NS}, NULL);
+            nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_CAUSE_NS}, NULL);
         }
-        snprintf(words, sizeof(words), "RocksDB aborted in %s:%u: %s", file, line,
+        snprintf(message, sizeof(message), "RocksDB aborted in %s:%u: %s", file, line,
                  reason_of_lost_write(error));
-        watcher.on_failed_file(watcher.context, words);
+        watcher.on_failed_file(watcher.context, message);
     }
     fprintf(stderr, "ringfort: %s:%u: %s: Assertion `%s' failed.\n", file, line, function,
             assertion);

@@ -13,8 +13,8 @@ enum { ROCKS_FAILURES_MAX = 16, ROCKS_FAILURE_SIZE_MAX = 512 };
 
 /* All zero: nothing has failed. */
 struct rocks_failures {
-    char words[ROCKS_FAILURES_MAX][ROCKS_FAILURE_SIZE_MAX];
-    char fatal_words[ROCKS_FAILURE_SIZE_MAX];
+    char messages[ROCKS_FAILURES_MAX][ROCKS_FAILURE_SIZE_MAX];
+    char fatal_message[ROCKS_FAILURE_SIZE_MAX];
     atomic_uint taken;           /* Slots claimed; may exceed ROCKS_FAILURES_MAX. */
     atomic_bool fatal_taken;     /* A thread has claimed the fatal slot. */
     atomic_bool failed;          /* A commit or sync has failed. Never cleared. */
@@ -23,7 +23,7 @@ struct rocks_failures {
 };
 
 /* Record a failure that leaves the store usable. `status` is copied. */
-void rocks_note_failure(struct rocks_failures *failures, const char *what, const char *status);
+void rocks_failure_note(struct rocks_failures *failures, const char *what, const char *status);
 /* Record a failure after which no commit or sync may succeed. `why` is copied. */
 void rocks_failure_set_fatal(struct rocks_failures *failures, const char *what, const char *why);
 /* Handle and free the RocksDB `status` of a failed read. Return ERR_WOULD_BLOCK for a cache miss,
@@ -37,6 +37,6 @@ bool rocks_failure_is_fatal(const struct rocks_failures *failures);
 const char *rocks_failure_message(const struct rocks_failures *failures);
 
 /* Set the process-wide callback for RocksDB assertions. Call this before opening a store. */
-void rocks_watch_assertions(struct rocks_watcher watcher);
+void rocks_failure_watch(struct rocks_watcher watcher);
 /* Record whether the calling thread is syncing the WAL, which the assertion handler checks. */
-void rocks_set_syncing(bool on);
+void rocks_failure_set_syncing(bool on);

@@ -51,7 +51,7 @@ static uint32_t le32_at(const uint8_t *at)
 
 /* Return the offset after the last complete logical record. Set *torn if the bytes that follow
  * would make RocksDB report corruption. */
-static uint64_t whole_until(const uint8_t *data, uint64_t size, bool *torn)
+static uint64_t complete_until(const uint8_t *data, uint64_t size, bool *torn)
 {
     uint64_t at = 0, whole = 0;
     bool inside = false; /* Between a FIRST fragment and its LAST. */
@@ -69,8 +69,8 @@ static uint64_t whole_until(const uint8_t *data, uint64_t size, bool *torn)
             return whole; /* RocksDB tolerates a truncated record. */
         }
         bool begins = type == TYPE_FULL || type == TYPE_FIRST;
-        bool goes_on = type == TYPE_MIDDLE || type == TYPE_LAST;
-        if (HEADER_SIZE + length > left || (!begins && !goes_on) || begins == inside ||
+        bool continues = type == TYPE_MIDDLE || type == TYPE_LAST;
+        if (HEADER_SIZE + length > left || (!begins && !continues) || begins == inside ||
             le32_at(data + at) != masked_checksum(data + at, length)) {
             *torn = true;
             return whole;
@@ -125,7 +125,7 @@ bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size,
 
     buf_init(&data, SIZE_MAX);
     if (manifest_path(directory, path, path_size) && read_whole(path, &data)) {
-        uint64_t whole = whole_until(data.data, data.size, &torn);
+        uint64_t whole = complete_until(data.data, data.size, &torn);
         torn = torn && whole > 0;
         *at = torn ? whole : *at;
     }
@@ -133,7 +133,7 @@ bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size,
     return torn;
 }
 
-int rocks_manifest_cut(const char *path, uint64_t at)
+int rocks_manifest_truncate(const char *path, uint64_t at)
 {
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0) {
@@ -149,7 +149,7 @@ static unsigned long long number_of(const char *name)
     return strncmp(name, "MANIFEST-", 9) == 0 ? strtoull(name + 9, NULL, 10) : 0;
 }
 
-bool rocks_manifest_has_before(const char *directory, char *path, size_t path_size)
+bool rocks_manifest_has_previous(const char *directory, char *path, size_t path_size)
 {
     unsigned long long newest = 0, current = 0;
     if (manifest_path(directory, path, path_size)) {
@@ -178,7 +178,7 @@ bool rocks_manifest_is_first(const char *directory)
     return manifest_path(directory, path, sizeof(path)) && number_of(strrchr(path, '/') + 1) == 1;
 }
 
-int rocks_manifest_choose(const char *directory, const char *path)
+int rocks_manifest_set_current(const char *directory, const char *path)
 {
     char made[PATH_MAX], current[PATH_MAX];
     const char *name = strrchr(path, '/') + 1;
@@ -198,7 +198,7 @@ int rocks_manifest_choose(const char *directory, const char *path)
     if (error == 0 && rename(made, current) != 0) {
         error = errno;
     }
-    return error != 0 ? error : directory_sync_above(current);
+    return error != 0 ? error : directory_sync_parent(current);
 }
 
 static int copy_file(const char *from, const char *to)
@@ -227,7 +227,7 @@ static int copy_file(const char *from, const char *to)
     return error;
 }
 
-int rocks_manifest_keep(const char *from, const char *to)
+int rocks_manifest_back_up(const char *from, const char *to)
 {
     char source[PATH_MAX], target[PATH_MAX];
     int error = directory_make(to);
@@ -256,6 +256,6 @@ int rocks_manifest_keep(const char *from, const char *to)
     }
     /* Sync the directory `to`, by naming any entry in it. */
     return error == 0 && snprintf(target, sizeof(target), "%s/CURRENT", to) > 0
-               ? directory_sync_above(target)
+               ? directory_sync_parent(target)
                : error;
 }

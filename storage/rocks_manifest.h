@@ -20,15 +20,15 @@
  * unreadable or has no complete record. */
 bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size, uint64_t *at);
 /* Truncate the file to `at` bytes and sync it. Return 0 or an errno value. */
-MUST_CHECK int rocks_manifest_cut(const char *path, uint64_t at);
+MUST_CHECK int rocks_manifest_truncate(const char *path, uint64_t at);
 /* Return whether a MANIFEST older than the current one exists, and write the newest such to
  * `path`. */
-bool rocks_manifest_has_before(const char *directory, char *path, size_t path_size);
+bool rocks_manifest_has_previous(const char *directory, char *path, size_t path_size);
 /* Return whether CURRENT names the initial MANIFEST. RocksDB durably replaces that file before the
  * first open completes, so such a store has never been written to. */
 bool rocks_manifest_is_first(const char *directory);
 /* Durably point CURRENT at the MANIFEST `path`. Return 0 or an errno value. */
-MUST_CHECK int rocks_manifest_choose(const char *directory, const char *path);
+MUST_CHECK int rocks_manifest_set_current(const char *directory, const char *path);
 /* Durably back up the store `from` into the new directory `to`, copying MANIFESTs and hard-linking
  * other files. Return 0 or an errno value; a failure leaves a partial backup. */
-MUST_CHECK int rocks_manifest_keep(const char *from, const char *to);
+MUST_CHECK int rocks_manifest_back_up(const char *from, const char *to);

@@ -56,12 +56,12 @@ void storage_stats(struct storage *storage, struct storage_stats *out)
 
 const char *storage_failure(struct storage *storage)
 {
-    const char *words = storage->functions->failure(storage);
-    ASSERT(words != NULL);
-    return words;
+    const char *message = storage->functions->failure(storage);
+    ASSERT(message != NULL);
+    return message;
 }
 
-const char *storage_advice(const char *words)
+const char *storage_advice(const char *message)
 {
     static const struct {
         const char *part, *advice;
@@ -77,7 +77,7 @@ const char *storage_advice(const char *words)
         {"Too many open files", "raise ulimit -n, then restart the node"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(KNOWN); i++) {
-        if (strstr(words, KNOWN[i].part) != NULL) {
+        if (strstr(message, KNOWN[i].part) != NULL) {
             return KNOWN[i].advice;
         }
     }

@@ -55,7 +55,7 @@ struct storage_stats {
     uint64_t commit_bytes;
     uint64_t background_errors; /* rocksdb.background-errors */
     /* Background errors that were compactions out of space. These lose no data. */
-    uint64_t merges_failed;
+    uint64_t compactions_failed;
     uint64_t disk_bytes;         /* Live SST bytes. */
     uint64_t unflushed_bytes;    /* Size of the STORAGE_DATA memtables. */
     uint64_t memory_bytes;       /* Memtables, block cache and index blocks. */
@@ -108,6 +108,6 @@ void storage_stats(struct storage *storage, struct storage_stats *out);
 /* Return a log message for the last failure, borrowed from the store and never NULL. */
 const char *storage_failure(struct storage *storage);
 /* Return a static remedy for the failure `message`: one sentence without a full stop. */
-const char *storage_advice(const char *words);
+const char *storage_advice(const char *message);
 /* Close and free the store, without flushing or syncing. */
 void storage_close(struct storage *storage);

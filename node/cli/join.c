@@ -6,7 +6,7 @@
 #include "node/io/ballast.h"
 #include "node/io/config_file.h"
 #include "node/io/server.h"
-#include "ring/wish.h"
+#include "ring/change_request.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -72,7 +72,7 @@ static bool is_passing(const redisReply *reply)
 static void sign_join(const struct options *options, const char *address,
                       char proof[SECRET_JOIN_PROOF_SIZE + 1])
 {
-    struct change_wish join = {.kind = CHANGE_JOIN, .member.ring.weight = options->weight};
+    struct change_request join = {.kind = CHANGE_JOIN, .member.ring.weight = options->weight};
     struct configured_member *member = &join.member;
 
     (void)snprintf(member->ring.name, sizeof(member->ring.name), "%.63s", options->node_name);

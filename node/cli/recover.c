@@ -140,7 +140,7 @@ static bool open_store(struct recover *recover)
 
     snprintf(path, sizeof(path), "%s/store", recover->directory);
     const struct rocks_options rocks = {.directory = path, .cache_bytes = 1 << 20, .sync = true};
-    buf_init(&words, ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
     enum err err = rocks_open(&rocks, &storage, &words);
     if (err == OK) {
         err = format_check(storage, recover->directory, &words);

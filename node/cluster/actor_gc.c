@@ -1,5 +1,5 @@
 /* node/cluster/actor_gc.c - this node's part in ending the clock entries of actors that are no
- * more; ring/renew.h has the steps.
+ * more; ring/generation.h has the steps.
  *
  * The promise is durable before it is told, and names the configuration that it is for. So a node
  * that starts again keeps it; and one whose disk is an older one does not close what it lacks: it
@@ -70,7 +70,7 @@ void retire_on_promise(struct node *node, uint16_t member, uint64_t number)
     node->members[member].promise = number;
 }
 
-void retire_facts(const struct node *node, struct renew_facts *facts)
+void retire_facts(const struct node *node, struct generation_facts *facts)
 {
     const struct topology *topology = &node->topology;
     uint64_t number = topology->known.number;
@@ -78,21 +78,21 @@ void retire_facts(const struct node *node, struct renew_facts *facts)
 
     for (uint16_t i = 0; i < node->members_count; i++) {
         uint64_t promise = i == node->self ? retire_promised(node) : node->members[i].promise;
-        if (node->members[i].standing == STANDING_ACTIVE) {
+        if (node->members[i].status == MEMBER_ACTIVE) {
             active++;
             promised += promise == number;
             regret += promise == REGRETS;
         }
     }
     uint64_t waited_ms = (node->now.ns - topology->promised_ns) / 1000000;
-    *facts = (struct renew_facts){
-        .long_clocks = node->options.retire_actors > 0 &&
-                       quorum_actors(node->quorum) > active + node->options.retire_actors,
+    *facts = (struct generation_facts){
+        .long_vectors = node->options.retire_actors > 0 &&
+                        quorum_actors(node->quorum) > active + node->options.retire_actors,
         .promised = promised + regret > 0,
         .all_promised = promised + MUTANT(retire_one_away) >= active,
-        .too_late = regret > 0 ||
-                    (promised > 0 && topology->promised_ns != 0 &&
-                     waited_ms >= (uint64_t)PROMISE_EXCHANGES * node->options.clock_exchange_ms),
+        .promises_stuck = regret > 0 || (promised > 0 && topology->promised_ns != 0 &&
+                                         waited_ms >= (uint64_t)PROMISE_EXCHANGES *
+                                                          node->options.clock_exchange_ms),
     };
 }
 
@@ -102,7 +102,7 @@ static bool all_could(const struct node *node)
 
     for (uint16_t i = 0; i < node->members_count; i++) {
         const struct node_member *member = &node->members[i];
-        if (i != node->self && member->standing == STANDING_ACTIVE) {
+        if (i != node->self && member->status == MEMBER_ACTIVE) {
             others++;
             could +=
                 member->promise == COULD_PROMISE || member->promise == node->topology.known.number;
@@ -160,15 +160,15 @@ void retire_on_timer(struct node *node)
     } else {
         topology->could_promise = false;
     }
-    struct renew_facts facts;
+    struct generation_facts facts;
     retire_facts(node, &facts);
     if (facts.promised && topology->promised_ns == 0) {
         topology->promised_ns = node->now.ns;
     }
-    topology->look |= is_closing(topology) ? facts.too_late : facts.long_clocks;
+    topology->look |= is_closing(topology) ? facts.promises_stuck : facts.long_vectors;
     /* Who drives changes may own none of these partitions. One after the other, since two would
      * only disturb each other. */
-    bool renews = !is_closing(topology) && facts.long_clocks;
+    bool renews = !is_closing(topology) && facts.long_vectors;
     topology->renews_turn = renews ? topology->renews_turn + 1 : 0;
     topology->renews = topology->renews_turn > node->self;
 }

@@ -210,7 +210,7 @@ static void take_identity_back(struct node *node, const struct form *form, const
     if (node->memory.rebuilding) {
         return; /* It knew already: its anchor said so. */
     }
-    if (node->members[node->self].standing == STANDING_JOINING) {
+    if (node->members[node->self].status == MEMBER_JOINING) {
         node_log(node, LOG_INFO, "taken in by %s: this node joins the cluster", from);
         return; /* It has never held anything. */
     }
@@ -296,7 +296,7 @@ static bool peers_were_heard(const struct node *node, bool *all)
         const struct node_member *member = &node->members[i];
         bool is_heard = member->connection != NULL &&
                         (member->alive_ns != 0 || !node->keeps_actor || MUTANT(hello_unjudged));
-        if (i != node->self && !is_heard && member->standing != STANDING_GONE) {
+        if (i != node->self && !is_heard && member->status != MEMBER_GONE) {
             *all = false;
             heard = heard && member->connection == NULL && member->unreachable;
         }
@@ -311,7 +311,7 @@ static unsigned place_among_members(const struct node *node, unsigned *count)
 
     *count = 0;
     for (unsigned i = 0; i < node->members_count; i++) {
-        *count += node->members[i].standing != STANDING_GONE;
+        *count += node->members[i].status != MEMBER_GONE;
         place = i == node->self ? *count : place;
     }
     return place;

@@ -10,17 +10,17 @@
 
 enum { WISH_MS = 5000 }; /* Who asked for a change asks again, or is forgotten. */
 
-static bool same_wish(const struct change_wish *a, const struct change_wish *b)
+static bool same_wish(const struct change_request *a, const struct change_request *b)
 {
     return a->kind == b->kind && a->force == b->force &&
            strcmp(a->member.ring.name, b->member.ring.name) == 0 &&
            memcmp(a->weights, b->weights, sizeof(a->weights)) == 0 &&
-           memcmp(&a->shape, &b->shape, sizeof(a->shape)) == 0;
+           memcmp(&a->replication, &b->replication, sizeof(a->replication)) == 0;
 }
 
 /* One at a time. Who asks for something else meanwhile asks again, and has its turn. Return
  * true if this call has started the vote. */
-static bool vote_wish(struct node *node, const struct change_wish *wish)
+static bool vote_wish(struct node *node, const struct change_request *wish)
 {
     struct topology *topology = &node->topology;
 
@@ -38,14 +38,14 @@ static bool vote_wish(struct node *node, const struct change_wish *wish)
 }
 
 /* Who is alive elsewhere must not be taken for dead, or for the node that asks. */
-static const char *member_problem(const struct node *node, const struct change_wish *wish,
+static const char *member_problem(const struct node *node, const struct change_request *wish,
                                   int index)
 {
     if (index < 0 || (!node->members[index].live && index != node->self)) {
         return NULL;
     }
     const struct configured_member *member = &node->topology.known.members[index];
-    if (wish->kind == CHANGE_REMOVE && member->standing < STANDING_REMOVED) {
+    if (wish->kind == CHANGE_REMOVE && member->status < MEMBER_REMOVED) {
         return "it is alive: have it leave, or stop it first";
     }
     return wish->kind == CHANGE_JOIN && strcmp(member->address, wish->member.address) != 0
@@ -69,7 +69,7 @@ static bool is_loopback(const char *address)
 
 /* Open it for the first one that wants to join. Why that cannot be; NULL: it is open, or will be.
  */
-static const char *port_problem(struct node *node, const struct change_wish *wish)
+static const char *port_problem(struct node *node, const struct change_request *wish)
 {
     if (node->options.peer_listen[0] == '\0') {
         return "this node was started with peer-listen off: start it with a port for other members";
@@ -101,7 +101,7 @@ static struct bytes encoded(struct node *node)
 }
 
 /* Said to who was told that it is agreed, and follows it. */
-static const char *undone(const struct change_wish *wish)
+static const char *undone(const struct change_request *wish)
 {
     return wish->follows
                ? "it was agreed, and is so no more: another operator has cancelled it, or "
@@ -110,17 +110,17 @@ static const char *undone(const struct change_wish *wish)
 }
 
 /* How far a member is that is to join, leave or be removed. */
-static void look_at_member(const struct node *node, const struct change_wish *wish, int index,
+static void look_at_member(const struct node *node, const struct change_request *wish, int index,
                            struct change_result *out)
 {
     const struct configuration *known = &node->topology.known;
 
-    out->agreed = wish_is_granted(known, wish);
+    out->agreed = change_request_is_applied(known, wish);
     if (!out->agreed) {
         out->problem = out->problem == NULL ? undone(wish) : out->problem;
         return;
     }
-    out->done = wish->kind == CHANGE_JOIN || known->members[index].standing == STANDING_GONE;
+    out->done = wish->kind == CHANGE_JOIN || known->members[index].status == MEMBER_GONE;
     for (uint32_t p = 0; p < known->partitions_count && wish->kind != CHANGE_JOIN; p++) {
         out->left += configured_partition_has(&known->partitions[p], (uint16_t)index);
     }
@@ -151,20 +151,20 @@ static bool is_newest(struct node *node, enum change_kind question)
 }
 
 /* Another n is there once every partition has it; all else is done when nothing moves any more. */
-static void look_at_all(struct node *node, const struct change_wish *wish,
+static void look_at_all(struct node *node, const struct change_request *wish,
                         struct change_result *out)
 {
     const struct configuration *known = &node->topology.known;
     bool waits = wish->kind != CHANGE_PAUSE && wish->kind != CHANGE_RESUME;
-    bool is_granted = wish_is_granted(known, wish);
+    bool is_granted = change_request_is_applied(known, wish);
 
     if (!is_newest(node, wish->kind)) {
         return;
     }
     out->agreed = is_granted;
     out->problem = is_granted ? NULL : undone(wish);
-    out->left = wish->kind == CHANGE_SHAPE ? change_left_of_shape(known)
-                                           : MAX(known->copies, change_moving(known));
+    out->left = wish->kind == CHANGE_REPLICATION ? change_replication_copies_left(known)
+                                                 : MAX(known->copies, change_moving(known));
     out->done = out->agreed && (!waits || out->left == 0);
     if (out->done) {
         node->topology.questions[wish->kind].until_ns = 0;
@@ -172,12 +172,12 @@ static void look_at_all(struct node *node, const struct change_wish *wish,
 }
 
 /* It is not agreed yet. */
-static void ask_for(struct node *node, const struct change_wish *wish, struct change_result *out)
+static void ask_for(struct node *node, const struct change_request *wish, struct change_result *out)
 {
-    struct change_wish wanted = *wish;
+    struct change_request wanted = *wish;
 
-    out->problem = wish_problem(&node->topology.known, wish);
-    out->waits = wish_waits(&node->topology.known, wish);
+    out->problem = change_request_error(&node->topology.known, wish);
+    out->waits = change_request_blocker(&node->topology.known, wish);
     if (wish->kind == CHANGE_JOIN) {
         node_random(node, wanted.member.id, sizeof(wanted.member.id));
     }
@@ -186,7 +186,8 @@ static void ask_for(struct node *node, const struct change_wish *wish, struct ch
     }
 }
 
-void operator_change(struct node *node, const struct change_wish *wish, struct change_result *out)
+void operator_change(struct node *node, const struct change_request *wish,
+                     struct change_result *out)
 {
     if (wish->kind == CHANGE_JOIN && node->port != PORT_OPEN) {
         *out = (struct change_result){.problem = port_problem(node, wish)};

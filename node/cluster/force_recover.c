@@ -1,11 +1,11 @@
 /* node/cluster/force_recover.c - going on without members that are lost for good
- * (ring/survivors.h).
+ * (ring/forced_reconfig.h).
  *
  * Only where the others cannot help themselves, and only on an operator's word: this node takes for
  * lost whom it does not reach, and cannot know whether they live on elsewhere. */
 #include "node/env/state.h"
 
-#include "ring/survivors.h"
+#include "ring/forced_reconfig.h"
 
 struct losses {
     bool lost[CONFIGURATION_MEMBERS_MAX];
@@ -19,9 +19,9 @@ static void find_losses(const struct node *node, struct losses *losses)
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
 
     for (uint16_t i = 0; i < known->members_count; i++) {
-        enum standing standing = known->members[i].standing;
+        enum member_status status = known->members[i].status;
         bool there = i == node->self || node->members[i].live;
-        losses->lost[i] = standing != STANDING_JOINING && standing != STANDING_GONE && !there;
+        losses->lost[i] = status != MEMBER_JOINING && status != MEMBER_GONE && !there;
         losses->epochs[i] = quorum_epoch_of(node->quorum, i);
     }
     losses->voters = configuration_voters(known, voters);
@@ -50,7 +50,7 @@ static void put_names(const struct node *node, const struct losses *losses, bool
     buf_printf(out, lost ? "lost:" : "left:");
     before = out->size;
     for (unsigned i = 0; i < known->members_count; i++) {
-        if (losses->lost[i] == lost && known->members[i].standing != STANDING_GONE) {
+        if (losses->lost[i] == lost && known->members[i].status != MEMBER_GONE) {
             buf_printf(out, " %s", known->members[i].ring.name);
         }
     }
@@ -73,7 +73,7 @@ static void put_votes(const struct node *node, const struct losses *losses, stru
     }
 }
 
-static void put_toll(const struct survivors_toll *toll, struct buf *out)
+static void put_toll(const struct forced_reconfig_loss *toll, struct buf *out)
 {
     if (toll->empty > 0) {
         buf_printf(out, "%u partitions have no copy left: all of their keys are lost\n",
@@ -98,20 +98,20 @@ const char *recover_members(void *context, bool accept, struct buf *out)
     struct topology *topology = &node->topology;
     struct losses *losses = arena_alloc_zero(&node->step, sizeof(*losses));
     struct configuration next;
-    struct survivors_toll toll;
+    struct forced_reconfig_loss toll;
     struct buf value;
     uint32_t random;
 
     if (node->state != NODE_SERVING) {
         return "this node does not serve yet: ask again";
     }
-    if (topology->known.members[node->self].standing > STANDING_LEAVING) {
+    if (topology->known.members[node->self].status > MEMBER_LEAVING) {
         return "this node has been removed: ask one that has not";
     }
     find_losses(node, losses);
     topology_complete(node);
     node_random(node, &random, sizeof(random));
-    survivors_configure(&topology->known, losses->lost, losses->epochs, random, &next, &toll);
+    forced_reconfig_build(&topology->known, losses->lost, losses->epochs, random, &next, &toll);
     bool can_vote = 2 * losses->voters_left > losses->voters;
     bool helpless = !can_vote || toll.empty + toll.at_risk + toll.cannot_move > 0;
     if (helpless) {

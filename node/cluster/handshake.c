@@ -54,7 +54,7 @@ enum hello_field {
 struct hello {
     struct bytes cluster_name, genesis, cluster_id, node_name, node_id, nonce;
     uint64_t boot, actor, configuration, shard, shards, phase, value_max;
-    uint64_t epoch, life, recovered, durable;
+    uint64_t epoch, run_id, recovered, durable;
     struct bytes advertise[3], cluster_ip;
 };
 
@@ -191,7 +191,7 @@ void hello_send(struct node *node, struct connection *connection)
     pack_text(body, HELLO_PEER, own_advertise(node, 2));
     pack_number(body, HELLO_VALUE_MAX, node->value_max);
     pack_number(body, HELLO_EPOCH, node->memory.anchor.epoch);
-    pack_number(body, HELLO_LIFE, node->memory.life);
+    pack_number(body, HELLO_LIFE, node->memory.run_id);
     pack_number(body, HELLO_RECOVERED, node->memory.recovered);
     pack_number(body, HELLO_DURABLE, memory_durable(node));
     pack_text(body, HELLO_CLUSTER_IP, cluster_ip);
@@ -212,7 +212,7 @@ static void get_number(struct unpack *in, uint64_t field, struct hello *hello)
         [HELLO_PHASE] = &hello->phase,
         [HELLO_VALUE_MAX] = &hello->value_max,
         [HELLO_EPOCH] = &hello->epoch,
-        [HELLO_LIFE] = &hello->life,
+        [HELLO_LIFE] = &hello->run_id,
         [HELLO_RECOVERED] = &hello->recovered,
         [HELLO_DURABLE] = &hello->durable,
     };
@@ -355,7 +355,7 @@ static const char *hello_problem(struct node *node, const struct connection *con
     if (member == NULL) {
         return "its node-name is not among the members";
     }
-    if (member->standing == STANDING_GONE) { /* It is told so once it has proved who it is. */
+    if (member->status == MEMBER_GONE) { /* It is told so once it has proved who it is. */
         return connection->dialed && *index != connection->member
                    ? "another member answers at this address"
                    : NULL;
@@ -467,7 +467,7 @@ void hello_on_hello(struct node *node, struct connection *connection, const stru
         return;
     }
     if (!connection->anew && gone_is_knock(node, connection, index) &&
-        !twin_may_be(node, index, hello.life)) {
+        !twin_may_be(node, index, hello.run_id)) {
         peers_close(node, connection, true);
         return;
     }
@@ -489,10 +489,10 @@ static bool has_forgotten(const struct node *node, uint16_t index, const struct 
     const struct recall *recall = &node->members[index].recall;
 
     COVERAGE_MARK(hello_with_stale_store_epoch,
-                  !recall_forgot(recall, said) && recall->known && said->life != 0 &&
+                  !recall_forgot(recall, said) && recall->known && said->run_id != 0 &&
                       said->epoch < quorum_epoch_of(node->quorum, index));
     return recall_forgot(recall, said) ||
-           (recall->known && said->life != 0 && !MUTANT(peers_forget_commit) &&
+           (recall->known && said->run_id != 0 && !MUTANT(peers_forget_commit) &&
             said->epoch < quorum_epoch_of(node->quorum, index));
 }
 
@@ -510,11 +510,11 @@ static void establish(struct node *node, struct connection *connection)
         return;
     }
     struct node_member *member = &node->members[connection->member];
-    if (member->standing == STANDING_GONE) {
+    if (member->status == MEMBER_GONE) {
         gone_tell(node, connection);
         return;
     }
-    connection->life = hello.life;
+    connection->run_id = hello.run_id;
     (void)snprintf(connection->listens, sizeof(connection->listens), "%.*s",
                    (int)hello.advertise[2].size, hello.advertise[2].data);
     if (twin_is_kept_out(node, connection, gone_is_knock(node, connection, connection->member))) {
@@ -523,7 +523,7 @@ static void establish(struct node *node, struct connection *connection)
     bool empty = hello.phase == PHASE_EMPTY;
     const struct recall said = {.epoch = (uint32_t)hello.epoch,
                                 .boot = hello.boot,
-                                .life = hello.life,
+                                .run_id = hello.run_id,
                                 .commit = hello.recovered};
     if (!empty && has_forgotten(node, connection->member, &said)) {
         recall_send_forgot(node, connection);

@@ -129,15 +129,15 @@ static void begin(struct node *node, uint64_t incarnation)
         .roster = &node->roster,
         .self = node->self,
         .incarnation = incarnation,
-        .life = node->memory.life,
-        .seed = node->memory.life,
-        .pace = node->options.gossip,
+        .run_id = node->memory.run_id,
+        .seed = node->memory.run_id,
+        .timing = node->options.gossip,
         .io = {.context = node,
                .send = io_send,
                .changed = io_changed,
                .moved = io_moved,
                .where = io_where,
-               .was_heard = io_was_heard},
+               .was_seen = io_was_heard},
     };
     const char *address = hello_address(node);
 
@@ -164,7 +164,7 @@ static void follow_members(struct node *node)
         const uint8_t *known = roster_id(&node->roster, i);
         bool takes_part = gossip_record(node->gossip, i)->is_member;
         bool is_member = i < node->members_count && node->members[i].id_known &&
-                         node->members[i].standing != STANDING_GONE;
+                         node->members[i].status != MEMBER_GONE;
         if (i == node->self ||
             (takes_part && is_member && memcmp(known, node->members[i].id, NODE_ID_SIZE) == 0)) {
             continue;
@@ -280,8 +280,8 @@ void detect_leave(struct node *node)
 bool node_hears_all(const struct node *node)
 {
     for (uint16_t i = 0; i < node->members_count && node->gossip != NULL; i++) {
-        const struct record *record = gossip_record(node->gossip, i);
-        bool is_gone = node->members[i].standing == STANDING_GONE;
+        const struct table_record *record = gossip_record(node->gossip, i);
+        bool is_gone = node->members[i].status == MEMBER_GONE;
         if (!is_gone && (!record->is_member || record->rumor.state != RUMOR_ALIVE)) {
             return false;
         }
@@ -295,18 +295,18 @@ void detect_verdict(const struct node *node, uint16_t member, struct verdict *ou
     if (node->gossip == NULL || !gossip_record(node->gossip, member)->is_member) {
         return;
     }
-    const struct record *record = gossip_record(node->gossip, member);
+    const struct table_record *record = gossip_record(node->gossip, member);
     const struct rumor *rumor = &record->rumor;
     size_t size = 0;
     out->is_known = member == node->self || rumor->incarnation != 0 || rumor->state != RUMOR_ALIVE;
     out->state = (enum rumor_state)rumor->state;
     out->incarnation = rumor->incarnation;
     out->since_ms = (node->now.ns - MIN(record->since_ns, node->now.ns)) / 1000000;
-    for (unsigned i = 0; i < rumor->words_count && rumor->state != RUMOR_ALIVE; i++) {
-        if (rumor->words[i] >= node->members_count) {
+    for (unsigned i = 0; i < rumor->accusers_count && rumor->state != RUMOR_ALIVE; i++) {
+        if (rumor->accusers[i] >= node->members_count) {
             continue; /* No member any more. */
         }
-        const char *name = node->members[rumor->words[i]].ring.name;
+        const char *name = node->members[rumor->accusers[i]].ring.name;
         if (size > 0) {
             out->accusers[size++] = ' ';
         }

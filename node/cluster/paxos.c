@@ -32,8 +32,8 @@ static void vote_take(struct node *node, uint16_t from, const struct paxos_messa
 static void put_vote(struct buf *body, const struct paxos_message *message)
 {
     const uint64_t numbers[] = {(uint64_t)message->kind, message->number,
-                                message->ballot.round,   message->ballot.life,
-                                message->accepted.round, message->accepted.life};
+                                message->ballot.round,   message->ballot.run_id,
+                                message->accepted.round, message->accepted.run_id};
 
     pack_map(body, ARRAY_COUNT(numbers) + 1);
     for (unsigned i = 0; i < ARRAY_COUNT(numbers); i++) {
@@ -199,9 +199,9 @@ static void on_answer(struct node *node, uint16_t from, const struct paxos_messa
             continue;
         }
         enum proposal_step step = proposal_on_answer(proposal, i, message);
-        if (step == PROPOSAL_ASKS) {
+        if (step == PROPOSAL_SEND_ACCEPT) {
             ask_voters(node, PAXOS_ACCEPT);
-        } else if (step == PROPOSAL_PASSED) {
+        } else if (step == PROPOSAL_PREEMPTED) {
             begin_again_within(node, PASSED_MS);
         } else if (step == PROPOSAL_CHOSEN) {
             struct bytes value = arena_copy_bytes(&node->step, buf_bytes(&proposal->value));
@@ -252,7 +252,7 @@ static bool is_driver(const struct node *node)
 {
     for (uint16_t i = 0; i < node->self; i++) {
         const struct node_member *member = &node->members[i];
-        if (member->live && member->standing == STANDING_ACTIVE && !member->rebuilding) {
+        if (member->live && member->status == MEMBER_ACTIVE && !member->rebuilding) {
             return false;
         }
     }
@@ -260,7 +260,7 @@ static bool is_driver(const struct node *node)
 }
 
 /* The initial members have the owners that they began with, and nobody has forgotten anything. */
-static bool is_as_formed(const struct node *node, const struct change_wish *wish,
+static bool is_as_formed(const struct node *node, const struct change_request *wish,
                          const uint32_t *epochs)
 {
     bool as_formed = node->topology.known.number == 1 && wish->kind == CHANGE_NONE;
@@ -285,7 +285,7 @@ static bool is_dead(const struct node *node, uint16_t index)
 static bool replaced_is_dead(const struct node *node)
 {
     for (uint16_t i = 0; i < node->members_count; i++) {
-        if (node->members[i].standing == STANDING_LEAVING && is_dead(node, i) &&
+        if (node->members[i].status == MEMBER_LEAVING && is_dead(node, i) &&
             change_is_replaced(&node->topology.known, i)) {
             return true;
         }
@@ -293,7 +293,7 @@ static bool replaced_is_dead(const struct node *node)
     return false;
 }
 
-static bool propose_next(struct node *node, const struct change_wish *wish)
+static bool propose_next(struct node *node, const struct change_request *wish)
 {
     struct topology *topology = &node->topology;
     bool *live = arena_alloc_zero(&node->step, node->members_count * sizeof(bool));
@@ -311,9 +311,9 @@ static bool propose_next(struct node *node, const struct change_wish *wish)
         dead[i] = is_dead(node, i);
         full[i] = (i == node->self ? node->room : member->room) == ROOM_NONE;
     }
-    struct renew_facts renewal;
+    struct generation_facts renewal;
     retire_facts(node, &renewal);
-    if (is_as_formed(node, wish, epochs) && !renewal.long_clocks) {
+    if (is_as_formed(node, wish, epochs) && !renewal.long_vectors) {
         return false;
     }
     const struct change_facts facts = {node->members_count,  live,  epochs,
@@ -329,7 +329,7 @@ static bool propose_next(struct node *node, const struct change_wish *wish)
     configuration_release(&next);
     topology->voters_count = configuration_voters(&topology->known, topology->voters);
     if (topology->voters_count > 0) {
-        proposal_begin(&topology->proposal, topology->known.number + 1, node->memory.life,
+        proposal_begin(&topology->proposal, topology->known.number + 1, node->memory.run_id,
                        topology->voters_count, buf_bytes(&value));
         topology->propose_at_ns = node->now.ns + (uint64_t)VOTE_MS * 1000000;
         ask_voters(node, PAXOS_PREPARE);
@@ -341,11 +341,11 @@ static bool propose_next(struct node *node, const struct change_wish *wish)
 void vote_on_timer(struct node *node)
 {
     struct topology *topology = &node->topology;
-    const struct change_wish none = {.kind = CHANGE_NONE};
+    const struct change_request none = {.kind = CHANGE_NONE};
 
     /* What was wished for all may have been granted elsewhere meanwhile, and taken back. */
     bool is_old =
-        wish_is_granted(&topology->known, &topology->wish) ||
+        change_request_is_applied(&topology->known, &topology->wish) ||
         (topology->wish.kind > CHANGE_REMOVE && topology->wish_grants != topology->known.grants);
     if (is_old || node->now.ns >= topology->wish_until_ns) {
         topology->wish.kind = CHANGE_NONE;

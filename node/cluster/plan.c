@@ -1,8 +1,9 @@
 /* node/cluster/plan.c - what a change of the members would come to, in words; nothing is changed.
  */
 #include "node/env/state.h"
+#include "ring/change_target.h"
 
-#include "ring/share.h"
+#include "ring/fair_share.h"
 
 #include <string.h>
 
@@ -39,31 +40,31 @@ static void fair_shares(struct outlook *outlook)
     uint32_t weights[CONFIGURATION_MEMBERS_MAX], low[CONFIGURATION_MEMBERS_MAX];
     uint32_t high[CONFIGURATION_MEMBERS_MAX];
     uint16_t racks[CONFIGURATION_MEMBERS_MAX];
-    struct share_input input = {.weights = weights,
-                                .racks = racks,
-                                .racks_count = then->members_count,
-                                .partitions_count = then->partitions_count,
-                                .owners_count = place_owners_count(&outlook->target)};
+    struct fair_share_input input = {.weights = weights,
+                                     .racks = racks,
+                                     .racks_count = then->members_count,
+                                     .partitions_count = then->partitions_count,
+                                     .owners_count = place_owners_count(&outlook->target)};
 
     for (unsigned i = 0; i < then->members_count; i++) {
-        if (then->members[i].standing == STANDING_ACTIVE) {
+        if (then->members[i].status == MEMBER_ACTIVE) {
             weights[input.members_count] = then->members[i].ring.weight;
             racks[input.members_count++] = rack_of(then, i);
         }
     }
     outlook->active = input.members_count;
-    input.rack_limit = share_rack_limit(&input);
-    share_bounds(&input, low, high);
+    input.rack_limit = fair_share_rack_limit(&input);
+    fair_share_bounds(&input, low, high);
     for (unsigned i = 0, m = 0; i < then->members_count; i++) {
-        outlook->fair[i] = then->members[i].standing == STANDING_ACTIVE ? high[m++] : 0;
+        outlook->fair[i] = then->members[i].status == MEMBER_ACTIVE ? high[m++] : 0;
     }
 }
 
-static void look_ahead(const struct configuration *now, const struct change_wish *wish,
+static void look_ahead(const struct configuration *now, const struct change_request *wish,
                        struct outlook *outlook)
 {
     outlook->now = now;
-    change_suppose(now, wish, &outlook->then);
+    change_preview(now, wish, &outlook->then);
     change_target(&outlook->then, &outlook->target);
     for (uint32_t p = 0; p < now->partitions_count; p++) {
         const struct configured_set *set = &now->partitions[p].new;
@@ -83,7 +84,7 @@ static void look_ahead(const struct configuration *now, const struct change_wish
 static void put_copies(const struct node *node, const struct outlook *outlook, struct buf *out)
 {
     const struct configuration *now = outlook->now;
-    uint32_t copies = change_left(&outlook->then);
+    uint32_t copies = change_copies_left(&outlook->then);
     uint64_t each = share_partition_bytes(node);
     uint64_t sources = 1U + now->n - MIN(now->r, now->w);
     uint64_t rate = MAX(node->options.transfer_bytes_per_second, (uint64_t)1) * outlook->active;
@@ -141,7 +142,7 @@ uint32_t plan_stuck(const struct node *node)
             partition->old.count > 0 ? &partition->old : &partition->new;
         unsigned live = 0, needed;
         uint8_t r, w;
-        configuration_shape(known, set, &r, &w);
+        configuration_quorums(known, set, &r, &w);
         for (unsigned i = 0; i < set->count; i++) {
             live += set->members[i] == node->self || node->members[set->members[i]].live;
         }
@@ -177,7 +178,7 @@ static void put_disks(const struct node *node, const struct outlook *outlook, ui
 }
 
 static void put_violations(const struct node *node, const struct outlook *outlook,
-                           const struct change_wish *wish, struct buf *out)
+                           const struct change_request *wish, struct buf *out)
 {
     const struct configuration *then = &outlook->then;
     uint32_t cannot = plan_stuck(node), in_one_rack = crowded(outlook);
@@ -205,13 +206,13 @@ static void put_violations(const struct node *node, const struct outlook *outloo
                    "down\n",
                    cannot);
     }
-    put_disks(node, outlook, wish->room, out);
+    put_disks(node, outlook, wish->capacity_bytes, out);
     if (out->size == before) {
         buf_printf(out, "violates:nothing\n");
     }
 }
 
-void plan_put(struct node *node, const struct change_wish *wish, struct buf *out)
+void plan_put(struct node *node, const struct change_request *wish, struct buf *out)
 {
     struct outlook *outlook = arena_alloc_zero(&node->step, sizeof(*outlook));
 
@@ -223,7 +224,7 @@ void plan_put(struct node *node, const struct change_wish *wish, struct buf *out
     put_violations(node, outlook, wish, out);
     buf_printf(out, "\n%-16s %10s %6s\n", "member", "partitions", "then");
     for (unsigned i = 0; i < outlook->then.members_count; i++) {
-        if (outlook->then.members[i].standing != STANDING_GONE) {
+        if (outlook->then.members[i].status != MEMBER_GONE) {
             buf_printf(out, "%-16s %10u %6u\n", outlook->then.members[i].ring.name,
                        outlook->owned[i], outlook->wanted[i]);
         }

@@ -44,7 +44,7 @@ static void see_force(struct node *node)
     if (topology->obeyed < known->number) {
         topology_obey(node);
     }
-    if (known->members[node->self].standing == STANDING_GONE) {
+    if (known->members[node->self].status == MEMBER_GONE) {
         gone_in_order(node);
     }
 }

@@ -28,8 +28,7 @@ bool gone_knocks(const struct node *node, uint16_t index)
 
 bool gone_is_knock(const struct node *node, const struct connection *connection, uint16_t index)
 {
-    return !connection->dialed && index > node->self &&
-           node->members[index].standing != STANDING_GONE;
+    return !connection->dialed && index > node->self && node->members[index].status != MEMBER_GONE;
 }
 
 void gone_tell(struct node *node, struct connection *connection)
@@ -75,9 +74,9 @@ void gone_in_order(struct node *node)
 
 void gone_on_told(struct node *node, struct bytes member)
 {
-    enum standing standing = node->topology.known.members[node->self].standing;
+    enum member_status status = node->topology.known.members[node->self].status;
 
-    if (standing == STANDING_LEAVING || standing == STANDING_GONE) {
+    if (status == MEMBER_LEAVING || status == MEMBER_GONE) {
         gone_in_order(node); /* Who says so has only learnt it first. */
     } else {
         gone_fatal(node, member);

@@ -28,7 +28,7 @@ static void fill_member(struct node *node, uint16_t index, const struct configur
             (struct node_member){.backoff_ms = PEER_BACKOFF_MIN_MS, .changed_ns = node->now.ns};
     }
     member->ring = from->ring;
-    member->standing = from->standing;
+    member->status = from->status;
     memcpy(member->address, from->address, sizeof(member->address));
     memcpy(member->id, from->id, NODE_ID_SIZE);
     member->id_known = member->id_durable = true;
@@ -70,7 +70,7 @@ static const struct configured_set *shown_of(const struct configuration *known, 
 static void fill_place(struct node *node)
 {
     const struct configuration *known = &node->topology.known;
-    unsigned count = CONFIGURATION_OWNERS_MAX;
+    unsigned count = CONFIGURATION_REPLICAS_MAX;
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         count = MIN(count, (unsigned)shown_of(known, p)->count);
@@ -107,8 +107,8 @@ void topology_from_options(struct node *node)
     first->w = (uint8_t)options->w;
     for (unsigned i = 0; i < node->members_count; i++) {
         first->members[i].ring = node->members[i].ring;
-        first->members[i].standing = node->members[i].standing = STANDING_ACTIVE;
-        first->members[i].replaces = CONFIGURATION_NOBODY;
+        first->members[i].status = node->members[i].status = MEMBER_ACTIVE;
+        first->members[i].replaces = CONFIGURATION_NO_MEMBER;
         memcpy(first->members[i].address, node->members[i].address,
                sizeof(first->members[i].address));
     }
@@ -118,7 +118,7 @@ void topology_from_options(struct node *node)
         set->count = (uint8_t)place_owners_count(&node->place);
         memcpy(set->members, place_owners(&node->place, p), set->count * sizeof(uint16_t));
     }
-    configuration_settle(first);
+    configuration_set_baseline(first);
     buf_init(&topology->encoded, SIZE_MAX);
     buf_init(&topology->own_reports, SIZE_MAX);
     topology->reports = mem_alloc_zero(options->partitions, sizeof(topology->reports[0]));
@@ -166,7 +166,7 @@ static void set_of(const struct configuration *known, const struct configured_se
     to->count = from->count;
     memcpy(to->members, from->members, sizeof(to->members));
     if (to->count > 0) {
-        configuration_shape(known, from, &to->r, &to->w);
+        configuration_quorums(known, from, &to->r, &to->w);
     }
 }
 
@@ -189,7 +189,7 @@ static void set_fallbacks(const struct configuration *known, uint32_t p, struct 
         for (unsigned i = 0; i < known->members_count; i++) {
             uint16_t member = (uint16_t)((p + i) % known->members_count);
             if (owners->fallbacks_count < OWNERS_FALLBACKS_MAX &&
-                known->members[member].standing == STANDING_ACTIVE &&
+                known->members[member].status == MEMBER_ACTIVE &&
                 !configured_partition_has(&known->partitions[p], member) &&
                 rack_is_used(known, owners, member) == (round == 1)) {
                 owners->fallbacks[owners->fallbacks_count++] = member;
@@ -214,7 +214,7 @@ static uint8_t lost_of(const struct configuration *known, const struct configure
     uint8_t lost = 0;
 
     for (unsigned i = 0; i < set->count; i++) {
-        bool given_up = known->members[set->members[i]].standing >= STANDING_REMOVED;
+        bool given_up = known->members[set->members[i]].status >= MEMBER_REMOVED;
         lost = (uint8_t)(lost | (unsigned)given_up << i);
     }
     return lost;
@@ -306,8 +306,8 @@ static void learn_members(struct node *node)
     bool joined[CONFIGURATION_MEMBERS_MAX] = {false};
 
     for (uint16_t i = 0; i < node->members_count; i++) {
-        joined[i] = node->members[i].standing == STANDING_JOINING &&
-                    node->topology.known.members[i].standing == STANDING_ACTIVE;
+        joined[i] = node->members[i].status == MEMBER_JOINING &&
+                    node->topology.known.members[i].status == MEMBER_ACTIVE;
     }
     fill_members(node);
     quorum_set_members(node->quorum, node->now, node->members_count);
@@ -321,19 +321,19 @@ static void learn_members(struct node *node)
 static void log_member_change(struct node *node, const struct configuration *next, unsigned index)
 {
     static const char *const STANDINGS[] = {
-        [STANDING_JOINING] = "is joining", [STANDING_ACTIVE] = "is a member",
-        [STANDING_LEAVING] = "is leaving", [STANDING_REMOVED] = "is removed",
-        [STANDING_GONE] = "has left",
+        [MEMBER_JOINING] = "is joining", [MEMBER_ACTIVE] = "is a member",
+        [MEMBER_LEAVING] = "is leaving", [MEMBER_REMOVED] = "is removed",
+        [MEMBER_GONE] = "has left",
     };
     const struct configuration *known = &node->topology.known;
     const struct configured_member *now = &next->members[index];
     const struct configured_member *was =
         index < known->members_count ? &known->members[index] : NULL;
 
-    if (was == NULL || was->standing != now->standing || was->ring.weight != now->ring.weight ||
+    if (was == NULL || was->status != now->status || was->ring.weight != now->ring.weight ||
         strcmp(was->address, now->address) != 0) {
         node_log_change(node, LOG_INFO, "configuration %llu: %s %s (address %s, weight %u)",
-                        (unsigned long long)next->number, now->ring.name, STANDINGS[now->standing],
+                        (unsigned long long)next->number, now->ring.name, STANDINGS[now->status],
                         now->address, now->ring.weight);
     }
 }
@@ -450,7 +450,7 @@ bool topology_load(struct node *node, struct bytes bytes)
         return false;
     }
     int self = configuration_find(&told, node->options.node_name);
-    if (self < 0 || told.members[self].standing == STANDING_GONE) {
+    if (self < 0 || told.members[self].status == MEMBER_GONE) {
         gone_fatal(node, (struct bytes){NULL, 0});
         configuration_release(&told);
         return true;

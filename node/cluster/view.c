@@ -83,7 +83,7 @@ static void fill_member(struct node *node, uint16_t index, uint64_t each)
     view->weight = member->ring.weight;
     view->wall_ahead_ms = member->wall_ahead_ms;
     view->clock_skewed = member->clock_skewed;
-    view->standing = member->standing;
+    view->status = member->status;
     view->self = self;
     view->rebuilding = self ? node->memory.rebuilding : member->rebuilding;
     view->live = self || member->live;
@@ -158,7 +158,7 @@ static const char *waiting_words(struct node *node)
     for (unsigned i = 0; i < node->members_count && size < 400; i++) {
         const struct node_member *member = &node->members[i];
         bool bootstrapping = node->phase == PHASE_EMPTY || member->phase != PHASE_EMPTY;
-        bool missing = i != node->self && member->standing != STANDING_GONE &&
+        bool missing = i != node->self && member->status != MEMBER_GONE &&
                        (member->connection == NULL || !bootstrapping);
         bool rebuilding = i != node->self && !missing && member->rebuilding;
         if (missing || rebuilding) {
@@ -218,7 +218,7 @@ static void refresh(struct node *node)
     view->present_count = 0;
     for (uint16_t i = 0; i < node->members_count; i++) {
         fill_member(node, i, each);
-        view->present_count += node->members[i].standing != STANDING_GONE;
+        view->present_count += node->members[i].status != MEMBER_GONE;
     }
     view->moving = change_moving(&node->topology.known);
     view->copies_left = node->topology.known.copies;

@@ -6,7 +6,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
-#include "gossip/pace.h"
+#include "gossip/timing.h"
 
 enum {
     OPTIONS_TEXT_MAX = 256,
@@ -138,7 +138,7 @@ struct options {
     uint32_t siblings_max;              /* Concurrent versions that a causal write may create. */
     uint32_t hedge_ms;           /* Silence of an asked owner after which the next is asked. */
     uint32_t peer_alive_ms;      /* Silence after which a peer is not live. */
-    struct gossip_pace gossip;   /* The failure detector; its probe_ms 0: off. */
+    struct gossip_timing gossip; /* The failure detector; its probe_ms 0: off. */
     uint32_t gossip_push_ms;     /* Period in which it exchanges all it knows with one member. */
     uint32_t clock_exchange_ms;  /* Period of the exchange of durable clocks. */
     uint32_t retire_actors;      /* So many that are no more may be in a clock; 0: any number. */

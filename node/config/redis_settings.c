@@ -219,8 +219,8 @@ const char *redis_settings_get(const struct redis_settings *settings,
 
 static bool is_one_of(struct bytes text, const char *first, const char *second, const char *third)
 {
-    return bytes_word_is(text, first) || bytes_word_is(text, second) ||
-           (third != NULL && bytes_word_is(text, third));
+    return bytes_match_option(text, first) || bytes_match_option(text, second) ||
+           (third != NULL && bytes_match_option(text, third));
 }
 
 /* Pairs of numbers with spaces between, or nothing. */
@@ -287,7 +287,8 @@ bool config_memory(struct bytes text, int64_t *out)
         digits++;
     }
     for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
-        if (bytes_word_is((struct bytes){text.data + digits, text.size - digits}, UNITS[i].name)) {
+        if (bytes_match_option((struct bytes){text.data + digits, text.size - digits},
+                               UNITS[i].name)) {
             return bytes_to_i64((struct bytes){text.data, digits}, &number) &&
                    !__builtin_mul_overflow(number, UNITS[i].bytes, out);
         }

@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "node/config/options.h"
-#include "ring/wish.h"
+#include "ring/change_request.h"
 
 #include <stdio.h>
 
@@ -40,7 +40,7 @@ enum secret secret_verify(const struct options *options, const char *label, stru
 }
 
 void secret_sign_join(const struct options *options, enum secret which,
-                      const struct change_wish *join, char out[SECRET_JOIN_PROOF_SIZE + 1])
+                      const struct change_request *join, char out[SECRET_JOIN_PROOF_SIZE + 1])
 {
     const struct ring_member *ring = &join->member.ring;
     uint8_t mac[SECRET_MAC_SIZE];
@@ -56,7 +56,7 @@ void secret_sign_join(const struct options *options, enum secret which,
     }
 }
 
-bool secret_verify_join(const struct options *options, const struct change_wish *join,
+bool secret_verify_join(const struct options *options, const struct change_request *join,
                         struct bytes proof)
 {
     char expected[SECRET_JOIN_PROOF_SIZE + 1];

@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 
 struct options;
-struct change_wish;
+struct change_request;
 
 enum { SECRET_MAC_SIZE = 32, SECRET_JOIN_PROOF_SIZE = 2 * SECRET_MAC_SIZE };
 
@@ -30,8 +30,8 @@ enum secret secret_verify(const struct options *options, const char *label, stru
 /* Write the PROOF argument of RF.JOIN to `out`: the MAC of the name, address, rack, weight and
  * replaced member of `join`, as hexadecimal digits with a terminating zero. */
 void secret_sign_join(const struct options *options, enum secret which,
-                      const struct change_wish *join, char out[SECRET_JOIN_PROOF_SIZE + 1]);
+                      const struct change_request *join, char out[SECRET_JOIN_PROOF_SIZE + 1]);
 /* Return whether `proof` was made for `join` with a secret that this node accepts. A node without a
  * secret also accepts an empty proof. */
-bool secret_verify_join(const struct options *options, const struct change_wish *join,
+bool secret_verify_join(const struct options *options, const struct change_request *join,
                         struct bytes proof);

@@ -224,17 +224,17 @@ static const struct option OPTIONS[] = {
      "silence of an owner after which the next is asked, until its usual times are known"},
     {"peer-alive-ms", KIND_NUMBER, FIELD(peer_alive_ms), 10, 60000, "1000", NULL,
      "silence after which a peer is not live"},
-    /* gossip/pace.h has the formulas and their sources. Who is dead is suspected after 1.58 periods
-     * and one more (SWIM: e / (e - 1)). */
+    /* gossip/timing.h has the formulas and their sources. Who is dead is suspected after 1.58
+     * periods and one more (SWIM: e / (e - 1)). */
     {"gossip-probe-ms", KIND_NUMBER, FIELD(gossip.probe_ms), 0, 60000, "500", NULL,
      "to know who is dead, a node probes one by UDP every gossip-probe-ms * (health + 1); 0: off"},
     {"gossip-timeout-min-ms", KIND_NUMBER, FIELD(gossip.timeout_min_ms), 1, 30000, "50", NULL,
      "it may take srtt + 4 rttvar, from this to gossip-probe-ms / 2, times health + 1"},
-    {"gossip-indirect", KIND_NUMBER, FIELD(gossip.indirect), 1, PACE_INDIRECT_MAX, "3", NULL,
+    {"gossip-indirect", KIND_NUMBER, FIELD(gossip.indirect), 1, TIMING_INDIRECT_MAX, "3", NULL,
      "so many others are then asked to probe it: min(gossip-indirect, members - 2)"},
     {"gossip-health-max", KIND_NUMBER, FIELD(gossip.health_max), 0, 32, "8", NULL,
      "health of a node itself: 0 is well, min(health + 1, this) after each answer that it misses"},
-    {"gossip-tells", KIND_NUMBER, FIELD(gossip.tells), 2, 20, "4", NULL,
+    {"gossip-tells", KIND_NUMBER, FIELD(gossip.retransmits), 2, 20, "4", NULL,
      "a node passes on each rumor gossip-tells * ceil(log10(members + 1)) times"},
     {"gossip-suspicion-min", KIND_NUMBER, FIELD(gossip.suspicion_min), 2, 100, "5", NULL,
      "a suspect is dead after min = this * max(1, log10(members)) * gossip-probe-ms"},

@@ -152,7 +152,7 @@ struct effect {
     struct storage_range range;
     const struct anchor *anchor;
     const char *text;    /* A log line, a fatal error, or an address to dial. */
-    struct share *share; /* CLIENT_SEND: where `bytes` lie, and may stay; or NULL. */
+    struct refbuf *share; /* CLIENT_SEND: where `bytes` lie, and may stay; or NULL. */
 };
 
 struct effects {

@@ -75,7 +75,7 @@ struct connection {
     bool dialed, hello_sent, hello_heard, established, blocked;
     bool anew; /* Of a cluster that may know us, while we begin: see node/cluster/rejoin.c. */
     bool held; /* Its process is not the only one of this member: see node/identity/duplicate.c. */
-    uint64_t life;                  /* Of that process; 0: it does not tell. */
+    uint64_t run_id;                /* Of that process; 0: it does not tell. */
     char listens[128];              /* Where it listens for members, as it says. */
     struct buf in, out;             /* `out` collects the sends of one step. */
     struct buf own_hello, in_hello; /* Until the proofs have been exchanged. */
@@ -102,14 +102,14 @@ struct refusal_limit {
 /* What we were told by, and so must be found again at, another member. */
 struct recall {
     bool known, dirty;
-    uint32_t epoch;      /* Its store epoch. */
-    uint64_t boot, life; /* Of the last process that we were connected with. */
-    uint64_t commit;     /* Durable there. */
+    uint32_t epoch;        /* Its store epoch. */
+    uint64_t boot, run_id; /* Of the last process that we were connected with. */
+    uint64_t commit;       /* Durable there. */
 };
 
 /* One of the lives of a member that were heard of last. */
 struct sighting {
-    uint64_t life;     /* 0: none. */
+    uint64_t run_id;   /* 0: none. */
     uint64_t first_ns; /* When we first heard of it, */
     uint64_t last_ns;  /* and when it was alive for certain; 0: it is gone, */
     uint64_t gone_ns;  /* as was found then. */
@@ -135,7 +135,7 @@ struct memory {
     uint64_t durable;     /* The last commit that is durable, */
     uint64_t counted;     /* and the last that holds more than notes about other members. */
     bool batch_counts, noting;
-    uint64_t life;           /* Drawn at the start: this process. */
+    uint64_t run_id;         /* Drawn at the start: this process. */
     bool rebuilding;         /* Until all vnodes have caught up. */
     bool lost;               /* There is nobody to catch up from. */
     bool stuck;              /* So many have forgotten at once that they cannot fill each other. */
@@ -182,12 +182,12 @@ struct topology {
     unsigned voters_count;
     uint64_t propose_at_ns; /* Not before. */
     struct {
-        uint64_t since_ns, until_ns; /* Until when it is remembered. */
-    } questions[CHANGE_SHAPE + 1];   /* Of each kind: when it was first asked for. */
+        uint64_t since_ns, until_ns;     /* Until when it is remembered. */
+    } questions[CHANGE_REPLICATION + 1]; /* Of each kind: when it was first asked for. */
     struct eta copies_eta;
-    uint32_t moves;          /* Partitions that may be on their way, */
-    uint64_t moves_at_ns;    /* as was found then. */
-    struct change_wish wish; /* Of a client of ours. */
+    uint32_t moves;             /* Partitions that may be on their way, */
+    uint64_t moves_at_ns;       /* as was found then. */
+    struct change_request wish; /* Of a client of ours. */
     uint64_t wish_until_ns;
     uint32_t wish_grants; /* known.grants when it came. */
 
@@ -210,7 +210,7 @@ enum port { PORT_CLOSED, PORT_ASKED, PORT_OPEN, PORT_FAILED };
 
 struct node_member {
     struct ring_member ring;
-    enum standing standing;
+    enum member_status status;
     uint64_t stored;   /* The configuration that is durable there, as it last said; */
     uint64_t promise;  /* the same: see node/cluster/actor_gc.c. */
     char address[128]; /* To dial; */
@@ -265,7 +265,7 @@ struct large {
     size_t size;     /* Of the body of its PUBLISH; 0: none is on its way. */
     struct buf head; /* What of it comes before */
     struct bytes message;
-    struct share *share; /* Where that lies. */
+    struct refbuf *share; /* Where that lies. */
 };
 
 struct node {
@@ -491,7 +491,7 @@ void recall_ping(struct node *node, struct connection *connection);
  * Then the connection is held, or gone. */
 bool twin_is_kept_out(struct node *node, struct connection *connection, bool knocks);
 /* Another life than this one may be alive. */
-bool twin_may_be(const struct node *node, uint16_t index, uint64_t life);
+bool twin_may_be(const struct node *node, uint16_t index, uint64_t run_id);
 /* Whether another process with the identity of this member keeps it out. */
 bool twin_is_held(const struct node *node, uint16_t index);
 /* The process at the other end was alive then; it has closed the connection. */
@@ -651,7 +651,7 @@ void retire_load(struct node *node, uint64_t promise);
 /* What a PING says of it, 0: nothing yet. */
 uint64_t retire_promised(const struct node *node);
 void retire_on_promise(struct node *node, uint16_t member, uint64_t number);
-void retire_facts(const struct node *node, struct renew_facts *facts);
+void retire_facts(const struct node *node, struct generation_facts *facts);
 void retire_on_durable(struct node *node, uint64_t sequence);
 void retire_on_timer(struct node *node);
 
@@ -659,7 +659,8 @@ void retire_on_timer(struct node *node);
 /* What came of opening the port for peers. */
 void operator_on_port(struct node *node, enum err err);
 /* A client wants this change, and asks again until it is seen. */
-void operator_change(struct node *node, const struct change_wish *wish, struct change_result *out);
+void operator_change(struct node *node, const struct change_request *wish,
+                     struct change_result *out);
 /* -- node/peer/clock_skew.c */
 /* By our own clock, or most members' where that is far; never earlier than it was for anybody. */
 int64_t wall_now_ms(struct node *node, const struct event *event);
@@ -694,7 +695,7 @@ const char *recover_members(void *context, bool accept, struct buf *out);
 /* Partitions that cannot move: fewer of their owners are alive than a new one must join. */
 uint32_t plan_stuck(const struct node *node);
 /* What the change would come to, for people. */
-void plan_put(struct node *node, const struct change_wish *wish, struct buf *out);
+void plan_put(struct node *node, const struct change_request *wish, struct buf *out);
 
 /* -- node/cluster/view.c */
 const struct view *view_of(struct node *node);

@@ -11,15 +11,16 @@
 #include "ring/change.h"
 #include "ring/place.h"
 
-struct share;
+struct refbuf;
 
 /* The state of one member according to gossip. */
 struct verdict {
     bool is_known; /* Gossip has reported on the member at least once. */
     enum rumor_state state;
-    uint64_t incarnation;                /* Grows with each restart and each refuted suspicion. */
-    uint64_t since_ms;                   /* Time spent in `state`. */
-    char accusers[RUMOR_WORDS_MAX * 64]; /* Members that reported the failure, space-separated. */
+    uint64_t incarnation; /* Grows with each restart and each refuted suspicion. */
+    uint64_t since_ms;    /* Time spent in `state`. */
+    char
+        accusers[RUMOR_ACCUSERS_MAX * 64]; /* Members that reported the failure, space-separated. */
 };
 
 /* One member of the cluster. Strings are NUL-terminated. */
@@ -30,7 +31,7 @@ struct view_member {
     char cluster_ip[128]; /* The IP address of cluster_host, or cluster_host if that is unknown. */
     uint16_t client_port, cluster_port, peer_port; /* 0 if the listener is off or unknown. */
     unsigned weight;
-    enum standing standing; /* A STANDING_GONE member keeps its index but is not displayed. */
+    enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
     bool self, live, connected;
     bool bootstrapping; /* The member is reachable but has no cluster id yet. */
     bool ended;         /* The process has exited, as opposed to being partitioned away. */
@@ -108,7 +109,7 @@ enum channel_kind {
 struct publication {
     enum channel_kind kind; /* CHANNEL_NAME or CHANNEL_SHARD. */
     struct bytes channel, message;
-    struct share *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
+    struct refbuf *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
 };
 
 /* A publication is large if its channel and message together exceed this many bytes. */
@@ -145,7 +146,7 @@ struct clients_io {
      * A client that leaves too many such messages unread is disconnected. */
     void (*push)(void *context, uint64_t client, struct bytes kept, size_t more);
     /* Append bytes that lie in a refcounted buffer to the client's output, without copying them. */
-    void (*pass)(void *context, uint64_t client, struct share *share, struct bytes bytes);
+    void (*pass)(void *context, uint64_t client, struct refbuf *share, struct bytes bytes);
     /* Send a publication to the other nodes, at most once. Return the serial number of a large
      * publication, which stays in flight for some time, and otherwise 0. */
     uint64_t (*publish)(void *context, const struct publication *publication);
@@ -175,9 +176,9 @@ struct clients_io {
     /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
     /* Request a membership change, or report its status. */
-    void (*change)(void *context, const struct change_wish *request, struct change_result *out);
+    void (*change)(void *context, const struct change_request *request, struct change_result *out);
     /* Describe the consequences of a membership change. Return why it is impossible, or NULL. */
-    const char *(*plan)(void *context, const struct change_wish *request, struct buf *out);
+    const char *(*plan)(void *context, const struct change_request *request, struct buf *out);
     /* Describe the data loss of a forced reconfiguration, and carry it out if `accept` is set.
      * Return why it is refused, or NULL. */
     const char *(*recover)(void *context, bool accept, struct buf *out);

@@ -48,10 +48,10 @@ static uint64_t ago_ns(const struct node *node, uint64_t ms)
 
 /* -- Who lives. */
 
-static struct sighting *find(struct node_member *member, uint64_t life)
+static struct sighting *find(struct node_member *member, uint64_t run_id)
 {
     for (unsigned i = 0; i < ARRAY_COUNT(member->sightings); i++) {
-        if (member->sightings[i].life == life) {
+        if (member->sightings[i].run_id == run_id) {
             return &member->sightings[i];
         }
     }
@@ -60,18 +60,18 @@ static struct sighting *find(struct node_member *member, uint64_t life)
 
 /* A life that was heard of at `heard_ns` was alive at `alive_ns`. What is new takes the place of
  * who was silent for longest. */
-static struct sighting *sight(struct node_member *member, uint64_t life, uint64_t heard_ns,
+static struct sighting *sight(struct node_member *member, uint64_t run_id, uint64_t heard_ns,
                               uint64_t alive_ns)
 {
-    struct sighting *it = find(member, life);
+    struct sighting *it = find(member, run_id);
 
-    ASSERT(life != 0);
+    ASSERT(run_id != 0);
     if (it == NULL) {
         it = &member->sightings[0];
         for (unsigned i = 1; i < ARRAY_COUNT(member->sightings); i++) {
             it = member->sightings[i].last_ns < it->last_ns ? &member->sightings[i] : it;
         }
-        *it = (struct sighting){.life = life, .first_ns = heard_ns};
+        *it = (struct sighting){.run_id = run_id, .first_ns = heard_ns};
     }
     it->first_ns = MIN(it->first_ns, heard_ns);
     it->last_ns = alive_ns > it->gone_ns ? MAX(it->last_ns, alive_ns) : it->last_ns;
@@ -80,7 +80,7 @@ static struct sighting *sight(struct node_member *member, uint64_t life, uint64_
 
 static bool is_alive(const struct node *node, const struct sighting *it)
 {
-    return it->life != 0 && it->last_ns != 0 && it->last_ns >= ago_ns(node, TWIN_MS);
+    return it->run_id != 0 && it->last_ns != 0 && it->last_ns >= ago_ns(node, TWIN_MS);
 }
 
 static bool has_twins(const struct node *node, const struct node_member *member)
@@ -100,16 +100,16 @@ static bool has_twins(const struct node *node, const struct node_member *member)
 
 void twin_gone(struct node *node, const struct connection *connection)
 {
-    struct sighting *it = find(&node->members[connection->member], connection->life);
+    struct sighting *it = find(&node->members[connection->member], connection->run_id);
 
     for (size_t i = 0; i < node->connections_count; i++) {
         const struct connection *other = node->connections[i];
         if (other != connection && other->established && other->member == connection->member &&
-            other->life == connection->life) {
+            other->run_id == connection->run_id) {
             return; /* It has dialed again meanwhile. */
         }
     }
-    if (it != NULL && connection->life != 0) {
+    if (it != NULL && connection->run_id != 0) {
         it->last_ns = 0;
         it->gone_ns = node->now.ns;
     }
@@ -117,36 +117,36 @@ void twin_gone(struct node *node, const struct connection *connection)
 
 void twin_on_alive(struct node *node, const struct connection *connection, uint64_t alive_ns)
 {
-    if (connection->life != 0) {
+    if (connection->run_id != 0) {
         struct sighting *it =
-            sight(&node->members[connection->member], connection->life, node->now.ns, alive_ns);
+            sight(&node->members[connection->member], connection->run_id, node->now.ns, alive_ns);
         it->let_in = it->let_in || !connection->held;
     }
 }
 
 /* -- Who is refused. */
 
-static bool is_another(const struct node_member *member, uint64_t life)
+static bool is_another(const struct node_member *member, uint64_t run_id)
 {
-    return member->connection != NULL && member->connection->life != 0 &&
-           member->connection->life != life && !MUTANT(clone_accepted);
+    return member->connection != NULL && member->connection->run_id != 0 &&
+           member->connection->run_id != run_id && !MUTANT(clone_accepted);
 }
 
 /* The member is connected under another life, and was heard of just now. */
-static bool is_beside(const struct node *node, const struct node_member *member, uint64_t life)
+static bool is_beside(const struct node *node, const struct node_member *member, uint64_t run_id)
 {
-    return is_another(member, life) && member->connection->heard_ns >= ago_ns(node, ALIVE_MS);
+    return is_another(member, run_id) && member->connection->heard_ns >= ago_ns(node, ALIVE_MS);
 }
 
 /* Another life of this member was let in, and was alive just now. Its connection was closed because
  * of a twin that is gone: it is on its way back, and must not find somebody else in its place. */
-static bool is_awaited(const struct node *node, const struct node_member *member, uint64_t life)
+static bool is_awaited(const struct node *node, const struct node_member *member, uint64_t run_id)
 {
     bool awaited = false;
 
     for (unsigned i = 0; i < ARRAY_COUNT(member->sightings); i++) {
         const struct sighting *it = &member->sightings[i];
-        awaited = awaited || (it->life != life && it->let_in && is_alive(node, it) &&
+        awaited = awaited || (it->run_id != run_id && it->let_in && is_alive(node, it) &&
                               it->last_ns >= ago_ns(node, ALIVE_MS));
     }
     return awaited && member->connection == NULL && !MUTANT(clone_accepted) &&
@@ -158,12 +158,12 @@ static enum judgement judge(struct node *node, const struct connection *connecti
     struct node_member *member = &node->members[connection->member];
     uint64_t heard_ns = node->now.ns;
 
-    if (connection->life == 0) {
+    if (connection->run_id == 0) {
         return JUDGED_ALONE; /* A version that does not tell. */
     }
-    if (is_beside(node, member, connection->life)) {
-        if (member->rival != connection->life) {
-            member->rival = connection->life;
+    if (is_beside(node, member, connection->run_id)) {
+        if (member->rival != connection->run_id) {
+            member->rival = connection->run_id;
             member->rival_ns = node->now.ns;
             recall_ping(node, member->connection);
         }
@@ -171,22 +171,22 @@ static enum judgement judge(struct node *node, const struct connection *connecti
             return JUDGED_LATER; /* What was heard may have waited somewhere, or we have slept. */
         }
         heard_ns = member->rival_ns;
-    } else if (find(member, connection->life) == NULL &&
-               is_awaited(node, member, connection->life)) {
+    } else if (find(member, connection->run_id) == NULL &&
+               is_awaited(node, member, connection->run_id)) {
         return JUDGED_LATER;
     }
-    (void)sight(member, connection->life, heard_ns, connection->opened_ns);
+    (void)sight(member, connection->run_id, heard_ns, connection->opened_ns);
     return has_twins(node, member) ? JUDGED_TWIN : JUDGED_ALONE;
 }
 
 /* The other one was let in, by us or by others, and may have been told what this one was not. */
-static bool has_missed(const struct node *node, const struct node_member *member, uint64_t life)
+static bool has_missed(const struct node *node, const struct node_member *member, uint64_t run_id)
 {
-    bool missed = member->recall.known && member->recall.life != life;
+    bool missed = member->recall.known && member->recall.run_id != run_id;
 
     for (unsigned i = 0; i < ARRAY_COUNT(member->sightings); i++) {
         const struct sighting *it = &member->sightings[i];
-        missed = missed || (it->life != life && it->let_in && is_alive(node, it));
+        missed = missed || (it->run_id != run_id && it->let_in && is_alive(node, it));
     }
     return missed;
 }
@@ -199,11 +199,11 @@ static void tell(struct node *node, struct connection *connection)
     for (size_t i = 0; i < node->connections_count; i++) {
         const struct connection *other = node->connections[i];
         if (other->established && other->member == connection->member &&
-            other->life != connection->life) {
+            other->run_id != connection->run_id) {
             where = other->listens;
         }
     }
-    bool missed = has_missed(node, &node->members[connection->member], connection->life);
+    bool missed = has_missed(node, &node->members[connection->member], connection->run_id);
     recall_ping(node, connection);
     peers_send_request(node, connection, WIRE_TWIN, missed ? 0 : NOTHING_MISSED, bytes_of(where));
 }
@@ -253,7 +253,7 @@ bool twin_is_kept_out(struct node *node, struct connection *connection, bool kno
     } else if (judgement == JUDGED_LATER && knocks) {
         hold(node, connection); /* It would come again only after a while. */
     } else if (judgement == JUDGED_LATER || knocks) {
-        if (judgement == JUDGED_ALONE && is_another(member, connection->life)) {
+        if (judgement == JUDGED_ALONE && is_another(member, connection->run_id)) {
             peers_close(node, member->connection, true); /* Silent: we dial its successor. */
         }
         peers_close(node, connection, true); /* It comes again in a moment, or is dialed. */
@@ -261,11 +261,11 @@ bool twin_is_kept_out(struct node *node, struct connection *connection, bool kno
     return judgement != JUDGED_ALONE || knocks;
 }
 
-bool twin_may_be(const struct node *node, uint16_t index, uint64_t life)
+bool twin_may_be(const struct node *node, uint16_t index, uint64_t run_id)
 {
     const struct node_member *member = &node->members[index];
 
-    return is_another(member, life) || has_twins(node, member);
+    return is_another(member, run_id) || has_twins(node, member);
 }
 
 bool twin_on_timer(struct node *node, struct connection *connection)
@@ -324,10 +324,10 @@ void twin_put_lives(const struct node *node, struct buf *out, bool let_in)
     for (unsigned pass = 0; pass < 2; pass++) {
         for (size_t i = 0; i < node->connections_count; i++) {
             const struct connection *it = node->connections[i];
-            if (!it->established || it->held == let_in || it->life == 0) {
+            if (!it->established || it->held == let_in || it->run_id == 0) {
                 continue;
             }
-            const struct sighting *sighting = find(&node->members[it->member], it->life);
+            const struct sighting *sighting = find(&node->members[it->member], it->run_id);
             if (sighting == NULL || !is_alive(node, sighting) || sighting->last_ns < since_ns) {
                 continue;
             }
@@ -335,7 +335,7 @@ void twin_put_lives(const struct node *node, struct buf *out, bool let_in)
                 count++;
             } else {
                 pack_u64(out, it->member);
-                pack_u64(out, it->life);
+                pack_u64(out, it->run_id);
             }
         }
         if (pass == 0) {
@@ -351,9 +351,9 @@ void twin_on_lives(struct node *node, struct unpack *in, uint64_t sent_ns, bool 
 
     for (uint32_t i = 0; i + 2 <= count && !in->failed; i += 2) {
         uint64_t index = unpack_u64(in);
-        uint64_t life = unpack_u64(in);
-        if (!in->failed && index < node->members_count && index != node->self && life != 0) {
-            struct sighting *it = sight(&node->members[index], life, node->now.ns, told_ns);
+        uint64_t run_id = unpack_u64(in);
+        if (!in->failed && index < node->members_count && index != node->self && run_id != 0) {
+            struct sighting *it = sight(&node->members[index], run_id, node->now.ns, told_ns);
             it->let_in = it->let_in || let_in;
         }
     }

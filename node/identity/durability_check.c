@@ -154,7 +154,7 @@ void memory_on_start(struct node *node, const struct event *event)
     if (event->machine != NULL) {
         memcpy(memory->anchor.machine, event->machine, sizeof(memory->anchor.machine));
     }
-    memory->life = prng_next(&node->prng) | 1; /* 0 says: unknown. */
+    memory->run_id = prng_next(&node->prng) | 1; /* 0 says: unknown. */
 }
 
 bool memory_is_whole(const struct node *node)

@@ -45,7 +45,7 @@ static void recall_store(struct node *node, uint16_t index)
     be16_set(name + 1, index);
     be32_set(record + 1, recall->epoch);
     be64_set(record + 5, recall->boot);
-    be64_set(record + 13, recall->life);
+    be64_set(record + 13, recall->run_id);
     be64_set(record + 21, recall->commit);
     recall->dirty = false;
     node->memory.noting = true;
@@ -63,7 +63,7 @@ enum err recall_load(struct node *node, uint16_t index, struct bytes value)
         .known = true,
         .epoch = be32_at(value.data + 1),
         .boot = be64_at(value.data + 5),
-        .life = be64_at(value.data + 13),
+        .run_id = be64_at(value.data + 13),
         .commit = be64_at(value.data + 21),
     };
     return OK;
@@ -71,13 +71,13 @@ enum err recall_load(struct node *node, uint16_t index, struct bytes value)
 
 bool recall_forgot(const struct recall *recall, const struct recall *said)
 {
-    if (!recall->known || said->life == 0 || MUTANT(peers_forget_commit)) {
+    if (!recall->known || said->run_id == 0 || MUTANT(peers_forget_commit)) {
         return false;
     }
     if (said->epoch != recall->epoch) {
         return said->epoch < recall->epoch;
     }
-    return said->life != recall->life &&
+    return said->run_id != recall->run_id &&
            (said->boot <= recall->boot || said->commit < recall->commit);
 }
 
@@ -85,17 +85,17 @@ void recall_note(struct node *node, uint16_t index, const struct recall *said, u
 {
     struct recall *recall = &node->members[index].recall;
 
-    if (said->life == 0) {
+    if (said->run_id == 0) {
         return; /* A version that does not tell. */
     }
     if (!recall->known || said->epoch > recall->epoch) {
         recall->commit = 0; /* Commits of an older store epoch may be lost by now. */
     }
-    bool changed = !recall->known || said->epoch != recall->epoch || said->life != recall->life;
+    bool changed = !recall->known || said->epoch != recall->epoch || said->run_id != recall->run_id;
     recall->known = true;
     recall->epoch = said->epoch;
     recall->boot = said->boot;
-    recall->life = said->life;
+    recall->run_id = said->run_id;
     recall->commit = MAX(recall->commit, durable);
     if (changed) {
         recall_store(node, index);

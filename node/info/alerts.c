@@ -166,7 +166,7 @@ static void check_space(struct collector *to, const struct view_member *member, 
     } else if (member->room != ROOM_ENOUGH && awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena, "for %s, whose disk is nearly full: %s", member->name,
-                         member->standing == STANDING_ACTIVE
+                         member->status == MEMBER_ACTIVE
                              ? "make room on it, or have it leave the cluster"
                              : "it hands over what it has"));
     }
@@ -214,7 +214,7 @@ const struct alert *alerts_list(struct clients *clients)
     check_local_data(&to);
     check_membership(&to);
     for (uint16_t i = 0; i < to.view->members_count; i++) {
-        if (to.view->members[i].standing < STANDING_REMOVED) {
+        if (to.view->members[i].status < MEMBER_REMOVED) {
             check_member(&to, i);
         }
     }

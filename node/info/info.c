@@ -260,7 +260,7 @@ static void put_member_states(const struct view *view, struct buf *out)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
-        if (member->standing != STANDING_GONE) {
+        if (member->status != MEMBER_GONE) {
             buf_printf(out, "member%u:name=%s,state=%s,since_ms=%llu\r\n", i, member->name,
                        info_member_state(member), (ull)member->since_ms);
         }
@@ -393,15 +393,15 @@ unsigned info_sections(const struct bytes *words, uint32_t count)
     unsigned sections = count == 0 ? INFO_DEFAULT : 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        if (bytes_word_is(words[i], "default")) {
+        if (bytes_match_option(words[i], "default")) {
             sections |= INFO_DEFAULT;
-        } else if (bytes_word_is(words[i], "all")) {
+        } else if (bytes_match_option(words[i], "all")) {
             sections |= INFO_ALL;
-        } else if (bytes_word_is(words[i], "everything")) {
+        } else if (bytes_match_option(words[i], "everything")) {
             sections |= INFO_EVERYTHING;
         }
         for (unsigned j = 0; j < ARRAY_COUNT(SECTIONS); j++) {
-            sections |= bytes_word_is(words[i], SECTIONS[j].name) ? 1U << j : 0;
+            sections |= bytes_match_option(words[i], SECTIONS[j].name) ? 1U << j : 0;
         }
     }
     return sections;

@@ -75,7 +75,7 @@ static void put_members(const struct view *view, struct buf *out)
 {
     buf_printf(out, "# TYPE ringfort_member_live gauge\n");
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "ringfort_member_live{member=\"%s\"} %d\n", view->members[i].name,
                        view->members[i].live);
         }
@@ -83,14 +83,14 @@ static void put_members(const struct view *view, struct buf *out)
     buf_printf(out, "# HELP ringfort_member_clock_ahead_seconds of most members' wall clocks\n"
                     "# TYPE ringfort_member_clock_ahead_seconds gauge\n");
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "ringfort_member_clock_ahead_seconds{member=\"%s\"} %.3f\n",
                        view->members[i].name, (double)view->members[i].wall_ahead_ms / 1000);
         }
     }
     buf_printf(out, "# TYPE ringfort_member_state gauge\n");
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "ringfort_member_state{member=\"%s\",state=\"%s\"} 1\n",
                        view->members[i].name, info_member_state(&view->members[i]));
         }
@@ -98,7 +98,7 @@ static void put_members(const struct view *view, struct buf *out)
     buf_printf(out, "# HELP ringfort_member_gossip 0 alive, 1 suspect, 2 dead, 3 stopped\n"
                     "# TYPE ringfort_member_gossip gauge\n");
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "ringfort_member_gossip{member=\"%s\"} %d\n", view->members[i].name,
                        (int)view->members[i].verdict.state);
         }

@@ -35,7 +35,7 @@ void info_ring_loads(const struct view *view, struct ring_load *loads)
 
 bool info_ring_shows(const struct view *view, unsigned member)
 {
-    return member < view->members_count && view->agreed->members[member].standing != STANDING_GONE;
+    return member < view->members_count && view->agreed->members[member].status != MEMBER_GONE;
 }
 
 /* -- For people. */
@@ -58,7 +58,7 @@ static char cell_of(const struct view *view, int right, int down)
     const double turn = 2 * acos(-1);
     int depth = RADIUS - (int)lround(hypot(right, down));
 
-    if (depth < 0 || depth >= CONFIGURATION_OWNERS_MAX) {
+    if (depth < 0 || depth >= CONFIGURATION_REPLICAS_MAX) {
         return ' ';
     }
     double angle = atan2(right, -down);

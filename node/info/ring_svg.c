@@ -88,7 +88,7 @@ static void put_ring(const struct view *view, struct buf *out)
             buf_printf(out, "<path stroke=\"");
             put_colour(member, out);
             buf_printf(out, "\" d=\"");
-            for (unsigned rank = 0; rank < CONFIGURATION_OWNERS_MAX; rank++) {
+            for (unsigned rank = 0; rank < CONFIGURATION_REPLICAS_MAX; rank++) {
                 put_arcs(view, member, rank, RADIUS - width * (rank + 0.5), out);
             }
             buf_printf(out, "\"/>\n");

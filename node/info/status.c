@@ -14,10 +14,10 @@ const char *info_member_state(const struct view_member *member)
     if (member->rebuilding && (member->live || member->self)) {
         return "amnesiac";
     }
-    if (member->standing != STANDING_ACTIVE) {
-        return member->standing == STANDING_JOINING   ? "joining"
-               : member->standing == STANDING_LEAVING ? "leaving"
-                                                      : "removed";
+    if (member->status != MEMBER_ACTIVE) {
+        return member->status == MEMBER_JOINING   ? "joining"
+               : member->status == MEMBER_LEAVING ? "leaving"
+                                                  : "removed";
     }
     if (member->duplicated || member->refuses) {
         return member->duplicated ? "twins" : "refuses";
@@ -40,7 +40,7 @@ unsigned info_count_live(const struct view *view)
     unsigned live = 0;
 
     for (unsigned i = 0; i < view->members_count; i++) {
-        live += view->members[i].live && view->members[i].standing != STANDING_GONE;
+        live += view->members[i].live && view->members[i].status != MEMBER_GONE;
     }
     return live;
 }
@@ -211,7 +211,7 @@ void info_put_status(struct clients *clients, struct buf *out)
                "state", "since", "clients", "cluster clients", "peers", "rack", "weight",
                "partitions", "first of", "gossip");
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             put_member_row(clients, out, view->members + i, owned[i], first[i]);
         }
     }
@@ -330,7 +330,7 @@ void info_put_status_json(struct clients *clients, struct buf *out)
     member_loads(clients, view, &owned, &first);
     const char *comma = "";
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "%s", comma);
             put_json_member(clients, out, view->members + i, owned[i], first[i]);
             comma = ",";

@@ -221,7 +221,7 @@ void spare_end(const struct log *log, const struct options *options, const char 
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     log_last(log, "%s: %s; %s", text, why,
-             begins ? "it starts again by itself; make room on the disk" : storage_advice(why));
+             begins ? "it starts again by itself; free disk space" : storage_advice(why));
     if (begins) {
         begin_anew();
     }

@@ -219,7 +219,7 @@ static void sync_value(struct piece_files *files, const struct job *job)
     }
     struct piece_file *file = file_of(files, job->id);
     file_sync(files, file);
-    int error = files->options->sync != SYNC_OS ? directory_sync_above(path) : 0;
+    int error = files->options->sync != SYNC_OS ? directory_sync_parent(path) : 0;
     if (error != 0) {
         die(files, "sync", error);
     }

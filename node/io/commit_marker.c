@@ -136,7 +136,7 @@ int anchor_sync(struct anchor_file *file, uint64_t now_ns)
     }
     int error = fdatasync(file->fd) != 0 ? errno : 0;
     if (error == 0 && file->is_new) {
-        error = directory_sync_above(file->path);
+        error = directory_sync_parent(file->path);
     }
     if (error == 0) {
         file->is_dirty = file->is_new = false;

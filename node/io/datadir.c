@@ -114,7 +114,7 @@ static bool set_aside(struct log *log, const char *directory, const char *path,
         error = errno;
     }
     if (error == 0) {
-        error = directory_sync_above(path);
+        error = directory_sync_parent(path);
     }
     if (error != 0) {
         log_line(log, LOG_ERROR, "the damaged store %s cannot be put aside as %s: %s", path, aside,
@@ -135,7 +135,7 @@ int store_condemn(const char *data_dir, const char *why)
     }
     int error = fputs(why, file) < 0 || fflush(file) != 0 || fsync(fileno(file)) != 0 ? errno : 0;
     error = fclose(file) != 0 && error == 0 ? errno : error;
-    return error != 0 ? error : directory_sync_above(path);
+    return error != 0 ? error : directory_sync_parent(path);
 }
 
 /* Append why, or leave `why` empty. */
@@ -169,7 +169,7 @@ static enum err open_storage(struct store *store, const struct options *options,
     snprintf(path, sizeof(path), "%s/store", options->data_dir);
     uint64_t free_bytes = spare_room(options), needs = merge_needs(options);
     store->is_short = free_bytes < needs;
-    store->merges_failed = 0;
+    store->compactions_failed = 0;
     const struct rocks_options rocks = {
         .directory = path,
         .cache_bytes = options->cache_bytes / 2,
@@ -177,7 +177,7 @@ static enum err open_storage(struct store *store, const struct options *options,
         .write_buffer_bytes = options->write_buffer_bytes,
         .sync = options->sync != SYNC_OS,
         .create = true,
-        .is_short = store->is_short,
+        .low_space = store->is_short,
         .watcher = {on_failed_file, store},
     };
     enum err err = rocks_open(&rocks, &store->storage, words);
@@ -220,7 +220,7 @@ static void give_back(struct store *store, uint64_t free_bytes, const struct sto
         store->short_looks--;
     }
     if (store->short_looks >= PATIENCE && can_merge(store, free_bytes, stats)) {
-        rocks_give_back(store->storage);
+        rocks_reclaim_space(store->storage);
     }
 }
 
@@ -229,12 +229,13 @@ void store_on_room(struct store *store, uint64_t free_bytes)
     struct storage_stats stats;
 
     storage_stats(store->storage, &stats);
-    if (stats.merges_failed > store->merges_failed) { /* The next ones would fill the disk, too. */
-        store->merges_failed = stats.merges_failed;
-        store->is_short = rocks_set_merging(store->storage, false) == OK || store->is_short;
+    if (stats.compactions_failed >
+        store->compactions_failed) { /* The next ones would fill the disk, too. */
+        store->compactions_failed = stats.compactions_failed;
+        store->is_short = rocks_set_compaction(store->storage, false) == OK || store->is_short;
     } else if (store->is_short && free_bytes >= merge_needs(store->options)) {
         /* If not now, then next time. */
-        store->is_short = rocks_set_merging(store->storage, true) != OK;
+        store->is_short = rocks_set_compaction(store->storage, true) != OK;
         if (!store->is_short) {
             log_line(store->log, LOG_INFO, "there is room to merge the store's files again");
         }
@@ -261,7 +262,7 @@ static bool open_empty(struct store *store, struct log *log, const struct option
 {
     struct buf words;
 
-    buf_init(&words, ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
     enum err err = open_storage(store, options, &words);
     if (err != OK) {
         log_line(log, LOG_ERROR, "%.*s", (int)words.size, (const char *)words.data);
@@ -326,7 +327,7 @@ static bool mend(struct store *store, struct log *log, const struct options *opt
 
     (void)snprintf(path, sizeof(path), "%s/store", options->data_dir);
     bool torn = rocks_manifest_is_torn(path, manifest, sizeof(manifest), &at);
-    if (!torn && !rocks_manifest_has_before(path, manifest, sizeof(manifest))) {
+    if (!torn && !rocks_manifest_has_previous(path, manifest, sizeof(manifest))) {
         return false;
     }
     (void)snprintf(changed, sizeof(changed), "%s%s", path,
@@ -335,15 +336,15 @@ static bool mend(struct store *store, struct log *log, const struct options *opt
                    (long long)time(NULL));
     (void)snprintf(kept, sizeof(kept), "%s%s", aside, strrchr(changed, '/'));
     int error = remove_damaged(log, options->data_dir, path);
-    error = error != 0 ? error : rocks_manifest_keep(path, aside);
+    error = error != 0 ? error : rocks_manifest_back_up(path, aside);
     error = error != 0 ? error
-            : torn     ? rocks_manifest_cut(manifest, at)
-                       : rocks_manifest_choose(path, manifest);
+            : torn     ? rocks_manifest_truncate(manifest, at)
+                       : rocks_manifest_set_current(path, manifest);
     if (error != 0) {
         log_line(log, LOG_ERROR, "%s cannot be mended: %s", changed, strerror(error));
         return false;
     }
-    buf_init(&words, ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
     enum err err = open_storage(store, options, &words);
     buf_release(&words);
     if (err == OK) {
@@ -387,7 +388,7 @@ bool store_open(struct store *store, struct log *log, const struct options *opti
         return false;
     }
     struct buf words;
-    buf_init(&words, ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
     enum err err = open_storage(store, options, &words);
     /* Only now: the store's lock keeps a second process from the anchor too. */
     if (err == OK || err == ERR_CORRUPT) {

@@ -21,10 +21,10 @@ struct store {
     struct anchor_file file;
     struct anchor anchor; /* What it said before the store was opened. */
     bool has_anchor;
-    bool is_full;           /* It did not open for want of room: see spare_try_again. */
-    bool is_short;          /* No files are merged: there is too little room for it. */
-    uint64_t merges_failed; /* For want of it, as of the last look. */
-    unsigned short_looks;   /* At the disk, that found it nearly full. */
+    bool is_full;                /* It did not open for want of room: see spare_try_again. */
+    bool is_short;               /* No files are merged: there is too little room for it. */
+    uint64_t compactions_failed; /* For want of it, as of the last look. */
+    unsigned short_looks;        /* At the disk, that found it nearly full. */
     struct merger merger;
     struct witness_page *witness; /* NULL: there is none. */
     struct witness last;          /* What it said. */

@@ -488,18 +488,18 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
 
 void disk_check(struct disk *disk, const struct storage_stats *stats)
 {
-    if (stats->background_errors > stats->merges_failed) {
+    if (stats->background_errors > stats->compactions_failed) {
         sync_or_die(disk);
     }
     uint64_t now_ns = uv_hrtime();
-    if (stats->merges_failed > disk->merges_failed && now_ns >= disk->merge_words_ns) {
+    if (stats->compactions_failed > disk->compactions_failed && now_ns >= disk->merge_words_ns) {
         disk->merge_words_ns = now_ns + MERGE_WORDS_NS; /* It fails each second until then. */
         log_line(disk->log, LOG_WARNING,
                  "%s had no room to merge the store's files. Nothing is lost: that is tried again "
                  "once there is room, and gives back what was deleted",
                  disk->options->data_dir);
     }
-    disk->merges_failed = stats->merges_failed;
+    disk->compactions_failed = stats->compactions_failed;
 }
 
 bool disk_is_idle(const struct disk *disk)
@@ -516,7 +516,7 @@ void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *
     disk->anchor_file = anchor_file;
     disk->storage = storage;
     disk->is_batch_open = disk->is_stopping = false;
-    disk->merges_failed = 0;
+    disk->compactions_failed = 0;
     disk->committed = disk->reported = disk->wanted = disk->synced = 0;
     uv_mutex_init(&disk->mutex);
     uv_cond_init(&disk->wake_thread);

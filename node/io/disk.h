@@ -45,7 +45,7 @@ struct disk {
     unsigned pieces_count;           /* so many. */
     struct list scans_waiting;       /* For the open batch. */
     struct piece_files files;        /* Of large values, beside the store. */
-    uint64_t merges_failed;          /* Until the last look. */
+    uint64_t compactions_failed;     /* Until the last look. */
     uint64_t merge_words_ns;         /* From then on the log tells of more. */
     struct list removals;            /* Files of them that go after a commit. */
     uv_timer_t interval;             /* sync = interval. */

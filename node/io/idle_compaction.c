@@ -33,14 +33,14 @@ static void run(void *context)
 
     int result = setpriority(PRIO_PROCESS, 0 /* this thread */, NICE);
     MAYBE(result != 0);
-    enum err err = rocks_set_thorough(merger->storage, true);
+    enum err err = rocks_set_eager_compaction(merger->storage, true);
     for (unsigned step = 0; err == OK && step < STEPS; step++) {
-        rocks_give_back(merger->storage);
+        rocks_reclaim_space(merger->storage);
         if (is_told_to_end(merger)) {
             break;
         }
     }
-    err = rocks_set_thorough(merger->storage, false);
+    err = rocks_set_eager_compaction(merger->storage, false);
     MAYBE(err != OK); /* A disk that is full. Then it merges too often, until the next time. */
     atomic_store(&merger->is_done, true);
 }

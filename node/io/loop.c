@@ -216,7 +216,7 @@ static void part_free(struct stream_part *part)
 {
     if (part != NULL) {
         list_remove(&part->link);
-        share_drop(part->share);
+        refbuf_release(part->share);
         mem_free(part);
     }
 }
@@ -462,7 +462,7 @@ void stream_limit(struct stream *stream, size_t out_max)
     stream->out.size_max = MIN(out_max, UINT32_MAX);
 }
 
-static void put_part(struct stream *stream, struct share *share, struct bytes bytes)
+static void put_part(struct stream *stream, struct refbuf *share, struct bytes bytes)
 {
     struct stream_part *part = mem_alloc_zero(1, sizeof(*part));
 
@@ -472,9 +472,9 @@ static void put_part(struct stream *stream, struct share *share, struct bytes by
     stream->parts_size += bytes.size;
 }
 
-enum err stream_share(struct stream *stream, struct share *share, struct bytes bytes)
+enum err stream_share(struct stream *stream, struct refbuf *share, struct bytes bytes)
 {
-    ASSERT(share_holds(share, bytes));
+    ASSERT(refbuf_contains(share, bytes));
     if (stream->is_broken || stream->is_closed || stream->is_ending) {
         return OK;
     }
@@ -482,10 +482,10 @@ enum err stream_share(struct stream *stream, struct share *share, struct bytes b
         return ERR_TOO_LARGE;
     }
     if (stream->out.size > 0) {
-        struct share *before = share_of(&stream->out);
+        struct refbuf *before = refbuf_from_buf(&stream->out);
         put_part(stream, before, buf_bytes(&before->buf));
     }
-    put_part(stream, share_use(share), bytes);
+    put_part(stream, refbuf_retain(share), bytes);
     if (list_empty(&stream->flush_link)) {
         list_push_back(&stream->loop->unflushed, &stream->flush_link);
     }
@@ -504,7 +504,7 @@ size_t stream_weight(const struct stream *stream)
 
     LIST_FOR (link, &stream->parts) {
         const struct stream_part *part = CONTAINER_OF(link, struct stream_part, link);
-        size -= part->bytes.size - part->bytes.size / part->share->users;
+        size -= part->bytes.size - part->bytes.size / part->share->references;
     }
     return size;
 }

@@ -10,7 +10,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "base/share.h"
+#include "base/refbuf.h"
 #include "node/node.h"
 
 #include <uv.h> /* Last: it brings the system's MIN and MAX, which then give way to ours. */
@@ -116,7 +116,7 @@ struct stream_owner {
 /* Something to send that lies in a share. */
 struct stream_part {
     struct list link;
-    struct share *share;
+    struct refbuf *share;
     struct bytes bytes;
 };
 
@@ -149,7 +149,7 @@ void stream_start(struct stream *stream);
  * Ignored on a broken or closed stream. */
 MUST_CHECK enum err stream_send(struct stream *stream, struct bytes bytes);
 /* The same without a copy, for what is large and lies in `share`. */
-MUST_CHECK enum err stream_share(struct stream *stream, struct share *share, struct bytes bytes);
+MUST_CHECK enum err stream_share(struct stream *stream, struct refbuf *share, struct bytes bytes);
 /* Change out_max. */
 void stream_limit(struct stream *stream, size_t out_max);
 /* Bytes that were sent and that the kernel has not taken. */

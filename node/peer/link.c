@@ -416,7 +416,7 @@ static void dial_members(struct node *node)
         if (i == node->self || (i < node->self && !gone_knocks(node, i))) {
             continue;
         }
-        if (member->connection == NULL && !member->dialing && member->standing != STANDING_GONE &&
+        if (member->connection == NULL && !member->dialing && member->status != MEMBER_GONE &&
             member->dial_at_ns <= node->now.ns) {
             member->dialing = true;
             struct effect *effect = effect_add(node, EFFECT_PEER_DIAL);

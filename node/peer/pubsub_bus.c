@@ -12,7 +12,7 @@
 #include "node/peer/subscriber_count.h"
 
 #include "base/pack.h"
-#include "base/share.h"
+#include "base/refbuf.h"
 
 enum {
     WINDOW_SIZE = 4 * 1024 * 1024,
@@ -37,7 +37,7 @@ enum piece_field { PIECE_WHOLE, PIECE_AT, PIECE_BYTES, PIECE_FIELDS_COUNT };
 
 static bool is_told(const struct node *node, unsigned index)
 {
-    return index != node->self && node->members[index].standing != STANDING_GONE;
+    return index != node->self && node->members[index].status != MEMBER_GONE;
 }
 
 static bool has_room(const struct node *node, const struct connection *connection, size_t size,
@@ -114,7 +114,7 @@ void publish_release(struct node *node)
 
     large->size = 0;
     buf_release(&large->head);
-    share_drop(large->share);
+    refbuf_release(large->share);
     large->share = NULL;
 }
 
@@ -156,7 +156,7 @@ static uint64_t large_begin(struct node *node, struct buf *head,
         .size = head->size + publication->message.size,
         .head = *head,
         .message = publication->message,
-        .share = share_use(publication->share),
+        .share = refbuf_retain(publication->share),
     };
     for (unsigned i = 0; i < node->members_count; i++) {
         struct connection *connection = node->members[i].connection;
@@ -281,7 +281,7 @@ void publish_on_timer(struct node *node, uint64_t late_ns)
 /* ---- Receiving ---- */
 
 /* `share`: where the body of a large one lies; else NULL. */
-static bool deliver(struct node *node, struct bytes body, struct share *share)
+static bool deliver(struct node *node, struct bytes body, struct refbuf *share)
 {
     struct unpack in = unpack_of(body, &node->step);
     uint32_t fields = unpack_map(&in);
@@ -304,7 +304,7 @@ static bool deliver(struct node *node, struct bytes body, struct share *share)
         }
     }
     if (!unpack_done(&in) || (kind != CHANNEL_NAME && kind != CHANNEL_SHARD) ||
-        (share != NULL && !share_holds(share, publication.message))) {
+        (share != NULL && !refbuf_contains(share, publication.message))) {
         return false;
     }
     publication.kind = (enum channel_kind)kind;
@@ -345,9 +345,9 @@ static bool take_piece(struct node *node, struct connection *connection, uint64_
     if (large->size < whole) {
         return true;
     }
-    struct share *share = share_of(large);
+    struct refbuf *share = refbuf_from_buf(large);
     bool fits = deliver(node, buf_bytes(&share->buf), share);
-    share_drop(share);
+    refbuf_release(share);
     return fits;
 }
 

@@ -38,13 +38,13 @@ bool terms_resolve(const struct session *session, const struct wish *wish, struc
 {
     const struct options *options = session->clients->options;
     const struct options_database *database = options->databases + session->database;
-    const struct wish *standing = &session->wish;
+    const struct wish *defaults = &session->wish;
     unsigned base_r = database_r(options, session->database);
     unsigned base_w = database_w(options, session->database);
-    unsigned r = wish->r != 0 ? wish->r : standing->r != 0 ? standing->r : base_r;
-    unsigned w = wish->w != 0 ? wish->w : standing->w != 0 ? standing->w : base_w;
+    unsigned r = wish->r != 0 ? wish->r : defaults->r != 0 ? defaults->r : base_r;
+    unsigned w = wish->w != 0 ? wish->w : defaults->w != 0 ? defaults->w : base_w;
     enum wish_consistency wanted =
-        wish->consistency != WISH_NONE ? wish->consistency : standing->consistency;
+        wish->consistency != WISH_NONE ? wish->consistency : defaults->consistency;
     enum consistency mode =
         database->consistency_set ? database->consistency : options->consistency;
     bool lowered = r < base_r || w < base_w;
@@ -65,7 +65,7 @@ bool terms_resolve(const struct session *session, const struct wish *wish, struc
                            w, options->n);
         return false;
     }
-    enum wish_sloppy sloppy = wish->sloppy != WISH_SLOPPY_NONE ? wish->sloppy : standing->sloppy;
+    enum wish_sloppy sloppy = wish->sloppy != WISH_SLOPPY_NONE ? wish->sloppy : defaults->sloppy;
     bool quorum =
         wanted == WISH_NONE ? mode == CONSISTENCY_QUORUM || lowered : wanted == WISH_QUORUM;
     if (wish->sloppy == WISH_SLOPPY && !quorum) {
@@ -82,7 +82,7 @@ bool terms_resolve(const struct session *session, const struct wish *wish, struc
                                               : sloppy == WISH_SLOPPY),
         .tells_fallbacks = wish->sloppy == WISH_SLOPPY,
         .timeout_ms = wish->timeout_ms != 0       ? wish->timeout_ms
-                      : standing->timeout_ms != 0 ? standing->timeout_ms
+                      : defaults->timeout_ms != 0 ? defaults->timeout_ms
                                                   : options->request_timeout_ms,
     };
     return true;

@@ -5,7 +5,7 @@
 #include "node/command/dispatch.h"
 #include "node/resp/rdb.h"
 
-#include "base/share.h"
+#include "base/refbuf.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -215,7 +215,7 @@ void session_publish(struct session *session, struct bytes kept,
     }
 }
 
-struct share *session_share(struct session *session, struct bytes *argument)
+struct refbuf *session_share(struct session *session, struct bytes *argument)
 {
     struct buf copy;
 
@@ -223,14 +223,14 @@ struct share *session_share(struct session *session, struct bytes *argument)
     if (session->lent == NULL && argument->size >= session->in.size / 2 &&
         argument->data >= session->in.data &&
         argument->data < session->in.data + session->in.size) {
-        session->lent = share_of(&session->in);
+        session->lent = refbuf_from_buf(&session->in);
     }
-    if (share_holds(session->lent, *argument)) {
-        return share_use(session->lent);
+    if (refbuf_contains(session->lent, *argument)) {
+        return refbuf_retain(session->lent);
     }
     buf_init(&copy, argument->size);
     buf_put_bytes(&copy, *argument);
-    struct share *share = share_of(&copy);
+    struct refbuf *share = refbuf_from_buf(&copy);
     *argument = buf_bytes(&share->buf);
     return share;
 }
@@ -296,7 +296,7 @@ static void parse_kept(struct session *session)
     }
     ASSERT(session->in.size == 0);
     buf_put(&session->in, input.data + used, input.size - used);
-    share_drop(session->lent);
+    refbuf_release(session->lent);
     session->lent = NULL;
 }
 

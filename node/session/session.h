@@ -149,7 +149,7 @@ struct session {
     struct arrival arrivals[2]; /* Of what waits: the oldest bytes, and all behind them. */
     uint64_t finishes;          /* What begins before that had come when the node began to stop. */
     struct buf in;              /* The beginning of a request, or what a blocked one holds up. */
-    struct share *lent;         /* What was in it until a message of it was published; or NULL. */
+    struct refbuf *lent;         /* What was in it until a message of it was published; or NULL. */
     size_t request_size;        /* Of the request that is being carried out; 0: none is. */
     struct intake *intake; /* A large argument of the request that `in` begins with; or NULL. */
     struct wish wish;
@@ -391,7 +391,7 @@ void session_push(struct session *session, struct bytes bytes);
 void session_publish(struct session *session, struct bytes kept,
                      const struct publication *publication);
 /* An argument of the request that is being carried out, or a copy: the caller is its user. */
-struct share *session_share(struct session *session, struct bytes *argument);
+struct refbuf *session_share(struct session *session, struct bytes *argument);
 /* Whether so many bytes more may be pushed during this call. If not, the session will be closed:
  * the shell, which bounds what is unread, sees messages only when the call has ended. */
 bool session_takes(struct session *session, size_t size);

@@ -25,7 +25,7 @@ LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
 STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
                          r"(N\.log|N\.sst|PIECES|MANIFEST-N|N\.dbtmp)")
 IDLE_S = 6     # Long before that a node that nobody writes to has looked after its background work.
-ADVICE = ("make room on the disk", "look at the disk")
+ADVICE = ("free disk space", "check the disk")
 AUDITS = 3    # Disks that are audited after a fault: as it was left, and as power failures may leave it.
 DRAWS = 5     # To find one that is unlike the others.
 REACHES = 3
@@ -159,7 +159,7 @@ class Trial:
         reason = ERRORS[self.machine.control.error]
         check(self.machine.data in line, f"no directory in: {line}")
         # RocksDB tries direct I/O with a file of its own, and calls whatever fails there unsupported.
-        lost = ("it has not kept the reason", "Direct I/O is not supported")
+        lost = ("cause unknown", "Direct I/O is not supported")
         check(reason in line or any(words in line for words in lost), f"no reason in: {line}")
         check(any(advice in line for advice in ADVICE), f"no advice in: {line}")
 

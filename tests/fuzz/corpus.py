@@ -554,10 +554,10 @@ def rumor(state, member, incarnation, *accusers):
     return bytes([state << 4 | len(accusers)]) + ids[0] + incarnation.to_bytes(8, "big") + b"".join(ids[1:])
 
 
-def gossip_text(kind, about=1, life=1, to_life=77, address=b""):
+def gossip_text(kind, about=1, life=1, to_run_id=77, address=b""):
     """A datagram without its mac, from the second member."""
     return (b"RFG1" + b"cluster of fuzz\x00" + bytes([2]) + bytes(15) + (1 << 28).to_bytes(8, "big") +
-            life.to_bytes(8, "big") + to_life.to_bytes(8, "big") + (1).to_bytes(8, "big") + bytes([kind]) +
+            life.to_bytes(8, "big") + to_run_id.to_bytes(8, "big") + (1).to_bytes(8, "big") + bytes([kind]) +
             (1).to_bytes(4, "big") + bytes([about]) + bytes(15) + bytes([len(address)]) + address)
 
 
@@ -569,7 +569,7 @@ def seeds_gossip():
             seed("gossip", 2, len(more), kind, 1, more, len(more), kind | 16, 67, more)
         seed("gossip", 0, gossip_text(kind), b"m" * 16)
         seed("gossip", 1, gossip_text(kind, life=0))
-        seed("gossip", 1, gossip_text(kind, to_life=5, address=b"127.0.0.1:8001"))
+        seed("gossip", 1, gossip_text(kind, to_run_id=5, address=b"127.0.0.1:8001"))
     for state in range(16):
         for incarnation in (0, own, own + 1, 1 << 52, 1 << 62, (1 << 64) - 2, (1 << 64) - 1):
             seed("gossip", 2, 25, 5, 1, rumor(state, 1, incarnation), 25, 21, 1, rumor(state, 3, incarnation))

@@ -55,9 +55,9 @@ static void begin(struct fuzz_gossip *it)
     struct gossip_options options = {.key = it->key,
                                      .roster = &it->roster,
                                      .incarnation = it->incarnation,
-                                     .life = LIFE,
+                                     .run_id = LIFE,
                                      .seed = 1,
-                                     .pace = PACE_USUAL,
+                                     .timing = TIMING_DEFAULTS,
                                      .io = {.context = it, .send = on_send}};
     roster_init(&it->roster, MEMBERS);
     for (uint16_t i = 0; i < MEMBERS; i++) {
@@ -78,7 +78,7 @@ static void deliver(struct fuzz_gossip *it, struct bytes datagram)
 
     gossip_on_datagram(it->gossip, it->now_ns, "10.0.0.9:1", (struct bytes){exact, datagram.size});
     mem_free(exact);
-    const struct record *own = gossip_record(it->gossip, 0);
+    const struct table_record *own = gossip_record(it->gossip, 0);
     ASSERT(own->rumor.state == RUMOR_ALIVE);
     ASSERT(own->rumor.incarnation >= it->incarnation);
     if (own->rumor.incarnation > it->incarnation) {
@@ -101,8 +101,8 @@ static void member_says(struct fuzz_gossip *it, uint8_t kind, uint8_t about, str
         .from = roster_id(&it->roster, from),
         .about = roster_id(&it->roster, about % MEMBERS),
         .incarnation = rumor_incarnation(0, 1 + about / 64),
-        .life = 1 + about / 64,
-        .to_life = LIFE,
+        .run_id = 1 + about / 64,
+        .to_run_id = LIFE,
         .sequence = ++it->sequence,
         .kind = (enum datagram_kind)(kind % 16),
         .number = about / MEMBERS % 8,

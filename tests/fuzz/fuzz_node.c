@@ -1,6 +1,6 @@
 #include "tests/fuzz/fuzz_node.h"
 
-#include "base/share.h"
+#include "base/refbuf.h"
 #include "storage/memory.h"
 
 #include <string.h>
@@ -66,7 +66,7 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
 {
     switch (effect->type) {
     case EFFECT_CLIENT_SEND:
-        ASSERT(effect->share == NULL || share_holds(effect->share, effect->bytes));
+        ASSERT(effect->share == NULL || refbuf_contains(effect->share, effect->bytes));
         buf_put_bytes(&stream_of(node->clients, effect->id)->out, effect->bytes);
         return;
     case EFFECT_CLIENT_CLOSE:

@@ -22,7 +22,7 @@ static inline void first(struct configuration *made, unsigned members_count, uin
     for (unsigned i = 0; i < members_count; i++) {
         struct configured_member *member = &made->members[i];
         *member = (struct configured_member){
-            .ring = {.weight = 1}, .standing = STANDING_ACTIVE, .replaces = CONFIGURATION_NOBODY};
+            .ring = {.weight = 1}, .status = MEMBER_ACTIVE, .replaces = CONFIGURATION_NO_MEMBER};
         snprintf(member->ring.name, sizeof(member->ring.name), "n%u", i + 1);
         ring[i] = member->ring;
     }
@@ -35,7 +35,7 @@ static inline void first(struct configuration *made, unsigned members_count, uin
                partition->new.count * sizeof(uint16_t));
     }
     place_release(&place);
-    configuration_settle(made);
+    configuration_set_baseline(made);
 }
 
 struct members {
@@ -44,9 +44,9 @@ struct members {
 };
 
 /* About member n`number`. */
-static inline struct change_wish wish_of(enum change_kind kind, unsigned number)
+static inline struct change_request wish_of(enum change_kind kind, unsigned number)
 {
-    struct change_wish wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
+    struct change_request wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
 
     snprintf(wish.member.ring.name, sizeof(wish.member.ring.name), "n%u", number);
     return wish;

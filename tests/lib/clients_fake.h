@@ -7,7 +7,7 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
-#include "base/share.h"
+#include "base/refbuf.h"
 #include "node/command/clients.h"
 #include "quorum/key.h"
 #include "ring/place.h"
@@ -84,9 +84,9 @@ struct fake {
     struct seen_dot context[300];
     uint32_t context_count;
     uint64_t clock;
-    struct change_result change; /* What a change of members comes to, */
-    struct change_wish wished;   /* and the last one asked for. */
-    unsigned accepted;           /* How often members were given up. */
+    struct change_result change;  /* What a change of members comes to, */
+    struct change_request wished; /* and the last one asked for. */
+    unsigned accepted;            /* How often members were given up. */
     struct verify_result verified;
     uint64_t (*clock_ns)(void);
 };
@@ -123,10 +123,10 @@ static inline void fake_io_push(void *context, uint64_t client, struct bytes kep
     fake_io_send(context, client, kept);
 }
 
-static inline void fake_io_pass(void *context, uint64_t client, struct share *share,
+static inline void fake_io_pass(void *context, uint64_t client, struct refbuf *share,
                                 struct bytes bytes)
 {
-    ck_assert(share_holds(share, bytes));
+    ck_assert(refbuf_contains(share, bytes));
     fake_io_send(context, client, bytes);
 }
 
@@ -364,7 +364,7 @@ static inline void fake_io_verify(void *context, uint32_t first, uint32_t last,
     *out = ((struct fake *)context)->verified;
 }
 
-static inline void fake_io_change(void *context, const struct change_wish *wish,
+static inline void fake_io_change(void *context, const struct change_request *wish,
                                   struct change_result *out)
 {
     struct fake *fake = context;
@@ -378,7 +378,7 @@ static inline uint32_t fake_io_scrub(void *context, uint16_t first, uint16_t las
     return last - first + 1U;
 }
 
-static inline const char *fake_io_plan(void *context, const struct change_wish *wish,
+static inline const char *fake_io_plan(void *context, const struct change_request *wish,
                                        struct buf *out)
 {
     ((struct fake *)context)->wished = *wish;
@@ -516,7 +516,7 @@ static inline void fake_members(struct fake *fake)
         member->cluster_port = (uint16_t)(7101 + i);
         member->peer_port = (uint16_t)(8001 + i);
         member->weight = 1;
-        member->standing = STANDING_ACTIVE;
+        member->status = MEMBER_ACTIVE;
         member->self = i == 0;
         member->live = member->connected = true;
         snprintf(members[i].name, sizeof(members[i].name), "n%u", i + 1);
@@ -528,7 +528,7 @@ static inline void fake_members(struct fake *fake)
     fake->agreed.n = 3;
     for (unsigned i = 0; i < FAKE_MEMBERS; i++) {
         fake->agreed.members[i].ring = members[i];
-        fake->agreed.members[i].standing = STANDING_ACTIVE;
+        fake->agreed.members[i].status = MEMBER_ACTIVE;
     }
     for (uint32_t p = 0; p < 64; p++) {
         struct configured_set *owners = &fake->agreed.partitions[p].new;

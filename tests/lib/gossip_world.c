@@ -214,9 +214,9 @@ void gossip_world_start(struct gossip_world *world, uint16_t number)
         .roster = &world->roster,
         .self = number,
         .incarnation = rumor_incarnation(0, ++node->boot),
-        .life = prng_next(&world->prng) | 1,
+        .run_id = prng_next(&world->prng) | 1,
         .seed = prng_next(&world->prng),
-        .pace = world->pace,
+        .timing = world->timing,
         .io = {.context = node,
                .send = on_send,
                .changed = on_changed,
@@ -261,7 +261,7 @@ void gossip_world_init(struct gossip_world *world, uint16_t count, uint64_t seed
         .push_at_ns = PUSH_MS * (uint64_t)GOSSIP_MS,
         .secret = "a secret",
         .cluster = "one cluster",
-        .pace = PACE_USUAL,
+        .timing = TIMING_DEFAULTS,
         .watched = ROSTER_NONE,
     };
     prng_init(&world->prng, seed);

@@ -36,7 +36,7 @@ struct gossip_world {
     uint64_t push_at_ns;
     /* Of those that start from now on. */
     const char *secret, *cluster;
-    struct gossip_pace pace; /* PACE_USUAL. */
+    struct gossip_timing timing; /* TIMING_DEFAULTS. */
     /* May change, copy or drop (return false) what is sent; NULL: all pass. */
     bool (*on_send)(struct gossip_world *world, uint16_t from, uint16_t to, struct bytes datagram);
     void *context;

@@ -325,7 +325,7 @@ static void lose_pieces(struct storage *storage)
 
     for (uint64_t i = 0; i < memory_keys(storage, STORAGE_BLOB); i++) {
         bool lost = memory_pick(storage, STORAGE_BLOB, i, &key) &&
-                    memory_rot(storage, STORAGE_BLOB, key, MEMORY_ROT_GONE, 0);
+                    memory_corrupt(storage, STORAGE_BLOB, key, MEMORY_CORRUPT_LOST, 0);
         ASSERT(lost);
     }
 }
@@ -371,10 +371,10 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     }
     static const struct {
         const char *verb, *words;
-        enum memory_rot rot;
-    } ROTS[] = {{"spoil", "damaged", MEMORY_ROT_BIT},
-                {"vanish", "gone", MEMORY_ROT_GONE},
-                {"tear", "in a block that cannot be read", MEMORY_ROT_UNREADABLE}};
+        enum memory_corruption rot;
+    } ROTS[] = {{"spoil", "damaged", MEMORY_CORRUPT_BIT},
+                {"vanish", "gone", MEMORY_CORRUPT_LOST},
+                {"tear", "in a block that cannot be read", MEMORY_CORRUPT_UNREADABLE}};
     for (unsigned i = 0; i < ARRAY_COUNT(ROTS); i++) {
         if (line_is(line, ROTS[i].verb, 3)) {
             bool flush = bytes_equal(line->words[2], BYTES_LITERAL("*"));
@@ -382,7 +382,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
                                      : key_encode(&world->step, 0, line->words[2]);
             tell(world, "the record of %s on the disk of %s is %s", key_words(world, key), it->name,
                  ROTS[i].words);
-            return memory_rot(it->storage, STORAGE_DATA, key, ROTS[i].rot, 0);
+            return memory_corrupt(it->storage, STORAGE_DATA, key, ROTS[i].rot, 0);
         }
     }
     if (line_is(line, "twin", 2) && world->nodes_count < WORLD_NODES_MAX) {

@@ -291,8 +291,8 @@ enum run run_acl_cat(struct invocation *in)
         return RUN_REPLIED;
     }
     for (size_t i = 0; i < ACL_CATEGORIES; i++) {
-        category =
-            bytes_word_is(in->argv[2], ACL_CATEGORY_NAMES[i]) ? ACL_CATEGORY_NAMES[i] : category;
+        category = bytes_match_option(in->argv[2], ACL_CATEGORY_NAMES[i]) ? ACL_CATEGORY_NAMES[i]
+                                                                          : category;
     }
     if (category == NULL) {
         struct bytes shown = {in->argv[2].data, MIN(in->argv[2].size, (size_t)NAME_SHOWN_MAX)};

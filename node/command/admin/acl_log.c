@@ -100,7 +100,7 @@ enum run run_acl_log(struct invocation *in)
     if (in->argc > 3) {
         return command_subcommand_error(in);
     }
-    if (in->argc == 3 && bytes_word_is(in->argv[2], "RESET")) {
+    if (in->argc == 3 && bytes_match_option(in->argv[2], "RESET")) {
         if (log != NULL) {
             log->count = 0;
         }

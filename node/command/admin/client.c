@@ -81,10 +81,10 @@ enum run run_client_setinfo(struct invocation *in)
 {
     bool good;
 
-    if (bytes_word_is(in->argv[2], "lib-name")) {
+    if (bytes_match_option(in->argv[2], "lib-name")) {
         good = set_name(in, in->session->lib_name, in->argv[3], "lib-name");
         look_at_library(in->session);
-    } else if (bytes_word_is(in->argv[2], "lib-ver")) {
+    } else if (bytes_match_option(in->argv[2], "lib-ver")) {
         good = set_name(in, in->session->lib_version, in->argv[3], "lib-ver");
     } else {
         reply_error_word(&in->reply, "ERR Unrecognized option '", in->argv[2], "'");
@@ -100,9 +100,9 @@ enum run run_client_setinfo(struct invocation *in)
  * show. */
 enum run run_client_flag(struct invocation *in)
 {
-    bool on = bytes_word_is(in->argv[2], "on");
+    bool on = bytes_match_option(in->argv[2], "on");
 
-    if (!on && !bytes_word_is(in->argv[2], "off")) {
+    if (!on && !bytes_match_option(in->argv[2], "off")) {
         return command_syntax_error(in);
     }
     if (in->command->variant == 0) {
@@ -130,7 +130,7 @@ void client_local(const struct session *session, char *out, size_t size)
 bool client_is_of_type(const struct session *session, struct bytes type)
 {
     MAYBE(session->monitor); /* Also those are normal ones, as in Redis. */
-    return bytes_word_is(type, session_listens(session) ? "pubsub" : "normal");
+    return bytes_match_option(type, session_listens(session) ? "pubsub" : "normal");
 }
 
 size_t session_memory(const struct session *session)
@@ -228,17 +228,17 @@ static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
     struct bytes word = command_word(in, 2);
     struct bytes value = command_word(in, 3);
 
-    if (in->argc == 4 && bytes_word_is(word, "TYPE")) {
-        bool known = bytes_word_is(value, "master") || bytes_word_is(value, "replica") ||
-                     bytes_word_is(value, "slave") || bytes_word_is(value, "pubsub");
-        if (!known && !bytes_word_is(value, "normal")) {
+    if (in->argc == 4 && bytes_match_option(word, "TYPE")) {
+        bool known = bytes_match_option(value, "master") || bytes_match_option(value, "replica") ||
+                     bytes_match_option(value, "slave") || bytes_match_option(value, "pubsub");
+        if (!known && !bytes_match_option(value, "normal")) {
             reply_error_word(&in->reply, "ERR Unknown client type '", value, "'");
             return false;
         }
         *type = value;
         return true;
     }
-    if (in->argc > 3 && bytes_word_is(word, "ID")) {
+    if (in->argc > 3 && bytes_match_option(word, "ID")) {
         for (uint32_t i = 3; i < in->argc; i++) {
             int64_t number;
             if (!bytes_to_i64(in->argv[i], &number)) {

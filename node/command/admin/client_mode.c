@@ -46,8 +46,8 @@ enum run run_client_pause(struct invocation *in)
         return command_subcommand_error(in);
     }
     if (in->argc == 4) {
-        all = bytes_word_is(in->argv[3], "ALL");
-        if (!all && !bytes_word_is(in->argv[3], "WRITE")) {
+        all = bytes_match_option(in->argv[3], "ALL");
+        if (!all && !bytes_match_option(in->argv[3], "WRITE")) {
             reply_error(&in->reply, "ERR CLIENT PAUSE mode must be WRITE or ALL");
             return RUN_REPLIED;
         }
@@ -83,14 +83,14 @@ enum run run_client_reply(struct invocation *in)
 {
     struct session *session = in->session;
 
-    if (bytes_word_is(in->argv[2], "ON")) {
+    if (bytes_match_option(in->argv[2], "ON")) {
         session->reply_off = session->reply_skip = false;
         in->call->silent = false;
         in->reply = call_reply(in->call);
         reply_ok(&in->reply);
-    } else if (bytes_word_is(in->argv[2], "OFF")) {
+    } else if (bytes_match_option(in->argv[2], "OFF")) {
         session->reply_off = true;
-    } else if (bytes_word_is(in->argv[2], "SKIP")) {
+    } else if (bytes_match_option(in->argv[2], "SKIP")) {
         session->reply_skip = !session->reply_off;
     } else {
         return command_syntax_error(in);
@@ -113,36 +113,36 @@ static bool kill_option(struct invocation *in, struct kill *kill, struct bytes n
 {
     int64_t number;
 
-    if (bytes_word_is(name, "ID")) {
+    if (bytes_match_option(name, "ID")) {
         if (!bytes_to_i64(value, &number) || number < 1) {
             reply_error(&in->reply, "ERR client-id should be greater than 0");
             return false;
         }
         kill->number = (uint64_t)number;
-    } else if (bytes_word_is(name, "TYPE")) {
+    } else if (bytes_match_option(name, "TYPE")) {
         static const char *const TYPES[] = {"normal", "slave", "replica", "pubsub", "master"};
         bool known = false;
         for (size_t i = 0; i < ARRAY_COUNT(TYPES); i++) {
-            known = known || bytes_word_is(value, TYPES[i]);
+            known = known || bytes_match_option(value, TYPES[i]);
         }
         if (!known) {
             reply_error_word(&in->reply, "ERR Unknown client type '", value, "'");
             return false;
         }
         kill->type = value;
-    } else if (bytes_word_is(name, "ADDR")) {
+    } else if (bytes_match_option(name, "ADDR")) {
         kill->address = value;
-    } else if (bytes_word_is(name, "LADDR")) {
+    } else if (bytes_match_option(name, "LADDR")) {
         kill->local = value;
-    } else if (bytes_word_is(name, "USER")) {
+    } else if (bytes_match_option(name, "USER")) {
         kill->user = acl_find(in->clients->acl, value);
         if (kill->user == NULL) {
             reply_error_word(&in->reply, "ERR No such user '", value, "'");
             return false;
         }
-    } else if (bytes_word_is(name, "SKIPME") &&
-               (bytes_word_is(value, "yes") || bytes_word_is(value, "no"))) {
-        kill->skip_me = bytes_word_is(value, "yes");
+    } else if (bytes_match_option(name, "SKIPME") &&
+               (bytes_match_option(value, "yes") || bytes_match_option(value, "no"))) {
+        kill->skip_me = bytes_match_option(value, "yes");
     } else {
         command_syntax_error(in);
         return false;
@@ -215,8 +215,8 @@ enum run run_client_unblock(struct invocation *in)
     if (in->argc > 4) {
         return command_subcommand_error(in);
     }
-    if (in->argc == 4 && !bytes_word_is(in->argv[3], "TIMEOUT") &&
-        !bytes_word_is(in->argv[3], "ERROR")) {
+    if (in->argc == 4 && !bytes_match_option(in->argv[3], "TIMEOUT") &&
+        !bytes_match_option(in->argv[3], "ERROR")) {
         reply_error(&in->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         return RUN_REPLIED;
     }
@@ -242,15 +242,15 @@ static bool is_client(struct invocation *in, int64_t number)
  */
 enum run run_client_tracking(struct invocation *in)
 {
-    bool on = bytes_word_is(in->argv[2], "ON");
+    bool on = bytes_match_option(in->argv[2], "ON");
 
     for (uint32_t i = 3; i < in->argc; i++) {
         static const char *const WORDS[] = {"BCAST", "OPTIN", "OPTOUT", "NOLOOP"};
         bool known = false;
         for (size_t j = 0; j < ARRAY_COUNT(WORDS); j++) {
-            known = known || bytes_word_is(in->argv[i], WORDS[j]);
+            known = known || bytes_match_option(in->argv[i], WORDS[j]);
         }
-        if (!known && i + 1 < in->argc && bytes_word_is(in->argv[i], "REDIRECT")) {
+        if (!known && i + 1 < in->argc && bytes_match_option(in->argv[i], "REDIRECT")) {
             int64_t number;
             if (!command_i64(in, in->argv[++i], &number)) {
                 return RUN_REPLIED;
@@ -261,7 +261,7 @@ enum run run_client_tracking(struct invocation *in)
             }
             continue;
         }
-        if (!known && i + 1 < in->argc && bytes_word_is(in->argv[i], "PREFIX")) {
+        if (!known && i + 1 < in->argc && bytes_match_option(in->argv[i], "PREFIX")) {
             i++;
         } else if (!known) {
             return command_syntax_error(in);
@@ -272,7 +272,7 @@ enum run run_client_tracking(struct invocation *in)
                            "ERR CLIENT TRACKING ON is not in Ringfort %s: a node does not see what "
                            "is written through others; set an expiry on what clients cache",
                            RINGFORT_VERSION);
-    } else if (bytes_word_is(in->argv[2], "OFF")) {
+    } else if (bytes_match_option(in->argv[2], "OFF")) {
         reply_ok(&in->reply);
     } else {
         command_syntax_error(in);

@@ -278,7 +278,7 @@ enum run run_cluster_shards(struct invocation *in)
     reply_array(reply, view->present_count);
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = view->members + i;
-        if (member->standing == STANDING_GONE) {
+        if (member->status == MEMBER_GONE) {
             continue;
         }
         reply_map(reply, 2);
@@ -352,7 +352,7 @@ enum run run_cluster_nodes(struct invocation *in)
     }
     buf_init(&text, 64 * 1024 * 1024);
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE) {
+        if (view->members[i].status != MEMBER_GONE) {
             put_node(&text, in->clients, view, i);
         }
     }

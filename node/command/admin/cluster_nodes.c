@@ -20,7 +20,7 @@ static bool refused_here(struct invocation *in)
 static bool is_member(const struct view *view, struct bytes id)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].standing != STANDING_GONE &&
+        if (view->members[i].status != MEMBER_GONE &&
             bytes_equal(id, bytes_of(view->members[i].id))) {
             return true;
         }
@@ -104,7 +104,7 @@ enum run run_cluster_myshardid(struct invocation *in)
 static bool member_takes_over(const struct view_member *member)
 {
     return !member->self && member->live && !member->stops && !member->rebuilding &&
-           member->cluster_port != 0 && member->standing != STANDING_GONE;
+           member->cluster_port != 0 && member->status != MEMBER_GONE;
 }
 
 /* So long after it was sent beyond a cut, a client that comes back has found nobody there. */
@@ -163,7 +163,7 @@ bool command_is_sent_on(struct invocation *in)
     }
     const struct view *view = clients_view(in->clients);
     bool leaves = in->clients->draining ||
-                  (view->members_count > 0 && view->members[view->self].standing == STANDING_GONE);
+                  (view->members_count > 0 && view->members[view->self].status == MEMBER_GONE);
     bool sends_on = leaves || hint_is_due(in);
     uint32_t first, step;
 

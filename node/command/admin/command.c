@@ -223,11 +223,11 @@ enum run run_command_list(struct invocation *in)
     struct bytes value = command_word(in, 4);
     size_t count = 0;
 
-    if (in->argc == 5 && bytes_word_is(in->argv[2], "FILTERBY")) {
-        filter = bytes_word_is(kind, "MODULE")    ? FILTER_MODULE
-                 : bytes_word_is(kind, "ACLCAT")  ? FILTER_ACL
-                 : bytes_word_is(kind, "PATTERN") ? FILTER_PATTERN
-                                                  : FILTER_NONE;
+    if (in->argc == 5 && bytes_match_option(in->argv[2], "FILTERBY")) {
+        filter = bytes_match_option(kind, "MODULE")    ? FILTER_MODULE
+                 : bytes_match_option(kind, "ACLCAT")  ? FILTER_ACL
+                 : bytes_match_option(kind, "PATTERN") ? FILTER_PATTERN
+                                                       : FILTER_NONE;
     }
     if (in->argc != 2 && filter == FILTER_NONE) {
         return command_syntax_error(in);
@@ -273,7 +273,7 @@ const char *command_key_flags(const struct command *command, const struct bytes 
         return command->key_flags;
     }
     for (uint32_t i = 3; i < argc; i++) {
-        if (bytes_word_is(argv[i], "GET")) {
+        if (bytes_match_option(argv[i], "GET")) {
             return "RW access update";
         }
     }

@@ -52,10 +52,10 @@ static uint32_t split(struct bytes text, struct bytes *out, uint32_t max)
 }
 
 static enum class class_of(struct bytes name) {
-    return bytes_word_is(name, "normal")                                    ? NORMAL
-           : bytes_word_is(name, "pubsub")                                  ? PUBSUB
-           : bytes_word_is(name, "replica") || bytes_word_is(name, "slave") ? REPLICA
-                                                                            : CLASSES;
+    return bytes_match_option(name, "normal")                                         ? NORMAL
+           : bytes_match_option(name, "pubsub")                                       ? PUBSUB
+           : bytes_match_option(name, "replica") || bytes_match_option(name, "slave") ? REPLICA
+                                                                                      : CLASSES;
 }
 
 /* Set one of our keys. Return words when it cannot be. */

@@ -146,12 +146,12 @@ static bool hello_options(struct invocation *in)
 {
     for (uint32_t i = 2; i < in->argc; i++) {
         uint32_t more = in->argc - 1 - i;
-        if (bytes_word_is(in->argv[i], "AUTH") && more >= 2) {
+        if (bytes_match_option(in->argv[i], "AUTH") && more >= 2) {
             if (!authenticate(in, in->argv[i + 1], in->argv[i + 2])) {
                 return false;
             }
             i += 2;
-        } else if (bytes_word_is(in->argv[i], "SETNAME") && more >= 1) {
+        } else if (bytes_match_option(in->argv[i], "SETNAME") && more >= 1) {
             if (!client_set_name(in, in->argv[++i])) {
                 return false;
             }
@@ -277,7 +277,7 @@ enum run run_shutdown(struct invocation *in)
 
     for (uint32_t i = 1; i < in->argc; i++) {
         unsigned word = 0;
-        while (word < ARRAY_COUNT(WORDS) && !bytes_word_is(in->argv[i], WORDS[word])) {
+        while (word < ARRAY_COUNT(WORDS) && !bytes_match_option(in->argv[i], WORDS[word])) {
             word++;
         }
         if (word == ARRAY_COUNT(WORDS)) {

@@ -163,7 +163,7 @@ enum run debug_digest(struct invocation *in)
     if (!debug_may_read(in)) {
         return RUN_REPLIED;
     }
-    if (bytes_word_is(in->argv[1], "DIGEST")) {
+    if (bytes_match_option(in->argv[1], "DIGEST")) {
         struct walk *walk = walk_new(in, WALK_DIGEST);
         walk->database = 0;
         call->on_op = on_value;

@@ -26,7 +26,7 @@ static bool text_fits(struct invocation *in, struct bytes text, char *out, size_
     return true;
 }
 
-static bool refused(struct invocation *in, const struct change_wish *wish, const char *problem)
+static bool refused(struct invocation *in, const struct change_request *wish, const char *problem)
 {
     const char *name = wish->member.ring.name;
 
@@ -38,7 +38,7 @@ static bool refused(struct invocation *in, const struct change_wish *wish, const
 
 /* Ask for the change; behind the `words`, with PLAN only what it would come to, with FOLLOW how far
  * it is. False: answered. */
-static bool change(struct invocation *in, struct change_wish *wish, unsigned words,
+static bool change(struct invocation *in, struct change_request *wish, unsigned words,
                    struct change_result *result)
 {
     const struct clients_io *io = &in->clients->io;
@@ -46,7 +46,8 @@ static bool change(struct invocation *in, struct change_wish *wish, unsigned wor
 
     wish->follows = in->argc > words && bytes_equal_nocase(in->argv[words], "follow");
     bool plans = in->argc > words && bytes_equal_nocase(in->argv[words], "plan");
-    if (in->argc > words + 1 + (wish->room > 0) || (in->argc > words && !plans && !wish->follows)) {
+    if (in->argc > words + 1 + (wish->capacity_bytes > 0) ||
+        (in->argc > words && !plans && !wish->follows)) {
         (void)command_syntax_error(in);
         return false;
     }
@@ -72,7 +73,7 @@ static bool change(struct invocation *in, struct change_wish *wish, unsigned wor
 
 enum run run_rf_join(struct invocation *in)
 {
-    struct change_wish wish = {.kind = CHANGE_JOIN};
+    struct change_request wish = {.kind = CHANGE_JOIN};
     struct configured_member *member = &wish.member;
     struct change_result result;
     int64_t weight = 0;
@@ -116,7 +117,7 @@ enum run run_rf_join(struct invocation *in)
     if (in->argc == words + 2 && plans && !command_i64(in, in->argv[words + 1], &room)) {
         return RUN_REPLIED;
     }
-    wish.room = (uint64_t)MAX(room, (int64_t)0);
+    wish.capacity_bytes = (uint64_t)MAX(room, (int64_t)0);
     if (change(in, &wish, words, &result)) {
         if (result.agreed) {
             reply_bulk(&in->reply, result.configuration);
@@ -128,7 +129,7 @@ enum run run_rf_join(struct invocation *in)
 }
 
 /* Carry it out, and say how far it is. */
-static enum run change_and_tell(struct invocation *in, struct change_wish *wish, unsigned words)
+static enum run change_and_tell(struct invocation *in, struct change_request *wish, unsigned words)
 {
     struct change_result result;
 
@@ -152,7 +153,7 @@ static enum run change_and_tell(struct invocation *in, struct change_wish *wish,
 
 static enum run leave(struct invocation *in, enum change_kind kind)
 {
-    struct change_wish wish = {.kind = kind};
+    struct change_request wish = {.kind = kind};
 
     if (!text_fits(in, in->argv[1], wish.member.ring.name, sizeof(wish.member.ring.name),
                    "the name", CONFIGURATION_NAME_CHARACTERS)) {
@@ -174,21 +175,21 @@ enum run run_rf_remove(struct invocation *in)
 
 enum run run_rf_pause(struct invocation *in)
 {
-    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_PAUSE}, 1);
+    return change_and_tell(in, &(struct change_request){.kind = CHANGE_PAUSE}, 1);
 }
 
 enum run run_rf_resume(struct invocation *in)
 {
-    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_RESUME}, 1);
+    return change_and_tell(in, &(struct change_request){.kind = CHANGE_RESUME}, 1);
 }
 
 enum run run_rf_cancel(struct invocation *in)
 {
-    return change_and_tell(in, &(struct change_wish){.kind = CHANGE_CANCEL}, 1);
+    return change_and_tell(in, &(struct change_request){.kind = CHANGE_CANCEL}, 1);
 }
 
 /* One pair of name and weight. Return false when that is answered. */
-static bool take_weight(struct invocation *in, unsigned at, struct change_wish *wish)
+static bool take_weight(struct invocation *in, unsigned at, struct change_request *wish)
 {
     const struct configuration *agreed = clients_view(in->clients)->agreed;
     char name[64];
@@ -200,7 +201,7 @@ static bool take_weight(struct invocation *in, unsigned at, struct change_wish *
         return false;
     }
     int index = configuration_find(agreed, name);
-    if (index < 0 || agreed->members[index].standing == STANDING_GONE) {
+    if (index < 0 || agreed->members[index].status == MEMBER_GONE) {
         reply_error_printf(&in->reply, "ERR %s: no member has this name", name);
         return false;
     }
@@ -215,7 +216,7 @@ static bool take_weight(struct invocation *in, unsigned at, struct change_wish *
 
 enum run run_rf_rebalance(struct invocation *in)
 {
-    struct change_wish wish = {.kind = CHANGE_WEIGHTS};
+    struct change_request wish = {.kind = CHANGE_WEIGHTS};
     unsigned words = in->argc - (in->argc % 2 == 0); /* One more: PLAN. */
 
     for (unsigned at = 1; at < words; at += 2) {
@@ -227,7 +228,7 @@ enum run run_rf_rebalance(struct invocation *in)
 }
 
 /* The rules that n, r and w keep to with this node's other options. Return false when answered. */
-static bool shape_fits(struct invocation *in, struct configured_shape shape)
+static bool shape_fits(struct invocation *in, struct configured_replication shape)
 {
     struct options *changed = mem_alloc(sizeof(*changed));
     struct buf words;
@@ -249,7 +250,7 @@ static bool shape_fits(struct invocation *in, struct configured_shape shape)
 /* R and W are majorities where they are not given. */
 enum run run_rf_setn(struct invocation *in)
 {
-    struct change_wish wish = {.kind = CHANGE_SHAPE};
+    struct change_request wish = {.kind = CHANGE_REPLICATION};
     bool all = in->argc > 3;
     int64_t n, r, w;
 
@@ -260,13 +261,13 @@ enum run run_rf_setn(struct invocation *in)
     if (all && (!command_i64(in, in->argv[2], &r) || !command_i64(in, in->argv[3], &w))) {
         return RUN_REPLIED;
     }
-    if (n < 1 || n > CONFIGURATION_OWNERS_MAX || r < 1 || r > n || w < 1 || w > n) {
+    if (n < 1 || n > CONFIGURATION_REPLICAS_MAX || r < 1 || r > n || w < 1 || w > n) {
         reply_error_printf(&in->reply, "ERR n is from 1 to %d, r and w from 1 to n",
-                           CONFIGURATION_OWNERS_MAX);
+                           CONFIGURATION_REPLICAS_MAX);
         return RUN_REPLIED;
     }
-    wish.shape = (struct configured_shape){(uint8_t)n, (uint8_t)r, (uint8_t)w};
-    return shape_fits(in, wish.shape) ? change_and_tell(in, &wish, all ? 4 : 2) : RUN_REPLIED;
+    wish.replication = (struct configured_replication){(uint8_t)n, (uint8_t)r, (uint8_t)w};
+    return shape_fits(in, wish.replication) ? change_and_tell(in, &wish, all ? 4 : 2) : RUN_REPLIED;
 }
 
 /* A long word, so that nobody says it without having read it. */

@@ -28,7 +28,7 @@ enum run run_memory_usage(struct invocation *in)
 {
     for (uint32_t i = 3; i < in->argc; i += 2) {
         int64_t samples;
-        if (!bytes_word_is(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
+        if (!bytes_match_option(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
             return command_syntax_error(in);
         }
         if (!command_i64(in, in->argv[i + 1], &samples)) {

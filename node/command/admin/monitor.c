@@ -56,8 +56,8 @@ bool argument_is_secret(const struct invocation *in, uint32_t index)
         return index > 0;
     }
     if (strcmp(name, "hello") == 0) {
-        return (index >= 2 && bytes_word_is(in->argv[index - 1], "AUTH")) ||
-               (index >= 3 && bytes_word_is(in->argv[index - 2], "AUTH"));
+        return (index >= 2 && bytes_match_option(in->argv[index - 1], "AUTH")) ||
+               (index >= 3 && bytes_match_option(in->argv[index - 2], "AUTH"));
     }
     if (strcmp(name, "config|set") == 0 || strcmp(name, "acl|dryrun") == 0 ||
         strcmp(name, "migrate") == 0) {

@@ -29,7 +29,7 @@ enum run run_save(struct invocation *in)
     enum { SAVE, BGSAVE, BGREWRITEAOF };
 
     if (in->command->variant == BGSAVE && in->argc > 1 &&
-        (in->argc > 2 || !bytes_word_is(in->argv[1], "schedule"))) {
+        (in->argc > 2 || !bytes_match_option(in->argv[1], "schedule"))) {
         return command_syntax_error(in);
     }
     reply_error(&in->reply,
@@ -74,8 +74,8 @@ enum run run_function_delete(struct invocation *in)
 /* SCRIPT FLUSH [ASYNC|SYNC], FUNCTION FLUSH [ASYNC|SYNC] */
 enum run run_script_flush(struct invocation *in)
 {
-    bool known = in->argc == 2 || (in->argc == 3 && (bytes_word_is(in->argv[2], "SYNC") ||
-                                                     bytes_word_is(in->argv[2], "ASYNC")));
+    bool known = in->argc == 2 || (in->argc == 3 && (bytes_match_option(in->argv[2], "SYNC") ||
+                                                     bytes_match_option(in->argv[2], "ASYNC")));
 
     if (in->command->variant == 1 && in->argc > 3) {
         return command_subcommand_error(in);
@@ -118,9 +118,9 @@ enum run run_function_list(struct invocation *in)
 
     for (uint32_t i = 2; i < in->argc; i++) {
         struct bytes word = in->argv[i];
-        if (!with_code && bytes_word_is(word, "withcode")) {
+        if (!with_code && bytes_match_option(word, "withcode")) {
             with_code = true;
-        } else if (!named && bytes_word_is(word, "libraryname")) {
+        } else if (!named && bytes_match_option(word, "libraryname")) {
             if (++i == in->argc) {
                 reply_error(&in->reply, "ERR library name argument was not given");
                 return RUN_REPLIED;
@@ -152,7 +152,7 @@ enum run run_lolwut(struct invocation *in)
     char text[64];
     int64_t version;
 
-    if (in->argc >= 3 && bytes_word_is(in->argv[1], "version") &&
+    if (in->argc >= 3 && bytes_match_option(in->argv[1], "version") &&
         !command_i64(in, in->argv[2], &version)) {
         return RUN_REPLIED;
     }

@@ -301,14 +301,14 @@ enum run run_client_maint_notifications(struct invocation *in)
     static const char *const TYPES[] = {"none", "internal-ip", "internal-fqdn", "external-ip",
                                         "external-fqdn"};
     struct session *session = in->session;
-    bool on = bytes_word_is(in->argv[2], "ON");
+    bool on = bytes_match_option(in->argv[2], "ON");
     bool known = in->argc == 3;
 
     for (size_t i = 0; i < ARRAY_COUNT(TYPES) && in->argc == 5; i++) {
-        known = known || (bytes_word_is(in->argv[3], "moving-endpoint-type") &&
-                          bytes_word_is(in->argv[4], TYPES[i]));
+        known = known || (bytes_match_option(in->argv[3], "moving-endpoint-type") &&
+                          bytes_match_option(in->argv[4], TYPES[i]));
     }
-    if (!known || (!on && !bytes_word_is(in->argv[2], "OFF"))) {
+    if (!known || (!on && !bytes_match_option(in->argv[2], "OFF"))) {
         return command_syntax_error(in);
     }
     if (session->face == FACE_PLAIN) { /* Where no slots are shown none can move. */

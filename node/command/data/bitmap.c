@@ -212,9 +212,9 @@ static void on_bitpos(struct call *call, uint32_t part, const struct op_result *
 
 static enum range unit_of(struct bytes word)
 {
-    return bytes_word_is(word, "BIT")    ? RANGE_BITS
-           : bytes_word_is(word, "BYTE") ? RANGE_BYTES
-                                         : RANGE_SYNTAX;
+    return bytes_match_option(word, "BIT")    ? RANGE_BITS
+           : bytes_match_option(word, "BYTE") ? RANGE_BYTES
+                                              : RANGE_SYNTAX;
 }
 
 /* BITCOUNT key [start end [BYTE | BIT]] */

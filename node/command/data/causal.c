@@ -114,7 +114,7 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
 
     for (; at < in->argc; at += 2) {
         enum expiry_unit this_unit = may_expire ? expiry_unit_of(in->argv[at]) : EXPIRY_NONE;
-        if (at + 1 < in->argc && bytes_word_is(in->argv[at], "CONTEXT")) {
+        if (at + 1 < in->argc && bytes_match_option(in->argv[at], "CONTEXT")) {
             token = in->argv[at + 1];
         } else if (at + 1 < in->argc && this_unit != EXPIRY_NONE &&
                    (unit == EXPIRY_NONE || unit == this_unit)) {

@@ -69,11 +69,11 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
         struct bytes word = in->argv[i];
         bool more = i + 1 < in->argc;
         int64_t number;
-        if (bytes_word_is(word, "REPLACE")) {
+        if (bytes_match_option(word, "REPLACE")) {
             out->replace = true;
-        } else if (bytes_word_is(word, "ABSTTL")) {
+        } else if (bytes_match_option(word, "ABSTTL")) {
             out->absolute = true;
-        } else if (bytes_word_is(word, "IDLETIME") && more && !out->frequency) {
+        } else if (bytes_match_option(word, "IDLETIME") && more && !out->frequency) {
             if (!command_i64(in, in->argv[++i], &number)) {
                 return false;
             }
@@ -82,7 +82,7 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
                 return false;
             }
             out->idle = true;
-        } else if (bytes_word_is(word, "FREQ") && more && !out->idle) {
+        } else if (bytes_match_option(word, "FREQ") && more && !out->idle) {
             if (!command_i64(in, in->argv[++i], &number)) {
                 return false;
             }

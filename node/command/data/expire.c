@@ -15,7 +15,7 @@ static bool condition_parse(struct invocation *in, uint8_t *touch)
     for (uint32_t i = 3; i < in->argc; i++) {
         uint8_t found = 0;
         for (size_t j = 0; j < ARRAY_COUNT(CONDITIONS); j++) {
-            if (bytes_word_is(in->argv[i], CONDITIONS[j].word)) {
+            if (bytes_match_option(in->argv[i], CONDITIONS[j].word)) {
                 found = CONDITIONS[j].touch;
             }
         }
@@ -118,7 +118,7 @@ enum run run_getex(struct invocation *in)
             (unit == EXPIRY_NONE || unit == word)) {
             unit = word;
             number = in->argv[++i];
-        } else if (bytes_word_is(in->argv[i], "PERSIST") && unit == EXPIRY_NONE) {
+        } else if (bytes_match_option(in->argv[i], "PERSIST") && unit == EXPIRY_NONE) {
             op.touch = TOUCH_PERSIST;
         } else {
             return command_syntax_error(in);

@@ -136,13 +136,13 @@ static bool lcs_options(struct invocation *in)
 
     for (uint32_t i = 3; i < in->argc; i++) {
         struct bytes word = in->argv[i];
-        if (bytes_word_is(word, "LEN")) {
+        if (bytes_match_option(word, "LEN")) {
             options |= LCS_LEN;
-        } else if (bytes_word_is(word, "IDX")) {
+        } else if (bytes_match_option(word, "IDX")) {
             options |= LCS_INDEXES;
-        } else if (bytes_word_is(word, "WITHMATCHLEN")) {
+        } else if (bytes_match_option(word, "WITHMATCHLEN")) {
             options |= LCS_MATCH_LEN;
-        } else if (bytes_word_is(word, "MINMATCHLEN") && i + 1 < in->argc) {
+        } else if (bytes_match_option(word, "MINMATCHLEN") && i + 1 < in->argc) {
             if (!command_i64(in, in->argv[++i], match_min)) {
                 return false;
             }

@@ -1,7 +1,7 @@
 #include "node/command/dispatch.h"
 #include "node/resp/glob.h"
 
-#include "base/share.h"
+#include "base/refbuf.h"
 
 /* SUBSCRIBE, PUBLISH, PUBSUB and their kin. What a connection has subscribed to lies in
  * node/session/pubsub.c. */
@@ -146,7 +146,7 @@ enum run run_publish(struct invocation *in)
         publication.share = session_share(in->session, &publication.message);
     }
     uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
-    share_drop(publication.share);
+    refbuf_release(publication.share);
     in->reply = call_reply(in->call); /* Whoever listens to itself has been told before. */
     reply_integer(&in->reply, receivers);
     return RUN_REPLIED;

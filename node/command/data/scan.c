@@ -413,7 +413,7 @@ static bool scan_options(struct invocation *in, struct walk *walk)
         struct bytes word = in->argv[i];
         struct bytes value = command_word(in, i + 1);
         bool has_value = i + 1 < in->argc;
-        if (bytes_word_is(word, "COUNT") && has_value) {
+        if (bytes_match_option(word, "COUNT") && has_value) {
             int64_t count;
             if (!command_i64(in, value, &count)) {
                 return false;
@@ -423,10 +423,10 @@ static bool scan_options(struct invocation *in, struct walk *walk)
                 return false;
             }
             walk->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
-        } else if (bytes_word_is(word, "MATCH") && has_value) {
+        } else if (bytes_match_option(word, "MATCH") && has_value) {
             set_pattern(walk, value);
-        } else if (bytes_word_is(word, "TYPE") && has_value) {
-            walk->no_type = !bytes_word_is(value, "string");
+        } else if (bytes_match_option(word, "TYPE") && has_value) {
+            walk->no_type = !bytes_match_option(value, "string");
         } else {
             command_syntax_error(in);
             return false;

@@ -66,7 +66,7 @@ enum expiry_unit expiry_unit_of(struct bytes word)
         {"EX", EXPIRY_EX}, {"PX", EXPIRY_PX}, {"EXAT", EXPIRY_EXAT}, {"PXAT", EXPIRY_PXAT}};
 
     for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
-        if (bytes_word_is(word, UNITS[i].word)) {
+        if (bytes_match_option(word, UNITS[i].word)) {
             return UNITS[i].unit;
         }
     }
@@ -132,13 +132,13 @@ static bool set_options_parse(const struct invocation *in, struct set_options *o
         struct bytes word = in->argv[i];
         enum expiry_unit unit = expiry_unit_of(word);
 
-        if (bytes_word_is(word, "NX") && !out->xx) {
+        if (bytes_match_option(word, "NX") && !out->xx) {
             out->nx = true;
-        } else if (bytes_word_is(word, "XX") && !out->nx) {
+        } else if (bytes_match_option(word, "XX") && !out->nx) {
             out->xx = true;
-        } else if (bytes_word_is(word, "GET")) {
+        } else if (bytes_match_option(word, "GET")) {
             out->get = true;
-        } else if (bytes_word_is(word, "KEEPTTL") && out->unit == EXPIRY_NONE) {
+        } else if (bytes_match_option(word, "KEEPTTL") && out->unit == EXPIRY_NONE) {
             out->keep_expiry = true;
         } else if (unit != EXPIRY_NONE && !out->keep_expiry && i + 1 < in->argc &&
                    (out->unit == EXPIRY_NONE || out->unit == unit)) {

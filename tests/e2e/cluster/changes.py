@@ -125,7 +125,7 @@ def operators_who_ask_at_once_all_get_what_they_asked_for(cluster):
         for process, words in zip(asked, said):  # Who is quick may have been followed by the next one already.
             check(process.returncode == 0 or "changed it again" in words, f"each is told the truth: {said}")
         check_equal([process.returncode for process in asked[2:]], [0, 0], f"nothing contradicts a weight: {said}")
-        check(any("being changed already: this waits" in words for words in said[:2]), f"the later one waits: {said}")
+        check(any("is already in progress" in words for words in said[:2]), f"the later one waits: {said}")
         check(copies(cluster) in ({2}, {4}), f"one n came last: {copies(cluster)}")
         weights = {member["name"]: member["weight"] for member in ring(cluster)["members"]}
         check_equal(weights, {"n1": 2, "n2": 2, "n3": 1, "n4": 1}, "both weights count")

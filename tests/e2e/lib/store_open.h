@@ -16,7 +16,7 @@ static inline struct storage *store_open(const char *directory)
     struct storage *storage = NULL;
     struct buf words;
 
-    buf_init(&words, ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
     if (rocks_open(&options, &storage, &words) != OK) {
         printf("%.*s\n", (int)words.size, (const char *)words.data);
     }

@@ -40,8 +40,8 @@ static void begin(struct steps *steps)
     now->r = now->w = (uint8_t)(now->n / 2 + 1);
     for (unsigned i = 0; i < count; i++) {
         ring[i] = now->members[i].ring = member_of(i);
-        now->members[i].standing = STANDING_ACTIVE;
-        now->members[i].replaces = CONFIGURATION_NOBODY;
+        now->members[i].status = MEMBER_ACTIVE;
+        now->members[i].replaces = CONFIGURATION_NO_MEMBER;
     }
     place_init(&place, ring, count, PARTITIONS, now->n, NULL);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
@@ -56,9 +56,9 @@ static void begin(struct steps *steps)
     place_release(&place);
 }
 
-static struct change_wish draw_wish(struct steps *steps)
+static struct change_request draw_wish(struct steps *steps)
 {
-    struct change_wish wish = {.kind = CHANGE_NONE, .force = true};
+    struct change_request wish = {.kind = CHANGE_NONE, .force = true};
     unsigned count = steps->now.members_count;
 
     if (prng_chance(&steps->prng, 3)) {
@@ -122,7 +122,7 @@ static bool check(struct steps *steps, const struct configuration *next, uint32_
     for (uint16_t m = 0; m < next->members_count; m++) {
         bool owns_alone = is->old.count == 0 && configured_set_has(&is->new, m);
         bool let_go = configured_partition_has(was, m) && !configured_partition_has(is, m);
-        bool dead = next->members[m].standing >= STANDING_REMOVED;
+        bool dead = next->members[m].status >= MEMBER_REMOVED;
         if (owns_alone && !steps->holds[p][m]) {
             (void)snprintf(steps->words, steps->words_size,
                            "configuration %u: n%u owns partition %u and has not joined it",
@@ -136,7 +136,7 @@ static bool check(struct steps *steps, const struct configuration *next, uint32_
                            (unsigned)next->number, m + 1, p);
             return false;
         }
-        if (next->members[m].standing == STANDING_GONE && configured_partition_has(is, m)) {
+        if (next->members[m].status == MEMBER_GONE && configured_partition_has(is, m)) {
             (void)snprintf(steps->words, steps->words_size,
                            "configuration %u: n%u is gone and still has partition %u",
                            (unsigned)next->number, m + 1, p);
@@ -153,7 +153,7 @@ static bool check(struct steps *steps, const struct configuration *next, uint32_
 
 /* Actors are closed after all have begun anew, and nothing else changes in such a step. */
 static bool check_renewal(const struct steps *steps, const struct configuration *next,
-                          const struct renew_facts *facts)
+                          const struct generation_facts *facts)
 {
     const struct configuration *now = &steps->now;
     bool closes = next->closed != now->closed, begins = next->generation != now->generation;
@@ -185,9 +185,9 @@ bool steps_keep_all(uint64_t seed, char *words, size_t words_size)
     memset(live, true, sizeof(live));
     begin(&steps);
     for (unsigned step = 0; step < STEPS && kept; step++) {
-        const struct change_wish wish = draw_wish(&steps);
-        struct renew_facts renewal = {.long_clocks = prng_chance(&steps.prng, 2),
-                                      .all_promised = prng_chance(&steps.prng, 2)};
+        const struct change_request wish = draw_wish(&steps);
+        struct generation_facts renewal = {.long_vectors = prng_chance(&steps.prng, 2),
+                                           .all_promised = prng_chance(&steps.prng, 2)};
         const struct change_facts facts = {MEMBERS_MAX, live, epochs,      steps.reports, NULL,
                                            NULL,        0,    steps.takes, renewal};
         struct configuration next;

@@ -87,7 +87,7 @@ static void on_answer(struct votes *votes, const struct packet *packet)
     struct proposal *proposal = &votes->proposals[packet->proposer];
     enum proposal_step step = proposal_on_answer(proposal, packet->voter, &packet->message);
 
-    if (step == PROPOSAL_ASKS) {
+    if (step == PROPOSAL_SEND_ACCEPT) {
         ask(votes, packet->proposer, PAXOS_ACCEPT);
     } else if (step == PROPOSAL_CHOSEN) {
         uint8_t value = proposal->value.data[0];

@@ -120,8 +120,8 @@ static void rot(struct sim *sim, bool vanishes)
     if (!vanishes) {
         node = &sim->nodes[hash_seeded(key, sim->swarm.seed) % sim->swarm.shape.nodes];
     }
-    if (!memory_rot(node->storage, STORAGE_DATA, key, vanishes ? MEMORY_ROT_GONE : MEMORY_ROT_BIT,
-                    random >> 20)) {
+    if (!memory_corrupt(node->storage, STORAGE_DATA, key,
+                        vanishes ? MEMORY_CORRUPT_LOST : MEMORY_CORRUPT_BIT, random >> 20)) {
         return;
     }
     sim_mark(sim, vanishes ? MARK_VANISH : MARK_ROT);

@@ -83,7 +83,7 @@ void forget_strike(struct sim *sim)
     sim->forgotten++;
     node->damaged_epoch = quorum_epoch_of(node_quorum(node->core), (uint16_t)index);
     node_crash(sim, index, false /* power */);
-    struct recall copy = {.known = true, .life = 1};
+    struct recall copy = {.known = true, .run_id = 1};
     kind = disk_forget(sim, index, kind, &copy);
     if (kind == FORGET_COPY && !peers_can_tell(sim, index, &copy)) {
         kind = disk_forget(sim, index, FORGET_ANCHOR, &copy); /* Then it can tell by itself. */

@@ -33,7 +33,7 @@ bool member_has_left(const struct sim *sim, unsigned index)
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->swarm.leavers > 0; i++) {
         const struct node *core = sim->nodes[i].core;
         if (core != NULL && index < core->members_count &&
-            core->members[index].standing == STANDING_GONE &&
+            core->members[index].status == MEMBER_GONE &&
             core->topology.in_force == core->topology.known.number) {
             return true;
         }
@@ -76,7 +76,7 @@ void member_joins_anew(struct sim *sim, unsigned index, const char *address)
 }
 
 /* Ask any node that serves. Return whether the wish has been granted. */
-static bool ask(struct sim *sim, struct change_wish *wish, unsigned about,
+static bool ask(struct sim *sim, struct change_request *wish, unsigned about,
                 struct change_result *result)
 {
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
@@ -108,7 +108,7 @@ static bool all_are_named(const struct sim *sim)
         }
         for (uint16_t m = 0; m < core->members_count; m++) {
             const struct configured_member *member = &core->topology.known.members[m];
-            if (member->standing != STANDING_GONE &&
+            if (member->status != MEMBER_GONE &&
                 member->epoch != quorum_epoch_of(core->quorum, m)) {
                 return false;
             }
@@ -123,7 +123,7 @@ bool members_agree(const struct sim *sim)
         const struct node *core = sim->nodes[i].core;
         for (uint16_t m = 0; !member_has_left(sim, i) && m < core->members_count; m++) {
             const struct configured_member *member = &core->topology.known.members[m];
-            if (member->standing != STANDING_GONE &&
+            if (member->status != MEMBER_GONE &&
                 member->epoch != quorum_epoch_of(core->quorum, m)) {
                 return false;
             }
@@ -189,7 +189,7 @@ static bool lose_leaver(struct sim *sim)
 
 static void join_step(struct sim *sim, unsigned index)
 {
-    struct change_wish wish = {.kind = CHANGE_JOIN};
+    struct change_request wish = {.kind = CHANGE_JOIN};
     struct change_result result;
     bool replaces = is_replaced(sim) && index + 1 == sim->swarm.shape.nodes;
 
@@ -212,7 +212,7 @@ static void join_step(struct sim *sim, unsigned index)
 /* Not while a disk is lost that the others do not know of: of two that stay one could not vote. */
 static void leave_step(struct sim *sim)
 {
-    struct change_wish wish = {.kind = CHANGE_LEAVE, .force = true};
+    struct change_request wish = {.kind = CHANGE_LEAVE, .force = true};
     struct change_result result;
     unsigned leaver = sim->members.leaver;
 
@@ -236,40 +236,40 @@ static void leave_step(struct sim *sim)
 static const struct {
     enum change_kind kind;
     bool other; /* Than at first. */
-} TURNS[] = {{CHANGE_WEIGHTS, false}, {CHANGE_PAUSE, false},  {CHANGE_RESUME, false},
-             {CHANGE_SHAPE, true},    {CHANGE_CANCEL, false}, {CHANGE_SHAPE, false}};
+} TURNS[] = {{CHANGE_WEIGHTS, false},    {CHANGE_PAUSE, false},  {CHANGE_RESUME, false},
+             {CHANGE_REPLICATION, true}, {CHANGE_CANCEL, false}, {CHANGE_REPLICATION, false}};
 
 enum { TURNS_BESIDE = 3 }; /* The first of them go together with joins. */
 
 /* One copy more; where there may be no more, one more to read from. */
-static struct configured_shape other_shape(const struct shape *shape)
+static struct configured_replication other_shape(const struct shape *shape)
 {
     bool more = shape->n < OWNERS_SET_MAX;
 
-    return (struct configured_shape){(uint8_t)(shape->n + more),
-                                     (uint8_t)MIN(shape->r + !more, (unsigned)OWNERS_SET_MAX),
-                                     (uint8_t)(shape->w + more)};
+    return (struct configured_replication){(uint8_t)(shape->n + more),
+                                           (uint8_t)MIN(shape->r + !more, (unsigned)OWNERS_SET_MAX),
+                                           (uint8_t)(shape->w + more)};
 }
 
-static struct change_wish turn_wish(const struct sim *sim)
+static struct change_request turn_wish(const struct sim *sim)
 {
     const struct shape *shape = &sim->swarm.shape;
-    struct change_wish wish = {.kind = TURNS[sim->members.turn].kind};
+    struct change_request wish = {.kind = TURNS[sim->members.turn].kind};
 
     if (wish.kind == CHANGE_WEIGHTS) {
         wish.weights[0] = 2; /* n1 never leaves. */
-    } else if (wish.kind == CHANGE_SHAPE) {
-        wish.shape = TURNS[sim->members.turn].other
-                         ? other_shape(shape)
-                         : (struct configured_shape){(uint8_t)shape->n, (uint8_t)shape->r,
-                                                     (uint8_t)shape->w};
+    } else if (wish.kind == CHANGE_REPLICATION) {
+        wish.replication = TURNS[sim->members.turn].other
+                               ? other_shape(shape)
+                               : (struct configured_replication){
+                                     (uint8_t)shape->n, (uint8_t)shape->r, (uint8_t)shape->w};
     }
     return wish;
 }
 
 static void turn_step(struct sim *sim)
 {
-    const struct change_wish wish = turn_wish(sim), cancel = {.kind = CHANGE_CANCEL};
+    const struct change_request wish = turn_wish(sim), cancel = {.kind = CHANGE_CANCEL};
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
     struct node *core = sim->nodes[index].core;
     struct change_result result;
@@ -278,8 +278,9 @@ static void turn_step(struct sim *sim)
         return;
     }
     /* Else it would be cancelled together with a join. */
-    if (wish.kind == CHANGE_SHAPE && !wish_is_granted(&core->topology.known, &cancel) &&
-        !wish_is_granted(&core->topology.known, &wish)) {
+    if (wish.kind == CHANGE_REPLICATION &&
+        !change_request_is_applied(&core->topology.known, &cancel) &&
+        !change_request_is_applied(&core->topology.known, &wish)) {
         return;
     }
     operator_change(core, &wish, &result);
@@ -299,7 +300,7 @@ static bool is_set(const struct configuration *known, const struct configured_se
     uint8_t r = 0, w = 0;
 
     if (told->count > 0) {
-        configuration_shape(known, told, &r, &w);
+        configuration_quorums(known, told, &r, &w);
     }
     return told->count == counted->count && r == counted->r && w == counted->w &&
            memcmp(told->members, counted->members, told->count * sizeof(told->members[0])) == 0;
@@ -432,14 +433,14 @@ bool members_settled(struct sim *sim, char *words, size_t words_size)
         }
         const struct topology *topology = core == NULL ? NULL : &core->topology;
         if (topology == NULL || topology->in_force != topology->known.number ||
-            change_moving(&topology->known) + change_left(&topology->known) > 0) {
+            change_moving(&topology->known) + change_copies_left(&topology->known) > 0) {
             (void)snprintf(words, words_size,
                            "n%u knows configuration %u, %u is in force, %u partitions move, %u "
                            "copies are to be made",
                            i + 1, topology == NULL ? 0 : (unsigned)topology->known.number,
                            topology == NULL ? 0 : (unsigned)topology->in_force,
                            topology == NULL ? 0 : change_moving(&topology->known),
-                           topology == NULL ? 0 : change_left(&topology->known));
+                           topology == NULL ? 0 : change_copies_left(&topology->known));
             return false;
         }
     }

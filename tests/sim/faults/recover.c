@@ -104,7 +104,7 @@ static bool is_settled(const struct sim *sim)
             continue;
         }
         if (core == NULL || core->topology.in_force != core->topology.known.number ||
-            change_moving(&core->topology.known) + change_left(&core->topology.known) > 0) {
+            change_moving(&core->topology.known) + change_copies_left(&core->topology.known) > 0) {
             return false;
         }
     }

@@ -8,7 +8,7 @@
  * deaths of the living; seconds until all know all again after a split in halves. Beside them what
  * the papers say; and the rounds once more as a plot. Exit status 1 when a claim does not hold, 2
  * for bad usage. */
-#include "gossip/pace.h"
+#include "gossip/timing.h"
 #include "tests/lib/gossip_world.h"
 
 #include <stdio.h>
@@ -133,7 +133,7 @@ static struct line report(uint16_t members, const struct arguments *arguments)
     measure(members, arguments, &line);
     /* A probe that fails takes its whole period; a suspicion with four words the shortest time. */
     line.shortest =
-        SUSPECTED + (double)pace_suspicion_ms(&PACE_USUAL, members, 4) / GOSSIP_PROBE_MS;
+        SUSPECTED + (double)timing_suspicion_ms(&TIMING_DEFAULTS, members, 4) / GOSSIP_PROBE_MS;
     printf("%7u %10.1f %6.1f %6.1f %8.1f %8.1f %10.0f %12llu %7llu %7u %8.1f %7.1f\n", members,
            line.suspected, line.dead, line.shortest, line.known, line.messages_s, line.bytes_s,
            (unsigned long long)line.periods, (unsigned long long)line.false_deaths, line.split_s,

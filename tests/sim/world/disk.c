@@ -311,7 +311,7 @@ enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struc
     be16_set(epoch + 1, (uint16_t)index);
     if (kind == FORGET_TAIL || kind == FORGET_COPY) {
         struct memory_loss loss =
-            memory_crash(storage, MEMORY_CRASH_AMNESIA, prng_next(&sim->prng));
+            memory_crash(storage, MEMORY_CRASH_LOST_SYNC, prng_next(&sim->prng));
         memory_reopen(storage);
         copy->commit = meta_number(storage, BYTES_LITERAL("commit"));
         copy->boot = meta_number(storage, BYTES_LITERAL("boot")) + 1;

@@ -74,7 +74,7 @@ TEST(case_is_ignored_for_ascii_letters_only)
         struct bytes bytes = {(const uint8_t *)table[i].bytes, table[i].size};
         ck_assert_int_eq(bytes_equal_nocase(bytes, table[i].text), table[i].equal);
         bool ends_early = strlen(table[i].bytes) < table[i].size;
-        ck_assert_int_eq(bytes_word_is(bytes, table[i].text), table[i].equal || ends_early);
+        ck_assert_int_eq(bytes_match_option(bytes, table[i].text), table[i].equal || ends_early);
     }
     for (int upper = 'A'; upper <= 'Z'; upper++) {
         uint8_t byte = (uint8_t)upper;

@@ -82,7 +82,7 @@ TEST(all_learn_of_a_death_and_nobody_else_dies)
     ck_assert(gossip_world_knows_living(&world));
     ck_assert_uint_eq(world.false_deaths, 0);
     const struct rumor *rumor = &gossip_record(world.nodes[0].gossip, 11)->rumor;
-    ck_assert_uint_ge(rumor->words_count, 2);
+    ck_assert_uint_ge(rumor->accusers_count, 2);
     end();
 }
 
@@ -146,7 +146,7 @@ TEST(a_deaf_node_accuses_without_killing_and_lowers_its_own_pace)
         ck_assert_int_ne(gossip_world_state(&world, 2, i), RUMOR_DEAD);
         ck_assert_uint_le(i == 2 ? 0 : stats_of(i).health, 1);
     }
-    ck_assert_uint_eq(stats_of(2).health, PACE_USUAL.health_max);
+    ck_assert_uint_eq(stats_of(2).health, TIMING_DEFAULTS.health_max);
     world.nodes[2].deaf = false;
     gossip_world_run(&world, 30000);
     ck_assert(gossip_world_knows_living(&world));
@@ -181,7 +181,7 @@ TEST(a_node_that_slept_accuses_nobody_and_refutes_at_once)
     gossip_world_run(&world, 4000);
     ck_assert(gossip_world_knows_living(&world));
     ck_assert_uint_eq(world.suspected_ns, 0);
-    ck_assert_uint_eq(stats_of(3).slept, 1);
+    ck_assert_uint_eq(stats_of(3).pauses, 1);
     end();
 }
 
@@ -337,7 +337,7 @@ TEST(one_leaves_and_one_comes_at_any_time)
 static uint64_t suspicion_ms(uint32_t suspicion_min)
 {
     gossip_world_init(&world, 10, 16);
-    world.pace.suspicion_min = suspicion_min;
+    world.timing.suspicion_min = suspicion_min;
     gossip_world_start_all(&world);
     gossip_world_run(&world, 20000);
     gossip_world_kill(&world, 3);
@@ -358,8 +358,8 @@ TEST(a_suspect_has_the_time_that_was_chosen)
 TEST(health_ends_where_was_chosen)
 {
     gossip_world_init(&world, 5, 17);
-    world.pace.health_max = 2;
-    world.pace.indirect = PACE_INDIRECT_MAX;
+    world.timing.health_max = 2;
+    world.timing.indirect = TIMING_INDIRECT_MAX;
     gossip_world_start_all(&world);
     gossip_world_run(&world, 20000);
     world.nodes[2].deaf = true;

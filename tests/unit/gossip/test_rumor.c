@@ -1,9 +1,9 @@
 /* tests/unit/gossip/test_rumor.c - joining rumors is a lattice; messages come back as they were
  * written.
  */
+#include "gossip/broadcast.h"
 #include "gossip/datagram.h"
-#include "gossip/news.h"
-#include "gossip/pace.h"
+#include "gossip/timing.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -16,7 +16,7 @@ static struct rumor rumor_number(unsigned number)
     struct rumor rumor = {.incarnation = 1 + number / 256, .state = number / 64 % 4};
     for (uint16_t word = 0; word < 6; word++) {
         if ((number >> word & 1) != 0) {
-            rumor_add_word(&rumor, word);
+            rumor_add_accuser(&rumor, word);
         }
     }
     return rumor;
@@ -24,7 +24,7 @@ static struct rumor rumor_number(unsigned number)
 
 static struct rumor joined(struct rumor a, const struct rumor *b)
 {
-    (void)rumor_join(&a, b);
+    (void)rumor_merge(&a, b);
     return a;
 }
 
@@ -32,8 +32,8 @@ static struct rumor joined(struct rumor a, const struct rumor *b)
 static void check_equal(const struct rumor *a, const struct rumor *b)
 {
     if (a->incarnation != b->incarnation || a->state != b->state ||
-        a->words_count != b->words_count ||
-        memcmp(a->words, b->words, a->words_count * sizeof(a->words[0])) != 0) {
+        a->accusers_count != b->accusers_count ||
+        memcmp(a->accusers, b->accusers, a->accusers_count * sizeof(a->accusers[0])) != 0) {
         ck_abort_msg("joined in another order, the rumors differ");
     }
 }
@@ -43,7 +43,7 @@ TEST(joining_is_idempotent_and_commutative)
     for (unsigned i = 0; i < RUMORS_COUNT; i++) {
         struct rumor a = rumor_number(i);
         struct rumor twice = a;
-        ck_assert(!rumor_join(&twice, &a));
+        ck_assert(!rumor_merge(&twice, &a));
         for (unsigned j = 0; j < RUMORS_COUNT; j++) {
             struct rumor b = rumor_number(j);
             struct rumor ab = joined(a, &b);
@@ -78,8 +78,8 @@ TEST(only_a_higher_incarnation_clears_a_suspect)
     struct rumor known = {.incarnation = 5, .state = RUMOR_SUSPECT};
     struct rumor same = {.incarnation = 5, .state = RUMOR_ALIVE};
     struct rumor higher = {.incarnation = 6, .state = RUMOR_ALIVE};
-    ck_assert(!rumor_join(&known, &same));
-    ck_assert(rumor_join(&known, &higher));
+    ck_assert(!rumor_merge(&known, &same));
+    ck_assert(rumor_merge(&known, &higher));
     ck_assert_uint_eq(known.state, RUMOR_ALIVE);
 }
 
@@ -94,37 +94,37 @@ TEST(no_accusation_brings_a_member_near_the_end_of_numbers)
 {
     const uint64_t own = rumor_incarnation(0, 7);
     struct rumor poison = {.incarnation = UINT64_MAX - 1, .state = RUMOR_DEAD};
-    ck_assert(!rumor_is_sane(&poison, 0));
-    ck_assert(!rumor_is_sane(&poison, own));
+    ck_assert(!rumor_is_plausible(&poison, 0));
+    ck_assert(!rumor_is_plausible(&poison, own));
     poison.incarnation = own + 1;
-    ck_assert(rumor_is_sane(&poison, own));
-    ck_assert(rumor_is_sane(&poison, 0));
+    ck_assert(rumor_is_plausible(&poison, own));
+    ck_assert(rumor_is_plausible(&poison, 0));
 }
 
 /* -- SWIM 4.1: what was told least often goes first. */
 
 TEST(news_leave_in_the_order_of_how_often_they_were_told)
 {
-    struct news news;
+    struct broadcast broadcast;
     uint16_t next[8];
-    news_init(&news, 8);
-    news_add(&news, 3);
-    news_add(&news, 5);
-    news_told(&news, 3, 3);
-    news_told(&news, 5, 3);
-    news_told(&news, 3, 3);
-    news_add(&news, 7);
-    ck_assert_uint_eq(news_list(&news, next, 8), 3);
+    broadcast_init(&broadcast, 8);
+    broadcast_add(&broadcast, 3);
+    broadcast_add(&broadcast, 5);
+    broadcast_mark_sent(&broadcast, 3, 3);
+    broadcast_mark_sent(&broadcast, 5, 3);
+    broadcast_mark_sent(&broadcast, 3, 3);
+    broadcast_add(&broadcast, 7);
+    ck_assert_uint_eq(broadcast_list(&broadcast, next, 8), 3);
     ck_assert_uint_eq(next[0], 7);
     ck_assert_uint_eq(next[1], 5);
     ck_assert_uint_eq(next[2], 3);
-    news_told(&news, 3, 3); /* The third time is the last. */
-    ck_assert_uint_eq(news_list(&news, next, 1), 1);
-    ck_assert_uint_eq(news.count, 2);
-    news_remove(&news, 5);
-    news_add(&news, 7);
-    ck_assert_uint_eq(news_list(&news, next, 8), 1);
-    news_release(&news);
+    broadcast_mark_sent(&broadcast, 3, 3); /* The third time is the last. */
+    ck_assert_uint_eq(broadcast_list(&broadcast, next, 1), 1);
+    ck_assert_uint_eq(broadcast.count, 2);
+    broadcast_remove(&broadcast, 5);
+    broadcast_add(&broadcast, 7);
+    ck_assert_uint_eq(broadcast_list(&broadcast, next, 8), 1);
+    broadcast_release(&broadcast);
 }
 
 /* -- Lifeguard's formulas. */
@@ -132,33 +132,35 @@ TEST(news_leave_in_the_order_of_how_often_they_were_told)
 TEST(a_suspicion_shortens_with_each_independent_word)
 {
     const uint64_t min = 5 * 500;
-    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 1), 6 * min);
-    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 2), 6 * min - 5 * min / 2);
-    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 4), min);
-    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 10, 9), min);
-    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 3, 2), min); /* There is nobody more to ask. */
-    ck_assert_uint_eq(pace_suspicion_ms(&PACE_USUAL, 2, 1), min);
+    ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 1), 6 * min);
+    ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 2), 6 * min - 5 * min / 2);
+    ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 4), min);
+    ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 9), min);
+    ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 3, 2),
+                      min); /* There is nobody more to ask. */
+    ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 2, 1), min);
     for (unsigned n = 1; n < 5000; n += 7) {
-        for (unsigned words = 1; words < 5; words++) {
-            ck_assert_uint_le(pace_suspicion_ms(&PACE_USUAL, n, words + 1),
-                              pace_suspicion_ms(&PACE_USUAL, n, words));
+        for (unsigned accusers = 1; accusers < 5; accusers++) {
+            ck_assert_uint_le(timing_suspicion_ms(&TIMING_DEFAULTS, n, accusers + 1),
+                              timing_suspicion_ms(&TIMING_DEFAULTS, n, accusers));
         }
     }
-    ck_assert_uint_ge(pace_suspicion_ms(&PACE_USUAL, 1000, 4), 3 * min * 98 / 100); /* log10 n */
-    ck_assert_uint_le(pace_suspicion_ms(&PACE_USUAL, 1000, 4), 3 * min * 102 / 100);
+    ck_assert_uint_ge(timing_suspicion_ms(&TIMING_DEFAULTS, 1000, 4),
+                      3 * min * 98 / 100); /* log10 n */
+    ck_assert_uint_le(timing_suspicion_ms(&TIMING_DEFAULTS, 1000, 4), 3 * min * 102 / 100);
 }
 
 TEST(who_is_slow_gives_the_others_more_time)
 {
-    ck_assert_uint_eq(pace_period_ms(&PACE_USUAL, 0), 500);
-    ck_assert_uint_eq(pace_period_ms(&PACE_USUAL, 8), 4500);
-    ck_assert_uint_eq(pace_timeout_ms(&PACE_USUAL, 0, 0, 0), 250);
-    ck_assert_uint_eq(pace_timeout_ms(&PACE_USUAL, 0, 300, 50), 50);
-    ck_assert_uint_eq(pace_timeout_ms(&PACE_USUAL, 1, 80000, 5000), 200);
-    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 9), 4);
-    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 10), 8);
-    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 99), 8);
-    ck_assert_uint_eq(pace_tells(&PACE_USUAL, 4000), 16);
+    ck_assert_uint_eq(timing_period_ms(&TIMING_DEFAULTS, 0), 500);
+    ck_assert_uint_eq(timing_period_ms(&TIMING_DEFAULTS, 8), 4500);
+    ck_assert_uint_eq(timing_timeout_ms(&TIMING_DEFAULTS, 0, 0, 0), 250);
+    ck_assert_uint_eq(timing_timeout_ms(&TIMING_DEFAULTS, 0, 300, 50), 50);
+    ck_assert_uint_eq(timing_timeout_ms(&TIMING_DEFAULTS, 1, 80000, 5000), 200);
+    ck_assert_uint_eq(timing_transmits(&TIMING_DEFAULTS, 9), 4);
+    ck_assert_uint_eq(timing_transmits(&TIMING_DEFAULTS, 10), 8);
+    ck_assert_uint_eq(timing_transmits(&TIMING_DEFAULTS, 99), 8);
+    ck_assert_uint_eq(timing_transmits(&TIMING_DEFAULTS, 4000), 16);
 }
 
 /* -- On the wire. */
@@ -171,15 +173,15 @@ static void write_message(struct buf *out, const struct datagram_key *key,
     const struct datagram datagram = {.from = IDS[0],
                                       .about = IDS[1],
                                       .incarnation = 11,
-                                      .life = 12,
-                                      .to_life = 13,
+                                      .run_id = 12,
+                                      .to_run_id = 13,
                                       .sequence = 14,
                                       .kind = DATAGRAM_PING,
                                       .number = 15,
                                       .address = BYTES_LITERAL("127.0.0.1:8001")};
     struct rumor rumor = {.incarnation = 16, .member = 2, .state = RUMOR_SUSPECT};
 
-    rumor_add_word(&rumor, 1);
+    rumor_add_accuser(&rumor, 1);
     buf_init(out, DATAGRAM_SIZE_MAX);
     datagram_begin(out, key, &datagram);
     rumor_put(out, roster, &rumor);
@@ -223,13 +225,13 @@ TEST(a_message_comes_back_as_it_was_and_no_other_byte_will_do)
         struct buf out;
         write_message(&out, &key, &roster);
         ck_assert_int_eq(datagram_get(buf_bytes(&out), &key, &in), OK);
-        ck_assert_uint_eq(in.incarnation + in.life + in.to_life + in.sequence + in.number, 65);
+        ck_assert_uint_eq(in.incarnation + in.run_id + in.to_run_id + in.sequence + in.number, 65);
         ck_assert(bytes_equal(in.address, BYTES_LITERAL("127.0.0.1:8001")));
         struct reader reader = reader_of(in.rumors);
         ck_assert(rumor_get(&reader, &roster, &rumor));
         ck_assert(reader_done(&reader));
         ck_assert_uint_eq(rumor.member, 2);
-        ck_assert_uint_eq(rumor.words[0], 1);
+        ck_assert_uint_eq(rumor.accusers[0], 1);
         for (size_t at = 0; at < out.size; at++) {
             out.data[at] ^= 1;
             ck_assert_int_ne(datagram_get(buf_bytes(&out), &key, &in), OK);

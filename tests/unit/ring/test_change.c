@@ -11,7 +11,7 @@
 
 /* Go on until nothing changes, or for so many steps; members join and drain by chance. Return the
  * copies begun. */
-static unsigned go_on(struct configuration *now, struct change_wish wish, struct prng *prng,
+static unsigned go_on(struct configuration *now, struct change_request wish, struct prng *prng,
                       unsigned steps_max)
 {
     struct change_report reports[PARTITIONS] = {0};
@@ -55,12 +55,12 @@ static unsigned go_on(struct configuration *now, struct change_wish wish, struct
     return copies;
 }
 
-static unsigned settle(struct configuration *now, struct change_wish wish, struct prng *prng)
+static unsigned settle(struct configuration *now, struct change_request wish, struct prng *prng)
 {
     unsigned copies = go_on(now, wish, prng, STEPS_MAX);
 
     ck_assert_uint_eq(change_moving(now), 0);
-    ck_assert_uint_eq(change_left(now), 0);
+    ck_assert_uint_eq(change_copies_left(now), 0);
     ck_assert_uint_eq(now->copies, 0);
     return copies;
 }
@@ -72,12 +72,12 @@ static void check_loads(const struct configuration *now, unsigned active, unsign
         for (uint32_t p = 0; p < PARTITIONS; p++) {
             load += configured_partition_has(&now->partitions[p], m);
         }
-        if (now->members[m].standing == STANDING_ACTIVE) {
+        if (now->members[m].status == MEMBER_ACTIVE) {
             ck_assert_uint_ge(load, PARTITIONS * MIN(n, active) / active);
             ck_assert_uint_le(load, PARTITIONS * MIN(n, active) / active + 1);
         } else {
             ck_assert_uint_eq(load, 0);
-            ck_assert_int_eq((int)now->members[m].standing, STANDING_GONE);
+            ck_assert_int_eq((int)now->members[m].status, MEMBER_GONE);
         }
     }
 }
@@ -109,7 +109,7 @@ TEST(racks_and_weights_do_not_make_a_table_restless)
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
-    const struct change_wish none = {.kind = CHANGE_NONE};
+    const struct change_request none = {.kind = CHANGE_NONE};
     struct prng prng;
 
     prng_init(&prng, 5);
@@ -127,7 +127,7 @@ TEST(a_table_that_is_as_wanted_stays)
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
-    const struct change_wish none = {.kind = CHANGE_NONE};
+    const struct change_request none = {.kind = CHANGE_NONE};
 
     memset(members.live, true, sizeof(members.live));
     for (unsigned count = 1; count <= 12; count++) {
@@ -151,52 +151,52 @@ TEST(a_fourth_member_takes_its_share_and_nothing_else_is_copied)
     check_loads(&now, 4, 3);
     ck_assert_uint_eq(settle(&now, wish_of(CHANGE_LEAVE, 2), &prng), PARTITIONS * 3 / 4);
     check_loads(&now, 3, 3);
-    ck_assert_ptr_nonnull(
-        wish_problem(&now, &(struct change_wish){.kind = CHANGE_JOIN, .member = now.members[1]}));
+    ck_assert_ptr_nonnull(change_request_error(
+        &now, &(struct change_request){.kind = CHANGE_JOIN, .member = now.members[1]}));
     configuration_release(&now);
 }
 
 TEST(of_two_concurrent_leaves_only_one_takes_the_spare_member)
 {
-    struct change_wish one = wish_of(CHANGE_LEAVE, 1), other = wish_of(CHANGE_LEAVE, 2);
+    struct change_request one = wish_of(CHANGE_LEAVE, 1), other = wish_of(CHANGE_LEAVE, 2);
     struct configuration now;
     struct prng prng;
 
     prng_init(&prng, 1);
     first(&now, 4, 3);
     one.force = other.force = false;
-    ck_assert_ptr_null(wish_problem(&now, &one));
-    ck_assert_ptr_null(wish_problem(&now, &other));
+    ck_assert_ptr_null(change_request_error(&now, &one));
+    ck_assert_ptr_null(change_request_error(&now, &other));
     (void)go_on(&now, one, &prng, 1);
     (void)go_on(&now, other, &prng, 1);
-    ck_assert(wish_is_granted(&now, &one));
-    ck_assert(!wish_is_granted(&now, &other));
+    ck_assert(change_request_is_applied(&now, &one));
+    ck_assert(!change_request_is_applied(&now, &other));
     other.kind = CHANGE_REMOVE;
-    ck_assert_ptr_nonnull(strstr(wish_problem(&now, &other), "--force"));
+    ck_assert_ptr_nonnull(strstr(change_request_error(&now, &other), "--force"));
     other.force = true;
-    ck_assert_ptr_null(wish_problem(&now, &other));
+    ck_assert_ptr_null(change_request_error(&now, &other));
     configuration_release(&now);
 }
 
 TEST(who_replaces_another_gets_what_that_one_had)
 {
-    struct change_wish wish = wish_of(CHANGE_JOIN, 6);
+    struct change_request wish = wish_of(CHANGE_JOIN, 6);
     struct configuration now;
     struct prng prng;
 
     prng_init(&prng, 6);
     first(&now, 5, 3);
     snprintf(wish.replaces, sizeof(wish.replaces), "n9");
-    ck_assert_ptr_nonnull(wish_problem(&now, &wish));
+    ck_assert_ptr_nonnull(change_request_error(&now, &wish));
     snprintf(wish.replaces, sizeof(wish.replaces), "n2");
     ck_assert_uint_le(settle(&now, wish, &prng), PARTITIONS * 3 / 5 + 1);
     check_loads(&now, 5, 3);
-    ck_assert_int_eq((int)now.members[1].standing, STANDING_GONE);
+    ck_assert_int_eq((int)now.members[1].status, MEMBER_GONE);
     configuration_release(&now);
 }
 
 /* All newcomers join, and nobody ever hands over. */
-static void go_on_without_drain(struct configuration *now, struct change_wish wish,
+static void go_on_without_drain(struct configuration *now, struct change_request wish,
                                 const bool *dead)
 {
     struct members members = {0};
@@ -219,22 +219,22 @@ static void go_on_without_drain(struct configuration *now, struct change_wish wi
 
 TEST(who_is_replaced_is_waited_for_unless_it_is_dead)
 {
-    const struct change_wish none = {.kind = CHANGE_NONE};
-    struct change_wish wish = wish_of(CHANGE_JOIN, 6);
+    const struct change_request none = {.kind = CHANGE_NONE};
+    struct change_request wish = wish_of(CHANGE_JOIN, 6);
     bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true, true};
     struct configuration now;
 
     first(&now, 5, 3);
     snprintf(wish.replaces, sizeof(wish.replaces), "n2");
     go_on_without_drain(&now, wish, NULL);
-    ck_assert_int_eq((int)now.members[1].standing, STANDING_LEAVING);
+    ck_assert_int_eq((int)now.members[1].status, MEMBER_LEAVING);
     ck_assert_uint_gt(change_moving(&now), 0);
     go_on_without_drain(&now, none, dead);
-    ck_assert_int_eq((int)now.members[1].standing, STANDING_GONE);
+    ck_assert_int_eq((int)now.members[1].status, MEMBER_GONE);
     ck_assert_uint_eq(change_moving(&now), 0);
     check_loads(&now, 5, 3);
     go_on_without_drain(&now, wish_of(CHANGE_LEAVE, 3), dead); /* Nobody has taken its place. */
-    ck_assert_int_eq((int)now.members[2].standing, STANDING_LEAVING);
+    ck_assert_int_eq((int)now.members[2].status, MEMBER_LEAVING);
     configuration_release(&now);
 }
 
@@ -245,7 +245,7 @@ TEST(who_joined_and_leaves_again_is_sent_nothing_more)
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
-    const struct change_wish leave = wish_of(CHANGE_LEAVE, 4);
+    const struct change_request leave = wish_of(CHANGE_LEAVE, 4);
     struct configuration now, next;
     struct prng prng;
 
@@ -266,14 +266,14 @@ TEST(who_joined_and_leaves_again_is_sent_nothing_more)
 }
 
 /* Nobody has joined yet; what becomes of n2, which is dead and is being replaced? */
-static enum standing replaced_with(uint8_t r, uint8_t w)
+static enum member_status replaced_with(uint8_t r, uint8_t w)
 {
     struct members members = {0};
     const struct change_report reports[PARTITIONS] = {0};
     const bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, 0, NULL, {0}};
-    struct change_wish wish = wish_of(CHANGE_JOIN, 6);
+    struct change_request wish = wish_of(CHANGE_JOIN, 6);
     struct configuration now, next;
 
     memset(members.live, true, sizeof(members.live));
@@ -287,20 +287,20 @@ static enum standing replaced_with(uint8_t r, uint8_t w)
         configuration_release(&now);
         now = next;
     }
-    enum standing standing = now.members[1].standing;
+    enum member_status status = now.members[1].status;
     configuration_release(&now);
-    return standing;
+    return status;
 }
 
 TEST(who_could_answer_reads_alone_is_given_up_by_an_operator_only)
 {
-    ck_assert_int_eq((int)replaced_with(2, 2), STANDING_REMOVED);
-    ck_assert_int_eq((int)replaced_with(1, 3), STANDING_LEAVING);
+    ck_assert_int_eq((int)replaced_with(2, 2), MEMBER_REMOVED);
+    ck_assert_int_eq((int)replaced_with(1, 3), MEMBER_LEAVING);
 }
 
 /* Member `dead` answers nobody, or takes nothing more: it joins nothing, and who leaves an owner
  * set that it belongs to is never told that it has all. */
-static void go_on_without(struct configuration *now, struct change_wish wish, uint16_t dead)
+static void go_on_without(struct configuration *now, struct change_request wish, uint16_t dead)
 {
     struct members members = {0};
     bool full[CONFIGURATION_MEMBERS_MAX] = {false};
@@ -338,13 +338,13 @@ static void check_removal(unsigned members_count, uint8_t n, enum change_kind ki
     unsigned left = members_count - 1 + (kind == CHANGE_JOIN) - (kind == CHANGE_LEAVE);
 
     first(&now, members_count, n);
-    struct change_wish wish = wish_of(kind, who);
-    wish.shape = (struct configured_shape){5, 3, 3};
+    struct change_request wish = wish_of(kind, who);
+    wish.replication = (struct configured_replication){5, 3, 3};
     go_on_without(&now, wish, 0);
     ck_assert_uint_gt(change_moving(&now), 0);
     ck_assert(change_awaits(&now, 0));
     go_on_without(&now, wish_of(end, 1), 0);
-    ck_assert_int_eq((int)now.members[0].standing, STANDING_GONE);
+    ck_assert_int_eq((int)now.members[0].status, MEMBER_GONE);
     ck_assert_uint_eq(change_moving(&now), 0);
     ck_assert(!change_awaits(&now, 0));
     check_loads(&now, left, MIN(now.n, left));
@@ -357,7 +357,7 @@ TEST(who_is_removed_is_waited_for_no_more)
     check_removal(7, 5, CHANGE_LEAVE, 2, CHANGE_REMOVE);
     check_removal(4, 5, CHANGE_JOIN, 5,
                   CHANGE_REMOVE); /* One copy more: all of a partition's owners join. */
-    check_removal(6, 3, CHANGE_SHAPE, 0, CHANGE_REMOVE);
+    check_removal(6, 3, CHANGE_REPLICATION, 0, CHANGE_REMOVE);
 }
 
 /* Else nobody could hand over to it, and it would stay for ever. */
@@ -366,7 +366,7 @@ TEST(who_leaves_with_a_full_disk_is_handed_nothing_over)
     check_removal(5, 3, CHANGE_LEAVE, 5, CHANGE_LEAVE);
     check_removal(7, 5, CHANGE_LEAVE, 2, CHANGE_LEAVE);
     check_removal(4, 5, CHANGE_JOIN, 5, CHANGE_LEAVE);
-    check_removal(6, 3, CHANGE_SHAPE, 0, CHANGE_LEAVE);
+    check_removal(6, 3, CHANGE_REPLICATION, 0, CHANGE_LEAVE);
 }
 
 /* Of two owners one was given up, so that nobody can hand over to both; the other leaves, too. */
@@ -382,11 +382,11 @@ TEST(the_last_owner_may_leave_while_others_hand_over)
             partition->leaving[partition->leaving_count++] = i;
         }
     }
-    now.members[leaves].standing = STANDING_LEAVING;
-    now.members[dead].standing = STANDING_REMOVED;
-    go_on_without(&now, (struct change_wish){.kind = CHANGE_NONE}, dead);
-    ck_assert_int_eq((int)now.members[leaves].standing, STANDING_GONE);
-    ck_assert_int_eq((int)now.members[dead].standing, STANDING_GONE);
+    now.members[leaves].status = MEMBER_LEAVING;
+    now.members[dead].status = MEMBER_REMOVED;
+    go_on_without(&now, (struct change_request){.kind = CHANGE_NONE}, dead);
+    ck_assert_int_eq((int)now.members[leaves].status, MEMBER_GONE);
+    ck_assert_int_eq((int)now.members[dead].status, MEMBER_GONE);
     ck_assert_uint_eq(change_moving(&now), 0);
     check_loads(&now, 4, 2);
     configuration_release(&now);
@@ -407,9 +407,9 @@ TEST(from_one_member_to_seven_and_back_to_one)
         (void)settle(&now, wish_of(CHANGE_LEAVE, i), &prng);
         check_loads(&now, 7 - i, 3);
     }
-    ck_assert_ptr_nonnull(
-        wish_problem(&now, &(struct change_wish){.kind = CHANGE_LEAVE,
-                                                 .member = now.members[6]})); /* The last one. */
+    ck_assert_ptr_nonnull(change_request_error(
+        &now, &(struct change_request){.kind = CHANGE_LEAVE,
+                                       .member = now.members[6]})); /* The last one. */
     configuration_release(&now);
 }
 
@@ -419,7 +419,7 @@ TEST(who_has_not_been_heard_gets_nothing_and_has_no_vote)
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
-    const struct change_wish wish = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
+    const struct change_request wish = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
     struct configuration now, next, more;
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
 
@@ -458,7 +458,7 @@ TEST(a_newcomer_that_dies_on_the_way_is_given_up)
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
-    const struct change_wish join = wish_of(CHANGE_JOIN, 4), remove = wish_of(CHANGE_REMOVE, 4);
+    const struct change_request join = wish_of(CHANGE_JOIN, 4), remove = wish_of(CHANGE_REMOVE, 4);
     struct configuration now, next, more;
     struct prng prng;
 
@@ -484,12 +484,12 @@ TEST(few_partitions_move_at_a_time_where_that_is_wanted)
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 5, NULL, {0}};
-    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
     struct configuration now, next;
     unsigned steps = 0;
 
     first(&now, 4, 3);
-    for (const struct change_wish *wish = &join; change_next(&now, &facts, wish, &next);
+    for (const struct change_request *wish = &join; change_next(&now, &facts, wish, &next);
          wish = &none) {
         configuration_release(&now);
         now = next;
@@ -497,7 +497,7 @@ TEST(few_partitions_move_at_a_time_where_that_is_wanted)
         ck_assert_uint_lt(steps++, STEPS_MAX);
         memset(reports, 0xff, sizeof(reports)); /* All is joined and handed over at once. */
     }
-    ck_assert_uint_eq(change_left(&now), 0);
+    ck_assert_uint_eq(change_copies_left(&now), 0);
     ck_assert_uint_ge(steps, PARTITIONS * 3 / 5 / 5);
     configuration_release(&now);
 }
@@ -509,7 +509,7 @@ TEST(a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others)
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 2, NULL, {0}};
-    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
     struct configuration now, next;
 
     first(&now, 4, 3);
@@ -529,7 +529,7 @@ static void check_sets(const struct configuration *now, unsigned count, unsigned
 {
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         uint8_t got_r, got_w;
-        configuration_shape(now, &now->partitions[p].new, &got_r, &got_w);
+        configuration_quorums(now, &now->partitions[p].new, &got_r, &got_w);
         ck_assert_uint_eq(now->partitions[p].new.count, count);
         ck_assert_uint_eq(got_r, r);
         ck_assert_uint_eq(got_w, w);
@@ -538,17 +538,17 @@ static void check_sets(const struct configuration *now, unsigned count, unsigned
 
 TEST(what_is_paused_begins_nothing_until_it_is_resumed)
 {
-    struct change_wish pause = {.kind = CHANGE_PAUSE}, resume = {.kind = CHANGE_RESUME};
+    struct change_request pause = {.kind = CHANGE_PAUSE}, resume = {.kind = CHANGE_RESUME};
     struct configuration now;
     struct prng prng;
 
     prng_init(&prng, 7);
     first(&now, 3, 3);
     (void)go_on(&now, pause, &prng, STEPS_MAX);
-    ck_assert(wish_is_granted(&now, &pause));
+    ck_assert(change_request_is_applied(&now, &pause));
     ck_assert_uint_eq(go_on(&now, wish_of(CHANGE_JOIN, 4), &prng, STEPS_MAX), 0);
     ck_assert_uint_eq(now.copies, PARTITIONS * 3 / 4);
-    ck_assert_int_eq((int)now.members[3].standing, STANDING_ACTIVE);
+    ck_assert_int_eq((int)now.members[3].status, MEMBER_ACTIVE);
     ck_assert_uint_eq(settle(&now, resume, &prng), PARTITIONS * 3 / 4);
     check_loads(&now, 4, 3);
     configuration_release(&now);
@@ -556,25 +556,25 @@ TEST(what_is_paused_begins_nothing_until_it_is_resumed)
 
 TEST(a_change_that_is_cancelled_half_way_leaves_nothing)
 {
-    const struct change_wish cancel = {.kind = CHANGE_CANCEL};
+    const struct change_request cancel = {.kind = CHANGE_CANCEL};
     struct prng prng;
 
     prng_init(&prng, 8);
     for (unsigned steps = 1; steps < 5; steps++) {
         struct configuration now;
         first(&now, 4, 3);
-        ck_assert(wish_is_granted(&now, &cancel));
+        ck_assert(change_request_is_applied(&now, &cancel));
         (void)go_on(&now, wish_of(CHANGE_JOIN, 5), &prng, steps);
         ck_assert_uint_eq(now.members[4].settled, 0);
         (void)go_on(&now, wish_of(CHANGE_LEAVE, 2), &prng, 1);
-        struct change_wish more = {.kind = CHANGE_SHAPE, .shape = {4, 3, 2}};
+        struct change_request more = {.kind = CHANGE_REPLICATION, .replication = {4, 3, 2}};
         (void)go_on(&now, more, &prng, steps);
-        ck_assert(!wish_is_granted(&now, &cancel));
-        ck_assert_ptr_null(wish_problem(&now, &cancel));
+        ck_assert(!change_request_is_applied(&now, &cancel));
+        ck_assert_ptr_null(change_request_error(&now, &cancel));
         (void)settle(&now, cancel, &prng);
-        ck_assert(wish_is_granted(&now, &cancel));
-        ck_assert_int_eq((int)now.members[1].standing, STANDING_ACTIVE);
-        ck_assert_int_eq((int)now.members[4].standing, STANDING_GONE);
+        ck_assert(change_request_is_applied(&now, &cancel));
+        ck_assert_int_eq((int)now.members[1].status, MEMBER_ACTIVE);
+        ck_assert_int_eq((int)now.members[4].status, MEMBER_GONE);
         check_loads(&now, 4, 3);
         check_sets(&now, 3, 2, 2);
         configuration_release(&now);
@@ -583,7 +583,7 @@ TEST(a_change_that_is_cancelled_half_way_leaves_nothing)
 
 TEST(who_is_given_another_weight_gets_that_share)
 {
-    struct change_wish wish = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
+    struct change_request wish = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
     struct configuration now;
     struct prng prng;
 
@@ -597,15 +597,15 @@ TEST(who_is_given_another_weight_gets_that_share)
         }
         ck_assert_uint_ge(load, m == 1 ? PARTITIONS / 2 : PARTITIONS / 6);
     }
-    ck_assert(wish_is_granted(&now, &wish));
+    ck_assert(change_request_is_applied(&now, &wish));
     wish.weights[9] = 1;
-    ck_assert_ptr_nonnull(wish_problem(&now, &wish));
+    ck_assert_ptr_nonnull(change_request_error(&now, &wish));
     configuration_release(&now);
 }
 
 TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then)
 {
-    struct change_wish wish = {.kind = CHANGE_SHAPE, .shape = {5, 3, 3}};
+    struct change_request wish = {.kind = CHANGE_REPLICATION, .replication = {5, 3, 3}};
     struct configuration now;
     struct prng prng;
 
@@ -617,17 +617,18 @@ TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then
         uint8_t r, w;
         const struct configured_set *is =
             partition->old.count > 0 ? &partition->old : &partition->new;
-        configuration_shape(&now, is, &r, &w);
+        configuration_quorums(&now, is, &r, &w);
         ck_assert_uint_eq(is->count, 3);
         ck_assert_uint_eq(r, 2);
         ck_assert_uint_eq(w, 2);
     }
     (void)settle(&now, wish, &prng);
     check_sets(&now, 5, 3, 3);
-    wish.shape = (struct configured_shape){5, 2, 4}; /* Nobody new: all join one another. */
+    wish.replication =
+        (struct configured_replication){5, 2, 4}; /* Nobody new: all join one another. */
     ck_assert_uint_eq(settle(&now, wish, &prng), 0);
     check_sets(&now, 5, 2, 4);
-    wish.shape = (struct configured_shape){1, 1, 1};
+    wish.replication = (struct configured_replication){1, 1, 1};
     (void)settle(&now, wish, &prng);
     check_sets(&now, 1, 1, 1);
     configuration_release(&now);
@@ -635,11 +636,11 @@ TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then
 
 TEST(only_what_contradicts_a_change_under_way_waits_for_it)
 {
-    const struct change_wish five = {.kind = CHANGE_SHAPE, .shape = {5, 3, 3}};
-    const struct change_wish four = {.kind = CHANGE_SHAPE, .shape = {4, 3, 3}};
-    const struct change_wish heavy = {.kind = CHANGE_WEIGHTS, .weights = {2}};
-    const struct change_wish heavier = {.kind = CHANGE_WEIGHTS, .weights = {3}};
-    const struct change_wish other = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
+    const struct change_request five = {.kind = CHANGE_REPLICATION, .replication = {5, 3, 3}};
+    const struct change_request four = {.kind = CHANGE_REPLICATION, .replication = {4, 3, 3}};
+    const struct change_request heavy = {.kind = CHANGE_WEIGHTS, .weights = {2}};
+    const struct change_request heavier = {.kind = CHANGE_WEIGHTS, .weights = {3}};
+    const struct change_request other = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
     struct configuration now;
     struct prng prng;
 
@@ -647,18 +648,18 @@ TEST(only_what_contradicts_a_change_under_way_waits_for_it)
     first(&now, 5, 3);
     (void)go_on(&now, five, &prng, 2);
     (void)go_on(&now, heavy, &prng, 1);
-    ck_assert_ptr_null(wish_waits(&now, &five));
-    ck_assert_ptr_nonnull(wish_waits(&now, &four));
-    ck_assert_ptr_nonnull(wish_waits(&now, &heavier));
-    ck_assert_ptr_null(wish_waits(&now, &other));
+    ck_assert_ptr_null(change_request_blocker(&now, &five));
+    ck_assert_ptr_nonnull(change_request_blocker(&now, &four));
+    ck_assert_ptr_nonnull(change_request_blocker(&now, &heavier));
+    ck_assert_ptr_null(change_request_blocker(&now, &other));
     (void)go_on(&now, four, &prng, 1); /* Nobody may grant it. */
-    ck_assert(wish_is_granted(&now, &five));
-    ck_assert_uint_gt(change_left_of_shape(&now), 0);
+    ck_assert(change_request_is_applied(&now, &five));
+    ck_assert_uint_gt(change_replication_copies_left(&now), 0);
     (void)settle(&now, other, &prng);
-    ck_assert_uint_eq(change_left_of_shape(&now), 0);
-    ck_assert(wish_is_granted(&now, &heavy) && wish_is_granted(&now, &other));
-    ck_assert_ptr_null(wish_waits(&now, &four));
-    ck_assert_ptr_null(wish_waits(&now, &heavier));
+    ck_assert_uint_eq(change_replication_copies_left(&now), 0);
+    ck_assert(change_request_is_applied(&now, &heavy) && change_request_is_applied(&now, &other));
+    ck_assert_ptr_null(change_request_blocker(&now, &four));
+    ck_assert_ptr_null(change_request_blocker(&now, &heavier));
     configuration_release(&now);
 }
 

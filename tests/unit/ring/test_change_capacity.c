@@ -6,7 +6,7 @@
 #include "tests/lib/unit.h"
 
 /* The fifth member joins, and has at once what it is given: return how many partitions. */
-static unsigned join_with_room(struct configuration *now, struct change_wish wish,
+static unsigned join_with_room(struct configuration *now, struct change_request wish,
                                const uint32_t *takes, unsigned coming_max)
 {
     struct members members = {.live = {true, true, true, true, true}};
@@ -50,7 +50,7 @@ TEST(who_has_no_room_is_given_nothing_more_until_it_has)
     takes[4] = 0;
     first(&now, 4, 3);
     ck_assert_uint_eq(join_with_room(&now, wish_of(CHANGE_JOIN, 5), takes, 0), 0);
-    ck_assert_int_eq((int)now.members[4].standing, STANDING_ACTIVE);
+    ck_assert_int_eq((int)now.members[4].status, MEMBER_ACTIVE);
     change_incoming(&now, incoming);
     ck_assert_uint_eq(incoming[4], now.copies);
     ck_assert_uint_ge(incoming[4], PARTITIONS * 3 / 5);
@@ -58,7 +58,7 @@ TEST(who_has_no_room_is_given_nothing_more_until_it_has)
     takes[4] = 2; /* At a time: what it has got is no more in the way here. */
     unsigned has = join_with_room(&now, wish_of(CHANGE_NONE, 5), takes, 2);
     ck_assert_uint_ge(has, PARTITIONS * 3 / 5);
-    ck_assert_uint_eq(change_left(&now), 0);
+    ck_assert_uint_eq(change_copies_left(&now), 0);
     configuration_release(&now);
 }
 
@@ -77,8 +77,8 @@ TEST(who_has_no_room_does_not_hold_up_the_others)
                                  2,
                                  takes,
                                  {0}};
-    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
-    const struct change_wish leave = wish_of(CHANGE_LEAVE, 1);
+    const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    const struct change_request leave = wish_of(CHANGE_LEAVE, 1);
     struct configuration now, next, more;
 
     memset(takes, 0xff, sizeof(takes));
@@ -117,7 +117,7 @@ TEST(all_members_share_the_work_of_handing_over)
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 8, NULL, {0}};
-    struct change_wish wish = wish_of(CHANGE_JOIN, 5);
+    struct change_request wish = wish_of(CHANGE_JOIN, 5);
     struct configuration now, next;
     struct prng prng;
 

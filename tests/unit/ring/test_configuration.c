@@ -13,7 +13,7 @@ static void make(struct configuration *made, struct prng *prng, unsigned members
     made->number = 1 + prng_below(prng, 1000000);
     made->n = 3;
     made->r = made->w = 2;
-    made->settled = (struct configured_shape){5, 3, 3};
+    made->settled = (struct configured_replication){5, 3, 3};
     made->paused = prng_chance(prng, 2);
     made->copies = (uint32_t)prng_below(prng, 100);
     made->generation = 1 + (uint16_t)prng_below(prng, CONFIGURATION_GENERATION_MAX);
@@ -26,7 +26,7 @@ static void make(struct configuration *made, struct prng *prng, unsigned members
         snprintf(member->address, sizeof(member->address), "10.0.0.%u:8379", i + 1);
         member->ring.weight = 1 + (unsigned)prng_below(prng, 10);
         member->epoch = (uint32_t)prng_below(prng, 5);
-        member->standing = i < 3 ? STANDING_ACTIVE : (enum standing)prng_below(prng, 4);
+        member->status = i < 3 ? MEMBER_ACTIVE : (enum member_status)prng_below(prng, 4);
     }
     for (unsigned p = 0; p < made->partitions_count; p++) {
         struct configured_partition *partition = &made->partitions[p];
@@ -111,7 +111,7 @@ TEST(seven_vote_and_they_are_of_as_many_racks_as_can_be)
     prng_init(&prng, 3);
     make(&made, &prng, 12);
     for (unsigned i = 0; i < 12; i++) { /* 8 of r0, 2 of r1, 2 of r2. */
-        made.members[i].standing = STANDING_ACTIVE;
+        made.members[i].status = MEMBER_ACTIVE;
         snprintf(made.members[i].ring.rack, sizeof(made.members[i].ring.rack), "r%u",
                  i < 8 ? 0 : i % 2 + 1);
     }
@@ -122,7 +122,7 @@ TEST(seven_vote_and_they_are_of_as_many_racks_as_can_be)
     ck_assert_uint_eq(racks[0], 3);
     ck_assert_uint_eq(racks[1], 2);
     ck_assert_uint_eq(racks[2], 2);
-    made.members[voters[0]].standing = STANDING_LEAVING;
+    made.members[voters[0]].status = MEMBER_LEAVING;
     uint16_t gone = voters[0];
     ck_assert_uint_eq(configuration_voters(&made, voters), 7);
     for (unsigned i = 0; i < 7; i++) {
@@ -156,8 +156,8 @@ TEST(what_the_first_format_does_not_say_is_as_if_nothing_were_under_way)
     buf_put_be16(&bytes, 4); /* Weight. */
     buf_put(&bytes, zeros, 16);
     buf_put_be32(&bytes, 0);
-    buf_put_u8(&bytes, STANDING_ACTIVE);
-    buf_put_be16(&bytes, CONFIGURATION_NOBODY);
+    buf_put_u8(&bytes, MEMBER_ACTIVE);
+    buf_put_be16(&bytes, CONFIGURATION_NO_MEMBER);
     buf_put_varint(&bytes, 2);
     buf_put(&bytes, "\0\1\0\0", 4); /* No old owner; n1; nobody leaves. */
     ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), &read), OK);

@@ -69,7 +69,7 @@ static void deliver(struct world *world, struct packet packet)
     }
     struct proposal *proposal = &world->proposals[packet.proposer];
     enum proposal_step step = proposal_on_answer(proposal, packet.voter, &packet.message);
-    if (step == PROPOSAL_ASKS) {
+    if (step == PROPOSAL_SEND_ACCEPT) {
         ask(world, packet.proposer, PAXOS_ACCEPT);
     } else if (step == PROPOSAL_CHOSEN) {
         char value[8] = "";

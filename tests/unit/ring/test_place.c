@@ -185,23 +185,23 @@ static void check_fallbacks(const struct shape *shape, const struct place *place
     unsigned others = shape->members_count - shape_owners(shape), owners = shape_owners(shape);
 
     for (uint32_t p = 0; p < shape->partitions_count; p++) {
-        unsigned count = 0, standing[PLACE_N_MAX + PLACE_FALLBACKS_MAX];
+        unsigned count = 0, holders[PLACE_N_MAX + PLACE_FALLBACKS_MAX];
         bool used_before = false;
         const uint16_t *fallbacks = place_fallbacks(place, p, &count);
         CLAIM(count == MIN((unsigned)PLACE_FALLBACKS_MAX, others), "%u fallbacks", count);
         for (unsigned i = 0; i < owners; i++) {
-            standing[i] = place_owners(place, p)[i];
+            holders[i] = place_owners(place, p)[i];
         }
         for (unsigned i = 0; i < count; i++) {
             bool used = false;
             CLAIM(fallbacks[i] < shape->members_count, "no such member");
             for (unsigned k = 0; k < owners + i; k++) {
-                CLAIM(standing[k] != fallbacks[i], "a member twice");
-                used = used || same_rack(shape, standing[k], fallbacks[i]);
+                CLAIM(holders[k] != fallbacks[i], "a member twice");
+                used = used || same_rack(shape, holders[k], fallbacks[i]);
             }
             CLAIM(used || !used_before, "a new rack behind a used one");
             used_before = used;
-            standing[owners + i] = fallbacks[i];
+            holders[owners + i] = fallbacks[i];
         }
     }
 }
@@ -323,7 +323,7 @@ static bool owned_before(const struct place *old, uint32_t partition, const char
 {
     for (unsigned m = 0; m < old->members_count; m++) {
         if (strcmp(old->names[m], name) == 0) {
-            return place_is_owner(old, partition, m);
+            return place_is_replica(old, partition, m);
         }
     }
     return false;

@@ -90,7 +90,7 @@ TEST(a_path_that_the_system_has_no_room_for_is_refused)
     longest[PATH_MAX - 1] = '\0';
     ck_assert_int_eq(directory_make(longest), ENAMETOOLONG); /* Longer than a name may be. */
     ck_assert_int_eq(directory_make(""), ENOENT);
-    ck_assert_int_eq(directory_sync_above(below("none/at/all")), ENOENT);
+    ck_assert_int_eq(directory_sync_parent(below("none/at/all")), ENOENT);
     end();
 }
 END_TEST

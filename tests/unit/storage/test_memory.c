@@ -74,14 +74,14 @@ static void random_batch(struct storage *storage, struct prng *prng, struct imag
 static struct memory_loss random_crash(struct storage *storage, struct prng *prng, uint64_t history)
 {
     static const enum memory_crash hows[] = {MEMORY_CRASH_PROCESS, MEMORY_CRASH_POWER,
-                                             MEMORY_CRASH_PREFIX, MEMORY_CRASH_AMNESIA};
+                                             MEMORY_CRASH_PREFIX, MEMORY_CRASH_LOST_SYNC};
     enum memory_crash how = hows[prng_below(prng, ARRAY_COUNT(hows))];
     uint64_t unsynced = memory_unsynced(storage);
     struct memory_loss loss = memory_crash(storage, how, prng_next(prng));
     ck_assert_uint_eq(loss.kept + loss.lost, unsynced);
     ck_assert(how != MEMORY_CRASH_PROCESS || loss.lost == 0);
     ck_assert(how != MEMORY_CRASH_POWER || loss.kept == 0);
-    ck_assert(how == MEMORY_CRASH_AMNESIA || loss.lost_synced == 0);
+    ck_assert(how == MEMORY_CRASH_LOST_SYNC || loss.lost_synced == 0);
     ck_assert_uint_le(loss.lost_synced, history);
     return loss;
 }
@@ -203,7 +203,7 @@ START_TEST(amnesia_takes_synced_commits_as_far_as_remembered)
             contract_commit(storage);
             ck_assert_int_eq(storage_sync(storage), OK);
         }
-        uint64_t lost = memory_crash(storage, MEMORY_CRASH_AMNESIA, random).lost_synced;
+        uint64_t lost = memory_crash(storage, MEMORY_CRASH_LOST_SYNC, random).lost_synced;
         ck_assert_uint_eq(lost, 1 + random % 2);
         memory_reopen(storage);
         contract_expect(storage, bytes_of("b"), "1");
@@ -333,11 +333,11 @@ START_TEST(rot_stays_until_the_entry_is_written_again)
     arena_init(&arena, 256);
     buf_init(&buf, 64);
     contract_fill(storage);
-    ck_assert(memory_rot(storage, STORAGE_DATA, bytes_of("b"), MEMORY_ROT_BIT, 8));
+    ck_assert(memory_corrupt(storage, STORAGE_DATA, bytes_of("b"), MEMORY_CORRUPT_BIT, 8));
     contract_expect(storage, bytes_of("b"), "10");
-    ck_assert(!memory_rot(storage, STORAGE_DATA, bytes_of("f"), MEMORY_ROT_BIT, 8));
-    ck_assert(!memory_rot(storage, STORAGE_DATA, bytes_of("x"), MEMORY_ROT_UNREADABLE, 8));
-    ck_assert(memory_rot(storage, STORAGE_DATA, bytes_of("d"), MEMORY_ROT_UNREADABLE, 0));
+    ck_assert(!memory_corrupt(storage, STORAGE_DATA, bytes_of("f"), MEMORY_CORRUPT_BIT, 8));
+    ck_assert(!memory_corrupt(storage, STORAGE_DATA, bytes_of("x"), MEMORY_CORRUPT_UNREADABLE, 8));
+    ck_assert(memory_corrupt(storage, STORAGE_DATA, bytes_of("d"), MEMORY_CORRUPT_UNREADABLE, 0));
     memory_crash(storage, MEMORY_CRASH_PROCESS, 0);
     memory_reopen(storage);
     contract_expect(storage, bytes_of("b"), "10");
@@ -346,7 +346,7 @@ START_TEST(rot_stays_until_the_entry_is_written_again)
     contract_put(storage, "d", "5");
     contract_commit(storage);
     contract_scan(storage, range, "b d f h", false);
-    ck_assert(memory_rot(storage, STORAGE_DATA, bytes_of("d"), MEMORY_ROT_GONE, 0));
+    ck_assert(memory_corrupt(storage, STORAGE_DATA, bytes_of("d"), MEMORY_CORRUPT_LOST, 0));
     ck_assert_int_eq(contract_get(storage, STORAGE_DATA, bytes_of("d"), &buf), ERR_NOT_FOUND);
     contract_scan(storage, range, "b f h", false);
     contract_put(storage, "d", "5");

@@ -66,7 +66,7 @@ static struct storage *open_store(void)
 {
     struct storage *storage = NULL;
     struct buf words;
-    buf_init(&words, 2 * ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
     enum err err = open_with(true, &storage, &words);
     ck_assert_msg(err == OK, "%.*s", (int)words.size, (const char *)words.data);
     buf_release(&words);
@@ -83,7 +83,7 @@ static struct storage *open_small(void)
                                     .create = true};
     struct storage *storage = NULL;
     struct buf words;
-    buf_init(&words, 2 * ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
     enum err err = rocks_open(&options, &storage, &words);
     ck_assert_msg(err == OK, "%.*s", (int)words.size, (const char *)words.data);
     buf_release(&words);
@@ -95,7 +95,7 @@ static void expect_refusal(bool create, enum err expected, const char *part)
 {
     struct storage *storage = NULL;
     struct buf words;
-    buf_init(&words, 2 * ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
     enum err err = open_with(create, &storage, &words);
     buf_put_u8(&words, 0);
     ck_assert_msg(err == expected, "%s: %s", err_text(err), (const char *)words.data);
@@ -302,7 +302,7 @@ START_TEST(deleted_keys_give_back_their_room_without_more_writes)
     }
     contract_commit(storage);
     for (int i = 0; i < LOOKS_MAX && rocks_count_bytes(storage, STORAGE_DATA) > full / 10; i++) {
-        rocks_give_back(storage);
+        rocks_reclaim_space(storage);
         usleep(10000);
     }
     ck_assert_uint_le(rocks_count_bytes(storage, STORAGE_DATA), full / 10);

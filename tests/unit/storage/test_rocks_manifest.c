@@ -40,7 +40,7 @@ static enum err try_open(struct storage **storage)
     struct rocks_options options = {
         .directory = directory, .cache_bytes = 1 << 20, .sync = true, .create = true};
     struct buf words;
-    buf_init(&words, 2 * ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
     enum err err = rocks_open(&options, storage, &words);
     buf_release(&words);
     return err;
@@ -128,8 +128,8 @@ TEST(a_torn_end_is_cut_off_and_the_store_opens)
     ck_assert(rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
     ck_assert_str_eq(path, manifest);
     ck_assert_uint_eq(cut_at, (uint64_t)before);
-    ck_assert_int_eq(rocks_manifest_keep(directory, kept), 0);
-    ck_assert_int_eq(rocks_manifest_cut(path, cut_at), 0);
+    ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
+    ck_assert_int_eq(rocks_manifest_truncate(path, cut_at), 0);
     ck_assert_int_eq(size_of(manifest), before);
     put_and_close("after"); /* It opens, and can be written. */
     end();
@@ -142,8 +142,8 @@ TEST(what_is_kept_has_the_torn_end_still)
     torn_record(record);
     append(record, sizeof(record));
     off_t whole = size_of(manifest);
-    ck_assert_int_eq(rocks_manifest_keep(directory, kept), 0);
-    ck_assert_int_eq(rocks_manifest_cut(manifest, (uint64_t)(whole - RECORD)), 0);
+    ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
+    ck_assert_int_eq(rocks_manifest_truncate(manifest, (uint64_t)(whole - RECORD)), 0);
     char copy[PATH_MAX];
     (void)snprintf(copy, sizeof(copy), "%s%s", kept, strrchr(manifest, '/'));
     ck_assert_int_eq(size_of(copy), whole);
@@ -195,7 +195,7 @@ static void check_the_one_before_counts(bool there)
     begin();
     append((const uint8_t *)"", 0); /* Says which there is. */
     char path[PATH_MAX], next[PATH_MAX];
-    ck_assert(!rocks_manifest_has_before(directory, path, sizeof(path)));
+    ck_assert(!rocks_manifest_has_previous(directory, path, sizeof(path)));
     write_current("MANIFEST-000999");
     (void)snprintf(next, sizeof(next), "%s/MANIFEST-000999", directory);
     int fd = there ? open(next, O_WRONLY | O_CREAT, 0600) : -1;
@@ -203,9 +203,9 @@ static void check_the_one_before_counts(bool there)
     close(fd);
     struct storage *storage = NULL;
     ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
-    ck_assert(rocks_manifest_has_before(directory, path, sizeof(path)));
+    ck_assert(rocks_manifest_has_previous(directory, path, sizeof(path)));
     ck_assert_str_eq(path, manifest);
-    ck_assert_int_eq(rocks_manifest_choose(directory, path), 0);
+    ck_assert_int_eq(rocks_manifest_set_current(directory, path), 0);
     ck_assert_int_eq(try_open(&storage), OK);
     struct buf out;
     buf_init(&out, 16);

@@ -267,7 +267,7 @@ TEST(every_key_has_its_default)
 TEST(the_pace_of_gossip_is_the_usual_one)
 {
     given();
-    ck_assert_mem_eq(&options.gossip, &PACE_USUAL, sizeof(options.gossip));
+    ck_assert_mem_eq(&options.gossip, &TIMING_DEFAULTS, sizeof(options.gossip));
     ck_assert_str_eq(set("gossip-suspicion-max", "9"), "");
     ck_assert_uint_eq(options.gossip.suspicion_max, 9);
     released();

@@ -2,7 +2,7 @@
 #include "node/config/secret.h"
 
 #include "node/config/options.h"
-#include "ring/wish.h"
+#include "ring/change_request.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -39,7 +39,8 @@ TEST(a_mac_is_valid_for_one_purpose_under_either_secret)
 
 TEST(a_join_proof_is_valid_for_one_request)
 {
-    struct change_wish join = {.member = {.ring = {.name = "n4", .weight = 1}, .address = "a:1"}};
+    struct change_request join = {
+        .member = {.ring = {.name = "n4", .weight = 1}, .address = "a:1"}};
     char proof[SECRET_JOIN_PROOF_SIZE + 1];
 
     set_secrets(&signer, "new", "");

@@ -91,17 +91,18 @@ TEST(an_operators_word_outweighs_what_is_missing_but_not_whose_it_is)
     ck_assert_int_eq(judge(other, &anchor), MEMORY_REFUSED);
 }
 
-static bool forgot(uint32_t epoch, uint64_t boot, uint64_t life, uint64_t commit)
+static bool forgot(uint32_t epoch, uint64_t boot, uint64_t run_id, uint64_t commit)
 {
-    const struct recall recall = {.known = true, .epoch = 3, .boot = 7, .life = 70, .commit = 100};
-    const struct recall said = {.epoch = epoch, .boot = boot, .life = life, .commit = commit};
+    const struct recall recall = {
+        .known = true, .epoch = 3, .boot = 7, .run_id = 70, .commit = 100};
+    const struct recall said = {.epoch = epoch, .boot = boot, .run_id = run_id, .commit = commit};
 
     return recall_forgot(&recall, &said);
 }
 
 TEST(peers_notice_who_says_less_than_before)
 {
-    const struct recall none = {0}, said = {.epoch = 0, .boot = 1, .life = 9, .commit = 0};
+    const struct recall none = {0}, said = {.epoch = 0, .boot = 1, .run_id = 9, .commit = 0};
 
     ck_assert(!forgot(3, 7, 70, 0));   /* The same process again. */
     ck_assert(!forgot(3, 8, 80, 100)); /* The next one, with all that was told. */

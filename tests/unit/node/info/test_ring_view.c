@@ -20,7 +20,7 @@ TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
     ck_assert_ptr_nonnull(strstr(text, " a n1               self     ######"));
     ck_assert_ptr_nonnull(strstr(text, " c n3               live     ######"));
     ck_assert_ptr_null(strstr(text, "on their way"));
-    fake->agreed.members[1].standing = STANDING_GONE;
+    fake->agreed.members[1].status = MEMBER_GONE;
     for (uint32_t p = 0; p < 64; p++) {
         fake->agreed.partitions[p].new = (struct configured_set){.count = 2, .members = {2, 0}};
     }

@@ -244,7 +244,7 @@ TEST(what_the_socket_does_not_take_leaves_later_and_in_order)
     ck_assert_uint_ge(drained, 1);
 }
 
-static struct share *shared;
+static struct refbuf *shared;
 
 /* "a", what is shared, "b", the same again, "c". */
 static void send_shared(void)
@@ -257,7 +257,7 @@ static void send_shared(void)
     ck_assert_int_eq(stream_share(&stream, shared, all), OK);
     ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("c")), OK);
     ck_assert_uint_eq(stream_pending(&stream), 2 * all.size + 3);
-    ck_assert_uint_eq(stream_weight(&stream), 2 * (all.size / shared->users) + 3);
+    ck_assert_uint_eq(stream_weight(&stream), 2 * (all.size / shared->references) + 3);
     ck_assert_int_eq(stream_share(&stream, shared, all), ERR_TOO_LARGE);
 }
 
@@ -302,12 +302,12 @@ TEST(what_is_shared_leaves_in_order_and_is_let_go)
     for (size_t i = 0; i < OUT_MAX / 5 * 2; i++) {
         buf_put_u8(&buf, (uint8_t)(i % 251));
     }
-    shared = share_of(&buf);
+    shared = refbuf_from_buf(&buf);
     run(share_then_read, 1000000);
-    ck_assert_uint_eq(shared->users, 1);
+    ck_assert_uint_eq(shared->references, 1);
     run(share_in_vain, 2);
-    ck_assert_uint_eq(shared->users, 1);
-    share_drop(shared);
+    ck_assert_uint_eq(shared->references, 1);
+    refbuf_release(shared);
 }
 
 static void end_with_a_reply(unsigned turn)

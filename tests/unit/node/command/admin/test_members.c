@@ -98,11 +98,11 @@ TEST(another_n_brings_majorities_unless_they_are_given)
     struct fake *fake = fake_ready(FACE_PLAIN);
 
     expect(fake, "RF.SETN 5", "$-1\r\n");
-    ck_assert_uint_eq(fake->wished.shape.n, 5);
-    ck_assert_uint_eq(fake->wished.shape.r, 3);
+    ck_assert_uint_eq(fake->wished.replication.n, 5);
+    ck_assert_uint_eq(fake->wished.replication.r, 3);
     expect(fake, "RF.SETN 3 1 3", "$-1\r\n");
-    ck_assert_uint_eq(fake->wished.shape.r, 1);
-    ck_assert_uint_eq(fake->wished.shape.w, 3);
+    ck_assert_uint_eq(fake->wished.replication.r, 1);
+    ck_assert_uint_eq(fake->wished.replication.w, 3);
     expect(fake, "RF.SETN 8", "-ERR n is from 1 to 7, r and w from 1 to n\r\n");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.SETN 3 1 1"), "needs r + w above n"));
     expect(fake, "RF.SETN 5 3", "-ERR syntax error\r\n");
@@ -145,8 +145,8 @@ TEST(who_has_left_is_not_shown)
     struct fake *fake = fake_ready(FACE_CLUSTER);
 
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
-    fake->members[1].standing = STANDING_GONE;
-    fake->members[2].standing = STANDING_LEAVING;
+    fake->members[1].status = MEMBER_GONE;
+    fake->members[2].status = MEMBER_LEAVING;
     fake->view.present_count = 2;
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS JSON"), "\"n2\""));
@@ -174,7 +174,7 @@ TEST(a_cluster_client_of_who_has_left_is_sent_on)
     struct fake *fake = fake_ready(FACE_CLUSTER);
 
     expect(fake, "CLUSTER KEYSLOT foo", ":12182\r\n");
-    fake->members[0].standing = STANDING_GONE;
+    fake->members[0].status = MEMBER_GONE;
     fake->members[1].live = false;
     expect(fake, "GET foo", "-MOVED 12182 127.0.0.1:7103\r\n");
     expect(fake, "PING", "+PONG\r\n");

@@ -22,13 +22,13 @@ enum {
     FILES_OPEN_MAX = 512,
     WAL_BUFFERS_MAX = 8, /* Bounds the size of the WAL and its replay time. */
     CACHE_SIZE_MIN = MEGABYTE,
-    MANIFEST_PIECE = 64 * 1024,
+    MANIFEST_PREALLOCATION = 64 * 1024,
     WRITE_BUFFER_MIN = 64 * 1024,
     CACHE_SHARD_SIZE_MIN = 16 * MEGABYTE,
     CACHE_SHARD_BITS_MAX = 4,
     DIRECTORY_MODE = 0700,
     ARENA_BLOCK_MIN = 4096,
-    WORDS_PART_MAX = 1000, /* Maximum length of a path or status in a message. */
+    MESSAGE_PART_MAX = 1000, /* Maximum length of a path or status in a message. */
 };
 
 /* Per-family tuning. Data uses small memtables that are flushed eight at a time: keys are hashed,
@@ -53,11 +53,11 @@ static const struct rocks_family {
     [STORAGE_BLOB] = {"blob", "", 2, 1, 0},
 };
 
-static void words_add(struct buf *words, const char *directory, const char *what,
-                      const char *detail)
+static void message_add(struct buf *message, const char *directory, const char *what,
+                        const char *detail)
 {
-    buf_printf(words, "store %.*s: %s%s%.*s", WORDS_PART_MAX, directory, what,
-               detail[0] == '\0' ? "" : ": ", WORDS_PART_MAX, detail);
+    buf_printf(message, "store %.*s: %s%s%.*s", MESSAGE_PART_MAX, directory, what,
+               detail[0] == '\0' ? "" : ": ", MESSAGE_PART_MAX, detail);
 }
 
 static int make_directory(const char *directory)
@@ -69,24 +69,25 @@ static int make_directory(const char *directory)
     return chmod(directory, DIRECTORY_MODE) != 0 ? errno : 0;
 }
 
-static enum err directory_failed(const char *directory, int error, struct buf *words)
+static enum err directory_failed(const char *directory, int error, struct buf *message)
 {
     switch (error) {
     case ENOENT:
-        words_add(words, directory, "the directory or its parent does not exist; create it", "");
+        message_add(message, directory, "the directory or its parent does not exist; create it",
+                    "");
         return ERR_NOT_FOUND;
     case ENOTDIR:
-        words_add(words, directory, "not a directory; choose another path", "");
+        message_add(message, directory, "not a directory; choose another path", "");
         return ERR_INVALID;
     case EACCES:
     case EPERM:
-        words_add(words, directory,
-                  "permission denied; give the user that runs ringfort read and write access",
-                  strerror(error));
+        message_add(message, directory,
+                    "permission denied; give the user that runs ringfort read and write access",
+                    strerror(error));
         return ERR_DENIED;
     default:
-        words_add(words, directory, "the directory cannot be used", strerror(error));
-        buf_printf(words, "; %s", storage_advice(strerror(error)));
+        message_add(message, directory, "the directory cannot be used", strerror(error));
+        buf_printf(message, "; %s", storage_advice(strerror(error)));
         return ERR_IO;
     }
 }
@@ -114,7 +115,7 @@ static bool has_lost_current(const char *directory, char name[NAME_MAX + 1])
     return !has_current && name[0] != '\0';
 }
 
-static enum err prepare_directory(const struct rocks_options *options, struct buf *words)
+static enum err prepare_directory(const struct rocks_options *options, struct buf *message)
 {
     const char *directory = options->directory;
     char name[NAME_MAX + 1];
@@ -131,16 +132,16 @@ static enum err prepare_directory(const struct rocks_options *options, struct bu
     }
     if (error == 0 && options->create) {
         /* Sync an existing directory too: its creator may have crashed before syncing. */
-        error = directory_sync_above(directory);
+        error = directory_sync_parent(directory);
     }
     if (error != 0) {
-        return directory_failed(directory, error, words);
+        return directory_failed(directory, error, message);
     }
     if (has_lost_current(directory, name)) {
-        words_add(words, directory,
-                  "corrupt: store files exist but CURRENT is missing; restore a backup, "
-                  "or empty the directory to rebuild this node from the other replicas",
-                  name);
+        message_add(message, directory,
+                    "corrupt: store files exist but CURRENT is missing; restore a backup, "
+                    "or empty the directory to rebuild this node from the other replicas",
+                    name);
         return ERR_CORRUPT;
     }
     return OK;
@@ -168,42 +169,42 @@ static int lock_holder(const char *directory)
     return pid;
 }
 
-static enum err open_failed(const char *directory, const char *status, struct buf *words)
+static enum err open_failed(const char *directory, const char *status, struct buf *message)
 {
     if (strstr(status, "lock hold by current process") != NULL) {
-        words_add(words, directory, "already open in this process", "");
+        message_add(message, directory, "already open in this process", "");
         return ERR_EXISTS;
     }
     if (strstr(status, "While lock file") != NULL) {
         int pid = lock_holder(directory);
-        words_add(words, directory,
-                  "another process holds its lock; stop that process or choose another directory",
-                  "");
+        message_add(message, directory,
+                    "another process holds its lock; stop that process or choose another directory",
+                    "");
         if (pid != 0) {
-            buf_printf(words, " (pid %d)", pid);
+            buf_printf(message, " (pid %d)", pid);
         }
         return ERR_EXISTS;
     }
     if (strstr(status, "create_if_missing is false") != NULL) {
-        words_add(words, directory, "there is no store in this directory", "");
+        message_add(message, directory, "there is no store in this directory", "");
         return ERR_NOT_FOUND;
     }
     if (strstr(status, "Permission denied") != NULL) {
-        words_add(words, directory,
-                  "permission denied; give the user that runs ringfort read and write access",
-                  status);
+        message_add(message, directory,
+                    "permission denied; give the user that runs ringfort read and write access",
+                    status);
         return ERR_DENIED;
     }
     /* The directory is accessible, so a missing file must be one of the store's own. */
     if (strncmp(status, "Corruption", 10) == 0 || strstr(status, "No such file") != NULL) {
-        words_add(words, directory,
-                  "corrupt; restore a backup, or empty the directory to rebuild this node from "
-                  "the other replicas",
-                  status);
+        message_add(message, directory,
+                    "corrupt; restore a backup, or empty the directory to rebuild this node from "
+                    "the other replicas",
+                    status);
         return ERR_CORRUPT;
     }
-    words_add(words, directory, "cannot be opened", status);
-    buf_printf(words, "; %s", storage_advice(status));
+    message_add(message, directory, "cannot be opened", status);
+    buf_printf(message, "; %s", storage_advice(status));
     return ERR_IO;
 }
 
@@ -225,7 +226,7 @@ static void set_process_wide(rocksdb_options_t *db, bool create, size_t write_bu
     rocksdb_options_set_max_manifest_file_size(db, 16 * MEGABYTE);
     /* Every start creates a MANIFEST. The default of 4 MB would use up most of a small ballast
      * file. */
-    rocksdb_options_set_manifest_preallocation_size(db, MANIFEST_PIECE);
+    rocksdb_options_set_manifest_preallocation_size(db, MANIFEST_PREALLOCATION);
     rocksdb_options_set_stats_dump_period_sec(db, 0);
     rocksdb_options_set_stats_persist_period_sec(db, 0);
 }
@@ -294,7 +295,7 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     /* Prefer fewer, larger compactions: with 128 MB and four files they took a fifth of a write's
      * CPU. The top levels are rewritten soon, so they are not compressed. */
     rocksdb_options_set_max_bytes_for_level_base(options, 16 * write_buffer_bytes);
-    rocksdb_options_set_level0_file_num_compaction_trigger(options, ROCKS_FILES_MERGED);
+    rocksdb_options_set_level0_file_num_compaction_trigger(options, ROCKS_LEVEL0_TRIGGER);
     rocksdb_options_set_level0_slowdown_writes_trigger(options, 24);
     rocksdb_options_set_level0_stop_writes_trigger(options, 40);
     rocksdb_options_set_min_level_to_compress(options, 2);
@@ -314,12 +315,12 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     rocksdb_options_t *global = rocksdb_options_create();
     rocksdb_block_based_table_options_t *table = table_options(db->cache);
     set_process_wide(global, from->create, write_buffer_bytes);
-    rocksdb_options_set_max_open_files(db, from->files_open_max > 0 ? (int)from->files_open_max
-                                                                    : FILES_OPEN_MAX);
+    rocksdb_options_set_max_open_files(global, from->files_open_max > 0 ? (int)from->files_open_max
+                                                                        : FILES_OPEN_MAX);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
         options[i] = family_options(&families[i], write_buffer_bytes, table);
-        rocksdb_options_set_disable_auto_compactions(options[i], from->is_short);
+        rocksdb_options_set_disable_auto_compactions(options[i], from->low_space);
     }
     db->handle = rocksdb_open_column_families(global, from->directory, STORAGE_FAMILIES_COUNT,
                                               names, (const rocksdb_options_t *const *)options,
@@ -333,16 +334,17 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
     return status;
 }
 
-enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options, struct buf *words)
+enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
+                       struct buf *message)
 {
-    enum err err = prepare_directory(options, words);
+    enum err err = prepare_directory(options, message);
     if (err != OK) {
         return err;
     }
     db->cache = make_cache(options->cache_bytes);
     char *status = open_database(db, options);
     if (status != NULL) {
-        err = open_failed(options->directory, status, words);
+        err = open_failed(options->directory, status, message);
         rocksdb_free(status);
         rocksdb_cache_destroy(db->cache);
     }

@@ -10,7 +10,7 @@
 #include "ring/configuration.h"
 
 /* The data loss that a forced reconfiguration may cause. */
-struct survivors_toll {
+struct forced_reconfig_loss {
     unsigned lost;        /* Lost members. */
     uint32_t empty;       /* Partitions with no copy left. */
     uint32_t at_risk;     /* Other partitions that lost at least W replicas. */
@@ -20,5 +20,6 @@ struct survivors_toll {
 /* Build *next, which the caller releases, and fill in *loss. `lost` and `epochs` (the survivors'
  * store epochs) are indexed by member. `random` selects the new configuration number. At least one
  * survivor must be ACTIVE or LEAVING. */
-void survivors_configure(const struct configuration *now, const bool *lost, const uint32_t *epochs,
-                         uint32_t random, struct configuration *next, struct survivors_toll *toll);
+void forced_reconfig_build(const struct configuration *now, const bool *lost,
+                           const uint32_t *epochs, uint32_t random, struct configuration *next,
+                           struct forced_reconfig_loss *loss);

@@ -7,17 +7,17 @@
 #include "base/bytes.h"
 #include "base/list.h"
 
-struct share {
+struct refbuf {
     struct buf buf;
-    uint32_t users;   /* Number of references. */
-    struct list link; /* List link for use by one holder. */
+    uint32_t references; /* Number of references. */
+    struct list link;    /* List link for use by one holder. */
 };
 
 /* Move the contents of `buf`, leaving it empty, into a new refbuf with one reference. */
-struct share *share_of(struct buf *buf);
+struct refbuf *refbuf_from_buf(struct buf *buf);
 /* Add a reference and return `refbuf`. NULL is allowed. */
-struct share *share_use(struct share *share);
+struct refbuf *refbuf_retain(struct refbuf *refbuf);
 /* Drop a reference, and free the buffer with the last one. NULL is allowed. */
-void share_drop(struct share *share);
+void refbuf_release(struct refbuf *refbuf);
 /* Return whether `bytes` lies within the buffer. Return false if `refbuf` is NULL. */
-bool share_holds(const struct share *share, struct bytes bytes);
+bool refbuf_contains(const struct refbuf *refbuf, struct bytes bytes);

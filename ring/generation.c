@@ -1,18 +1,18 @@
-#include "ring/renew.h"
+#include "ring/generation.h"
 
 #include "base/mutant.h"
 
-bool renew_next(struct configuration *next, const struct renew_facts *facts)
+bool generation_next(struct configuration *next, const struct generation_facts *facts)
 {
     ASSERT(next->closed <= next->generation);
     ASSERT(next->generation <= CONFIGURATION_GENERATION_MAX);
     if (next->generation > next->closed) {
         if (!facts->all_promised) {
-            return facts->too_late;
+            return facts->promises_stuck;
         }
         next->closed = next->generation;
         next->closed_number = next->number;
-    } else if (facts->long_clocks && next->generation < CONFIGURATION_GENERATION_MAX) {
+    } else if (facts->long_vectors && next->generation < CONFIGURATION_GENERATION_MAX) {
         next->generation++;
     } else {
         return false;

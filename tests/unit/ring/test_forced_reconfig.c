@@ -1,7 +1,7 @@
-/* tests/unit/ring/test_survivors.c - what those who are left make of a configuration without the
- * others.
+/* tests/unit/ring/test_forced_reconfig.c - what those who are left make of a configuration without
+ * the others.
  */
-#include "ring/survivors.h"
+#include "ring/forced_reconfig.h"
 
 #include "ring/change.h"
 #include "tests/lib/unit.h"
@@ -27,14 +27,14 @@ static void make(struct configuration *made)
     for (unsigned i = 0; i < MEMBERS; i++) {
         snprintf(made->members[i].ring.name, sizeof(made->members[i].ring.name), "n%u", i + 1);
         made->members[i].ring.weight = 1;
-        made->members[i].standing = STANDING_ACTIVE;
-        made->members[i].replaces = CONFIGURATION_NOBODY;
+        made->members[i].status = MEMBER_ACTIVE;
+        made->members[i].replaces = CONFIGURATION_NO_MEMBER;
     }
     for (unsigned p = 0; p < PARTITIONS; p++) {
         made->partitions[p].epoch = 3;
         made->partitions[p].new = SETS[p];
     }
-    configuration_settle(made);
+    configuration_set_baseline(made);
 }
 
 static void check_sound(const struct configuration *next)
@@ -54,10 +54,10 @@ TEST(survivors_read_from_all_of_them_until_they_have_joined)
     const bool lost[MEMBERS] = {[3] = true, [4] = true, [5] = true};
     const uint32_t epochs[MEMBERS] = {0, 7};
     struct configuration now, next;
-    struct survivors_toll toll;
+    struct forced_reconfig_loss toll;
 
     make(&now);
-    survivors_configure(&now, lost, epochs, 12345678, &next, &toll);
+    forced_reconfig_build(&now, lost, epochs, 12345678, &next, &toll);
     check_sound(&next);
     ck_assert_uint_eq(toll.lost, 3);
     ck_assert_uint_eq(toll.empty, 1);   /* Partition 2: n4 n5 n6. */
@@ -72,7 +72,7 @@ TEST(survivors_read_from_all_of_them_until_they_have_joined)
     ck_assert_uint_eq(left->old.r, 2);
     ck_assert_uint_eq(left->old.w, 1);
     ck_assert_uint_eq(next.partitions[2].new.count, 1);
-    ck_assert_int_eq((int)next.members[4].standing, STANDING_GONE);
+    ck_assert_int_eq((int)next.members[4].status, MEMBER_GONE);
     ck_assert_uint_eq(next.members[1].epoch, 7);
     configuration_release(&now);
     configuration_release(&next);
@@ -83,16 +83,16 @@ TEST(its_number_is_above_all_that_the_lost_ones_can_choose_and_drawn)
     const bool lost[MEMBERS] = {[0] = true, [1] = true};
     const uint32_t epochs[MEMBERS] = {0};
     struct configuration now, one, two, again;
-    struct survivors_toll toll;
+    struct forced_reconfig_loss toll;
 
     make(&now);
-    survivors_configure(&now, lost, epochs, 0x12345678, &one, &toll);
+    forced_reconfig_build(&now, lost, epochs, 0x12345678, &one, &toll);
     ck_assert_uint_eq(toll.at_risk, 2); /* Partitions 0 and 3 have lost two of three. */
-    survivors_configure(&now, lost, epochs, 0xffffffff, &two, &toll);
+    forced_reconfig_build(&now, lost, epochs, 0xffffffff, &two, &toll);
     ck_assert_uint_ne(one.number, two.number);
     ck_assert_uint_gt(one.number, now.number + UINT32_MAX - 17);
     ck_assert_uint_eq(two.number >> 32, 1);
-    survivors_configure(&two, lost, epochs, 0, &again, &toll);
+    forced_reconfig_build(&two, lost, epochs, 0, &again, &toll);
     ck_assert_uint_gt(again.number, two.number + 4096);
     configuration_release(&now);
     configuration_release(&one);
@@ -105,12 +105,12 @@ TEST(a_move_that_was_on_goes_back_to_the_old_owners_that_are_left)
     const bool lost[MEMBERS] = {[0] = true};
     const uint32_t epochs[MEMBERS] = {0};
     struct configuration now, next;
-    struct survivors_toll toll;
+    struct forced_reconfig_loss toll;
 
     make(&now);
     now.partitions[0].old = now.partitions[0].new;
     now.partitions[0].new = (struct configured_set){.count = 3, .members = {0, 2, 4}};
-    survivors_configure(&now, lost, epochs, 0, &next, &toll);
+    forced_reconfig_build(&now, lost, epochs, 0, &next, &toll);
     check_sound(&next);
     const struct configured_partition *left = &next.partitions[0];
     ck_assert_uint_eq(left->new.count, 2);

@@ -1,7 +1,7 @@
-#include "ring/share.h"
+#include "ring/fair_share.h"
 
-struct share {
-    const struct share_input *input;
+struct filling {
+    const struct fair_share_input *input;
     bool *member_full; /* Per member: capped at one replica of every partition. */
     bool *rack_full;   /* Per rack: capped at rack_limit replicas of every partition. */
     uint32_t *rack_members_full;
@@ -9,17 +9,17 @@ struct share {
     uint64_t left, weight; /* An uncapped member's share is left * weights[m] / weight. */
 };
 
-unsigned share_rack_limit(const struct share_input *input)
+unsigned fair_share_rack_limit(const struct fair_share_input *input)
 {
     uint32_t *sizes = mem_alloc_zero(input->racks_count, sizeof(uint32_t));
     unsigned limit = 0, found = 0;
 
-    ASSERT(input->owners_count <= input->members_count);
+    ASSERT(input->replicas_count <= input->members_count);
     for (unsigned m = 0; m < input->members_count; m++) {
         ASSERT(input->racks[m] < input->racks_count);
         sizes[input->racks[m]]++;
     }
-    while (found < input->owners_count) {
+    while (found < input->replicas_count) {
         limit++;
         found = 0;
         for (unsigned r = 0; r < input->racks_count; r++) {
@@ -31,46 +31,46 @@ unsigned share_rack_limit(const struct share_input *input)
 }
 
 /* Compute the vnodes and the total weight that remain for the uncapped members. */
-static void share_level(struct share *share)
+static void filling_level(struct filling *filling)
 {
-    const struct share_input *in = share->input;
+    const struct fair_share_input *in = filling->input;
     uint64_t q = in->partitions_count;
 
-    share->left = q * in->owners_count;
-    share->weight = 0;
+    filling->left = q * in->replicas_count;
+    filling->weight = 0;
     for (unsigned r = 0; r < in->racks_count; r++) {
-        share->rack_weight[r] = 0;
-        share->rack_members_full[r] = 0;
-        share->left -= share->rack_full[r] ? q * in->rack_limit : 0;
+        filling->rack_weight[r] = 0;
+        filling->rack_members_full[r] = 0;
+        filling->left -= filling->rack_full[r] ? q * in->rack_limit : 0;
     }
     for (unsigned m = 0; m < in->members_count; m++) {
         unsigned r = in->racks[m];
-        if (share->rack_full[r]) {
+        if (filling->rack_full[r]) {
             continue;
         }
-        if (share->member_full[m]) {
-            share->rack_members_full[r]++;
-            share->left -= q;
+        if (filling->member_full[m]) {
+            filling->rack_members_full[r]++;
+            filling->left -= q;
         } else {
-            share->rack_weight[r] += in->weights[m];
-            share->weight += in->weights[m];
+            filling->rack_weight[r] += in->weights[m];
+            filling->weight += in->weights[m];
         }
     }
-    ASSERT(share->left <= q * in->owners_count);
+    ASSERT(filling->left <= q * in->replicas_count);
 }
 
 /* Cap the members or racks whose share exceeds their limit, and return whether there were any.
  * Capping only raises the other shares, so a cap never has to be undone. */
-static bool share_mark(struct share *share)
+static bool filling_mark(struct filling *filling)
 {
-    const struct share_input *in = share->input;
+    const struct fair_share_input *in = filling->input;
     uint64_t q = in->partitions_count;
     bool marked = false;
 
     for (unsigned m = 0; m < in->members_count; m++) {
-        if (!share->rack_full[in->racks[m]] && !share->member_full[m] &&
-            share->left * in->weights[m] > q * share->weight) {
-            share->member_full[m] = true;
+        if (!filling->rack_full[in->racks[m]] && !filling->member_full[m] &&
+            filling->left * in->weights[m] > q * filling->weight) {
+            filling->member_full[m] = true;
             marked = true;
         }
     }
@@ -79,41 +79,43 @@ static bool share_mark(struct share *share)
     }
     for (unsigned r = 0; r < in->racks_count; r++) {
         /* If all members are capped, both weight and left are 0. */
-        uint64_t weight = MAX(share->weight, 1u);
+        uint64_t weight = MAX(filling->weight, 1u);
         uint64_t asked =
-            share->left * share->rack_weight[r] + share->rack_members_full[r] * q * weight;
-        if (!share->rack_full[r] && asked > in->rack_limit * q * weight) {
-            share->rack_full[r] = true;
+            filling->left * filling->rack_weight[r] + filling->rack_members_full[r] * q * weight;
+        if (!filling->rack_full[r] && asked > in->rack_limit * q * weight) {
+            filling->rack_full[r] = true;
             marked = true;
         }
     }
     return marked;
 }
 
-static void share_write(const struct share *share, unsigned member, uint32_t *low, uint32_t *high)
+static void filling_write(const struct filling *filling, unsigned member, uint32_t *low,
+                          uint32_t *high)
 {
-    const struct share_input *in = share->input;
+    const struct fair_share_input *in = filling->input;
 
-    if (share->member_full[member]) {
+    if (filling->member_full[member]) {
         low[member] = high[member] = in->partitions_count;
         return;
     }
-    uint64_t wanted = share->left * in->weights[member];
-    ASSERT(share->weight > 0);
-    low[member] = (uint32_t)(wanted / share->weight);
-    high[member] = low[member] + (wanted % share->weight != 0);
+    uint64_t wanted = filling->left * in->weights[member];
+    ASSERT(filling->weight > 0);
+    low[member] = (uint32_t)(wanted / filling->weight);
+    high[member] = low[member] + (wanted % filling->weight != 0);
     ASSERT(high[member] <= in->partitions_count);
 }
 
 /* Divide the rack_limit replicas per partition of a capped rack among its members. */
-static void share_full_rack(const struct share *share, unsigned rack, uint32_t *low, uint32_t *high)
+static void filling_full_rack(const struct filling *filling, unsigned rack, uint32_t *low,
+                              uint32_t *high)
 {
-    const struct share_input *in = share->input;
+    const struct fair_share_input *in = filling->input;
     uint64_t q = in->partitions_count;
-    struct share inner = {.input = in, .member_full = share->member_full};
+    struct filling inner = {.input = in, .member_full = filling->member_full};
     bool marked = true;
 
-    ASSERT(share->rack_full[rack]);
+    ASSERT(filling->rack_full[rack]);
     for (unsigned m = 0; m < in->members_count; m++) {
         inner.member_full[m] = in->racks[m] == rack ? false : inner.member_full[m];
     }
@@ -137,14 +139,14 @@ static void share_full_rack(const struct share *share, unsigned rack, uint32_t *
     }
     for (unsigned m = 0; m < in->members_count; m++) {
         if (in->racks[m] == rack) {
-            share_write(&inner, m, low, high);
+            filling_write(&inner, m, low, high);
         }
     }
 }
 
-void share_bounds(const struct share_input *input, uint32_t *low, uint32_t *high)
+void fair_share_bounds(const struct fair_share_input *input, uint32_t *low, uint32_t *high)
 {
-    struct share share = {
+    struct filling filling = {
         .input = input,
         .member_full = mem_alloc_zero(input->members_count, sizeof(bool)),
         .rack_full = mem_alloc_zero(input->racks_count, sizeof(bool)),
@@ -153,22 +155,22 @@ void share_bounds(const struct share_input *input, uint32_t *low, uint32_t *high
     };
 
     ASSERT(input->rack_limit > 0);
-    ASSERT(input->owners_count <= input->members_count);
+    ASSERT(input->replicas_count <= input->members_count);
     do {
-        share_level(&share);
-    } while (share_mark(&share));
+        filling_level(&filling);
+    } while (filling_mark(&filling));
     for (unsigned m = 0; m < input->members_count; m++) {
-        if (!share.rack_full[input->racks[m]]) {
-            share_write(&share, m, low, high);
+        if (!filling.rack_full[input->racks[m]]) {
+            filling_write(&filling, m, low, high);
         }
     }
     for (unsigned r = 0; r < input->racks_count; r++) {
-        if (share.rack_full[r]) {
-            share_full_rack(&share, r, low, high);
+        if (filling.rack_full[r]) {
+            filling_full_rack(&filling, r, low, high);
         }
     }
-    mem_free(share.member_full);
-    mem_free(share.rack_full);
-    mem_free(share.rack_members_full);
-    mem_free(share.rack_weight);
+    mem_free(filling.member_full);
+    mem_free(filling.rack_full);
+    mem_free(filling.rack_members_full);
+    mem_free(filling.rack_weight);
 }

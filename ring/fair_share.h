@@ -8,17 +8,17 @@
 
 #include "base/base.h"
 
-struct share_input {
+struct fair_share_input {
     const uint32_t *weights; /* Per member; greater than 0. */
     const uint16_t *racks;   /* Per member; less than racks_count. */
     unsigned members_count, racks_count;
     uint32_t partitions_count;
-    unsigned owners_count; /* Replicas per partition; at most members_count. */
-    unsigned rack_limit;   /* Maximum replicas of a partition in one rack. */
+    unsigned replicas_count; /* Replicas per partition; at most members_count. */
+    unsigned rack_limit;     /* Maximum replicas of a partition in one rack. */
 };
 
 /* Return the smallest per-rack limit that allows a full replica set: 1 if there are at least as
  * many racks as replicas. input->rack_limit is ignored. */
-unsigned share_rack_limit(const struct share_input *input);
+unsigned fair_share_rack_limit(const struct fair_share_input *input);
 /* Set low[m] and high[m] to the fair share of member m in vnodes, rounded down and up. */
-void share_bounds(const struct share_input *input, uint32_t *low, uint32_t *high);
+void fair_share_bounds(const struct fair_share_input *input, uint32_t *low, uint32_t *high);

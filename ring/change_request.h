@@ -16,29 +16,32 @@ enum change_kind {
     CHANGE_REMOVE, /* The member is dead and will not return. */
     CHANGE_PAUSE,  /* Stop moving data until CHANGE_RESUME. */
     CHANGE_RESUME,
-    CHANGE_CANCEL,  /* Restore the state from before the current change. */
-    CHANGE_WEIGHTS, /* Change member weights. */
-    CHANGE_SHAPE,   /* Change N, R and W. */
+    CHANGE_CANCEL,      /* Restore the state from before the current change. */
+    CHANGE_WEIGHTS,     /* Change member weights. */
+    CHANGE_REPLICATION, /* Change N, R and W. */
 };
 
-struct change_wish {
+struct change_request {
     enum change_kind kind;
-    bool follows;      /* The request was already accepted; only report its progress. */
-    bool force;        /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
-    uint64_t room;     /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
-    char replaces[64]; /* JOIN: name of the member to replace, or empty. */
+    bool follows;            /* The request was already accepted; only report its progress. */
+    bool force;              /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
+    uint64_t capacity_bytes; /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
+    char replaces[64];       /* JOIN: name of the member to replace, or empty. */
     /* JOIN: every field except epoch and status. LEAVE, REMOVE: only the name. */
     struct configured_member member;
     uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
-    struct configured_shape shape;               /* REPLICATION. */
+    struct configured_replication replication;   /* REPLICATION. */
 };
 
 /* Return a static message that explains why `request` is invalid, or NULL if it is valid. */
-const char *wish_problem(const struct configuration *now, const struct change_wish *wish);
+const char *change_request_error(const struct configuration *now,
+                                 const struct change_request *request);
 /* Return a static message that names the change that `request` must wait for, or NULL. */
-const char *wish_waits(const struct configuration *now, const struct change_wish *wish);
+const char *change_request_blocker(const struct configuration *now,
+                                   const struct change_request *request);
 /* Apply a valid, unblocked request to `next`, which must have space for one more member. Return
  * false if the request was already applied. */
-bool wish_grant(struct configuration *next, const struct change_wish *wish);
+bool change_request_apply(struct configuration *next, const struct change_request *request);
 /* Return whether `now` reflects `request`. The resulting data movement may still be in progress. */
-bool wish_is_granted(const struct configuration *now, const struct change_wish *wish);
+bool change_request_is_applied(const struct configuration *now,
+                               const struct change_request *request);

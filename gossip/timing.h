@@ -7,12 +7,13 @@
 #include "base/base.h"
 
 enum {
-    PACE_CONFIRMATIONS = 3, /* Confirmations that minimise the suspicion timeout (Lifeguard's K). */
-    PACE_INDIRECT_MAX = 8,  /* Upper limit of `indirect`. */
+    TIMING_CONFIRMATIONS =
+        3, /* Confirmations that minimise the suspicion timeout (Lifeguard's K). */
+    TIMING_INDIRECT_MAX = 8, /* Upper limit of `indirect`. */
 };
 
 /* The gossip-* options. Each comment gives the formula that uses the option. */
-struct gossip_pace {
+struct gossip_timing {
     /* The probe period is probe_ms * (health + 1). */
     uint32_t probe_ms;
     /* The direct probe timeout is min(max(srtt + 4 rttvar, timeout_min_ms), probe_ms / 2) * (health
@@ -31,23 +32,23 @@ struct gossip_pace {
 };
 
 /* The default options. */
-#define PACE_USUAL                                                                                 \
-    ((struct gossip_pace){.probe_ms = 500,                                                         \
-                          .timeout_min_ms = 50,                                                    \
-                          .indirect = 3,                                                           \
-                          .health_max = 8,                                                         \
-                          .tells = 4,                                                              \
-                          .suspicion_min = 5,                                                      \
-                          .suspicion_max = 6})
+#define TIMING_DEFAULTS                                                                            \
+    ((struct gossip_timing){.probe_ms = 500,                                                       \
+                            .timeout_min_ms = 50,                                                  \
+                            .indirect = 3,                                                         \
+                            .health_max = 8,                                                       \
+                            .retransmits = 4,                                                      \
+                            .suspicion_min = 5,                                                    \
+                            .suspicion_max = 6})
 
 /* Return the probe period. An unhealthy node probes less often. */
-uint32_t pace_period_ms(const struct gossip_pace *pace, unsigned health);
+uint32_t timing_period_ms(const struct gossip_timing *timing, unsigned health);
 /* Return the direct probe timeout. An `srtt_us` of 0 (not measured) gives the maximum. */
-uint32_t pace_timeout_ms(const struct gossip_pace *pace, unsigned health, uint32_t srtt_us,
-                         uint32_t rttvar_us);
+uint32_t timing_timeout_ms(const struct gossip_timing *timing, unsigned health, uint32_t srtt_us,
+                           uint32_t rttvar_us);
 /* Return how many times a rumor is transmitted. */
-unsigned pace_tells(const struct gossip_pace *pace, unsigned n);
+unsigned timing_transmits(const struct gossip_timing *timing, unsigned n);
 /* Return the time that a suspect with `accusers` independent accusers has to refute. */
-uint64_t pace_suspicion_ms(const struct gossip_pace *pace, unsigned n, unsigned words);
+uint64_t timing_suspicion_ms(const struct gossip_timing *timing, unsigned n, unsigned accusers);
 /* Return the accusers needed to declare a member dead: two, or one if n < 3. */
-unsigned pace_words_needed(unsigned n);
+unsigned timing_accusers_needed(unsigned n);

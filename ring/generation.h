@@ -15,14 +15,14 @@
 
 #include "ring/configuration.h"
 
-struct renew_facts {
-    bool long_clocks;  /* Version vectors are long enough to justify a new generation. */
+struct generation_facts {
+    bool long_vectors; /* Version vectors are long enough to justify a new generation. */
     bool promised;     /* Some member has promised under the current configuration. */
     bool all_promised; /* Every member has promised. */
     /* Some members cannot promise. A new configuration number releases the others. */
-    bool too_late;
+    bool promises_stuck;
 };
 
 /* Start or close a generation in `next`, which must have no change in progress and already carry
  * its new number. Return whether `next` should be proposed. */
-bool renew_next(struct configuration *next, const struct renew_facts *facts);
+bool generation_next(struct configuration *next, const struct generation_facts *facts);

@@ -1,19 +1,19 @@
-#include "ring/survivors.h"
+#include "ring/forced_reconfig.h"
 
 #include "base/mutant.h"
 #include "ring/change.h"
 
 #include <string.h>
 
-enum { ERA_SHIFT = 32, ERA_RANDOM_SHIFT = 12 };
+enum { SERIES_SHIFT = 32, SERIES_RANDOM_SHIFT = 12 };
 
 /* Return the first number of a new configuration series. The high 32 bits count forced
  * reconfigurations. The low bits are random, with 4096 numbers between possible starting points. */
-static uint64_t next_era(uint64_t number, uint32_t random)
+static uint64_t next_series(uint64_t number, uint32_t random)
 {
-    uint64_t first = (uint64_t)(random >> 1 >> ERA_RANDOM_SHIFT) << ERA_RANDOM_SHIFT;
+    uint64_t first = (uint64_t)(random >> 1 >> SERIES_RANDOM_SHIFT) << SERIES_RANDOM_SHIFT;
 
-    return ((number >> ERA_SHIFT) + 1) << ERA_SHIFT | (first + 1);
+    return ((number >> SERIES_SHIFT) + 1) << SERIES_SHIFT | (first + 1);
 }
 
 /* Append the surviving members of `from` that are not yet in `to`. Return the new count. */
@@ -33,36 +33,37 @@ static unsigned append(const uint16_t *from, unsigned count, const bool *lost, u
 }
 
 /* Return the replica set that holds every acknowledged write. */
-static const struct configured_set *full_owners(const struct configured_partition *partition)
+static const struct configured_set *authoritative_set(const struct configured_partition *partition)
 {
     return partition->old.count > 0 ? &partition->old : &partition->new;
 }
 
-static void note_toll(const struct configuration *now, const struct configured_set *owners,
-                      unsigned left, struct survivors_toll *toll)
+static void count_loss(const struct configuration *now, const struct configured_set *replicas,
+                       unsigned left, struct forced_reconfig_loss *loss)
 {
-    unsigned gone = owners->count - left;
+    unsigned gone = replicas->count - left;
     uint8_t r, w;
 
     ASSERT(left <= replicas->count);
-    configuration_shape(now, owners, &r, &w);
+    configuration_quorums(now, replicas, &r, &w);
     if (left > 0) {
-        toll->at_risk += gone >= w;
-        toll->cannot_move += gone < w && left < 1U + owners->count - MIN(r, w);
+        loss->at_risk += gone >= w;
+        loss->cannot_move += gone < w && left < 1U + replicas->count - MIN(r, w);
     }
 }
 
 /* Return the surviving replicas or, if none survives, members that hold part of the data. The set
  * is empty if no copy is left. */
-static struct configured_set heirs(const struct configured_partition *partition, const bool *lost)
+static struct configured_set surviving_holders(const struct configured_partition *partition,
+                                               const bool *lost)
 {
-    const struct configured_set *owners = full_owners(partition);
+    const struct configured_set *replicas = authoritative_set(partition);
     struct configured_set left = {0};
 
     if (MUTANT(heirs_forgotten)) {
         return left;
     }
-    left.count = (uint8_t)append(owners->members, owners->count, lost, left.members, 0);
+    left.count = (uint8_t)append(replicas->members, replicas->count, lost, left.members, 0);
     if (left.count == 0) {
         left.count =
             (uint8_t)append(partition->new.members, partition->new.count, lost, left.members, 0);
@@ -74,31 +75,31 @@ static struct configured_set heirs(const struct configured_partition *partition,
 }
 
 /* Reassign `partition` to its survivors, or to `anybody` if it has none, and update `loss`. */
-static void inherit(const struct configuration *now, const bool *lost, uint16_t anybody,
-                    struct configured_partition *partition, struct survivors_toll *toll)
+static void reassign(const struct configuration *now, const bool *lost, uint16_t anybody,
+                     struct configured_partition *partition, struct forced_reconfig_loss *loss)
 {
     const struct configured_partition before = *partition;
-    const struct configured_set *owners = full_owners(&before);
-    uint16_t all[2 * CONFIGURATION_OWNERS_MAX + CONFIGURATION_LEAVING_MAX];
-    struct configured_set left = heirs(&before, lost);
-    unsigned still = 0;
+    const struct configured_set *replicas = authoritative_set(&before);
+    uint16_t all[2 * CONFIGURATION_REPLICAS_MAX + CONFIGURATION_LEAVING_MAX];
+    struct configured_set left = surviving_holders(&before, lost);
+    unsigned surviving = 0;
 
     ASSERT(!lost[anybody]);
-    for (unsigned i = 0; i < owners->count; i++) {
-        still += !lost[owners->members[i]];
+    for (unsigned i = 0; i < replicas->count; i++) {
+        surviving += !lost[replicas->members[i]];
     }
-    note_toll(now, owners, still, toll);
+    count_loss(now, replicas, surviving, loss);
     bool empty = left.count == 0;
-    toll->empty += empty;
+    loss->empty += empty;
     if (empty) {
         left = (struct configured_set){.count = 1, .members = {anybody}};
     }
-    if (still == owners->count) { /* No replica was lost, so R and W remain valid. */
-        left.r = owners->r;
-        left.w = owners->w;
+    if (surviving == replicas->count) { /* No replica was lost, so R and W remain valid. */
+        left.r = replicas->r;
+        left.w = replicas->w;
     }
     *partition = (struct configured_partition){.new = left};
-    if (empty || (still > 1 && still < owners->count)) {
+    if (empty || (surviving > 1 && surviving < replicas->count)) {
         /* Enter a joint epoch in which reads need every survivor, because an acknowledged write may
          * remain on only one. An empty partition does so too, so that its new replica does not
          * conclude that it has lost data. */
@@ -117,38 +118,39 @@ static void inherit(const struct configuration *now, const bool *lost, uint16_t 
     }
 }
 
-void survivors_configure(const struct configuration *now, const bool *lost, const uint32_t *epochs,
-                         uint32_t random, struct configuration *next, struct survivors_toll *toll)
+void forced_reconfig_build(const struct configuration *now, const bool *lost,
+                           const uint32_t *epochs, uint32_t random, struct configuration *next,
+                           struct forced_reconfig_loss *loss)
 {
     unsigned active = 0;
-    uint16_t anybody = CONFIGURATION_NOBODY;
+    uint16_t anybody = CONFIGURATION_NO_MEMBER;
 
     ASSERT(next != now);
-    *toll = (struct survivors_toll){0};
+    *loss = (struct forced_reconfig_loss){0};
     configuration_copy(next, now, 0);
-    next->number = next_era(now->number, random);
+    next->number = next_series(now->number, random);
     next->paused = false;
     for (uint16_t i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
-        toll->lost += lost[i] && member->standing != STANDING_GONE;
-        member->standing = lost[i] ? STANDING_GONE : member->standing;
+        loss->lost += lost[i] && member->status != MEMBER_GONE;
+        member->status = lost[i] ? MEMBER_GONE : member->status;
         member->epoch = lost[i] ? member->epoch : epochs[i];
-        active += member->standing == STANDING_ACTIVE;
+        active += member->status == MEMBER_ACTIVE;
     }
     for (uint16_t i = 0; i < next->members_count; i++) {
         struct configured_member *member = &next->members[i];
-        if (active == 0 && member->standing == STANDING_LEAVING) {
-            member->standing = STANDING_ACTIVE; /* No active member is left to take over. */
+        if (active == 0 && member->status == MEMBER_LEAVING) {
+            member->status = MEMBER_ACTIVE; /* No active member is left to take over. */
         }
-        if (member->standing == STANDING_ACTIVE && anybody == CONFIGURATION_NOBODY) {
+        if (member->status == MEMBER_ACTIVE && anybody == CONFIGURATION_NO_MEMBER) {
             anybody = i;
         }
     }
-    ASSERT(anybody != CONFIGURATION_NOBODY);
+    ASSERT(anybody != CONFIGURATION_NO_MEMBER);
     for (uint32_t p = 0; p < next->partitions_count; p++) {
-        inherit(now, lost, anybody, &next->partitions[p], toll);
+        reassign(now, lost, anybody, &next->partitions[p], loss);
         next->partitions[p].epoch = next->number;
     }
-    next->copies = change_left(next);
-    configuration_settle(next);
+    next->copies = change_copies_left(next);
+    configuration_set_baseline(next);
 }
