@@ -561,7 +561,7 @@ START_TEST(directory_without_permission_is_refused)
         if (geteuid() == 0 && setuid(65534) != 0) {
             _exit(1);
         }
-        expect_refusal(true, ERR_DENIED, "not permitted");
+        expect_refusal(true, ERR_DENIED, "permission denied");
         _exit(0);
     }
     expect_child_ok(child);
