@@ -1,27 +1,32 @@
 #!/usr/bin/env python3
-"""Executable model of FLUSHALL as a clear: one delta per partition instead of a delete per key (partition_model.py first).
+"""Model of FLUSHALL as one range tombstone per partition, instead of one delete per key. Read partition_model.py
+first.
 
-A clear is a DEL of every key there is or might be, under one dot, kept in one place.  It is a version of a key of its
-own ("*"), with a tag (hlc, f) and C: the clocks of a read quorum.  So deltas, logs, anti-entropy and full sync carry it
-like any other write.  While a replica holds it, every key is looked at through it:
-  - versions whose dot is in C are gone, and a dot in C counts as known to be gone, whether it has been here or not;
-  - a tombstone with the clear's dot and tag stands in every key, *implied*: plain versions of lower tag that no quorum
-    knew stay dominated, as they are by a DEL.  It is never stored where the clear itself is, but what is shown of a key
-    carries it, and a replica without the clear keeps it like a tombstone.
-Only f enters a clock by way of the clear, nothing of C does.  The clear is forgotten when a tombstone would be, and every
-key has been stored anew as it is seen: by each replica for itself.  So neither read repair nor what was missed takes it away
-where others show none: they have forgotten it, and it may still be needed.  An implied tombstone is never adopted: its dot
-stands for more than this key.
-Random schedules of strict reads and writes (quorum_model.py), causal writes, clears, lost, duplicated and late deltas,
-crashes that lose an unsynced tail, anti-entropy and full states.  Checked: what partition_model.py checks, and
-  5. a strict read never shows what is older than an acknowledged write or clear, or than another read
-  6. of causal writes, none that was acknowledged before a clear is seen after it; all others stay
-  7. what a replica has had a clear of, it never shows again, not even alone
-Run: python3 clear_model.py [runs] [seed] [bug,...]; with --alarm each bug is shown to be caught.
-Bugs: flush_into_clock (C enters the clock), clear_own_clock (C is the coordinator's clock only), clear_dots_only (no
-implied tombstone), clear_rank_only (no C), clear_hides_only (C does not count as known to be gone), clear_forgotten_unswept,
-clear_low_tag, clear_swallows (a clear replaces an earlier one without taking over its C), repair_drops_clear,
-missing_drops_clear (a clear goes where others do not show it).
+A range tombstone ("clear" in the code) deletes every key under a single dot f. It is a version of the special key
+"*", with a tag (hlc, f) and a dot set C: the union of the version vectors of a read quorum. Replication, the dot
+log, anti-entropy and partition transfer therefore carry it like any other write. While a replica holds it, it
+applies to every key:
+  - A version whose dot is in C is deleted, even if the version has not arrived yet.
+  - Every key has an implied tombstone with the range tombstone's dot and tag, which dominates plain versions of
+    lower tag that no quorum had seen. The implied tombstone is not stored, but responses include it, and a replica
+    without the range tombstone stores it as an ordinary one.
+
+Only f enters a version vector, never C. Each replica collects a range tombstone independently, under the usual
+tombstone rule and after rewriting every key. Read repair and anti-entropy therefore must not remove it because
+another replica lacks it. An implied tombstone is never adopted as an orphan, because its dot covers other keys too.
+
+Random schedules mix quorum reads and writes, causal writes, flushes, lost, duplicate and late messages, crashes that
+lose unsynced writes, anti-entropy and partition transfer. The checks are those of partition_model.py, plus:
+  - A quorum read never returns data older than an acknowledged write, an acknowledged flush or an earlier read.
+  - A flush removes every causal write acknowledged before it, and keeps those that it did not see.
+  - A replica that has applied a flush never exposes the flushed data again.
+
+Mutants: flush_into_clock (C enters the version vector), clear_own_clock (C is only the coordinator's vector),
+clear_dots_only (no implied tombstone), clear_rank_only (no C), clear_hides_only (late versions in C are accepted),
+clear_forgotten_unswept (collected before keys are rewritten), clear_low_tag, clear_swallows (a later flush drops an
+earlier one's C), repair_drops_clear, missing_drops_clear (removed because another replica lacks it).
+
+Usage: range_tombstone_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
 import random
 import sys
@@ -30,9 +35,9 @@ import partition_model
 import seeds
 from partition_model import Replica, tag
 
-BUGS = partition_model.BUGS
+MUTANTS = partition_model.MUTANTS
 ALL = "*"
-IMPLIED = 2                                # instead of True: a plain version
+IMPLIED = 2                                # a true value for `plain` that marks an implied tombstone
 
 
 class Clearable(Replica):
@@ -40,15 +45,15 @@ class Clearable(Replica):
         return {f: (v[1], v[0]) for f, v in self.store.get(ALL, {}).items()}
 
     def gone(self):
-        """What the clears that are held here have deleted."""
+        """Return the dots deleted by the range tombstones held here."""
         return set().union(*[gone for _, gone in self.clears().values()])
 
     def load(self, key):
-        """The key as it is to be seen."""
+        """Apply the range tombstones to the key."""
         for f, (hlc, gone) in self.clears().items() if key != ALL else []:
-            for d in [d for d in self.store.get(key, {}) if d in gone and "clear_rank_only" not in BUGS]:
+            for d in [d for d in self.store.get(key, {}) if d in gone and "clear_rank_only" not in MUTANTS]:
                 self.drop(key, d)
-            if "clear_dots_only" not in BUGS:
+            if "clear_dots_only" not in MUTANTS:
                 self.store.setdefault(key, {})[f] = (None, hlc, IMPLIED)
         self.rank(key)
         self.tidy(key)
@@ -66,26 +71,26 @@ class Clearable(Replica):
 
     def covers(self, key, dot):
         cleared = key != ALL and any(dot in gone for _, gone in self.clears().values())
-        return cleared and not BUGS & {"clear_hides_only", "clear_rank_only"} or super().covers(key, dot)
+        return cleared and not MUTANTS & {"clear_hides_only", "clear_rank_only"} or super().covers(key, dot)
 
     def apply(self, delta):
         key, dot, version, _ = delta
         self.load(key)
         super().apply(delta)
         self.save(key)
-        if key == ALL and "flush_into_clock" in BUGS:
+        if key == ALL and "flush_into_clock" in MUTANTS:
             self.clock |= version[0]
 
     def repair(self, key, versions, obsolete):
         self.load(key)
-        super().repair(key, versions, obsolete if key != ALL or "repair_drops_clear" in BUGS else ())
+        super().repair(key, versions, obsolete if key != ALL or "repair_drops_clear" in MUTANTS else ())
         self.save(key)
 
     def adopt(self, key=None):
-        pass                               # only after a disk has forgotten, which is not modelled here
+        pass                               # needed only after data loss, which this model omits
 
     def state(self, keys, log):
-        full = log is None                 # chunks come from a scan, which leaves implied tombstones out
+        full = log is None                 # a transfer scans the store, so it omits implied tombstones
         for k in keys if full else []:
             self.load(k), self.save(k)
         clock, log, hlc, _ = super().state((), log)
@@ -98,20 +103,20 @@ class Clearable(Replica):
             self.load(k)
         held = dict(self.store.get(ALL, {}))
         super().join(answer)
-        if answer[1] is not None and held and "missing_drops_clear" not in BUGS:
+        if answer[1] is not None and held and "missing_drops_clear" not in MUTANTS:
             res = answer[3].get(ALL, ({}, set()))[1]
             self.store.setdefault(ALL, {}).update({f: v for f, v in held.items() if f not in res or f in self.clock})
             self.tidy(ALL)
         for k in todo:
             self.save(k)
 
-    def collect(self, owners):
-        super().collect(owners)
-        others = [o for o in owners if o != self.node]
+    def collect(self, replicas):
+        super().collect(replicas)
+        others = [o for o in replicas if o != self.node]
         clocks = [self.seen[o] for o in others if o in self.seen]
         if len(clocks) < len(others) or not set().union(*clocks) <= self.clock:
             return
-        for k in list(self.store) if "clear_forgotten_unswept" not in BUGS else []:
+        for k in list(self.store) if "clear_forgotten_unswept" not in MUTANTS else []:
             self.load(k), self.save(k)
         for f in self.clears():
             if all(f in c for c in clocks):
@@ -122,34 +127,34 @@ class Clearable(Replica):
 class Run:
     def __init__(self, seed):
         self.rnd = random.Random(seed)
-        self.owners = ["a", "b", "c"]
-        self.reps = {n: Clearable(n, self.rnd.randint(0, 50)) for n in self.owners}
+        self.replicas = ["a", "b", "c"]
+        self.reps = {n: Clearable(n, self.rnd.randint(0, 50)) for n in self.replicas}
         self.net, self.events, self.begun = [], {}, []
-        self.keys = ["p0", "c0", "p1", "c1", "p2"]    # causal writes of those with a c
-        self.floor = {k: ((0, ()), True) for k in self.keys}   # the newest tag that must be seen, and: was it a delete?
+        self.keys = ["p0", "c0", "p1", "c1", "p2"]    # keys that start with c get causal writes
+        self.lower_bound = {k: ((0, ()), True) for k in self.keys}   # per key: (lowest tag a read may return, is a delete)
         self.acked, self.dead = set(), set()
-        self.full = self.rnd.choice([0, 0.3])      # how often a log does not reach back
-        self.why = None
+        self.full = self.rnd.choice([0, 0.3])      # probability that the dot log is truncated
+        self.failure = None
 
-    def fail(self, why):
-        self.why = self.why or why
+    def fail(self, failure):
+        self.failure = self.failure or failure
 
     def quorum(self):
-        """A coordinator and another owner; what they show is durable, and messages carry the hybrid clock."""
-        r, q = (self.reps[n] for n in self.rnd.sample(self.owners, 2))
+        """Pick a coordinator and a second replica. Their responses are durable and carry the HLC."""
+        r, q = (self.reps[n] for n in self.rnd.sample(self.replicas, 2))
         r.sync(), q.sync()
-        if "clear_low_tag" not in BUGS:
+        if "clear_low_tag" not in MUTANTS:
             r.hlc = max(r.hlc, q.hlc)
         return r, q
 
     def send(self, r, q, delta):
-        """Return true when it is acknowledged: on two disks."""
+        """Replicate a write. Return whether it is acknowledged, which needs two durable copies."""
         key, dot, version, _ = delta
         self.events[dot] = delta
         there = self.rnd.random() < 0.8
         if there:
             q.apply(delta)
-        for n in self.owners:
+        for n in self.replicas:
             if n != r.node and not (there and n == q.node):
                 self.net += [(n, delta)] * self.rnd.choice([0, 1, 1, 2])
         if not there:
@@ -157,7 +162,7 @@ class Run:
         r.sync(), q.sync()
         for k in self.keys if key == ALL else [key]:
             if version[2] or key == ALL:
-                self.floor[k] = max(self.floor[k], (tag(dot, version), version[0] is None or key == ALL))
+                self.lower_bound[k] = max(self.lower_bound[k], (tag(dot, version), version[0] is None or key == ALL))
         return True
 
     def set(self, key, value):
@@ -174,28 +179,28 @@ class Run:
             self.acked.add(delta[1])
 
     def clear(self):
-        """Another one may begin before its coordinator has written it."""
+        """Run the query phase of a flush. Another flush may start before the write phase."""
         r, q = self.quorum()
         earlier = {**r.clears(), **q.clears()}
-        gone = set() if "clear_own_clock" in BUGS else set(q.clock)
-        for _, more in earlier.values() if "clear_swallows" not in BUGS else []:
+        gone = set() if "clear_own_clock" in MUTANTS else set(q.clock)
+        for _, more in earlier.values() if "clear_swallows" not in MUTANTS else []:
             gone |= more
         self.begun.append((r, r.actor, earlier, gone, set(self.acked)))
         if self.rnd.random() < 0.7:
-            self.clear_on()
+            self.finish_clear()
 
-    def clear_on(self):
+    def finish_clear(self):
         r, actor, earlier, gone, before = self.begun.pop()
         if r.actor != actor:
-            return                         # it has started again meanwhile
-        q = self.reps[self.rnd.choice([n for n in self.owners if n != r.node])]
+            return                         # the coordinator has restarted
+        q = self.reps[self.rnd.choice([n for n in self.replicas if n != r.node])]
         gone |= r.clock
         delta = r.write(ALL, frozenset(gone), False, {f: hlc for f, (hlc, _) in earlier.items()})
         if self.send(r, q, delta):
             self.dead |= before
 
     def clear_nothing(self):
-        """FLUSHALL where a quorum shows that there is nothing to delete: it was a read of the clears."""
+        """Model a FLUSHALL that finds nothing to delete, which acts as a read of the range tombstones."""
         r, q = self.quorum()
         a, b = r.clears(), q.clears()
         gone = {f for f in a if f not in b and f in q.clock} | {f for f in b if f not in a and f in r.clock}
@@ -204,7 +209,7 @@ class Run:
             cleared = m.gone()
             m.repair(ALL, merged, gone)
             m.sync()
-            self.again(m, cleared)
+            self.check_not_resurrected(m, cleared)
 
     def read(self, key):
         r, q = self.quorum()
@@ -215,47 +220,47 @@ class Run:
             m.repair(key, merged, gone)
             m.sync()
         if self.dead & {d for d, v in merged.items() if v[0] is not None}:
-            self.fail("%s shows what was cleared: %r" % (key, merged))
+            self.fail("%s returns flushed data: %r" % (key, merged))
         if key[0] == "p":
             tops = [(tag(d, v), v[0] is None) for d, v in merged.items()]
-            if not tops:                   # forgotten by now: the delete or clear that did it, acknowledged or not
+            if not tops:                   # collected: find the delete or flush responsible
                 tops = [(tag(d, v), True) for k, d, v, _ in self.events.values()
-                        if (k == ALL or k == key and v[0] is None) and tag(d, v) >= self.floor[key][0]]
-                tops = [min(tops)] if tops else [self.floor[key]] if self.floor[key][1] else []
-            nothing = self.floor[key][1] and all(deleted for _, deleted in tops)
-            if not tops or max(tops) < self.floor[key] and not nothing:
-                self.fail("%s reads %r after %r" % (key, tops, self.floor[key]))
-            self.floor[key] = max(tops + [self.floor[key]])
+                        if (k == ALL or k == key and v[0] is None) and tag(d, v) >= self.lower_bound[key][0]]
+                tops = [min(tops)] if tops else [self.lower_bound[key]] if self.lower_bound[key][1] else []
+            nothing = self.lower_bound[key][1] and all(deleted for _, deleted in tops)
+            if not tops or max(tops) < self.lower_bound[key] and not nothing:
+                self.fail("%s reads %r after %r" % (key, tops, self.lower_bound[key]))
+            self.lower_bound[key] = max(tops + [self.lower_bound[key]])
 
     def exchange(self, n):
-        r, q = self.reps[n], self.reps[self.rnd.choice([m for m in self.owners if m != n])]
+        r, q = self.reps[n], self.reps[self.rnd.choice([m for m in self.replicas if m != n])]
         q.sync()
         self.join(r, (q.answer(r.clock) if self.rnd.random() >= self.full else None) or q.full())
-        self.hear(q, r)
+        self.report(q, r)
 
     def join(self, r, answer):
         gone = r.gone()
         r.join(answer)
-        self.again(r, gone)
+        self.check_not_resurrected(r, gone)
 
-    def again(self, r, gone):
-        """Whoever has had a clear does not show again what that had deleted, not even alone."""
+    def check_not_resurrected(self, r, gone):
+        """Check that a replica does not expose data that its range tombstones had deleted."""
         for k in self.keys:
             if (gone - r.gone()) & {d for d, v in r.store.get(k, {}).items() if v[0] is not None}:
-                self.fail("%s shows %s again" % (r.node, k))
+                self.fail("%s exposes flushed key %s again" % (r.node, k))
 
-    def hear(self, q, r):
-        """q is told what r has.  Once r has started again that comes by a new connection, which ends the old one, and what
-        was still on that is lost: no delta that r itself has lost comes after all have forgotten what outranks it."""
+    def report(self, q, r):
+        """Report r's version vector to q. After a restart r uses a new connection, which discards the messages on
+        the old one, so a write that r has lost cannot arrive after its tombstone was collected."""
         q.seen[r.node] = set(r.durable[0])
         self.net = [(m, e) for m, e in self.net if m != q.node or e[1][0][0] != r.node or e[1][0] == r.actor]
 
     def step(self, step):
         rnd = self.rnd
-        n = rnd.choice(self.owners)
+        n = rnd.choice(self.replicas)
         r, act = self.reps[n], rnd.random()
         r.hlc += rnd.randint(0, 3)
-        # Most keys are written at the beginning only, and then cleared.
+        # Most keys are written only at the start, and later flushed.
         key = rnd.choice(self.keys if rnd.randint(0, 30) > step or rnd.random() < 0.03 else self.keys[:2])
         if act < 0.35 and key[0] == "p":
             self.set(key, None if rnd.random() < 0.3 else "v%d" % step)
@@ -271,43 +276,43 @@ class Run:
         elif act < 0.85:
             self.exchange(n)
         elif act < 0.93:
-            for m in self.owners:          # clocks are told far more often than missed writes are asked for
+            for m in self.replicas:          # vectors are reported far more often than repairs run
                 if m != n and rnd.random() < 0.8:
-                    self.hear(r, self.reps[m])
-            r.collect(self.owners)
+                    self.report(r, self.reps[m])
+            r.collect(self.replicas)
         elif act < 0.96:
             r.crash()
         elif act < 0.97:
-            self.settle()
+            self.converge()
         elif act < 0.98:
             self.clear_nothing()
         elif self.begun:
-            self.clear_on()
+            self.finish_clear()
 
-    def settle(self):
-        """The owners agree, and forget what they may; deltas that are late stay late."""
-        reps = [self.reps[n] for n in self.owners]
+    def converge(self):
+        """Let the replicas converge and collect tombstones. Delayed writes stay in flight."""
+        reps = [self.reps[n] for n in self.replicas]
         for p, q in [(p, q) for _ in range(4) for p in reps for q in reps if p is not q]:
             self.join(p, q.answer(p.clock) or q.full())
         for p in reps:
             p.sync()
         for p, q in [(p, q) for p in reps for q in reps if p is not q]:
-            self.hear(p, q)
+            self.report(p, q)
         for p in reps:
-            p.collect(self.owners)
+            p.collect(self.replicas)
 
 
 def run(seed):
     r = Run(seed)
     for step in range(r.rnd.randint(20, 150)):
         r.step(step)
-        if r.why:
-            return r.why
-    r.settle()
-    if r.why:
-        return r.why
+        if r.failure:
+            return r.failure
+    r.converge()
+    if r.failure:
+        return r.failure
     first = r.reps["a"]
-    state = [({k: set(v) for k, v in r.reps[m].store.items()}, r.reps[m].clock) for m in r.owners]
+    state = [({k: set(v) for k, v in r.reps[m].store.items()}, r.reps[m].clock) for m in r.replicas]
     if any(s != state[0] for s in state):
         return "replicas differ: %r" % state
     alive = {d: e for d, e in r.events.items() if d in first.clock}
@@ -331,4 +336,4 @@ CAUGHT_BY = dict(flush_into_clock=50, clear_own_clock=14, clear_dots_only=1, cle
 
 
 if __name__ == "__main__":
-    sys.exit(seeds.main(run, BUGS, CAUGHT_BY))
+    sys.exit(seeds.main(run, MUTANTS, CAUGHT_BY))

@@ -1,35 +1,39 @@
 #!/usr/bin/env python3
-"""Executable model of a value that expires while its owners' wall clocks differ: once a read has said that it is gone, no later
-one finds it, through whichever owner.
+"""Model of key expiry under clock skew: after one read reports a key as expired, no later read finds it.
 
-Time is a register that only grows.  Everybody goes by his own clock, or by the latest that he was told, whichever is later:
-  1. A read notes what time it is, and tells that to the owners it asks.  So R owners know when it decides.
-  2. Each answer tells the time there.
-  3. It decides by the time it has noted.  Where the value expires after that, and by now is known to be over, somebody may have
-     been told so: it asks again, and notes the later time.
-So a read that says "gone" leaves R owners who know it, and any later read asks one of these, as 2 R > N.  With a smaller R as
-many as make that true are asked about values whose end is near.
-What somebody was told goes on by itself, from the next time at which he looks at a clock: it may have been told after the last one.
-So nobody's time is ever later than the latest of all clocks.
-What is far from everybody's clock (`DRIFT`) is not believed; here all clocks are nearer than that.  An owner removes its copy when
-its own clock says that it is over for all; what one holds and the other has removed is no difference.
+Time acts as a register that only grows. Each replica uses the later of its own wall clock and the latest time that
+it has received.
+  1. The coordinator notes the time and sends it with the read requests, so R replicas know that time when it
+     decides.
+  2. Each response carries the replica's time.
+  3. The coordinator decides by the noted time. If the key expires after that time but before the coordinator's
+     current time, another read may already have reported the expiry, so the coordinator retries with the later time.
 
-Bugs: unheard (everybody goes by his own clock), untold (a question does not tell the time), decides_late (by the time at the end),
-asks_once (what is heard meanwhile does not count), few (R = 1 is enough), hurries (what was told goes on from the last look).
-Run: python3 expiry_model.py [runs] [seed]; with --alarm each bug is shown to be caught.
+A read that reports an expiry thus leaves R replicas that know of it, and every later read contacts one of them if 2R
+> N. With a smaller R, reads of keys close to expiry contact a majority.
+
+A received time advances only from the replica's next clock reading, because it may have arrived after the previous
+one. No replica is therefore ever ahead of the fastest clock. Times more than DRIFT away are rejected; all clocks in
+this model are closer. A replica deletes its copy once the key has expired on every possible clock, and such a
+deletion does not count as a difference between replicas.
+
+Mutants: own_clock_only, request_without_time, decides_late (by the time at the end), no_retry, single_replica (R = 1
+suffices), advances_early (from the previous clock reading).
+
+Usage: expiry_model.py [RUNS [SEED]], or --mutants to check that every mutant is caught.
 """
 import random
 
 import seeds
 
-BUGS = set()
-CAUGHT_BY = {"unheard": 4, "untold": 3889, "decides_late": 179, "asks_once": 1111, "few": 6, "hurries": 1}
+MUTANTS = set()
+CAUGHT_BY = {"own_clock_only": 4, "request_without_time": 3889, "decides_late": 179, "no_retry": 1111, "single_replica": 6, "advances_early": 1}
 DRIFT, END = 20, 100
 
 
-class Owner:
+class Replica:
     def __init__(self, sim, offset):
-        self.sim, self.offset, self.told, self.holds = sim, offset, 0, True
+        self.sim, self.offset, self.received, self.holds = sim, offset, 0, True
         self.looked = self.since = sim.t
 
     def look(self):
@@ -37,11 +41,11 @@ class Owner:
         self.since = self.looked if self.since is None else self.since
 
     def time(self):
-        return max(self.looked + self.offset, self.told + (0 if self.since is None else self.looked - self.since))
+        return max(self.looked + self.offset, self.received + (0 if self.since is None else self.looked - self.since))
 
-    def hear(self, time):
-        if time > self.time() and "unheard" not in BUGS:
-            self.told, self.since = time, self.looked if "hurries" in BUGS else None
+    def receive(self, time):
+        if time > self.time() and "own_clock_only" not in MUTANTS:
+            self.received, self.since = time, self.looked if "advances_early" in MUTANTS else None
 
 
 class Sim:
@@ -49,59 +53,59 @@ class Sim:
         self.rnd = random.Random(seed)
         self.n = self.rnd.choice([2, 3, 3, 4, 5])
         self.r = self.rnd.randint(1, self.n)
-        self.t, self.step, self.net, self.gone_at, self.wrong = END - 2 * DRIFT, 0, [], None, None
-        self.owners = [Owner(self, self.rnd.randint(-DRIFT // 2, DRIFT // 2)) for _ in range(self.n)]
+        self.t, self.step, self.net, self.gone_at, self.failure = END - 2 * DRIFT, 0, [], None, None
+        self.replicas = [Replica(self, self.rnd.randint(-DRIFT // 2, DRIFT // 2)) for _ in range(self.n)]
 
     def read(self, by, begun):
         noted, answers = by.time(), [by.holds]
-        asked = max(self.r, 1 if "few" in BUGS else self.n // 2 + 1)
+        asked = max(self.r, 1 if "single_replica" in MUTANTS else self.n // 2 + 1)
 
         def decide():
-            later = "asks_once" not in BUGS and noted < END <= by.time()
-            if later and "decides_late" not in BUGS:
+            later = "no_retry" not in MUTANTS and noted < END <= by.time()
+            if later and "decides_late" not in MUTANTS:
                 return self.read(by, begun)
-            time = by.time() if "decides_late" in BUGS else noted
+            time = by.time() if "decides_late" in MUTANTS else noted
             if time >= END or not any(answers):
                 self.gone_at = self.gone_at or self.step
             elif self.gone_at is not None and self.gone_at < begun:
-                self.wrong = "found by who began at step %d; gone since %d" % (begun, self.gone_at)
+                self.failure = "a read begun at step %d found a key reported expired at step %d" % (begun, self.gone_at)
 
         def answer(held, time):
-            by.hear(time)
+            by.receive(time)
             answers.append(held)
             if len(answers) == asked:
                 decide()
 
         def ask(other):
-            if "untold" not in BUGS:
-                other.hear(noted)
+            if "request_without_time" not in MUTANTS:
+                other.receive(noted)
             self.net.append(lambda held=other.holds, time=other.time(): answer(held, time))
 
         if asked == 1:
             return decide()
-        for other in self.owners:
+        for other in self.replicas:
             if other is not by:
                 self.net.append(lambda other=other: ask(other))
 
     def run(self):
-        while self.t < END + 3 * DRIFT and not self.wrong:
+        while self.t < END + 3 * DRIFT and not self.failure:
             x, self.step = self.rnd.random(), self.step + 1
             if x < 0.3:
                 self.t += 1
-                for owner in self.owners:
+                for replica in self.replicas:
                     if self.rnd.random() < 0.5:
-                        owner.look()
-                    owner.holds = owner.holds and self.t + owner.offset < END + DRIFT
-                if max(owner.time() for owner in self.owners) > self.t + max(owner.offset for owner in self.owners):
-                    self.wrong = "somebody is ahead of all clocks"
+                        replica.look()
+                    replica.holds = replica.holds and self.t + replica.offset < END + DRIFT
+                if max(replica.time() for replica in self.replicas) > self.t + max(replica.offset for replica in self.replicas):
+                    self.failure = "a replica is ahead of every wall clock"
             elif x < 0.45:
-                self.read(self.rnd.choice(self.owners), self.step)
+                self.read(self.rnd.choice(self.replicas), self.step)
             elif self.net and self.rnd.random() < 0.95:
                 self.net.pop(self.rnd.randrange(len(self.net)))()
             elif self.net:
-                self.net.pop(self.rnd.randrange(len(self.net)))     # Lost.
-        return self.wrong
+                self.net.pop(self.rnd.randrange(len(self.net)))     # the message is lost
+        return self.failure
 
 
 if __name__ == "__main__":
-    raise SystemExit(seeds.main(lambda seed: Sim(seed).run(), BUGS, CAUGHT_BY))
+    raise SystemExit(seeds.main(lambda seed: Sim(seed).run(), MUTANTS, CAUGHT_BY))

@@ -1,25 +1,25 @@
 #!/usr/bin/env python3
-"""Executable model of sloppy quorum with hinted handoff (see ../PROTOCOL.md, section 3).
+"""Model of sloppy quorums with hinted handoff (Dynamo, section 4.6).
 
-A coordinator, always an owner since only owners issue dots, writes in one round.  For each owner that is down a node
-that is no owner (a fallback) keeps a hint: the delta, and who lacks it.  The rules under test:
-  - a hint leaves the coordinator only once the coordinator's own copy is durable: then the hint's dot is in the
-    clock of an owner whose reports hold back the forgetting of tombstones, and a hint can never bring a value back
-    behind a tombstone that is gone already (bug hint_after_forget: it leaves at once);
-  - the fallback acknowledges when the hint is durable (bug hint_acked_unsynced: at once);
-  - a hint is delivered as a delta, so dots decide (bugs hint_overwrites: it replaces what the target holds;
-    hint_blind: its version is inserted although the target's clock covers it);
-  - it is dropped when the target has it durably, not before (bug hint_dropped_early: when it is sent), and survives a
-    restart of the fallback (bug hint_lost_on_restart);
-  - a later hint for the same target that replaces an earlier one's dot takes it over: the two deltas are joined, the
-    earlier dot goes along as one that the later write stands for (bug hint_superseded_drops_dot: it is forgotten);
-  - a delete leaves a hint as a write does (bug delete_leaves_no_hint: it is counted all the same).
-Random schedules as in partition_model.py, with at most one owner whose disk is lost (it starts anew as another
-replica and joins the full states of the others; no deletes in such a run: what only a hint knows may then come back
-after a delete that never saw it).  Checked: what partition_model.py checks, and
-  5. hint conservation: whatever is dropped, its target has it durably, or a later hint carries its dot
-  6. an acknowledged write is on W disks when it is acknowledged, and survives as long as one of them does
-Run: python3 hint_model.py [runs] [seed] [bug,...]; with --alarm each bug is shown to be caught.
+The coordinator is always a replica, because only replicas issue dots. For each replica that is down, a fallback node
+stores a hint: the write and its target. Rules, with the mutants that break them:
+  - A hint is sent only after the coordinator's own copy is durable. Its dot is then in a version vector that holds
+    back tombstone GC, so a hint cannot resurrect a deleted value (hint_after_forget).
+  - The fallback acknowledges only a durable hint (hint_acked_unsynced).
+  - A hint is delivered as an ordinary replicated write, so dots decide the outcome (hint_overwrites, hint_blind).
+  - A hint is dropped only when its target has it durably (hint_dropped_early), and survives a restart of the
+    fallback (hint_lost_on_restart).
+  - A hint that supersedes an earlier one for the same target also carries the earlier dot
+    (hint_superseded_drops_dot).
+  - A delete leaves a hint like any other write (delete_leaves_no_hint).
+
+Schedules are random, as in partition_model.py. At most one replica loses its disk and rebuilds from the others. Such
+runs have no deletes, because a write known only to a hint could reappear after a delete that never saw it. The
+checks are those of partition_model.py, plus:
+  - A dropped hint is durable at its target, or a later hint carries its dot.
+  - An acknowledged write is on W disks when it is acknowledged, and survives as long as one of them does.
+
+Usage: hint_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
 import random
 import sys
@@ -28,13 +28,13 @@ import partition_model
 import seeds
 from partition_model import Replica, tag
 
-BUGS = partition_model.BUGS
+MUTANTS = partition_model.MUTANTS
 W = 2
 
 
 class Fallback:
     def __init__(self):
-        self.hints, self.next = {}, 0      # sequence -> (target, delta, also: dots the delta stands for)
+        self.hints, self.next = {}, 0      # sequence -> (target, delta, dots of superseded hints)
         self.lost = None
         self.sync()
 
@@ -43,7 +43,7 @@ class Fallback:
 
     def crash(self):
         self.hints, self.next = dict(self.durable[0]), self.durable[1]
-        if "hint_lost_on_restart" in BUGS:
+        if "hint_lost_on_restart" in MUTANTS:
             self.hints = {}
 
     def store(self, target, delta):
@@ -53,7 +53,7 @@ class Fallback:
                 return seq
             if t == target and old[0] == delta[0] and old[1] in delta[3]:
                 del self.hints[seq]
-                if "hint_superseded_drops_dot" not in BUGS:
+                if "hint_superseded_drops_dot" not in MUTANTS:
                     also |= more | {old[1]}
                     replaced |= old[3]
                 if not more | {old[1]} <= also:
@@ -64,12 +64,12 @@ class Fallback:
 
 
 def deliver(r, delta, also):
-    """A delta, joined with those it took over: its version, what it replaced, and all their dots."""
+    """Apply a hint: its version, the dots that it replaced, and the dots of the hints that it superseded."""
     key, dot, v, replaced = delta
-    if "hint_overwrites" in BUGS:
+    if "hint_overwrites" in MUTANTS:
         for d in set(r.store.get(key, {})) - {dot}:
             r.drop(key, d)
-    if "hint_blind" in BUGS:
+    if "hint_blind" in MUTANTS:
         r.store.setdefault(key, {})[dot] = v
     r.insert(key, dot, v)
     for d in replaced | also:
@@ -83,24 +83,24 @@ def deliver(r, delta, also):
 class Run:
     def __init__(self, seed):
         self.rnd = random.Random(seed)
-        self.owners = ["a", "b", "c"]
-        self.reps = {n: Replica(n, self.rnd.randint(0, 50)) for n in self.owners}
-        self.falls = {"x": Fallback(), "y": Fallback()}
-        self.net = []                      # deltas to owners
-        self.held = []                     # (coordinator, its epoch, target, delta): hints not yet durable at home
+        self.replicas = ["a", "b", "c"]
+        self.reps = {n: Replica(n, self.rnd.randint(0, 50)) for n in self.replicas}
+        self.fallbacks = {"x": Fallback(), "y": Fallback()}
+        self.net = []                      # replicated writes in flight
+        self.held = []                     # unsent hints: (coordinator, its epoch, target, delta)
         self.events, self.acked, self.issued = {}, set(), set()
         self.lossy = self.rnd.random() < 0.2
-        self.reset = self.lossy            # one disk may go
+        self.reset = self.lossy            # one disk may be lost
         self.keys = ["k%d" % i for i in range(self.rnd.randint(1, 2))]
-        self.why = None
+        self.failure = None
 
-    def fail(self, why):
-        self.why = self.why or why
+    def fail(self, failure):
+        self.failure = self.failure or failure
 
     def disks(self, dot):
-        """Which disks hold the write now."""
-        at = {n for n in self.owners if dot in self.reps[n].durable[0]}
-        return at | {f for f, x in self.falls.items()
+        """Return the nodes that hold the write durably."""
+        at = {n for n in self.replicas if dot in self.reps[n].durable[0]}
+        return at | {f for f, x in self.fallbacks.items()
                      if any(dot == d[1] or dot in also for _, d, also in x.durable[0].values())}
 
     def write(self, n, step):
@@ -110,7 +110,7 @@ class Run:
             val = None
         if rnd.random() < 0.25:
             plain = False
-            src = self.reps[rnd.choice(self.owners)]
+            src = self.reps[rnd.choice(self.replicas)]
             src.sync()
             ctx = {d: v[1] for d, v in src.store.get(k, {}).items()} if rnd.random() < 0.8 else {}
         delta = r.write(k, val, plain, ctx)
@@ -118,41 +118,41 @@ class Run:
             self.fail("dot issued twice: %r" % (delta[1],))
         self.issued.add(delta[1])
         self.events[delta[1]] = delta
-        for m in self.owners:
+        for m in self.replicas:
             if m == n:
                 continue
             if rnd.random() < 0.4:
                 self.net.append((m, delta, r.epoch, n))
-            elif rnd.random() < 0.8 and not (val is None and "delete_leaves_no_hint" in BUGS):
+            elif rnd.random() < 0.8 and not (val is None and "delete_leaves_no_hint" in MUTANTS):
                 self.held.append((n, r.epoch, m, delta))
-            elif val is None and "delete_leaves_no_hint" in BUGS and dot_counted(self, n, delta):
+            elif val is None and "delete_leaves_no_hint" in MUTANTS and dot_counted(self, n, delta):
                 return
 
     def release(self):
-        """A hint leaves for a fallback, once the write is durable at home."""
+        """Send a hint to a fallback, if the write is durable at the coordinator."""
         i = self.rnd.randrange(len(self.held))
         n, epoch, target, delta = self.held[i]
         r = self.reps.get(n)
-        if n not in self.owners or r.epoch != epoch:
-            del self.held[i]               # the coordinator is another process now
+        if n not in self.replicas or r.epoch != epoch:
+            del self.held[i]               # the coordinator has restarted
             return
-        if delta[1] not in r.durable[0] and "hint_after_forget" not in BUGS:
+        if delta[1] not in r.durable[0] and "hint_after_forget" not in MUTANTS:
             return
         del self.held[i]
-        f = self.falls[self.rnd.choice(sorted(self.falls))]
+        f = self.fallbacks[self.rnd.choice(sorted(self.fallbacks))]
         f.store(target, delta)
         if f.lost:
             self.fail("hint dropped, and no other carries its dot: %r" % (f.lost,))
-        if "hint_acked_unsynced" not in BUGS and self.rnd.random() < 0.8:
+        if "hint_acked_unsynced" not in MUTANTS and self.rnd.random() < 0.8:
             f.sync()
         self.ack(n, delta, f)
 
     def ack(self, n, delta, f):
-        """The client hears OK: the coordinator and one fallback have it, as far as they say."""
-        said = delta[1] in {d for _, e, also in f.hints.values() for d in also | {e[1]}}
-        if "hint_acked_unsynced" not in BUGS:
-            said = said and delta[1] in {d for _, e, also in f.durable[0].values() for d in also | {e[1]}}
-        if said and delta[1] in self.reps[n].durable[0]:
+        """Acknowledge to the client if the coordinator and the fallback both report the write."""
+        reported = delta[1] in {d for _, e, also in f.hints.values() for d in also | {e[1]}}
+        if "hint_acked_unsynced" not in MUTANTS:
+            reported = reported and delta[1] in {d for _, e, also in f.durable[0].values() for d in also | {e[1]}}
+        if reported and delta[1] in self.reps[n].durable[0]:
             self.acked.add(delta[1])
             if len(self.disks(delta[1])) < W:
                 self.fail("acknowledged on too few disks: %r" % (delta[1],))
@@ -163,58 +163,58 @@ class Run:
             return
         seq = self.rnd.choice(sorted(f.hints))
         target, delta, also = f.hints[seq]
-        owners = [target] if target in self.owners else self.owners  # no owner any more: by its key
-        m = self.reps[self.rnd.choice(owners)]
+        replicas = [target] if target in self.replicas else self.replicas  # a former replica's hint is routed by key
+        m = self.reps[self.rnd.choice(replicas)]
         lost = self.rnd.random() < 0.3
         if not lost:
             for _ in range(self.rnd.choice([1, 1, 2])):
                 deliver(m, delta, also)
         if self.rnd.random() < 0.5:
             m.sync()
-        if also | {delta[1]} <= m.durable[0] or "hint_dropped_early" in BUGS:
+        if also | {delta[1]} <= m.durable[0] or "hint_dropped_early" in MUTANTS:
             del f.hints[seq]
             if not also | {delta[1]} <= m.durable[0]:
                 self.fail("hint dropped before its target had it: %r" % (delta[1],))
 
     def lose_disk(self, out):
-        """An owner starts anew with an empty disk and another actor; it joins the full states of the others."""
-        rest = [m for m in self.owners if m != out]
+        """Replace a replica with an empty one that has a new actor and rebuilds from the others."""
+        rest = [m for m in self.replicas if m != out]
         new = Replica(out + "2", self.rnd.randint(0, 50))
         for m in rest:
             self.reps[m].sync()
             new.join(self.reps[m].full())
         new.sync()
-        self.owners = [new.node if m == out else m for m in self.owners]
+        self.replicas = [new.node if m == out else m for m in self.replicas]
         self.reps[new.node] = new
-        for m in self.owners:
+        for m in self.replicas:
             self.reps[m].seen = {}
         self.net = [e for e in self.net if e[0] != out and e[3] != out]
         self.reset = False
 
     def step(self, step):
-        rnd, owners, reps = self.rnd, self.owners, self.reps
-        n = rnd.choice(owners)
+        rnd, replicas, reps = self.rnd, self.replicas, self.reps
+        n = rnd.choice(replicas)
         r = reps[n]
         r.hlc += rnd.randint(0, 3)
-        f = self.falls[rnd.choice(sorted(self.falls))]
+        f = self.fallbacks[rnd.choice(sorted(self.fallbacks))]
         act = rnd.random()
         if act < 0.25:
             self.write(n, step)
-        elif act < 0.35 and self.net:      # a stream ends with its sender: nothing of an older process arrives
+        elif act < 0.35 and self.net:      # messages from an earlier run of the sender are lost
             m, delta, epoch, sender = self.net.pop(rnd.randrange(len(self.net)))
-            if m in owners and sender in owners and reps[sender].epoch == epoch:
+            if m in replicas and sender in replicas and reps[sender].epoch == epoch:
                 reps[m].apply(delta)
         elif act < 0.47 and self.held:
             self.release()
         elif act < 0.60:
             self.hand_over(f)
         elif act < 0.72:
-            m = rnd.choice([x for x in owners if x != n])
+            m = rnd.choice([x for x in replicas if x != n])
             reps[m].sync()
             r.join(reps[m].answer(r.clock) or reps[m].full())
             reps[m].seen[n] = set(r.durable[0])
         elif act < 0.80:
-            r.collect(owners)
+            r.collect(replicas)
         elif act < 0.90:
             r.sync()
         elif act < 0.93:
@@ -224,39 +224,39 @@ class Run:
         elif act < 0.985:
             f.crash()
         elif act < 0.99:
-            self.settle()                  # the owners agree, and forget what they may; hints stay where they are
+            self.converge()                  # converge and collect tombstones; hints stay queued
         elif self.reset:
             self.lose_disk(n)
 
-    def quiet(self):
-        for p in self.owners:
-            for q in self.owners:
+    def anti_entropy(self):
+        for p in self.replicas:
+            for q in self.replicas:
                 if p != q:
                     self.reps[p].join(self.reps[q].answer(self.reps[p].clock) or self.reps[q].full())
 
-    def settle(self):
+    def converge(self):
         for _ in range(4):
-            self.quiet()
-        for p in self.owners:
+            self.anti_entropy()
+        for p in self.replicas:
             self.reps[p].sync()
-        for p in self.owners:
-            self.reps[p].seen = {q: set(self.reps[q].durable[0]) for q in self.owners if q != p}
-        for p in self.owners:
-            self.reps[p].collect(self.owners)
+        for p in self.replicas:
+            self.reps[p].seen = {q: set(self.reps[q].durable[0]) for q in self.replicas if q != p}
+        for p in self.replicas:
+            self.reps[p].collect(self.replicas)
 
     def heal(self):
-        for f in self.falls.values():
+        for f in self.fallbacks.values():
             for seq in sorted(f.hints):
                 target, delta, also = f.hints[seq]
-                for m in [target] if target in self.owners else self.owners:
+                for m in [target] if target in self.replicas else self.replicas:
                     deliver(self.reps[m], delta, also)
             f.hints = {}
             f.sync()
-        self.settle()
+        self.converge()
 
 
 def dot_counted(run, n, delta):
-    """Bug delete_leaves_no_hint: the fallback is counted, and has nothing."""
+    """Mutant delete_leaves_no_hint: the fallback counts towards W without storing a hint."""
     run.reps[n].sync()
     run.acked.add(delta[1])
     if len(run.disks(delta[1])) < W:
@@ -268,12 +268,12 @@ def run(seed):
     r = Run(seed)
     for step in range(r.rnd.randint(20, 200)):
         r.step(step)
-        if r.why:
-            return r.why
+        if r.failure:
+            return r.failure
     alive_disks = {d for d in r.acked if r.disks(d)}
     r.heal()
-    first = r.reps[r.owners[0]]
-    state = [({k: set(v) for k, v in r.reps[m].store.items()}, r.reps[m].clock) for m in r.owners]
+    first = r.reps[r.replicas[0]]
+    state = [({k: set(v) for k, v in r.reps[m].store.items()}, r.reps[m].clock) for m in r.replicas]
     if any(s != state[0] for s in state):
         return "replicas differ: %r" % state
     if alive_disks - first.clock:
@@ -298,4 +298,4 @@ CAUGHT_BY = dict(hint_after_forget=753, hint_acked_unsynced=5, hint_overwrites=5
 
 
 if __name__ == "__main__":
-    sys.exit(seeds.main(run, BUGS, CAUGHT_BY))
+    sys.exit(seeds.main(run, MUTANTS, CAUGHT_BY))

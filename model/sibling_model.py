@@ -1,28 +1,29 @@
 #!/usr/bin/env python3
-"""Executable model of siblings that a disk has lost without a word, while others are written beside them.
+"""Exhaustive model of a record with siblings that a disk silently loses while further siblings are written.
 
-vanish_model.py tells by what a key holds whether something was deleted or has vanished.  Among siblings that says nothing:
-any may have replaced any other.  So once an owner that has lost a record takes in a new sibling, its word "gone" looks like
-that of one who has seen the old one replaced, and the others would drop it as well.  It has to be noticed before that:
-  - *beside*: a causal delta names the siblings that its coordinator holds besides.  Who holds nothing, and has one of them in
-    its clock, has lost it: had a delete ended it and been collected, all that its coordinator had written before that delete
-    would be known here, this write too.
-  - *asks*: a coordinator that holds nothing asks another owner before it writes.  Whom nobody answers writes all the same,
-    and reads its disk again before anybody believes it.
-  - *told*: the same is seen where a state of the key, or a read repair, shows one that is in the clock and not here.
-  - *doubted*: who has noticed that counts in no quorum with what it does not hold, nor has it ended anything in a state that
-    it sends, until it is healed.
+silent_loss_model.py distinguishes deletion from loss by what the key still holds. That fails for siblings, because
+any sibling may have replaced any other. Once a replica that lost a record accepts a new sibling, it appears to have
+replaced the old one, and the other replicas would drop it too. The loss must be detected earlier:
+  - A causal write lists the coordinator's other siblings (mutant no_beside). A replica that holds nothing but covers
+    one of them has lost it. After a collected delete, the replica would already have this write.
+  - A coordinator that holds nothing queries another replica before it writes (never_asks). Without a response it
+    still writes, but is distrusted until it has rescanned its disk (silence_is_enough).
+  - Anti-entropy and read repair detect the loss in the same way (state_not_looked_at, repair_not_looked_at).
+  - Until it is rebuilt, a replica that detected a loss counts in no quorum, and its lack of a version is no evidence
+    of a deletion (believed_meanwhile).
+  - An empty key state removes no sibling (nothing_explains). The implementation removes one once all other replicas
+    report an empty state; otherwise a replica that missed a replacement and its deletion would keep the sibling
+    forever.
 
-One key of three owners, R = W = 2.  All have the sibling 0; the record of owner 0 vanishes at any time at which the others
-have all that is in it and nothing about the key is on its way.  Writes are blind, or replace what a read has shown, or delete
-that; messages are late or lost; owners exchange states, repair what they read, and collect tombstones.  All states are
-visited: 767 with one write more, as the tests do it; 130,804 with two (WRITES=2 in the environment; 20 s with pypy3).
-A state that shows nothing of a key ends no sibling here.  In quorum/missing.c it does once all other owners have shown nothing:
-who has missed what replaced a sibling, and was deleted since, would keep that sibling for ever.
-Checked: what was acknowledged, and no write has replaced, is held by both other owners that ever had it, and shown by each
+The model has one key on three replicas with R = W = 2, all starting with sibling 0. Replica 0 loses its record at
+any time when the others hold its contents and no message is in flight. Writes are blind, or replace or delete what a
+read returned. Messages are late or lost. There are 767 states with one further write, and 130,804 with two
+(WRITES=2; 20 s with pypy3).
+
+Checked: an acknowledged sibling that no write has replaced is kept by the intact replicas and returned by every
 read.
-Run: python3 sibling_model.py [bug]; with --alarm each bug is shown to be caught.
-Bugs: no_beside, never_asks, silence_is_enough, state_not_looked_at, repair_not_looked_at, believed_meanwhile, nothing_explains.
+
+Usage: sibling_model.py [MUTANT], or --mutants to check that every mutant is caught.
 """
 import collections
 import os
@@ -30,237 +31,238 @@ import sys
 
 import states
 
-BUGS = ("no_beside", "never_asks", "silence_is_enough", "state_not_looked_at", "repair_not_looked_at", "believed_meanwhile",
+MUTANTS = ("no_beside", "never_asks", "silence_is_enough", "state_not_looked_at", "repair_not_looked_at", "believed_meanwhile",
         "nothing_explains")
-OWNERS = range(3)
-WRITES = int(os.environ.get("WRITES", 1))  # besides the first
+REPLICAS = range(3)
+WRITES = int(os.environ.get("WRITES", 1))  # in addition to the first
 
-# Sets of dots are numbers, bit by bit.  Of a write: what it replaced, what its coordinator held besides, does it delete.
+# Dot sets are bit masks. A write lists the dots that it replaces, the coordinator's other siblings, and whether it
+# is a delete.
 Write = collections.namedtuple("Write", "replaced beside deletes")
-Owner = collections.namedtuple("Owner", "clock held gone doubted")
-# todo: (write, owner) whose delta may still come; repairs: (owner, shown, gone) likewise.
-State = collections.namedtuple("State", "owners writes todo acked repairs vanished")
+ReplicaState = collections.namedtuple("ReplicaState", "clock held gone distrusted")
+# todo: (write, replica) pairs in flight. repairs: (replica, shown, gone) read repairs in flight.
+State = collections.namedtuple("State", "replicas writes todo acked repairs vanished")
 
-START = State(tuple(Owner(1, 1, 0, False) for _ in OWNERS), (Write(0, 0, False),), frozenset(), 1, frozenset(), False)
+START = State(tuple(ReplicaState(1, 1, 0, False) for _ in REPLICAS), (Write(0, 0, False),), frozenset(), 1, frozenset(), False)
 
 
 def put(state, o, **changes):
-    owners = list(state.owners)
-    owners[o] = owners[o]._replace(**changes)
-    return state._replace(owners=tuple(owners))
+    replicas = list(state.replicas)
+    replicas[o] = replicas[o]._replace(**changes)
+    return state._replace(replicas=tuple(replicas))
 
 
-def doubt(state, o):
-    """It reads its disk again, and nobody believes it meanwhile."""
-    return put(state, o, doubted=True) if state.vanished and o == 0 else state
+def distrust(state, o):
+    """Distrust a replica until it has rescanned its disk. Only the replica that lost data stays distrusted."""
+    return put(state, o, distrusted=True) if state.vanished and o == 0 else state
 
 
 def insert(state, o, shown, gone, clock):
-    """Take in versions, what is known to be gone, and dots whose writes are applied now."""
-    own = state.owners[o]
+    """Merge versions (`shown`), replaced dots (`gone`) and applied dots (`clock`) into replica o."""
+    own = state.replicas[o]
     held = (own.held | shown & ~(own.clock | own.gone)) & ~gone
     clock |= own.clock
     return put(state, o, held=held, clock=clock, gone=(own.gone | gone) & ~clock)
 
 
 def lacks(state, o, shown):
-    """Something of this has been here, and nothing is that may have replaced it."""
-    own = state.owners[o]
-    return own.held == 0 and not own.doubted and shown & own.clock & ~own.gone != 0
+    """Return whether replica o once applied one of `shown` but holds nothing that could have replaced it."""
+    own = state.replicas[o]
+    return own.held == 0 and not own.distrusted and shown & own.clock & ~own.gone != 0
 
 
-def apply(state, w, o, bug):
-    """A delta comes."""
+def apply(state, w, o, mutant):
+    """Apply replicated write w at replica o."""
     write, dot = state.writes[w], 1 << w
-    if state.owners[o].clock & dot:
+    if state.replicas[o].clock & dot:
         return state
-    if bug != "no_beside" and lacks(state, o, write.beside):
-        state = doubt(state, o)
+    if mutant != "no_beside" and lacks(state, o, write.beside):
+        state = distrust(state, o)
     return insert(state, o, dot, write.replaced, dot)
 
 
-def write(state, o, replaced, deletes, bug):
-    """Without asking anybody."""
+def write(state, o, replaced, deletes, mutant):
+    """Coordinate a write without a query phase."""
     w = len(state.writes)
-    new = Write(replaced, state.owners[o].held & ~replaced, deletes)
-    state = state._replace(writes=state.writes + (new,), todo=state.todo | {(w, q) for q in OWNERS if q != o})
+    new = Write(replaced, state.replicas[o].held & ~replaced, deletes)
+    state = state._replace(writes=state.writes + (new,), todo=state.todo | {(w, q) for q in REPLICAS if q != o})
     return insert(state, o, 1 << w, replaced, 1 << w)
 
 
-def begin(state, o, replaced, deletes, bug):
-    """All ways in which a causal write can go."""
-    if state.owners[o].held or state.owners[o].doubted or bug == "never_asks":
-        yield write(state, o, replaced, deletes, bug)
+def begin(state, o, replaced, deletes, mutant):
+    """Yield every outcome of starting a causal write."""
+    if state.replicas[o].held or state.replicas[o].distrusted or mutant == "never_asks":
+        yield write(state, o, replaced, deletes, mutant)
         return
-    for q in OWNERS:
-        own, other = state.owners[o], state.owners[q]
-        if q == o or other.doubted:
+    for q in REPLICAS:
+        own, other = state.replicas[o], state.replicas[q]
+        if q == o or other.distrusted:
             continue
-        yield write(doubt(state, o) if lacks(state, o, other.held) else state, o, replaced, deletes, bug)
-    yield write(state if bug == "silence_is_enough" else doubt(state, o), o, replaced, deletes, bug)
+        yield write(distrust(state, o) if lacks(state, o, other.held) else state, o, replaced, deletes, mutant)
+    yield write(state if mutant == "silence_is_enough" else distrust(state, o), o, replaced, deletes, mutant)
 
 
-def exchange(state, a, b, bug):
-    """a lacks something that b has applied, and gets what b holds of the key."""
-    mine, theirs = state.owners[a], state.owners[b]
+def exchange(state, a, b, mutant):
+    """Run anti-entropy: if a lacks a dot of b, a merges b's state of the key."""
+    mine, theirs = state.replicas[a], state.replicas[b]
     if theirs.clock & ~mine.clock == 0:
         return state
-    if bug != "state_not_looked_at" and lacks(state, a, theirs.held):
-        state = doubt(state, a)
-    if theirs.doubted and bug != "believed_meanwhile":       # what it has is taken, and what it lacks says nothing
+    if mutant != "state_not_looked_at" and lacks(state, a, theirs.held):
+        state = distrust(state, a)
+    if theirs.distrusted and mutant != "believed_meanwhile":       # take its versions, but not its absences
         return insert(state, a, theirs.held, theirs.gone, 0)
     deletes = sum(1 << w for w, write in enumerate(state.writes) if write.deletes)
-    gone = theirs.gone                                       # nothing there has ended what is here: another will be asked
-    if theirs.held or bug == "nothing_explains":
+    gone = theirs.gone                                       # an empty state removes no sibling
+    if theirs.held or mutant == "nothing_explains":
         gone |= mine.held & theirs.clock & ~theirs.held
-    heard = theirs.held | theirs.gone | mine.held & deletes or bug == "nothing_explains"
-    return insert(state, a, theirs.held, gone, theirs.clock if heard else 0)
+    informative = theirs.held | theirs.gone | mine.held & deletes or mutant == "nothing_explains"
+    return insert(state, a, theirs.held, gone, theirs.clock if informative else 0)
 
 
-def judge(state, who):
-    """What counts of what these owners say.  Return (shown, gone), or None where one of them is in doubt."""
-    owners = [state.owners[o] for o in who]
+def merge_responses(state, who):
+    """Merge the responses of `who`. Return (shown, gone), or None if an absence is unexplained."""
+    replicas = [state.replicas[o] for o in who]
     every = 0
-    for own in owners:
+    for own in replicas:
         every |= own.held
     gone = 0
     for dot in (1 << w for w in range(len(state.writes))):
-        deniers = [own for own in owners if every & dot & ~own.held and (own.clock | own.gone) & dot]
+        deniers = [own for own in replicas if every & dot & ~own.held and (own.clock | own.gone) & dot]
         for own in deniers:
             if own.held or not own.clock & dot or len(deniers) > 1:
                 gone |= dot
-            elif not any(q.held & dot and own.clock & ~q.clock == 0 for q in owners):
+            elif not any(q.held & dot and own.clock & ~q.clock == 0 for q in replicas):
                 return None
     return every & ~gone, gone
 
 
-def read(state, c, bug):
-    """c asks one owner, or both where one is in doubt.  Return each (shown, state after it)."""
-    for o in OWNERS:
+def read(state, c, mutant):
+    """Yield (result, next state) for each read that c can coordinate. A distrusted replica is replaced by the third."""
+    for o in REPLICAS:
         third = 3 - c - o
         if o == c:
             continue
-        who = [q for q in (c, o) if not state.owners[q].doubted or bug == "believed_meanwhile"]
-        if len(who) < 2 and not state.owners[third].doubted:
+        who = [q for q in (c, o) if not state.replicas[q].distrusted or mutant == "believed_meanwhile"]
+        if len(who) < 2 and not state.replicas[third].distrusted:
             who.append(third)
-        found = judge(state, who) if c in who and len(who) > 1 else None
+        found = merge_responses(state, who) if c in who and len(who) > 1 else None
         if found is None:
-            continue                                         # another coordinates it, or all three are asked
+            continue                                         # forwarded, or retried with all three replicas
         shown, gone = found
         after = state
-        if any(state.owners[q].held != shown for q in who):
+        if any(state.replicas[q].held != shown for q in who):
             for q in who:
-                after = repair(after, q, shown, gone, bug)
+                after = repair(after, q, shown, gone, mutant)
             if len(after.repairs) < 1:
-                after = after._replace(repairs=after.repairs | {(q, shown, gone) for q in OWNERS if q not in who})
+                after = after._replace(repairs=after.repairs | {(q, shown, gone) for q in REPLICAS if q not in who})
         yield shown, after
 
 
-def repair(state, o, shown, gone, bug):
-    """Versions of unknown ancestry.  A tombstone is not dropped by anybody's word."""
-    own = state.owners[o]
+def repair(state, o, shown, gone, mutant):
+    """Apply read repair, which never removes a tombstone."""
+    own = state.replicas[o]
     deletes = sum(1 << w for w, write in enumerate(state.writes) if write.deletes)
-    if bug != "repair_not_looked_at" and lacks(state, o, shown) and shown & ~own.clock:
-        state = doubt(state, o)
+    if mutant != "repair_not_looked_at" and lacks(state, o, shown) and shown & ~own.clock:
+        state = distrust(state, o)
     return insert(state, o, shown, gone & ~(own.held & deletes), 0)
 
 
-def heal(state, o):
-    """It tells what only it has, forgets its clock and joins the others."""
-    for q in OWNERS:
+def rebuild(state, o):
+    """Rebuild replica o: send what only it holds, reset its state, and merge the others' states."""
+    for q in REPLICAS:
         if q != o:
-            state = insert(state, q, state.owners[o].held, state.owners[o].gone, 0)
-    state = put(state, o, clock=0, held=0, gone=0, doubted=False)
-    for q in OWNERS:
+            state = insert(state, q, state.replicas[o].held, state.replicas[o].gone, 0)
+    state = put(state, o, clock=0, held=0, gone=0, distrusted=False)
+    for q in REPLICAS:
         if q != o:
             state = exchange(state, o, q, None)
     return state._replace(vanished=None)
 
 
 def collect(state, o):
-    """Tombstones that all have, as they have told; and all that they have told is here."""
-    own = state.owners[o]
+    """Collect the tombstones that every replica has, once replica o has every dot that the others reported."""
+    own = state.replicas[o]
     for w, one in enumerate(state.writes):
-        if one.deletes and all(q.clock >> w & 1 and q.clock & ~own.clock == 0 for q in state.owners):
+        if one.deletes and all(q.clock >> w & 1 and q.clock & ~own.clock == 0 for q in state.replicas):
             own = own._replace(held=own.held & ~(1 << w))
     return put(state, o, held=own.held)
 
 
-def after(state, bug):
+def after(state, mutant):
     for w, o in state.todo:
-        yield apply(state, w, o, bug)
-    if state.vanished is False:                              # what comes too late is lost
+        yield apply(state, w, o, mutant)
+    if state.vanished is False:                              # messages in flight are lost
         yield state._replace(todo=frozenset(), repairs=frozenset())
     for one in state.repairs:
-        yield repair(state, *one, bug)._replace(repairs=state.repairs - {one})
-    for o in OWNERS:
-        own = state.owners[o]
+        yield repair(state, *one, mutant)._replace(repairs=state.repairs - {one})
+    for o in REPLICAS:
+        own = state.replicas[o]
         if len(state.writes) <= WRITES:
-            yield from begin(state, o, 0, False, bug)
-            for shown, to in read(state, o, bug):
+            yield from begin(state, o, 0, False, mutant)
+            for shown, to in read(state, o, mutant):
                 if shown:
-                    yield from begin(to, o, shown, False, bug)
-                    yield from begin(to, o, shown, True, bug)
-        for _, to in read(state, o, bug):
+                    yield from begin(to, o, shown, False, mutant)
+                    yield from begin(to, o, shown, True, mutant)
+        for _, to in read(state, o, mutant):
             yield to
-        for q in OWNERS:
+        for q in REPLICAS:
             if q != o:
-                yield exchange(state, o, q, bug)
+                yield exchange(state, o, q, mutant)
         yield collect(state, o)
-        if own.doubted and not any(state.owners[q].doubted for q in OWNERS if q != o):
-            yield heal(state, o)
-    mine = state.owners[0]
-    if state.vanished is False and not (state.todo or state.repairs) and mine.held and all(mine.held & ~state.owners[o].held == 0 for o in (1, 2)):
+        if own.distrusted and not any(state.replicas[q].distrusted for q in REPLICAS if q != o):
+            yield rebuild(state, o)
+    mine = state.replicas[0]
+    if state.vanished is False and not (state.todo or state.repairs) and mine.held and all(mine.held & ~state.replicas[o].held == 0 for o in (1, 2)):
         yield put(state, 0, held=0, gone=0)._replace(vanished=True)
 
 
 def counts(state):
-    """Acknowledged, and replaced by no write."""
+    """Return the dots that are acknowledged and not replaced."""
     alive = state.acked
     for one in state.writes:
         alive &= ~one.replaced
     return alive & ~sum(1 << w for w, write in enumerate(state.writes) if write.deletes)
 
 
-def wrong(state, bug):
+def violation(state, mutant):
     alive = counts(state)
-    for o in OWNERS:
-        own = state.owners[o]
+    for o in REPLICAS:
+        own = state.replicas[o]
         if (o > 0 or not state.vanished) and alive & own.clock & ~own.held:
-            return "owner %d has dropped what counts" % o
-        for shown, _ in read(state, o, bug):
+            return "replica %d has dropped a live sibling" % o
+        for shown, _ in read(state, o, mutant):
             if alive & ~shown:
-                return "a read by owner %d does not show what counts" % o
+                return "a read by replica %d misses a live sibling" % o
     return None
 
 
 def tidy(state):
-    """What is acknowledged; without messages that change nothing; and owners 1 and 2 are alike."""
-    acked, first, second = state.acked, *state.owners[1:]
+    """Canonicalise the state: update acknowledgements, drop redundant messages, and order replicas 1 and 2."""
+    acked, first, second = state.acked, *state.replicas[1:]
     for w in range(len(state.writes)):
-        acked |= (sum(own.clock >> w & 1 for own in state.owners) > 1) << w
-    todo = frozenset((w, o) for w, o in state.todo if not state.owners[o].clock >> w & 1)
+        acked |= (sum(own.clock >> w & 1 for own in state.replicas) > 1) << w
+    todo = frozenset((w, o) for w, o in state.todo if not state.replicas[o].clock >> w & 1)
     state = state._replace(todo=todo, acked=acked)
     if second > first:
         other = (0, 2, 1)
-        state = state._replace(owners=(state.owners[0], second, first), todo=frozenset((w, other[o]) for w, o in todo),
+        state = state._replace(replicas=(state.replicas[0], second, first), todo=frozenset((w, other[o]) for w, o in todo),
                                repairs=frozenset((other[o], shown, gone) for o, shown, gone in state.repairs))
     return state
 
 
-def run(bug=None):
-    """Visit all states.  Return how many, and what is wrong in the first that is."""
+def run(mutant=None):
+    """Search breadth first. Return the number of states, and the path to the first violation or None."""
     before, todo = {START: None}, collections.deque([START])
     while todo:
         state = todo.popleft()
-        why = wrong(state, bug)
-        if why:
-            path = [why]
+        failure = violation(state, mutant)
+        if failure:
+            path = [failure]
             while state is not None:
                 path.insert(0, str(state))
                 state = before[state]
             return len(before), "\n".join(path)
-        for to in map(tidy, after(state, bug)):
+        for to in map(tidy, after(state, mutant)):
             if to not in before:
                 before[to] = state
                 todo.append(to)
@@ -268,4 +270,4 @@ def run(bug=None):
 
 
 if __name__ == "__main__":
-    sys.exit(states.main(run, BUGS, "no sibling is lost"))
+    sys.exit(states.main(run, MUTANTS, "no sibling is lost"))

@@ -1,18 +1,18 @@
-"""What models do that visit every state there is.
+"""The command line shared by the exhaustive models.
 
-    MODEL.py [BUG]       says how many states there are, and what is wrong in the first that is; exit status 1 if one is
-    MODEL.py --alarm     each of the model's bugs must be caught
+    MODEL.py [MUTANT]     print the number of states and the first violation; exit with status 1 if there is one
+    MODEL.py --mutants    check that every mutant causes a violation
 """
 
 import sys
 
 
-def main(run, bugs, right):
-    """run(bug) returns how many states were visited, and None or the lines that tell what is wrong."""
-    if sys.argv[1:] == ["--alarm"]:
-        quiet = [bug for bug in bugs if run(bug)[1] is None]
-        print("not caught: %s" % ", ".join(quiet) if quiet else "all %d bugs are caught" % len(bugs))
-        return 1 if quiet else 0
-    count, wrong = run(*sys.argv[1:2])
-    print("%d states: %s" % (count, wrong or right))
-    return 1 if wrong else 0
+def main(run, mutants, success):
+    """Run the model and return the exit status. run(mutant) returns (states visited, violation or None)."""
+    if sys.argv[1:] == ["--mutants"]:
+        missed = [mutant for mutant in mutants if run(mutant)[1] is None]
+        print("not caught: %s" % ", ".join(missed) if missed else "all %d mutants are caught" % len(mutants))
+        return 1 if missed else 0
+    count, violation = run(*sys.argv[1:2])
+    print("%d states: %s" % (count, violation or success))
+    return 1 if violation else 0

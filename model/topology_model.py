@@ -1,42 +1,43 @@
 #!/usr/bin/env python3
-"""Executable model of the agreed configuration (see ../DESIGN.md, Members that change).
+"""Model of how the cluster agrees on its configuration (ring/paxos.h).
 
-Configuration e+1 is chosen by Paxos among the voters of configuration e.  The rules under test:
-  - a promise or an acceptance is durable before it is told (bug unsynced_vote);
-  - a proposer takes over the value accepted under the highest ballot that its promises name (bug own_value);
-  - a ballot belongs to one life of one proposer (bug ballot_reused: to its name, and a restart uses it again);
-  - who knows e+1 votes in its instance no more and answers with e+1 (bug decided_votes: as if nothing had been);
-  - a voter is a name with a store epoch.  One that lost its disk does not vote until a configuration chosen by the
-    others names its new store epoch (bug amnesiac_votes);
-  - more than half of the voters of e are needed (bug half_is_enough);
-  - a configuration takes effect, and who is no member of it exits, only once more than half of its own voters hold it
-    durably (bug exit_early: as soon as it is chosen).
-  - when more than half of the voters are lost, an operator has those who are left go on without them, in a new era:
-    its number is above all that the lost ones, who may be alive together, can still choose (bug era_kept), and it is
-    drawn, since two operators may do so apart (bug era_undrawn).  The highest number counts for all who meet.
-Random schedules of proposals, lost, repeated and reordered messages, crashes, lost disks and exits.  Checked:
-  1. one configuration per number, whoever learns it
-  2. after healing a further configuration is chosen, as long as more than half of the voters kept their disks
-Run: python3 topology_model.py [runs] [seed] [bug,...]; with --alarm each bug is shown to be caught.
+The voters of configuration e choose configuration e + 1 by Paxos. Rules, with the mutants that break them:
+  - A promise or acceptance is durable before it is sent (unsynced_vote).
+  - A proposer adopts the value with the highest accepted ballot among its promises (own_value).
+  - A ballot belongs to one run of one proposer, so a restart never reuses it (ballot_reused).
+  - A node that knows e + 1 no longer votes on it, and replies with e + 1 instead (decided_votes).
+  - A voter is a name and a store epoch. A node that lost its disk does not vote until the others choose a
+    configuration with its new store epoch (amnesiac_votes).
+  - A decision needs more than half of the voters of e (half_is_enough).
+  - A departing node exits only after a majority of the new configuration's voters hold it durably (exit_early).
+  - If a majority is lost, an operator forces a reconfiguration. Its number starts a new series above any number that
+    the lost nodes could still choose (era_kept). The number is random, because two operators may act on separate
+    sides of a network partition (era_undrawn). When nodes meet, the highest number wins.
+
+Random schedules mix proposals, lost, duplicate and reordered messages, crashes, lost disks and exits. Checked:
+  - All nodes learn the same configuration for each number.
+  - After the faults end, another configuration can be chosen if a majority of the voters kept their disks.
+
+Usage: topology_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
 import random
 import sys
 
 import seeds
 
-BUGS = set()
-ERA = 1 << 32                              # The upper half of a number is its era; the lower one counts.
+MUTANTS = set()
+SERIES = 1 << 32                              # the high half of a number counts forced reconfigurations
 
 
 def majority(count):
-    return count // 2 + (0 if "half_is_enough" in BUGS and count % 2 == 0 else 1)
+    return count // 2 + (0 if "half_is_enough" in MUTANTS and count % 2 == 0 else 1)
 
 
 class Node:
-    """`conf` is the newest configuration known: (number, {voter: store epoch}); its successor is what is voted on."""
+    """A node. `conf` is its newest configuration, (number, {voter: store epoch}); it votes on the successor."""
 
     def __init__(self, name, conf, epoch=0):
-        self.name, self.epoch, self.life = name, epoch, 0
+        self.name, self.epoch, self.run_id = name, epoch, 0
         self.conf, self.promised, self.accepted = conf, (0, ""), None
         self.gone, self.proposal, self.round = False, None, 0
         self.sync()
@@ -46,7 +47,7 @@ class Node:
 
     def crash(self):
         self.conf, self.promised, self.accepted = self.durable
-        self.life += 1
+        self.run_id += 1
         self.proposal, self.round = None, 0
 
     def learn(self, conf):
@@ -56,7 +57,7 @@ class Node:
             self.sync()
 
     def may_vote(self):
-        return dict(self.conf[1]).get(self.name) == self.epoch or "amnesiac_votes" in BUGS
+        return dict(self.conf[1]).get(self.name) == self.epoch or "amnesiac_votes" in MUTANTS
 
 
 class Run:
@@ -65,17 +66,17 @@ class Run:
         names = "abc" if seed % 2 else "abcde"[:self.rnd.randint(2, 5)]
         first = (1, tuple((n, 0) for n in names))
         self.nodes = {n: Node(n, first) for n in names}
-        self.net, self.learned, self.why, self.next = [], {1: first}, None, 0
-        # Each run has its own weather: how often somebody proposes, tells others, crashes, forgets, exits.
+        self.net, self.learned, self.failure, self.next = [], {1: first}, None, 0
+        # Each run draws its own rates of proposals, deliveries, gossip, crashes, disk losses and exits.
         self.weights = [self.rnd.choice(w) for w in ((3, 8, 20), (70,), (0, 1, 6), (1, 6, 20), (0, 1, 3, 8), (0, 5))]
-        self.fate = random.Random(seed ^ 0x4c4f5354)
-        self.cut_at = self.fate.randint(5, 150) if seed % 7 == 3 and len(names) > 2 else None
-        self.apart, self.eras = {}, 0      # Who is in which part of a split network.
-        if seed % 2:                       # A duel for one number.
+        self.partition_rnd = random.Random(seed ^ 0x4c4f5354)
+        self.cut_at = self.partition_rnd.randint(5, 150) if seed % 7 == 3 and len(names) > 2 else None
+        self.apart, self.forced_count = {}, 0      # node -> its side of a network partition
+        if seed % 2:                       # competing proposers for one number
             self.weights = [self.rnd.choice((5, 10)), 70, 0, self.rnd.choice((2, 8)), self.rnd.choice((0, 2)), 0]
 
-    def fail(self, why):
-        self.why = self.why or why
+    def fail(self, failure):
+        self.failure = self.failure or failure
 
     def newest(self):
         return self.learned[max(self.learned)]
@@ -90,7 +91,7 @@ class Run:
     # -- The proposer.
 
     def change(self, node):
-        """Some next configuration: one joins, one leaves, or who lost its disk is named anew."""
+        """Return a successor in which a node may join or leave, and store epochs are up to date."""
         number, voters = node.conf
         voters = dict(voters)
         for n in voters:
@@ -106,8 +107,8 @@ class Run:
 
     def propose(self, node, value=None):
         node.round += 1
-        owner = node.name if "ballot_reused" in BUGS else "%s.%d.%d" % (node.name, node.epoch, node.life)
-        ballot = (node.round, owner)
+        proposer = node.name if "ballot_reused" in MUTANTS else "%s.%d.%d" % (node.name, node.epoch, node.run_id)
+        ballot = (node.round, proposer)
         node.proposal = dict(ballot=ballot, value=value or self.change(node), promises={}, votes=set(), asked=False)
         for n, _ in node.conf[1]:
             self.send(n, ("prepare", node.name, node.conf[0] + 1, ballot))
@@ -123,7 +124,7 @@ class Run:
         p["promises"][voter] = accepted
         if self.counts(node, p["promises"]):
             best = max((a for a in p["promises"].values() if a is not None), default=None)
-            if best is not None and "own_value" not in BUGS:
+            if best is not None and "own_value" not in MUTANTS:
                 p["value"] = best[1]
             p["asked"] = True
             for voter, _ in sorted(p["promises"]):
@@ -142,7 +143,7 @@ class Run:
             self.fail("two configurations %d: %r and %r" % (conf[0], self.learned[conf[0]][1], conf[1]))
         for n, _ in conf[1]:
             if n not in self.nodes:
-                self.nodes[n] = Node(n, (0, ()))   # a newcomer knows nothing yet
+                self.nodes[n] = Node(n, (0, ()))   # a joining node has no configuration yet
         node.learn(conf)
 
     # -- The voter.
@@ -155,7 +156,7 @@ class Run:
             self.on_promise(node, *message[3:])
         elif kind == "vote":
             self.on_vote(node, *message[3:])
-        elif number <= node.conf[0] and "decided_votes" not in BUGS:
+        elif number <= node.conf[0] and "decided_votes" not in MUTANTS:
             self.send(sender, ("learn", node.name, node.conf[0], node.conf))
         elif number <= node.conf[0] + 1 and node.may_vote():
             ballot, voter = message[3], (node.name, node.epoch)
@@ -167,32 +168,32 @@ class Run:
                 answer = ("vote", node.name, number, voter, ballot)
             else:
                 answer = ("promise", node.name, number, voter, ballot, node.accepted)
-            if "unsynced_vote" not in BUGS:
+            if "unsynced_vote" not in MUTANTS:
                 node.sync()
             self.send(sender, answer)
 
-    # -- Voters that are lost, as far as an operator can tell.
+    # -- Forced reconfiguration.
 
     def split(self):
-        """Less than half of the voters are left, maybe in two places; the lost ones go on together."""
+        """Cut off a minority of the voters, in up to two groups. The majority keeps running, unseen by the operator."""
         voters = [n for n, e in self.newest()[1] if n in self.nodes and not self.nodes[n].gone]
-        left = self.fate.sample(voters, (len(voters) - 1) // 2)
-        self.apart = {n: 1 + self.fate.randrange(2) for n in left}
+        left = self.partition_rnd.sample(voters, (len(voters) - 1) // 2)
+        self.apart = {n: 1 + self.partition_rnd.randrange(2) for n in left}
 
     def recover(self, part):
-        """One of them is told to go on with those that it reaches."""
+        """Force a reconfiguration with the nodes of group `part`."""
         there = sorted(n for n, p in self.apart.items() if p == part and self.nodes[n].conf[0] > 0)
         if not there:
             return
         node = max((self.nodes[n] for n in there), key=lambda n: n.conf[0])
-        self.eras += 1
-        era = 0 if "era_kept" in BUGS else node.conf[0] // ERA + 1
-        number = era * ERA + (1 if "era_undrawn" in BUGS else self.eras * 1000) if era else node.conf[0] + 1
+        self.forced_count += 1
+        series = 0 if "era_kept" in MUTANTS else node.conf[0] // SERIES + 1
+        number = series * SERIES + (1 if "era_undrawn" in MUTANTS else self.forced_count * 1000) if series else node.conf[0] + 1
         conf = (number, tuple((n, self.nodes[n].epoch) for n in there))
         for n in there:
             self.learn(self.nodes[n], conf)
 
-    def fate_step(self, steps):
+    def partition_step(self, steps):
         if self.cut_at is None:
             return
         if steps == self.cut_at:
@@ -201,22 +202,22 @@ class Run:
             self.recover(1)
             self.recover(2)
         elif steps == self.cut_at + 60:
-            self.apart = {}                # All meet again.
+            self.apart = {}                # the network heals
 
-    # -- The world.
+    # -- The schedule.
 
     def holders(self, conf):
         return [n for n, e in conf[1] if n in self.nodes and not self.nodes[n].gone
                 and self.nodes[n].epoch == e and self.nodes[n].durable[0][0] >= conf[0]]
 
     def may_exit(self, node):
-        """It knows a configuration without itself, and that more than half of its voters hold it."""
+        """Return whether the node knows a configuration that excludes it and that a majority of its voters hold."""
         if node.name in dict(node.conf[1]) or node.conf[0] == 0:
             return False
-        return "exit_early" in BUGS or len(self.holders(node.conf)) >= majority(len(node.conf[1]))
+        return "exit_early" in MUTANTS or len(self.holders(node.conf)) >= majority(len(node.conf[1]))
 
     def may_lose(self, node):
-        """One disk may go at a time: more than half of the voters of each configuration in use keep theirs."""
+        """Return whether every configuration in use keeps a majority of intact voters without this node's disk."""
         for conf in {n.conf for n in self.nodes.values() if not n.gone and n.conf[0] > 0} | {self.newest()}:
             rest = [n for n, e in conf[1] if n in self.nodes and n != node.name and not self.nodes[n].gone
                     and self.nodes[n].epoch == e]
@@ -228,7 +229,7 @@ class Run:
         source = self.newest()
         if self.may_lose(node) and node.name in dict(source[1]):
             fresh = Node(node.name, (0, ()), node.epoch + 1)
-            fresh.life = node.life + 1
+            fresh.run_id = node.run_id + 1
             self.nodes[node.name] = fresh
 
     def step(self):
@@ -257,12 +258,12 @@ class Run:
             node.gone = True
 
     def heal(self):
-        """Everybody who is there talks to everybody; somebody gets a further configuration chosen."""
+        """End all faults and check that another configuration can be chosen."""
         self.net = []
         number, voters = self.newest()
         kept = [n for n, e in voters if n in self.nodes and not self.nodes[n].gone and self.nodes[n].epoch == e]
         if len(kept) < majority(len(voters)):
-            return                         # beyond what can be healed: an operator has to say what is true
+            return                         # a majority is lost, so an operator must intervene
         for _ in range(12):
             before = max(n.conf[0] for n in self.nodes.values() if not n.gone)
             for n in self.alive():
@@ -273,24 +274,24 @@ class Run:
                 node.round = max([node.round] + [m.promised[0] for m in self.nodes.values()])
                 if node.conf[0] and node.name in dict(node.conf[1]):
                     self.propose(node)
-                while self.net and not self.why:
+                while self.net and not self.failure:
                     to, message = self.net.pop(0)
                     if not self.nodes[to].gone:
                         self.on_message(self.nodes[to], message)
-                if self.why or max(m.conf[0] for m in self.nodes.values() if not m.gone) > before:
+                if self.failure or max(m.conf[0] for m in self.nodes.values() if not m.gone) > before:
                     return
-        self.fail("nothing can be chosen any more after %r" % (self.newest(),))
+        self.fail("no configuration can be chosen after %r" % (self.newest(),))
 
 
 def run(seed):
     r = Run(seed)
     for steps in range(r.rnd.randint(30, 300)):
-        r.fate_step(steps)
+        r.partition_step(steps)
         r.step()
-        if r.why:
-            return r.why
+        if r.failure:
+            return r.failure
     r.heal()
-    return r.why
+    return r.failure
 
 
 CAUGHT_BY = dict(unsynced_vote=169, own_value=53, ballot_reused=9059, decided_votes=11, amnesiac_votes=1651,
@@ -298,6 +299,6 @@ CAUGHT_BY = dict(unsynced_vote=169, own_value=53, ballot_reused=9059, decided_vo
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] != ["--alarm"]:
-        BUGS.update(sys.argv[3].split(",") if len(sys.argv) > 3 else [])
-    sys.exit(seeds.main(run, BUGS, CAUGHT_BY))
+    if sys.argv[1:] != ["--mutants"]:
+        MUTANTS.update(sys.argv[3].split(",") if len(sys.argv) > 3 else [])
+    sys.exit(seeds.main(run, MUTANTS, CAUGHT_BY))

@@ -1,39 +1,42 @@
 #!/usr/bin/env python3
-"""Executable model of turns: of the damaged copies of one partition never two are healed at the same time.
+"""Exhaustive model of rebuild locking: at most one corrupt replica of a partition rebuilds at a time.
 
-Who is healed gives up its clock and joins the others' states (partition_model.py, which takes turns for granted).  Two at
-once would wait for each other for ever, and what only they had would be lost.  No clock can keep them apart: wall clocks
-lie.  So a damaged copy asks all others, and heals once all have said yes to this question.  Who is asked says
-  - no, while it is healed itself, or asks itself and has the lower number;
-  - yes otherwise.  If it was asking, it takes its own question back, and asks again another time.
-Nobody has to remember a yes: whoever wants to heal after it has to ask the one that got it.  Proof: had A and B both all
-answers, each would have begun to ask after the other's yes to it, and that yes came after the other had asked.
+A rebuilding replica discards its version vector and merges the others' states (partition_model.py). Two at once
+would wait for each other forever and lose the data that only they held. Wall clocks are too unreliable for leases,
+so a corrupt replica asks all others for permission and rebuilds once all have granted this request. A replica that
+receives a request:
+  - refuses if it is rebuilding, or is itself asking and has the lower number (mutant grants_while_rebuilding);
+  - otherwise grants it, and withdraws its own request, to retry later (keeps_own_request).
 
-All states of three owners are visited: messages stay in order between two members and are late as they please, and a
-member restarts now and then: then what was on its way is lost, a question is forgotten, and what is being healed may or
-may not have been given up yet.
-Checked: 1. never two are healed at once; 2. from each state all can still be healed.
-Run: python3 turn_model.py [bug]; with --alarm each bug is shown to be caught.
-Bugs: yes_while_healed, yes_and_goes_on (does not take its question back), old_answers_count.
+Replies to a withdrawn request are ignored (old_answers_count). Grants need not be remembered, because any later
+requester must ask the grantee too. Proof: if A and B both had all grants, each would have begun asking after
+granting the other's request, and so each after the other.
+
+The model has three replicas. Messages between two members stay in order but may be delayed. A restart loses the
+member's messages and its request, and may or may not abandon its rebuild.
+
+Checked: no two replicas rebuild at once, and from every state all replicas can still be rebuilt.
+
+Usage: rebuild_lock_model.py [MUTANT], or --mutants to check that every mutant is caught.
 """
 import collections
 import sys
 
 import states
 
-BUGS = ("yes_while_healed", "yes_and_goes_on", "old_answers_count")
-OWNERS = range(3)
-LINKS = [(a, b) for a in OWNERS for b in OWNERS if a != b]
-ON_ITS_WAY = 2                             # messages of one member for another
+MUTANTS = ("grants_while_rebuilding", "keeps_own_request", "old_answers_count")
+REPLICAS = range(3)
+LINKS = [(a, b) for a in REPLICAS for b in REPLICAS if a != b]
+IN_FLIGHT_MAX = 2                             # messages per link
 
-# A state: per owner (phase, who has said yes), and per link what is on its way: (kind, is the question still open).
-START = (tuple(("damaged", frozenset()) for _ in OWNERS), tuple(() for _ in LINKS))
+# A state holds (phase, grants received) per replica, and per link the messages in flight: (kind, request is open).
+START = (tuple(("corrupt", frozenset()) for _ in REPLICAS), tuple(() for _ in LINKS))
 
 
-def change(state, owner, phase, said=frozenset()):
-    owners = list(state[0])
-    owners[owner] = (phase, said)
-    return tuple(owners), state[1]
+def change(state, replica, phase, grants=frozenset()):
+    replicas = list(state[0])
+    replicas[replica] = (phase, grants)
+    return tuple(replicas), state[1]
 
 
 def send(state, a, b, message):
@@ -42,74 +45,74 @@ def send(state, a, b, message):
     return state[0], tuple(links)
 
 
-def take_back(state, owner, bug=None):
-    """Its question has been given up, or answered by all: the answers that are still to come say nothing."""
-    links = [tuple((kind, is_open and owner != (a if kind == "ask" else b)) for kind, is_open in link)
+def withdraw(state, replica, mutant=None):
+    """Close the replica's request, so that outstanding replies are ignored."""
+    links = [tuple((kind, is_open and replica != (a if kind == "ask" else b)) for kind, is_open in link)
              for (a, b), link in zip(LINKS, state[1])]
-    return state[0], tuple(tuple(m for m in link if m[1] or m[0] == "ask" or bug == "old_answers_count") for link in links)
+    return state[0], tuple(tuple(m for m in link if m[1] or m[0] == "ask" or mutant == "old_answers_count") for link in links)
 
 
-def receive(state, a, b, bug):
-    """`b` gets the first message that `a` has sent it."""
+def receive(state, a, b, mutant):
+    """Deliver the oldest message from `a` to `b`."""
     at = LINKS.index((a, b))
     links = list(state[1])
     (kind, is_open), links[at] = links[at][0], links[at][1:]
     state = (state[0], tuple(links))
-    phase, said = state[0][b]
+    phase, grants = state[0][b]
     if kind == "ask":
-        no = phase == "healed" and bug != "yes_while_healed" or phase == "asking" and b < a
-        if not no and phase == "asking" and bug != "yes_and_goes_on":
-            state = take_back(change(state, b, "damaged"), b, bug)
-        silent = not is_open and bug != "old_answers_count"
+        no = phase == "rebuilding" and mutant != "grants_while_rebuilding" or phase == "asking" and b < a
+        if not no and phase == "asking" and mutant != "keeps_own_request":
+            state = withdraw(change(state, b, "corrupt"), b, mutant)
+        silent = not is_open and mutant != "old_answers_count"
         return state if silent else send(state, b, a, ("no" if no else "yes", is_open))
-    if phase != "asking" or not is_open and bug != "old_answers_count":
+    if phase != "asking" or not is_open and mutant != "old_answers_count":
         return state
     if kind == "no":
-        return take_back(change(state, b, "damaged"), b, bug)
-    said = said | {a}
-    return change(state, b, "asking", said) if len(said) < len(OWNERS) - 1 else take_back(change(state, b, "healed"), b, bug)
+        return withdraw(change(state, b, "corrupt"), b, mutant)
+    grants = grants | {a}
+    return change(state, b, "asking", grants) if len(grants) < len(REPLICAS) - 1 else withdraw(change(state, b, "rebuilding"), b, mutant)
 
 
-def after(state, bug):
-    for o in OWNERS:
+def after(state, mutant):
+    for o in REPLICAS:
         phase, _ = state[0][o]
-        if phase == "damaged" and all(len(link) < ON_ITS_WAY for (a, _), link in zip(LINKS, state[1]) if a == o):
+        if phase == "corrupt" and all(len(link) < IN_FLIGHT_MAX for (a, _), link in zip(LINKS, state[1]) if a == o):
             asked = change(state, o, "asking")
-            for b in OWNERS:
+            for b in REPLICAS:
                 asked = asked if b == o else send(asked, o, b, ("ask", True))
             yield asked
-        if phase == "healed":
-            yield change(state, o, "whole")
-        if phase in ("asking", "healed"):
+        if phase == "rebuilding":
+            yield change(state, o, "intact")
+        if phase in ("asking", "rebuilding"):
             links = tuple(() if o in link else sent for link, sent in zip(LINKS, state[1]))
-            yield take_back((change(state, o, "damaged")[0], links), o, bug)
-            yield take_back((state[0] if phase == "healed" else change(state, o, "damaged")[0], links), o, bug)
+            yield withdraw((change(state, o, "corrupt")[0], links), o, mutant)
+            yield withdraw((state[0] if phase == "rebuilding" else change(state, o, "corrupt")[0], links), o, mutant)
     for at, (a, b) in enumerate(LINKS):
         if state[1][at]:
-            yield receive(state, a, b, bug)
+            yield receive(state, a, b, mutant)
 
 
-def run(bug=None):
-    """Visit all states. Return how many, and what is wrong."""
+def run(mutant=None):
+    """Visit all states. Return their number, and the violation or None."""
     before, todo = {START: []}, collections.deque([START])
     while todo:
         state = todo.popleft()
-        if sum(phase == "healed" for phase, _ in state[0]) > 1:
-            return len(before), "two are healed at once"
-        for to in after(state, bug):
+        if sum(phase == "rebuilding" for phase, _ in state[0]) > 1:
+            return len(before), "two replicas rebuild at once"
+        for to in after(state, mutant):
             if to not in before:
                 before[to] = []
                 todo.append(to)
             before[to].append(state)
-    ends = [s for s in before if all(phase == "whole" for phase, _ in s[0])]
+    ends = [s for s in before if all(phase == "intact" for phase, _ in s[0])]
     can_end = set(ends)
     while ends:
         for state in before[ends.pop()]:
             if state not in can_end:
                 can_end.add(state)
                 ends.append(state)
-    return len(before), None if len(can_end) == len(before) else "some can never be healed"
+    return len(before), None if len(can_end) == len(before) else "a replica can never be rebuilt"
 
 
 if __name__ == "__main__":
-    sys.exit(states.main(run, BUGS, "never two at once, and all can be healed"))
+    sys.exit(states.main(run, MUTANTS, "rebuilds are exclusive and can always finish"))

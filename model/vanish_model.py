@@ -1,46 +1,48 @@
 #!/usr/bin/env python3
-"""Executable model of a record that a disk has lost without a word, while everybody goes on using its key.
+"""Model of a record that a disk silently loses while clients keep using its key.
 
-A clock covers what the record held, so its node tells others that it is gone.  A delete looks alike: once every owner has a
-tombstone in its clock, it goes as well.  What tells them apart (quorum/merge.c):
-  - A *denial* is explained where its owner holds what ended the version: something of higher rank, or for a counter its
-    node's later sum.  Else the last of all that ended it was collected, so whoever holds the version has that in its clock.
-  - *Void*: who holds the version has applied all that the denier has.  It would not hold it if anything there had ended it.
-  - *In doubt*: not explained and not void, and no second owner says the same.  The denier counts in no quorum for this request:
-    R other owners know all that was acknowledged.  A coordinator that doubts itself passes the request on.
-  - Who is sent a key's state keeps a plain version whose absence there is not explained: it is an owner itself, and so would
-    have the tombstone in its clock.
-In every second run the owner knows at its next start that its disk has lost something, and not what (quorum/doubt.c).  Until
-it has been compared with the others, with equal clocks, and healed (one of them will do to show that nothing is missing):
-  - Where it holds nothing of a key it counts in no quorum; a coordinator passes the request on.
-  - Nobody joins its full state, whose clock would say that what it lacks is gone.  Nor does a dot come into a clock from a
-    state that shows nothing of it, where no tombstone explains that; nor at all from one of siblings or counters, of which
-    some may be lacking: what they have replaced would never be heard of.
-Here clients set, delete, count, touch and read one key through any coordinator, and another key, so that clocks differ;
-messages are late or lost; owners exchange states, join full ones and collect tombstones; one record vanishes: at any time
-where that is noticed, else once all others have it.  The history must be linearizable (quorum_model.py), and no owner but the
-damaged one may lose what counts.
-Run: NRW=3,2,2 python3 vanish_model.py [runs] [seed] [bug,...], or --alarm: every bug must be noticed.
-Bugs: gone (a denial always counts), asked_once (what is in doubt counts), held_explains (whatever is held beside it explains it),
-later_proves (void without looking at clocks), state_believed; where it is noticed: unnoticed, lost_counts, lost_is_joined,
-dots_believed, content_alone (compared whatever the clocks are).
+The replica's version vector still covers the lost versions, so the replica reports them as deleted. A real delete
+looks the same after tombstone GC. The coordinator classifies such a denial as follows:
+  - Explained: the denying replica holds a version that replaces the denied one, either of higher rank or a later sum
+    of the same counter. Otherwise the replacing tombstone was collected, so every replica must have applied it.
+  - Refuted: a replica that holds the version has applied everything that the denier has, so nothing replaced it.
+  - Doubtful: neither, and no second replica confirms it. The denier does not count towards this request's quorum,
+    since R other replicas know every acknowledged write. A doubtful coordinator forwards the request.
+
+Likewise, anti-entropy keeps a plain version whose absence at the sender is unexplained.
+
+In half of the runs, the startup integrity check reveals that something was lost, but not what. Until the replica has
+been compared with another at equal version vectors, and rebuilt if necessary:
+  - It counts in no quorum for a key that it does not hold, and forwards such requests.
+  - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
+    no dot from it for an unexplained empty key, or for siblings or counters, which may be incomplete.
+
+Clients set, delete, increment, expire and read one key through any coordinator, and write a second key so that
+version vectors differ. Messages are late or lost. One record is lost: at any time if the check detects it, otherwise
+once all replicas have it. The history must be linearizable, and the intact replicas must converge.
+
+Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
+denial), later_proves (refuted without comparing vectors), state_believed; with the integrity check: unnoticed,
+lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
+
+Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
 import os
 import random
 import sys
 
-ALARM = "--alarm" in sys.argv
+CHECK_MUTANTS = "--mutants" in sys.argv
 argv, sys.argv = sys.argv, sys.argv[:1]
 from partition_model import Replica, counts, hidden, is_span, origin, tag  # noqa: E402
 
-BUGS = set(argv[3].split(",")) if len(argv) > 3 else set()
+MUTANTS = set(argv[3].split(",")) if len(argv) > 3 else set()
 N, R, W = map(int, os.environ.get("NRW", "3,2,2").split(","))
 KEY, OTHER = "k", "x"
 
 
 def explained(store, d, v):
-    """Does a record hold what may have ended this version?"""
-    if "held_explains" in BUGS:
+    """Return whether `store` holds a version that could have replaced version (d, v)."""
+    if "held_explains" in MUTANTS:
         return bool(store)
     for x, w in store.items():
         if counts(v):
@@ -52,20 +54,21 @@ def explained(store, d, v):
     return False
 
 
-class Answer:
-    """What an owner says at one moment."""
+class Response:
+    """A replica's read response."""
 
     def __init__(self, r):
         self.store, self.clock, self.residual = dict(r.store.get(KEY, {})), set(r.clock), set(r.residual.get(KEY, ()))
         alone = len(self.store) == 1 and not any(counts(v) or is_span(v) for v in self.store.values())
-        self.unsure = r.lost and not alone and "lost_counts" not in BUGS
+        self.unsure = r.lost and not alone and "lost_counts" not in MUTANTS
 
     def denies(self, d):
         return d not in self.store and (d in self.clock or d in self.residual)
 
 
-def judge(answers, out):
-    """What counts, what does not, and who is in doubt.  answers: {node: Answer}; out: who is left out already."""
+def merge_responses(answers, out):
+    """Return (kept versions, dropped dots, doubtful replicas) for `answers`, {node: Response}. `out` is already
+    excluded."""
     merged = {d: v for a in answers.values() for d, v in a.store.items()}
     kept, doubted = {}, set()
     for d, v in merged.items():
@@ -73,11 +76,11 @@ def judge(answers, out):
         for n, a in answers.items():
             if not a.denies(d):
                 continue
-            if d not in a.clock or explained(a.store, d, v) or "gone" in BUGS:
+            if d not in a.clock or explained(a.store, d, v) or "gone" in MUTANTS:
                 gone = True
-            elif not any(d in b.store and (a.clock <= b.clock or "later_proves" in BUGS) for b in answers.values()):
+            elif not any(d in b.store and (a.clock <= b.clock or "later_proves" in MUTANTS) for b in answers.values()):
                 alone.append(n)
-        if len(alone) > 1 or v[0] is None or "asked_once" in BUGS:
+        if len(alone) > 1 or v[0] is None or "asked_once" in MUTANTS:
             gone = gone or bool(alone)
         elif not gone:
             doubted |= set(alone) - out
@@ -94,7 +97,7 @@ def ranked(versions):
 
 
 def show(vs):
-    """The number that a key shows, or None."""
+    """Return the key's integer value, or None."""
     values = [(tag(d, v), v) for d, v in vs.items() if not counts(v) and not is_span(v)]
     top = max(values, default=None)
     mine = [v[0] for v in vs.values() if counts(v) and not hidden(vs, v)]
@@ -104,7 +107,7 @@ def show(vs):
 
 
 def live(r):
-    """What is compared: no tombstones, which owners collect at different times."""
+    """Return the versions to compare. Tombstones are excluded, because replicas collect them at different times."""
     return {d: v for d, v in r.store.get(KEY, {}).items() if v[0] is not None}
 
 
@@ -115,8 +118,8 @@ class Sim:
         self.names = list("abcdefg"[:N])
         self.reps = {n: Replica(n, self.rnd.randint(0, 20)) for n in self.names}
         for r in self.reps.values():
-            r.lost = False                                   # something has vanished from its disk, as it knows
-        self.net, self.hist, self.t, self.vanished = [], [], 0, None
+            r.lost = False                                   # the integrity check found a loss
+        self.net, self.hist, self.t, self.lost_at = [], [], 0, None
         self.loss = self.rnd.choice([0, 0.1, 0.3, 0.3] if self.noticed else [0, 0, 0.1, 0.3])
 
     def send(self, fn, key=KEY):
@@ -135,19 +138,19 @@ class Sim:
         self.ask(o, self.rnd.choice(self.names), set())
 
     def ask(self, o, c, tried):
-        """Round one: R owners say what they hold.  Whoever is in doubt is left out, and others are waited for."""
+        """Run the query phase: wait for R responses, excluding doubtful replicas."""
         answers, state = {}, dict(over=False, out=set())
 
         def look():
             if state["over"] or len(set(answers) - state["out"]) + 1 < R:
                 return
-            every = {**answers, c: Answer(self.reps[c])}
-            kept, lost, doubted = judge(every, state["out"])
+            every = {**answers, c: Response(self.reps[c])}
+            kept, lost, doubted = merge_responses(every, state["out"])
             doubted |= {n for n, a in every.items() if a.unsure} - state["out"]
             if c in doubted:
                 state["over"] = True
                 left = [n for n in self.names if n not in tried and n != c]
-                if left:                                     # it knows better, or another does
+                if left:                                     # forward to another replica
                     other = self.rnd.choice(left)
                     self.send(lambda: self.ask(o, other, tried | {c}))
                 return
@@ -157,15 +160,15 @@ class Sim:
             state["over"] = True
             self.decide(o, c, {n: a for n, a in every.items() if n not in state["out"]}, kept, lost)
 
-        def heard(n, a):
+        def on_response(n, a):
             answers[n] = a
             look()
 
         for n in self.names:
             if n != c:
                 def deliver(n=n):
-                    a = Answer(self.reps[n])
-                    self.send(lambda: heard(n, a))
+                    a = Response(self.reps[n])
+                    self.send(lambda: on_response(n, a))
                 self.send(deliver)
         look()
 
@@ -179,7 +182,7 @@ class Sim:
             if same and len(answers) >= W:
                 return self.done(o, res if o["kind"] == "get" else None)
             r.repair(KEY, merged, lost)
-            return self.round2(o, c, lambda q: q.repair(KEY, merged, lost), res if o["kind"] == "get" else None)
+            return self.write_phase(o, c, lambda q: q.repair(KEY, merged, lost), res if o["kind"] == "get" else None)
         held = {d for a in answers.values() for d in a.store}
         dot = r.next_dot()
         along = {}
@@ -199,7 +202,7 @@ class Sim:
             res = (res or 0) + o["val"]
         else:
             values = [d for d, v in merged.items() if v[0] is not None and not counts(v)]
-            if not values:                                   # only counted: spans are partition_model.py's matter
+            if not values:                                   # counter TTLs are modelled in partition_model.py
                 return self.done(o, "ok")
             seen = max(values, key=lambda d: tag(d, merged[d]))
             first, times = origin(seen, merged[seen])
@@ -212,9 +215,9 @@ class Sim:
             if along:
                 q.repair(KEY, along, set())
         effect(r)
-        self.round2(o, c, effect, res)
+        self.write_phase(o, c, effect, res)
 
-    def round2(self, o, c, effect, res):
+    def write_phase(self, o, c, effect, res):
         acks = {c}
         if W == 1:
             self.done(o, res)
@@ -232,10 +235,10 @@ class Sim:
                 self.send(deliver)
 
     def exchange(self, a, b):
-        """a asks b for the state of keys that it lacks something of."""
+        """Run anti-entropy: a requests from b the keys for which it lacks dots."""
         ans = b.answer(a.clock)
-        if self.noticed and (ans is None or self.rnd.random() < 0.2):    # the log has been cut: a full sync
-            if not b.lost or "lost_is_joined" in BUGS:
+        if self.noticed and (ans is None or self.rnd.random() < 0.2):    # log truncated: transfer
+            if not b.lost or "lost_is_joined" in MUTANTS:
                 a.join(b.full())
             return
         if not ans or ans[0] <= a.clock:
@@ -247,10 +250,10 @@ class Sim:
         lacks = b.lost and not (len(held) == 1 and not any(counts(v) or is_span(v) for v in held.values()))
         if self.noticed and (lacks or not any(ans[3].get(KEY, ())) and not any(v[0] is None for v in mine.values())):
             for d in [d for d, k in ans[1].items() if k == KEY and d not in known | gone]:
-                if "dots_believed" not in BUGS:
+                if "dots_believed" not in MUTANTS:
                     a.clock.discard(d)
                     a.log.pop(d)
-        if KEY in ans[3] and "state_believed" not in BUGS:
+        if KEY in ans[3] and "state_believed" not in MUTANTS:
             theirs = ans[3][KEY][0]
             for d, v in mine.items():
                 if d not in theirs and d in ans[0] and d not in ans[3][KEY][1] and v[2] and v[0] is not None \
@@ -258,26 +261,26 @@ class Sim:
                     a.store.setdefault(KEY, {})[d] = v
                     a.rank(KEY)
 
-    def vanish(self):
-        """One disk loses the record; all others know what it held, and no question about it is on its way."""
+    def lose_record(self):
+        """Make one disk lose the record. The caller ensures that no message about the key is in flight."""
         r = self.reps[self.rnd.choice(self.names)]
         held = r.store.get(KEY, {})
         everywhere = all(q.store.get(KEY, {}) == held for q in self.reps.values())
         if held and (everywhere != self.noticed or self.noticed and self.rnd.random() < 0.1):
-            self.vanished = r.node
-            r.lost = self.noticed and "unnoticed" not in BUGS
+            self.lost_at = r.node
+            r.lost = self.noticed and "unnoticed" not in MUTANTS
             r.store.pop(KEY)
             r.residual.pop(KEY, None)
 
     def compare(self):
-        """Where all have the same clocks the odd one out is healed, and knows that it is whole."""
-        others = [q for q in self.reps.values() if q.node != self.vanished]
+        """Compare replicas with equal version vectors, and rebuild the one that differs."""
+        others = [q for q in self.reps.values() if q.node != self.lost_at]
         for r in self.reps.values():
             if r.lost and all(q.clock == r.clock and q.store.get(KEY, {}) == others[0].store.get(KEY, {}) for q in others):
                 r.store[KEY], r.lost = dict(others[0].store.get(KEY, {})), False
                 r.tidy(KEY)
-            elif r.lost:                                     # whoever is there will do to show that nothing is missing
-                r.lost = not any((q.clock == r.clock or "content_alone" in BUGS) and live(q) == live(r) for q in others)
+            elif r.lost:                                     # one matching replica proves that nothing is missing
+                r.lost = not any((q.clock == r.clock or "content_alone" in MUTANTS) and live(q) == live(r) for q in others)
 
     def elsewhere(self):
         r = self.reps[self.rnd.choice(self.names)]
@@ -288,15 +291,15 @@ class Sim:
 
     def run(self):
         todo = self.rnd.randint(3, 9)
-        writes = self.rnd.randint(0, 12)                     # of the other key
+        writes = self.rnd.randint(0, 12)                     # writes to the other key
         kinds = ["set", "get", "get", "get"] + self.rnd.choice([["del"], ["incr"], ["del", "incr", "touch"], ["touch", "del"]])
         self.loss = 0 if "incr" in kinds else self.loss
         while todo or self.net:
             x = self.rnd.random()
-            # Beside a SET or DEL an increment has rules of its own: there, one at a time.
+            # Increments concurrent with SET or DEL are not linearizable, so such runs issue one operation at a time.
             waits = "incr" in kinds and any(o["ret"] is None for o in self.hist)
-            if self.vanished is None and all(key == OTHER for key, _ in self.net) and self.rnd.random() < 0.3:
-                self.vanish()
+            if self.lost_at is None and all(key == OTHER for key, _ in self.net) and self.rnd.random() < 0.3:
+                self.lose_record()
             elif todo and (x < 0.15 and not waits or not self.net):
                 todo -= 1
                 self.op(self.rnd.choice(kinds), 1 << todo)
@@ -314,22 +317,22 @@ class Sim:
                 self.reps[a].collect(self.names)
             elif self.net:
                 self.net.pop(self.rnd.randrange(len(self.net)))[1]()
-        whole = [self.reps[n] for n in self.names if n != self.vanished]
-        for _ in range(3):                                   # scrub heals the damaged one from the others
-            for a in whole:
-                for b in whole:
+        intact = [self.reps[n] for n in self.names if n != self.lost_at]
+        for _ in range(3):                                   # converge the intact replicas
+            for a in intact:
+                for b in intact:
                     if a is not b:
                         self.exchange(a, b)
-        shown = [show(r.store.get(KEY, {})) for r in whole]
+        shown = [show(r.store.get(KEY, {})) for r in intact]
         if any(x != shown[0] for x in shown):
-            return "not converged: %r" % [r.store.get(KEY) for r in whole]
+            return "not converged: %r" % [r.store.get(KEY) for r in intact]
         self.hist.append(dict(kind="get", val=None, inv=self.t, ret=self.t + 1, res=shown[0]))
         return None if linearizable(self.hist) else "not linearizable: " + " ".join(
             "%s(%s)[%s,%s]=%s" % (o["kind"], o["val"], o["inv"], o["ret"], o["res"]) for o in self.hist)
 
 
 def linearizable(hist):
-    """Wing & Gong's search with memory, as in quorum_model.py, for a number that can be counted."""
+    """Check the history with Wing and Gong's search, as in quorum_model.py, extended to increments."""
     inf = 10 ** 9
     ops = [(o["inv"], o["ret"] if o["ret"] is not None else inf, o["kind"], o["val"], o["res"]) for o in hist
            if not (o["ret"] is None and o["kind"] in ("get", "touch"))]
@@ -348,7 +351,7 @@ def linearizable(hist):
                 continue
             after = {"get": state, "touch": state, "set": val, "del": None, "incr": (state or 0) + (val or 0)}[kind]
             fits = ret == inf or {"get": res == state, "touch": res == (state is not None and "ok" or None),
-                                  }.get(kind, True)          # what INCR answers may lack another that runs beside it
+                                  }.get(kind, True)          # INCR's reply may omit a concurrent increment
             if fits and go(left - {i}, after):
                 return True
         return False
@@ -358,26 +361,26 @@ def linearizable(hist):
 
 def first_failure(runs, base, noticed=None):
     for s in range(base, base + runs):
-        why = Sim(s, noticed).run()
-        if why:
-            return s, why
+        failure = Sim(s, noticed).run()
+        if failure:
+            return s, failure
     return None
 
 
-# And whether the vanished record is noticed.
-ALARMS = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
+# Mutant -> whether the integrity check detects the loss.
+DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
           "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
           "content_alone": True}
-# It takes so many seeds.
-FAR = {"asked_once": 270, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
+# The first seed to try, for mutants that are rarely caught.
+FIRST_SEEDS = {"asked_once": 270, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
        "content_alone": 9930}
 
 if __name__ == "__main__":
-    if ALARM:
-        for bug, noticed in ALARMS.items():
-            BUGS = {bug}
-            found = first_failure(20000, FAR.get(bug, 1), noticed)
-            print("%s: %s" % (bug, "seed %d" % found[0] if found else "NOT NOTICED"))
+    if CHECK_MUTANTS:
+        for mutant, noticed in DETECTED.items():
+            MUTANTS = {mutant}
+            found = first_failure(20000, FIRST_SEEDS.get(mutant, 1), noticed)
+            print("%s: %s" % (mutant, "seed %d" % found[0] if found else "NOT CAUGHT"))
             if not found:
                 sys.exit(1)
         sys.exit(0)

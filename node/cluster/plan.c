@@ -44,7 +44,7 @@ static void fair_shares(struct outlook *outlook)
                                      .racks = racks,
                                      .racks_count = then->members_count,
                                      .partitions_count = then->partitions_count,
-                                     .owners_count = place_owners_count(&outlook->target)};
+                                     .replicas_count = place_owners_count(&outlook->target)};
 
     for (unsigned i = 0; i < then->members_count; i++) {
         if (then->members[i].status == MEMBER_ACTIVE) {

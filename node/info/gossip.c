@@ -58,7 +58,7 @@ void info_put_gossip(struct clients *clients, enum face face, struct buf *out)
         {"gossip_probes", stats->probes},
         {"gossip_probes_failed", stats->probes_failed},
         {"gossip_refutations", stats->refutations},
-        {"gossip_slept", stats->slept},
+        {"gossip_slept", stats->pauses},
         {"gossip_sent", stats->sent},
         {"gossip_sent_bytes", stats->bytes_sent},
         {"gossip_received", stats->received},
