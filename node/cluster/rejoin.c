@@ -2,7 +2,7 @@
  *
  * Who has lost its directory asks its initial-members (form_on_form). It finds nobody where it had
  * begun alone, or where all of those have left. But today's members look for it: they knock by UDP
- * (gossip/probe.c), and dial it (node/cluster/removed.c). So a store that is to be made of this
+ * (gossip/gossip.c), and dial it (node/cluster/removed.c). So a store that is to be made of this
  * node alone opens its peer port, if that is free, and listens before it serves for the first time:
  *
  *     start --> 1.5 s without a datagram --> serves

@@ -13,7 +13,7 @@
 #include "node/config/options.h"
 #include "storage/storage.h"
 
-struct share;
+struct refbuf;
 
 enum {
     MEMBER_NONE = 0xffff,
@@ -237,7 +237,7 @@ struct effect_client_send {
     struct bytes bytes;
     /* The refcounted buffer that contains `bytes`, or NULL. The shell may take a reference to it
      * instead of copying. */
-    struct share *share;
+    struct refbuf *share;
     /* If a pub/sub message starts here, its total size, which later effects may complete; else 0.
      * Messages count against the pubsub-output-* limits instead of client-output-max-bytes. */
     uint64_t message_size;
