@@ -18,7 +18,9 @@ const struct command DEBUG_SUBCOMMANDS[] = {
      .syntax = "message:string",
      .summary = "Replies with the message as an error."},
     {.name = "debug|help", .syntax = "", .summary = "Lists the subcommands."},
-    {.name = "debug|loadaof", .syntax = "", .summary = "Has no effect."},
+    {.name = "debug|loadaof",
+     .syntax = "",
+     .summary = "Does nothing. Redis's test suite requires it."},
     {.name = "debug|log",
      .syntax = "message:string",
      .summary = "Writes the message to this node's log."},
@@ -28,10 +30,9 @@ const struct command DEBUG_SUBCOMMANDS[] = {
     {.name = "debug|protocol",
      .syntax = "type:string",
      .summary = "Replies with a sample of a RESP type, such as map, double or push."},
-    {.name = "debug|reload",
-     .syntax = "[=merge:MERGE] [=noflush:NOFLUSH] [=nosave:NOSAVE]",
-     .summary = "Has no effect."},
-    {.name = "debug|set-active-expire", .syntax = "enabled:integer", .summary = "Has no effect."},
+    {.name = "debug|set-active-expire",
+     .syntax = "enabled:integer",
+     .summary = "Does nothing. Redis's test suite requires it."},
     {.name = "debug|sleep",
      .syntax = "seconds:double",
      .summary = "Delays this connection. Other connections are still served."},
@@ -77,28 +78,28 @@ static void debug_protocol(struct invocation *in, struct bytes type)
 {
     struct reply *reply = &in->reply;
 
-    if (bytes_match_option(type, "string")) {
+    if (bytes_word_is(type, "string")) {
         reply_bulk_text(reply, "Hello World");
-    } else if (bytes_match_option(type, "integer")) {
+    } else if (bytes_word_is(type, "integer")) {
         reply_integer(reply, 12345);
-    } else if (bytes_match_option(type, "double")) {
+    } else if (bytes_word_is(type, "double")) {
         reply_double(reply, 3.141);
-    } else if (bytes_match_option(type, "null")) {
+    } else if (bytes_word_is(type, "null")) {
         reply_null(reply);
-    } else if (bytes_match_option(type, "array") || bytes_match_option(type, "set")) {
-        (bytes_match_option(type, "set") ? reply_set : reply_array)(reply, 3);
+    } else if (bytes_word_is(type, "array") || bytes_word_is(type, "set")) {
+        (bytes_word_is(type, "set") ? reply_set : reply_array)(reply, 3);
         for (int64_t i = 0; i < 3; i++) {
             reply_integer(reply, i);
         }
-    } else if (bytes_match_option(type, "map")) {
+    } else if (bytes_word_is(type, "map")) {
         reply_map(reply, 3);
         for (int64_t i = 0; i < 3; i++) {
             reply_integer(reply, i);
             reply_bool(reply, i == 1);
         }
-    } else if (bytes_match_option(type, "bignum")) {
+    } else if (bytes_word_is(type, "bignum")) {
         reply_big_number(reply, "1234567999999999999999999999999999999");
-    } else if (bytes_match_option(type, "attrib")) {
+    } else if (bytes_word_is(type, "attrib")) {
         if (reply->resp >= 3) {
             reply_attribute(reply, 1);
             reply_bulk_text(reply, "key-popularity");
@@ -107,17 +108,17 @@ static void debug_protocol(struct invocation *in, struct bytes type)
             reply_integer(reply, 90);
         }
         reply_bulk_text(reply, "Some real reply following the attribute");
-    } else if (bytes_match_option(type, "push") && reply->resp < 3) {
+    } else if (bytes_word_is(type, "push") && reply->resp < 3) {
         reply_error(reply, "ERR RESP2 is not supported by this command");
-    } else if (bytes_match_option(type, "push")) {
+    } else if (bytes_word_is(type, "push")) {
         reply_push(reply, 2);
         reply_bulk_text(reply, "server-cpu-usage");
         reply_integer(reply, 42);
         reply_bulk_text(reply, "Some real reply following the push reply");
-    } else if (bytes_match_option(type, "verbatim")) {
+    } else if (bytes_word_is(type, "verbatim")) {
         reply_verbatim(reply, BYTES_LITERAL("This is a verbatim\nstring"));
-    } else if (bytes_match_option(type, "true") || bytes_match_option(type, "false")) {
-        reply_bool(reply, bytes_match_option(type, "true"));
+    } else if (bytes_word_is(type, "true") || bytes_word_is(type, "false")) {
+        reply_bool(reply, bytes_word_is(type, "true"));
     } else {
         reply_error(reply, "ERR Wrong protocol type name. Please use one of the following: "
                            "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|"
@@ -136,7 +137,7 @@ bool debug_may_read(struct invocation *in)
         }
     }
     if (!clients_view(in->clients)->serving) {
-        reply_error(&in->reply, "LOADING this node does not serve yet");
+        reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
     return terms_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
@@ -172,22 +173,6 @@ static enum run debug_object(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* DEBUG RELOAD, LOADAOF: save, forget and load again. What is acknowledged is on disk already, and
- * nothing else is shown, so there is nothing to do. */
-static void debug_reload(struct invocation *in)
-{
-    for (uint32_t i = 2; i < in->argc; i++) {
-        if (!bytes_match_option(in->argv[i], "MERGE") &&
-            !bytes_match_option(in->argv[i], "NOFLUSH") &&
-            !bytes_match_option(in->argv[i], "NOSAVE")) {
-            reply_error(&in->reply,
-                        "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.");
-            return;
-        }
-    }
-    reply_ok(&in->reply);
-}
-
 /* ---- DEBUG ---- */
 
 enum run run_debug(struct invocation *in)
@@ -202,30 +187,26 @@ enum run run_debug(struct invocation *in)
                     "this option in the configuration file, and then restart the server.");
         return RUN_REPLIED;
     }
-    if (in->argc == 2 && bytes_match_option(sub, "HELP")) {
+    if (in->argc == 2 && bytes_word_is(sub, "HELP")) {
         return run_help(in);
     }
-    if (one && bytes_match_option(sub, "SLEEP")) {
+    if (one && bytes_word_is(sub, "SLEEP")) {
         return debug_sleep(in);
     }
-    if (one && bytes_match_option(sub, "OBJECT")) {
+    if (one && bytes_word_is(sub, "OBJECT")) {
         return debug_object(in);
     }
-    if (bytes_match_option(sub, "DIGEST-VALUE") ||
-        (in->argc == 2 && bytes_match_option(sub, "DIGEST"))) {
+    if (bytes_word_is(sub, "DIGEST-VALUE") || (in->argc == 2 && bytes_word_is(sub, "DIGEST"))) {
         return debug_digest(in);
     }
-    if (one && bytes_match_option(sub, "PROTOCOL")) {
+    if (one && bytes_word_is(sub, "PROTOCOL")) {
         debug_protocol(in, in->argv[2]);
-    } else if (bytes_match_option(sub, "RELOAD")) {
-        debug_reload(in);
-    } else if ((one && bytes_match_option(sub, "SET-ACTIVE-EXPIRE")) ||
-               bytes_match_option(sub, "LOADAOF")) {
+    } else if ((one && bytes_word_is(sub, "SET-ACTIVE-EXPIRE")) || bytes_word_is(sub, "LOADAOF")) {
         reply_ok(&in->reply);
-    } else if (one && bytes_match_option(sub, "ERROR")) {
+    } else if (one && bytes_word_is(sub, "ERROR")) {
         reply_error_printf(&in->reply, "%.*s", (int)MIN(in->argv[2].size, (size_t)512),
                            in->argv[2].size == 0 ? "" : (const char *)in->argv[2].data);
-    } else if (one && bytes_match_option(sub, "LOG")) {
+    } else if (one && bytes_word_is(sub, "LOG")) {
         char text[512];
         snprintf(text, sizeof(text), "DEBUG LOG: %.*s", (int)MIN(in->argv[2].size, (size_t)400),
                  in->argv[2].size == 0 ? "" : (const char *)in->argv[2].data);
