@@ -1,4 +1,4 @@
-/* tests/lib/change_fake.h - configurations to begin with, and what is asked of their members. */
+/* tests/lib/change_fake.h - initial configurations and change requests for the tests of ring/. */
 #pragma once
 
 #include "ring/change.h"
@@ -9,7 +9,7 @@
 
 enum { PARTITIONS = 128, STEPS_MAX = 400 };
 
-/* Members n1, n2 ... share all partitions, and nothing was ever changed. */
+/* Return a first configuration in which members n1, n2, ... share all partitions. */
 static inline void first(struct configuration *made, unsigned members_count, uint8_t n)
 {
     struct ring_member ring[CONFIGURATION_MEMBERS_MAX];
@@ -43,7 +43,7 @@ struct members {
     uint32_t epochs[CONFIGURATION_MEMBERS_MAX];
 };
 
-/* About member n`number`. */
+/* Return a request about member n`number`. */
 static inline struct change_request wish_of(enum change_kind kind, unsigned number)
 {
     struct change_request wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};

@@ -6,7 +6,7 @@
 #include "base/prng.h"
 #include "tests/lib/unit.h"
 
-TEST(every_piece_is_aligned_and_none_overlaps_another)
+TEST(allocations_are_aligned_and_do_not_overlap)
 {
     struct arena arena;
     struct prng prng;
@@ -64,7 +64,7 @@ TEST(a_steady_state_allocates_nothing)
     arena_release(&arena);
 }
 
-TEST(reset_gives_back_what_one_large_step_took)
+TEST(reset_frees_an_oversized_block)
 {
     size_t before = mem_used();
     struct arena arena;
@@ -96,7 +96,7 @@ TEST(copies_and_zeroes_and_formats)
     arena_release(&arena);
 }
 
-UNIT_MAIN(every_piece_is_aligned_and_none_overlaps_another,
+UNIT_MAIN(allocations_are_aligned_and_do_not_overlap,
           nothing_is_allocated_before_the_first_use_nor_after_release,
-          a_steady_state_allocates_nothing, reset_gives_back_what_one_large_step_took,
+          a_steady_state_allocates_nothing, reset_frees_an_oversized_block,
           copies_and_zeroes_and_formats)

@@ -1,4 +1,4 @@
-/* tests/unit/base/test_base.c - memory that is counted, assertions that stop, texts of errors. */
+/* tests/unit/base/test_base.c - memory accounting, assertions and error texts. */
 #include "base/base.h"
 
 #include <string.h>
@@ -37,7 +37,7 @@ TEST(resizing_keeps_the_contents)
     mem_free(text);
 }
 
-TEST(zeroed_memory_is_zero_and_nothing_may_be_freed)
+TEST(zeroed_memory_is_zero_and_null_may_be_freed)
 {
     uint8_t *zeros = mem_alloc_zero(100, 7);
     for (size_t i = 0; i < 700; i++) {
@@ -65,13 +65,13 @@ static void keep_an_invariant(void)
     ASSERT(one == 1);
 }
 
-TEST(a_broken_assert_aborts_and_a_kept_one_does_not)
+TEST(only_a_false_assertion_aborts)
 {
     ck_assert(unit_aborts(break_an_invariant));
     ck_assert(!unit_aborts(keep_an_invariant));
 }
 
-/* Not by a signal under AddressSanitizer, which stops the process itself. */
+/* Under AddressSanitizer the process exits instead of dying by a signal. */
 TEST(a_product_that_overflows_stops_the_process)
 {
     ck_assert_int_ne(unit_fate(overflow_the_product), 0);
@@ -102,7 +102,7 @@ TEST(every_error_has_a_text_of_its_own)
     ck_assert_str_eq(err_text((enum err)ARRAY_COUNT(all)), "unknown error");
 }
 
-TEST(no_mutant_is_alive_in_a_normal_build)
+TEST(no_mutant_is_enabled_in_a_normal_build)
 {
 #define X(name, hazard, words) ck_assert(!MUTANT(name));
     MUTANT_LIST(X)
@@ -110,7 +110,6 @@ TEST(no_mutant_is_alive_in_a_normal_build)
 }
 
 UNIT_MAIN(memory_in_use_returns_to_where_it_was, resizing_keeps_the_contents,
-          zeroed_memory_is_zero_and_nothing_may_be_freed,
-          a_broken_assert_aborts_and_a_kept_one_does_not,
+          zeroed_memory_is_zero_and_null_may_be_freed, only_a_false_assertion_aborts,
           a_product_that_overflows_stops_the_process, an_assert_evaluates_its_expression_once,
-          every_error_has_a_text_of_its_own, no_mutant_is_alive_in_a_normal_build)
+          every_error_has_a_text_of_its_own, no_mutant_is_enabled_in_a_normal_build)

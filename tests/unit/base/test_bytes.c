@@ -7,7 +7,7 @@
 #include "base/prng.h"
 #include "tests/lib/unit.h"
 
-/* All strings of length 0..2 over an alphabet that has both signs of a char in it. */
+/* All strings of length 0 to 2 over an alphabet with bytes below and above 0x80. */
 static const uint8_t alphabet[] = {0, 'A', 'a', 0x7f, 0x80, 0xff};
 enum { LETTERS = sizeof(alphabet), WORDS = 1 + LETTERS + LETTERS * LETTERS };
 
@@ -50,7 +50,7 @@ TEST(order_is_total_and_agrees_with_equality)
     }
 }
 
-TEST(a_prefix_comes_before_what_it_begins)
+TEST(a_prefix_sorts_before_a_longer_string)
 {
     ck_assert_int_lt(bytes_compare(BYTES_LITERAL("ab"), BYTES_LITERAL("abc")), 0);
     ck_assert_int_lt(bytes_compare((struct bytes){NULL, 0}, BYTES_LITERAL("a")), 0);
@@ -126,7 +126,7 @@ TEST(the_ends_of_the_range_parse_and_their_neighbours_do_not)
     ck_assert(is_refused("111111111111111111111111111111", 30));
 }
 
-TEST(what_redis_refuses_as_a_number_is_refused)
+TEST(numbers_that_redis_rejects_are_rejected)
 {
     static const char *const texts[] = {"",   "-",   "+1",  "01",  "-01", "-0", "00",   " 1",
                                         "1 ", "1.",  "1e3", "0x1", "--1", "1-", "-+1",  "a",
@@ -139,8 +139,8 @@ TEST(what_redis_refuses_as_a_number_is_refused)
     ck_assert(parses_to("0", 0));
 }
 
-/* Every string of three bytes, against the definition: print it again and compare. */
-TEST(of_all_strings_of_three_bytes_only_those_that_print_the_same_parse)
+/* A three-byte string must parse exactly if printing the number reproduces it. */
+TEST(only_canonical_three_byte_numbers_parse)
 {
     size_t accepted = 0;
 
@@ -177,9 +177,8 @@ TEST(big_endian_numbers_have_their_high_byte_first)
     }
 }
 
-UNIT_MAIN(order_is_total_and_agrees_with_equality, a_prefix_comes_before_what_it_begins,
+UNIT_MAIN(order_is_total_and_agrees_with_equality, a_prefix_sorts_before_a_longer_string,
           case_is_ignored_for_ascii_letters_only, a_number_has_exactly_one_spelling,
           the_ends_of_the_range_parse_and_their_neighbours_do_not,
-          what_redis_refuses_as_a_number_is_refused,
-          of_all_strings_of_three_bytes_only_those_that_print_the_same_parse,
+          numbers_that_redis_rejects_are_rejected, only_canonical_three_byte_numbers_parse,
           big_endian_numbers_have_their_high_byte_first)

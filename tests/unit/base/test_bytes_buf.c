@@ -1,4 +1,4 @@
-/* tests/unit/base/test_bytes_buf.c - a buffer that owns its bytes and never passes its limit. */
+/* tests/unit/base/test_bytes_buf.c - the growable buffer and its size limit. */
 #include "base/bytes.h"
 
 #include <string.h>
@@ -61,15 +61,15 @@ static void init_without_a_limit(void)
     buf_init(&buf, 0);
 }
 
-TEST(a_caller_that_breaks_its_promise_is_stopped)
+TEST(an_unchecked_put_past_the_limit_aborts)
 {
     ck_assert(unit_aborts(pass_the_limit));
     ck_assert(unit_aborts(consume_too_much));
     ck_assert(unit_aborts(init_without_a_limit));
 }
 
-/* Random appends and consumes, against a plain array. */
-TEST(it_holds_what_was_appended_and_not_consumed)
+/* Compare random appends and consumes with a plain array. */
+TEST(appends_and_consumes_match_a_plain_array)
 {
     static uint8_t expected[1 << 16];
     size_t size = 0;
@@ -114,7 +114,7 @@ TEST(numbers_are_written_big_endian_and_text_without_a_nul)
     buf_release(&buf);
 }
 
-TEST(clearing_keeps_a_little_memory_and_gives_back_much)
+TEST(clearing_frees_only_a_large_buffer)
 {
     size_t before = mem_used();
     struct buf buf;
@@ -135,6 +135,5 @@ TEST(clearing_keeps_a_little_memory_and_gives_back_much)
 }
 
 UNIT_MAIN(nothing_is_allocated_before_the_first_byte, an_append_past_the_limit_changes_nothing,
-          a_caller_that_breaks_its_promise_is_stopped, it_holds_what_was_appended_and_not_consumed,
-          numbers_are_written_big_endian_and_text_without_a_nul,
-          clearing_keeps_a_little_memory_and_gives_back_much)
+          an_unchecked_put_past_the_limit_aborts, appends_and_consumes_match_a_plain_array,
+          numbers_are_written_big_endian_and_text_without_a_nul, clearing_frees_only_a_large_buffer)

@@ -6,7 +6,7 @@
 #include "base/prng.h"
 #include "tests/lib/unit.h"
 
-TEST(what_was_written_is_read_and_every_truncation_fails)
+TEST(values_round_trip_and_every_truncation_fails)
 {
     struct buf buf;
 
@@ -18,7 +18,8 @@ TEST(what_was_written_is_read_and_every_truncation_fails)
     buf_put_varint(&buf, 300);
     buf_put(&buf, "tail", 4);
     for (size_t size = 0; size <= buf.size; size++) {
-        uint8_t *exact = mem_alloc(size); /* So that a sanitizer sees a read past the end. */
+        /* An exact-size copy lets a sanitizer detect a read past the end. */
+        uint8_t *exact = mem_alloc(size);
         memcpy(exact, buf.data, size);
         struct reader reader = reader_of((struct bytes){exact, size});
         bool right = reader_u8(&reader) == 0x11;
@@ -50,7 +51,7 @@ TEST(after_a_failure_every_read_is_zero_and_nothing_is_left)
     ck_assert(!reader_done(&reader));
 }
 
-TEST(no_bytes_at_all_are_read_as_done)
+TEST(an_empty_input_is_done)
 {
     struct reader reader = reader_of((struct bytes){NULL, 0});
 
@@ -83,7 +84,7 @@ static void check_varint(struct buf *buf, uint64_t value)
     }
 }
 
-TEST(varints_of_all_sizes_come_back)
+TEST(varints_of_all_sizes_round_trip)
 {
     struct prng prng;
     struct buf buf;
@@ -102,7 +103,7 @@ TEST(varints_of_all_sizes_come_back)
     buf_release(&buf);
 }
 
-/* Every string of three bytes: what is accepted, written again, is the same bytes. */
+/* Every accepted three-byte string must encode back to the same bytes. */
 TEST(a_value_has_one_encoding)
 {
     struct buf buf;
@@ -148,7 +149,7 @@ TEST(more_than_64_bits_and_padding_are_refused)
     }
 }
 
-UNIT_MAIN(what_was_written_is_read_and_every_truncation_fails,
-          after_a_failure_every_read_is_zero_and_nothing_is_left, no_bytes_at_all_are_read_as_done,
-          varints_of_all_sizes_come_back, a_value_has_one_encoding,
+UNIT_MAIN(values_round_trip_and_every_truncation_fails,
+          after_a_failure_every_read_is_zero_and_nothing_is_left, an_empty_input_is_done,
+          varints_of_all_sizes_round_trip, a_value_has_one_encoding,
           more_than_64_bits_and_padding_are_refused)

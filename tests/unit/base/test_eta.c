@@ -1,4 +1,4 @@
-/* Estimates of remaining time. */
+/* tests/unit/base/test_eta.c - estimates of remaining time. */
 #include "base/eta.h"
 #include "tests/lib/unit.h"
 

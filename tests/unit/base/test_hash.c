@@ -1,4 +1,4 @@
-/* tests/unit/base/test_hash.c - published vectors, and OpenSSL's SipHash beside ours. */
+/* tests/unit/base/test_hash.c - published test vectors, and a comparison with OpenSSL's SipHash. */
 #include "base/hash.h"
 
 #include <openssl/evp.h>

@@ -1,4 +1,4 @@
-/* tests/unit/base/test_heap.c - deadlines come out in order, the earlier inserted first. */
+/* tests/unit/base/test_heap.c - items leave in key order, and equal keys in insertion order. */
 #include "base/heap.h"
 
 #include "base/prng.h"
@@ -73,7 +73,7 @@ TEST(random_inserts_and_removals_agree_with_a_search)
     heap_release(&heap);
 }
 
-TEST(removing_what_is_in_no_heap_does_nothing)
+TEST(removing_an_absent_item_does_nothing)
 {
     struct heap_item item = {0};
     struct heap heap;
@@ -105,5 +105,5 @@ TEST(an_item_is_in_one_heap_at_most)
 }
 
 UNIT_MAIN(equal_keys_come_out_in_order_of_insertion,
-          random_inserts_and_removals_agree_with_a_search, removing_what_is_in_no_heap_does_nothing,
+          random_inserts_and_removals_agree_with_a_search, removing_an_absent_item_does_nothing,
           an_item_is_in_one_heap_at_most)

@@ -1,4 +1,4 @@
-/* tests/unit/base/test_list.c - order, removal, and removal while walking. */
+/* tests/unit/base/test_list.c - order, removal, and removal during iteration. */
 #include "base/list.h"
 
 #include "tests/lib/unit.h"
@@ -22,7 +22,7 @@ static void fill(struct list *head, struct thing *things, int count)
     }
 }
 
-TEST(things_pushed_back_come_in_order_and_pushed_front_in_reverse)
+TEST(push_back_keeps_the_order_and_push_front_reverses_it)
 {
     struct thing things[10];
     struct list head;
@@ -43,7 +43,7 @@ TEST(things_pushed_back_come_in_order_and_pushed_front_in_reverse)
     ck_assert_int_eq(expected, 0);
 }
 
-TEST(an_empty_list_is_walked_not_at_all)
+TEST(iterating_an_empty_list_visits_nothing)
 {
     struct list head;
 
@@ -57,8 +57,8 @@ TEST(an_empty_list_is_walked_not_at_all)
     }
 }
 
-/* Every subset of six things is removed in one walk. */
-TEST(any_item_may_be_removed_while_walking_safely)
+/* Remove every subset of six items in a single pass. */
+TEST(safe_iteration_allows_removing_any_item)
 {
     for (unsigned subset = 0; subset < 64; subset++) {
         struct thing things[6];
@@ -93,6 +93,6 @@ TEST(inserting_before_an_item_places_it_there)
     ck_assert_int_eq(number_of(head.prev), 2);
 }
 
-UNIT_MAIN(things_pushed_back_come_in_order_and_pushed_front_in_reverse,
-          an_empty_list_is_walked_not_at_all, any_item_may_be_removed_while_walking_safely,
+UNIT_MAIN(push_back_keeps_the_order_and_push_front_reverses_it,
+          iterating_an_empty_list_visits_nothing, safe_iteration_allows_removing_any_item,
           inserting_before_an_item_places_it_there)

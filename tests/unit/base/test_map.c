@@ -15,7 +15,7 @@ static size_t count_by_walking(const struct map *map)
     return count;
 }
 
-/* `spread`: keys are multiples of it, so that some spreads land on few places. */
+/* Keys are multiples of `spread`. Some values of `spread` cause many collisions. */
 static void check_random_use(uint64_t spread, uint64_t seed)
 {
     static char values[8];
@@ -45,7 +45,7 @@ static void check_random_use(uint64_t spread, uint64_t seed)
     map_release(&map);
 }
 
-TEST(it_holds_what_was_set_and_not_removed)
+TEST(sets_and_removals_match_a_plain_array)
 {
     static const uint64_t spreads[] = {1,         2, 16, 1 << 20, 1ULL << 32, 0x9e3779b97f4a7c15,
                                        1ULL << 55};
@@ -88,8 +88,8 @@ TEST(both_ends_of_the_key_space_are_keys_like_any_other)
     map_release(&map);
 }
 
-/* A map that only ever fills up would otherwise search without end. */
-TEST(there_is_always_a_free_place)
+/* A lookup in a completely full table would never end. */
+TEST(the_table_always_has_a_free_slot)
 {
     int value = 0;
     struct map map;
@@ -110,11 +110,11 @@ static void set_nothing(void)
     (void)map_set(&map, 1, NULL);
 }
 
-TEST(nothing_is_not_a_value)
+TEST(setting_a_null_value_aborts)
 {
     ck_assert(unit_aborts(set_nothing));
 }
 
-UNIT_MAIN(it_holds_what_was_set_and_not_removed, nothing_is_found_in_an_empty_map,
-          both_ends_of_the_key_space_are_keys_like_any_other, there_is_always_a_free_place,
-          nothing_is_not_a_value)
+UNIT_MAIN(sets_and_removals_match_a_plain_array, nothing_is_found_in_an_empty_map,
+          both_ends_of_the_key_space_are_keys_like_any_other, the_table_always_has_a_free_slot,
+          setting_a_null_value_aborts)

@@ -1,5 +1,4 @@
-/* tests/unit/base/test_pack.c - msgpack bodies: what was packed comes back, and nothing else is
- * believed. */
+/* tests/unit/base/test_pack.c - MessagePack round trips, and rejection of malformed input. */
 #include "base/pack.h"
 
 #include <string.h>
@@ -16,7 +15,7 @@ static struct unpack unpack_text(const char *text, size_t size, struct arena *ar
 
 #define UNPACK(literal, arena) unpack_text((literal), sizeof(literal) - 1, (arena))
 
-/* A body as peers send it: map with small keys, nested array, every type. */
+/* A typical peer message body: a map with small keys, a nested array and every type. */
 static void pack_body(struct buf *buf)
 {
     pack_map(buf, 4);
@@ -51,7 +50,7 @@ static bool read_body(struct unpack *unpack)
     return right && unpack_done(unpack);
 }
 
-TEST(what_was_packed_comes_back_and_every_truncation_fails)
+TEST(a_body_round_trips_and_every_truncation_fails)
 {
     struct arena arena;
     struct buf buf;
@@ -68,7 +67,7 @@ TEST(what_was_packed_comes_back_and_every_truncation_fails)
         ck_assert_int_eq(read_body(&unpack), size == buf.size);
         mem_free(exact);
     }
-    buf_put_u8(&buf, 0xc0); /* A value after the value. */
+    buf_put_u8(&buf, 0xc0); /* Trailing data. */
     ck_assert(unpack_of(buf_bytes(&buf), &arena).failed);
     buf_release(&buf);
     arena_release(&arena);
@@ -102,7 +101,7 @@ static void check_integers(struct buf *buf, struct arena *arena, uint64_t value)
     ck_assert(unpack_done(&unpack));
 }
 
-TEST(integers_of_all_sizes_come_back)
+TEST(integers_of_all_sizes_round_trip)
 {
     struct arena arena;
     struct prng prng;
@@ -141,7 +140,7 @@ TEST(a_number_that_does_not_fit_is_refused)
     arena_release(&arena);
 }
 
-/* One value of each type against each reader: right only on the diagonal. */
+/* Try each reader on each type. Only the matching reader may succeed. */
 TEST(a_value_of_another_type_fails)
 {
     static const char *const values[] = {"\x80", "\x90", "\x05", "\xff", "\xc3", "\xa1x", "\xc0"};
@@ -214,7 +213,7 @@ static bool parses_at_depth(size_t depth, uint8_t container)
     for (size_t i = 0; i < depth; i++) {
         body[size++] = container;
         if (container == 0x81) {
-            body[size++] = 0x01; /* The key, so that nesting is in the value. */
+            body[size++] = 0x01; /* A key, so that the nesting is in the value. */
         }
     }
     body[size++] = 0x07;
@@ -231,7 +230,7 @@ TEST(nesting_is_bounded)
     }
 }
 
-/* Arrays, maps, strings, bins and exts that announce up to 2^32 - 1 and bring nothing. */
+/* Headers that announce up to 2^32 - 1 items or bytes and are followed by nothing. */
 TEST(an_announced_length_allocates_nothing)
 {
     static const uint8_t types[] = {0xdc, 0xdd, 0xde, 0xdf, 0xd9, 0xda, 0xdb,
@@ -247,7 +246,7 @@ TEST(an_announced_length_allocates_nothing)
     }
 }
 
-TEST(what_is_allocated_is_bounded_by_the_input)
+TEST(allocation_is_bounded_by_the_input_size)
 {
     struct arena arena;
     struct buf buf;
@@ -266,7 +265,7 @@ TEST(what_is_allocated_is_bounded_by_the_input)
     arena_release(&arena);
 }
 
-/* Walk everything by what is there; return how many values there were. */
+/* Read every value according to its type. Return the number of values. */
 static size_t walk_by_skipping(struct unpack *unpack)
 {
     size_t count = 0;
@@ -290,7 +289,7 @@ TEST(random_bytes_are_parsed_or_refused_within_bounds)
         uint8_t *body = mem_alloc(size);
         for (size_t j = 0; j < size; j++) {
             uint64_t random = prng_next(&prng);
-            /* Half of the bytes open small containers, so that some bodies are whole. */
+            /* Half of the bytes open small containers, so that some bodies are valid. */
             body[j] = (uint8_t)(random & 1 ? 0x80 | (random >> 8 & 0x13) : random >> 8);
         }
         arena_reset(&arena);
@@ -308,7 +307,7 @@ TEST(random_bytes_are_parsed_or_refused_within_bounds)
     arena_release(&arena);
 }
 
-TEST(damaged_bodies_are_parsed_or_refused_without_harm)
+TEST(corrupt_bodies_are_parsed_or_rejected_safely)
 {
     struct arena arena;
     struct buf buf;
@@ -331,10 +330,9 @@ TEST(damaged_bodies_are_parsed_or_refused_without_harm)
     arena_release(&arena);
 }
 
-UNIT_MAIN(what_was_packed_comes_back_and_every_truncation_fails, strings_point_into_the_input,
-          integers_of_all_sizes_come_back, a_number_that_does_not_fit_is_refused,
+UNIT_MAIN(a_body_round_trips_and_every_truncation_fails, strings_point_into_the_input,
+          integers_of_all_sizes_round_trip, a_number_that_does_not_fit_is_refused,
           a_value_of_another_type_fails, unknown_values_of_every_type_are_skipped,
           nesting_is_bounded, an_announced_length_allocates_nothing,
-          what_is_allocated_is_bounded_by_the_input,
-          random_bytes_are_parsed_or_refused_within_bounds,
-          damaged_bodies_are_parsed_or_refused_without_harm)
+          allocation_is_bounded_by_the_input_size, random_bytes_are_parsed_or_refused_within_bounds,
+          corrupt_bodies_are_parsed_or_rejected_safely)

@@ -1,9 +1,9 @@
-/* tests/unit/base/test_prng.c - the published sequence, bounds and evenness. */
+/* tests/unit/base/test_prng.c - the reference sequence, bounds and uniformity. */
 #include "base/prng.h"
 
 #include "tests/lib/unit.h"
 
-/* xoshiro256** from state 1, 2, 3, 4, as other implementations of it test themselves. */
+/* The reference output of xoshiro256** for the state 1, 2, 3, 4. */
 TEST(the_sequence_is_the_published_one)
 {
     static const uint64_t expected[] = {11520U, 0U, 1509978240U, 1215971899390074240U};
@@ -42,7 +42,7 @@ TEST(one_seed_gives_one_sequence)
     ck_assert_uint_eq(same, 0);
 }
 
-TEST(numbers_below_a_bound_are_below_it_and_even)
+TEST(bounded_numbers_are_in_range_and_uniform)
 {
     struct prng prng;
 
@@ -63,7 +63,7 @@ TEST(numbers_below_a_bound_are_below_it_and_even)
 }
 
 /* 3 * 2^62: a plain remainder would give the lowest third twice as often. */
-TEST(large_bounds_are_even_too)
+TEST(large_bounds_are_uniform)
 {
     uint64_t bound = 3ULL << 62;
     unsigned thirds[4] = {0};
@@ -88,12 +88,12 @@ static void below_nothing(void)
     (void)prng_below(&prng, 0);
 }
 
-TEST(no_number_is_below_zero)
+TEST(a_bound_of_zero_aborts)
 {
     ck_assert(unit_aborts(below_nothing));
 }
 
-TEST(a_chance_of_one_in_zero_never_comes_and_one_in_one_always)
+TEST(chance_zero_is_never_and_chance_one_is_always)
 {
     struct prng prng;
     unsigned hits = 0, always = 0, never = 0;
@@ -128,7 +128,6 @@ TEST(fractions_lie_in_the_unit_interval)
 }
 
 UNIT_MAIN(the_sequence_is_the_published_one, the_seed_is_spread_by_splitmix64,
-          one_seed_gives_one_sequence, numbers_below_a_bound_are_below_it_and_even,
-          large_bounds_are_even_too, no_number_is_below_zero,
-          a_chance_of_one_in_zero_never_comes_and_one_in_one_always,
-          fractions_lie_in_the_unit_interval)
+          one_seed_gives_one_sequence, bounded_numbers_are_in_range_and_uniform,
+          large_bounds_are_uniform, a_bound_of_zero_aborts,
+          chance_zero_is_never_and_chance_one_is_always, fractions_lie_in_the_unit_interval)

@@ -1,5 +1,5 @@
-/* tests/unit/gossip/test_gossip.c - what SWIM and Lifeguard claim, and what we claim beyond them.
- */
+/* tests/unit/gossip/test_gossip.c - the guarantees of SWIM and Lifeguard, and of this project's
+ * extensions. */
 #include "tests/lib/gossip_world.h"
 
 #include "tests/lib/unit.h"
@@ -27,13 +27,13 @@ static struct gossip_stats stats_of(uint16_t node)
 
 /* -- SWIM. */
 
-/* 3.1: the load on each member does not depend on how many there are. */
+/* SWIM 3.1: the load on each member is independent of the cluster size. */
 TEST(each_member_sends_as_much_in_small_groups_as_in_large_ones)
 {
     static const uint16_t COUNTS[] = {5, 100};
     for (unsigned i = 0; i < ARRAY_COUNT(COUNTS); i++) {
         begin(COUNTS[i], 1);
-        gossip_world_run(&world, 200 * GOSSIP_PROBE_MS); /* All have met. */
+        gossip_world_run(&world, 200 * GOSSIP_PROBE_MS); /* All members know each other by now. */
         uint64_t before = world.sent;
         gossip_world_run(&world, 100 * GOSSIP_PROBE_MS);
         double sent = (double)(world.sent - before) / COUNTS[i] / 100;
@@ -43,7 +43,7 @@ TEST(each_member_sends_as_much_in_small_groups_as_in_large_ones)
     }
 }
 
-/* 4.3: round-robin over a shuffled list gives every member its turn within 2n - 1 periods. */
+/* SWIM 4.3: round-robin over a shuffled list probes every member within 2n - 1 periods. */
 TEST(a_dead_member_is_suspected_within_two_rounds_of_any_single_observer)
 {
     for (uint64_t seed = 0; seed < 10; seed++) {
@@ -56,7 +56,7 @@ TEST(a_dead_member_is_suspected_within_two_rounds_of_any_single_observer)
     }
 }
 
-/* 3.1: the expected time to first detection is e / (e - 1) periods, for any n. */
+/* SWIM 3.1: the expected time to first detection is e / (e - 1) periods, for any n. */
 TEST(detection_takes_the_same_few_periods_in_any_group)
 {
     uint64_t sum_ns = 0;
@@ -70,7 +70,7 @@ TEST(detection_takes_the_same_few_periods_in_any_group)
         sum_ns += world.suspected_ns - killed_ns;
         end();
     }
-    /* 1.58 until it is probed, and one more until the probe has ended. */
+    /* 1.58 periods until the probe starts, and one more until it ends. */
     ck_assert_double_le((double)sum_ns / 20 / GOSSIP_MS / GOSSIP_PROBE_MS, 3.2);
 }
 
@@ -93,7 +93,7 @@ static bool cut_0_1(struct gossip_world *it, uint16_t from, uint16_t to, struct 
     return from + to != 1;
 }
 
-/* 3.1: "indirect probes": a broken way between two members accuses neither. */
+/* SWIM 3.1: with indirect probes, a broken link between two members causes no suspicion. */
 TEST(a_cut_between_two_members_is_bridged_by_others)
 {
     begin(5, 4);
@@ -105,9 +105,9 @@ TEST(a_cut_between_two_members_is_bridged_by_others)
     end();
 }
 
-/* Both came back on other addresses, one after the other: neither finds the other by what it knows,
- * and those who know both say so. Who finds it by itself is told nothing. */
-TEST(who_cannot_find_a_member_is_told_where_it_is)
+/* Two members restart on new addresses and cannot find each other, so a third reports the address.
+ * A member that is reachable directly needs no such report. */
+TEST(an_indirect_probe_reports_a_members_new_address)
 {
     begin(5, 4);
     gossip_world_run(&world, 60000);
@@ -120,7 +120,7 @@ TEST(who_cannot_find_a_member_is_told_where_it_is)
 
 /* -- Lifeguard. */
 
-/* A member that answers late is suspected now and then, refutes, and lives. */
+/* A member that replies late is suspected at times, but refutes and stays alive. */
 TEST(a_loss_of_a_tenth_of_all_messages_kills_nobody)
 {
     begin(20, 5);
@@ -133,8 +133,8 @@ TEST(a_loss_of_a_tenth_of_all_messages_kills_nobody)
     end();
 }
 
-/* Local health: who hears nobody takes itself for sick, and asks less often. */
-TEST(a_deaf_node_accuses_without_killing_and_lowers_its_own_pace)
+/* Local health: a node that receives nothing assumes that it is at fault and probes less often. */
+TEST(a_node_that_cannot_receive_slows_down_and_kills_no_member)
 {
     begin(5, 6);
     world.nodes[2].deaf = true;
@@ -154,8 +154,7 @@ TEST(a_deaf_node_accuses_without_killing_and_lowers_its_own_pace)
     end();
 }
 
-/* What it does comes 0.7 s late: no answer finds its period still open, before it takes more time.
- */
+/* The node runs 0.7 s late, so replies miss their period until it extends its timeouts. */
 TEST(a_slow_node_gives_the_others_more_time)
 {
     begin(5, 15);
@@ -171,7 +170,7 @@ TEST(a_slow_node_gives_the_others_more_time)
     end();
 }
 
-TEST(a_node_that_slept_accuses_nobody_and_refutes_at_once)
+TEST(a_paused_node_accuses_no_member_and_refutes_at_once)
 {
     begin(5, 7);
     gossip_world_pause(&world, 3, 30000);
@@ -185,12 +184,12 @@ TEST(a_node_that_slept_accuses_nobody_and_refutes_at_once)
     end();
 }
 
-/* -- Beyond the papers. */
+/* -- Extensions to the papers. */
 
-TEST(one_word_never_kills_where_there_are_three)
+TEST(one_accuser_never_kills_among_three_members)
 {
     begin(3, 8);
-    world.nodes[0].side = 1; /* Alone, for an hour. */
+    world.nodes[0].side = 1; /* Isolated for an hour. */
     gossip_world_run(&world, 3600000);
     ck_assert_int_eq(gossip_world_state(&world, 0, 1), RUMOR_SUSPECT);
     ck_assert_int_eq(gossip_world_state(&world, 0, 2), RUMOR_SUSPECT);
@@ -201,7 +200,7 @@ TEST(one_word_never_kills_where_there_are_three)
     end();
 }
 
-TEST(halves_of_a_split_find_each_other_again)
+TEST(gossip_recovers_after_a_network_partition)
 {
     begin(30, 9);
     for (unsigned i = 0; i < 15; i++) {
@@ -217,7 +216,7 @@ TEST(halves_of_a_split_find_each_other_again)
     end();
 }
 
-/* Whatever was said of earlier processes, a later one is above it. */
+/* A restarted process overrides every rumor about its predecessors. */
 TEST(a_member_that_starts_again_is_alive_at_once)
 {
     begin(5, 10);
@@ -232,7 +231,7 @@ TEST(a_member_that_starts_again_is_alive_at_once)
     end();
 }
 
-TEST(all_that_start_at_once_know_each_other)
+TEST(members_that_start_together_find_each_other)
 {
     begin(30, 11);
     gossip_world_kill(&world, 2);
@@ -243,7 +242,7 @@ TEST(all_that_start_at_once_know_each_other)
     end();
 }
 
-TEST(who_leaves_says_so)
+TEST(a_graceful_shutdown_is_announced)
 {
     begin(5, 12);
     gossip_leave(world.nodes[4].gossip, world.now_ns);
@@ -260,7 +259,7 @@ TEST(who_leaves_says_so)
     end();
 }
 
-/* Every message of the first minute, and again every message of the second one. */
+/* Record the first minute's datagrams and replay them in the second minute. */
 static struct buf recorded;
 
 static bool record(struct gossip_world *it, uint16_t from, uint16_t to, struct bytes datagram)
@@ -273,16 +272,16 @@ static bool record(struct gossip_world *it, uint16_t from, uint16_t to, struct b
     return true;
 }
 
-TEST(old_messages_played_again_change_nothing)
+TEST(replayed_datagrams_change_nothing)
 {
     begin(5, 13);
     buf_init(&recorded, SIZE_MAX);
     world.on_send = record;
-    gossip_world_kill(&world, 3); /* So that its death is among them. */
+    gossip_world_kill(&world, 3); /* The recording now includes the member's death. */
     gossip_world_run(&world, 20000);
     gossip_world_start(&world, 3);
     gossip_world_run(&world, 20000);
-    gossip_world_start(&world, 0); /* Who begins anew remembers no sequence. */
+    gossip_world_start(&world, 0); /* A restarted node has no sequence numbers. */
     gossip_world_run(&world, 20000);
     world.on_send = NULL;
     for (struct reader in = reader_of(buf_bytes(&recorded)); reader_left(&in) > 0;) {
@@ -301,7 +300,7 @@ TEST(old_messages_played_again_change_nothing)
     end();
 }
 
-TEST(strangers_and_other_clusters_are_not_heard)
+TEST(non_members_and_other_clusters_are_ignored)
 {
     for (unsigned i = 0; i < 2; i++) {
         begin(3, 14);
@@ -315,8 +314,8 @@ TEST(strangers_and_other_clusters_are_not_heard)
     }
 }
 
-/* At every moment of a round, also when all have been probed. */
-TEST(one_leaves_and_one_comes_at_any_time)
+/* Try every point of a round, including its end. */
+TEST(members_can_be_added_and_removed_at_any_time)
 {
     begin(5, 15);
     for (unsigned i = 0; i < 300; i++) {
@@ -331,9 +330,9 @@ TEST(one_leaves_and_one_comes_at_any_time)
     end();
 }
 
-/* -- What an operator chooses. */
+/* -- Options. */
 
-/* Between the first suspicion of a dead member and its death. */
+/* Return the time from the first suspicion of a dead member until it is declared dead. */
 static uint64_t suspicion_ms(uint32_t suspicion_min)
 {
     gossip_world_init(&world, 10, 16);
@@ -349,13 +348,13 @@ static uint64_t suspicion_ms(uint32_t suspicion_min)
     return took_ms;
 }
 
-TEST(a_suspect_has_the_time_that_was_chosen)
+TEST(the_suspicion_timeout_follows_its_option)
 {
     ck_assert_uint_lt(suspicion_ms(5), 20 * GOSSIP_PROBE_MS);
     ck_assert_uint_ge(suspicion_ms(20), 20 * GOSSIP_PROBE_MS);
 }
 
-TEST(health_ends_where_was_chosen)
+TEST(local_health_is_capped_by_its_option)
 {
     gossip_world_init(&world, 5, 17);
     world.timing.health_max = 2;
@@ -372,13 +371,13 @@ UNIT_MAIN(each_member_sends_as_much_in_small_groups_as_in_large_ones,
           a_dead_member_is_suspected_within_two_rounds_of_any_single_observer,
           detection_takes_the_same_few_periods_in_any_group,
           all_learn_of_a_death_and_nobody_else_dies, a_cut_between_two_members_is_bridged_by_others,
-          who_cannot_find_a_member_is_told_where_it_is,
+          an_indirect_probe_reports_a_members_new_address,
           a_loss_of_a_tenth_of_all_messages_kills_nobody,
-          a_deaf_node_accuses_without_killing_and_lowers_its_own_pace,
+          a_node_that_cannot_receive_slows_down_and_kills_no_member,
           a_slow_node_gives_the_others_more_time,
-          a_node_that_slept_accuses_nobody_and_refutes_at_once,
-          one_word_never_kills_where_there_are_three, halves_of_a_split_find_each_other_again,
-          a_member_that_starts_again_is_alive_at_once, all_that_start_at_once_know_each_other,
-          who_leaves_says_so, old_messages_played_again_change_nothing,
-          strangers_and_other_clusters_are_not_heard, one_leaves_and_one_comes_at_any_time,
-          a_suspect_has_the_time_that_was_chosen, health_ends_where_was_chosen)
+          a_paused_node_accuses_no_member_and_refutes_at_once,
+          one_accuser_never_kills_among_three_members, gossip_recovers_after_a_network_partition,
+          a_member_that_starts_again_is_alive_at_once, members_that_start_together_find_each_other,
+          a_graceful_shutdown_is_announced, replayed_datagrams_change_nothing,
+          non_members_and_other_clusters_are_ignored, members_can_be_added_and_removed_at_any_time,
+          the_suspicion_timeout_follows_its_option, local_health_is_capped_by_its_option)

@@ -1,6 +1,5 @@
-/* tests/unit/gossip/test_rumor.c - joining rumors is a lattice; messages come back as they were
- * written.
- */
+/* tests/unit/gossip/test_rumor.c - rumor merging, the broadcast queue, timing formulas and the wire
+ * format. */
 #include "gossip/broadcast.h"
 #include "gossip/datagram.h"
 #include "gossip/timing.h"
@@ -8,7 +7,7 @@
 
 #include <string.h>
 
-/* All rumors of two incarnations, every state, and accusers out of six. */
+/* All rumors with two incarnations, every state, and accusers among six members. */
 enum { RUMORS_COUNT = 2 * 4 * 64 };
 
 static struct rumor rumor_number(unsigned number)
@@ -28,7 +27,7 @@ static struct rumor joined(struct rumor a, const struct rumor *b)
     return a;
 }
 
-/* Not ck_assert, which writes to a pipe each time. */
+/* ck_assert is too slow here: it writes to a pipe on every call. */
 static void check_equal(const struct rumor *a, const struct rumor *b)
 {
     if (a->incarnation != b->incarnation || a->state != b->state ||
@@ -38,7 +37,7 @@ static void check_equal(const struct rumor *a, const struct rumor *b)
     }
 }
 
-TEST(joining_is_idempotent_and_commutative)
+TEST(merging_is_idempotent_and_commutative)
 {
     for (unsigned i = 0; i < RUMORS_COUNT; i++) {
         struct rumor a = rumor_number(i);
@@ -53,7 +52,7 @@ TEST(joining_is_idempotent_and_commutative)
     }
 }
 
-TEST(joining_is_associative)
+TEST(merging_is_associative)
 {
     struct prng {
         uint64_t state;
@@ -90,7 +89,7 @@ TEST(a_later_process_is_above_all_refutations_of_earlier_ones)
     ck_assert_uint_gt(rumor_boot(rumor_incarnation(3, 4)), rumor_boot(rumor_incarnation(3, 3)));
 }
 
-TEST(no_accusation_brings_a_member_near_the_end_of_numbers)
+TEST(no_accusation_can_exhaust_the_incarnations)
 {
     const uint64_t own = rumor_incarnation(0, 7);
     struct rumor poison = {.incarnation = UINT64_MAX - 1, .state = RUMOR_DEAD};
@@ -101,9 +100,9 @@ TEST(no_accusation_brings_a_member_near_the_end_of_numbers)
     ck_assert(rumor_is_plausible(&poison, 0));
 }
 
-/* -- SWIM 4.1: what was told least often goes first. */
+/* -- SWIM 4.1: the least transmitted rumor goes first. */
 
-TEST(news_leave_in_the_order_of_how_often_they_were_told)
+TEST(the_least_transmitted_rumor_is_sent_first)
 {
     struct broadcast broadcast;
     uint16_t next[8];
@@ -118,7 +117,7 @@ TEST(news_leave_in_the_order_of_how_often_they_were_told)
     ck_assert_uint_eq(next[0], 7);
     ck_assert_uint_eq(next[1], 5);
     ck_assert_uint_eq(next[2], 3);
-    broadcast_mark_sent(&broadcast, 3, 3); /* The third time is the last. */
+    broadcast_mark_sent(&broadcast, 3, 3); /* The third transmission is the last. */
     ck_assert_uint_eq(broadcast_list(&broadcast, next, 1), 1);
     ck_assert_uint_eq(broadcast.count, 2);
     broadcast_remove(&broadcast, 5);
@@ -129,7 +128,7 @@ TEST(news_leave_in_the_order_of_how_often_they_were_told)
 
 /* -- Lifeguard's formulas. */
 
-TEST(a_suspicion_shortens_with_each_independent_word)
+TEST(a_suspicion_shortens_with_each_independent_accuser)
 {
     const uint64_t min = 5 * 500;
     ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 1), 6 * min);
@@ -137,7 +136,7 @@ TEST(a_suspicion_shortens_with_each_independent_word)
     ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 4), min);
     ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 10, 9), min);
     ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 3, 2),
-                      min); /* There is nobody more to ask. */
+                      min); /* No other member can confirm. */
     ck_assert_uint_eq(timing_suspicion_ms(&TIMING_DEFAULTS, 2, 1), min);
     for (unsigned n = 1; n < 5000; n += 7) {
         for (unsigned accusers = 1; accusers < 5; accusers++) {
@@ -150,7 +149,7 @@ TEST(a_suspicion_shortens_with_each_independent_word)
     ck_assert_uint_le(timing_suspicion_ms(&TIMING_DEFAULTS, 1000, 4), 3 * min * 102 / 100);
 }
 
-TEST(who_is_slow_gives_the_others_more_time)
+TEST(poor_local_health_extends_the_timeouts)
 {
     ck_assert_uint_eq(timing_period_ms(&TIMING_DEFAULTS, 0), 500);
     ck_assert_uint_eq(timing_period_ms(&TIMING_DEFAULTS, 8), 4500);
@@ -163,7 +162,7 @@ TEST(who_is_slow_gives_the_others_more_time)
     ck_assert_uint_eq(timing_transmits(&TIMING_DEFAULTS, 4000), 16);
 }
 
-/* -- On the wire. */
+/* -- The wire format. */
 
 static const uint8_t IDS[3][ROSTER_ID_SIZE] = {"node one", "node two", "node three"};
 
@@ -188,7 +187,7 @@ static void write_message(struct buf *out, const struct datagram_key *key,
     datagram_seal(out, key);
 }
 
-TEST(while_the_secret_is_changed_either_is_good)
+TEST(both_secrets_are_accepted_during_rotation)
 {
     struct datagram_key old = {.cluster_id = "one cluster", .secret = bytes_of("the old one")};
     struct datagram_key new = {.cluster_id = "one cluster", .secret = bytes_of("the new one")};
@@ -210,7 +209,7 @@ TEST(while_the_secret_is_changed_either_is_good)
     roster_release(&roster);
 }
 
-TEST(a_message_comes_back_as_it_was_and_no_other_byte_will_do)
+TEST(a_datagram_round_trips_and_any_changed_byte_is_rejected)
 {
     static const char *const SECRETS[] = {"", "a secret"};
     struct roster roster;
@@ -260,11 +259,11 @@ TEST(an_id_belongs_to_one_member)
     roster_release(&roster);
 }
 
-UNIT_MAIN(joining_is_idempotent_and_commutative, joining_is_associative,
+UNIT_MAIN(merging_is_idempotent_and_commutative, merging_is_associative,
           only_a_higher_incarnation_clears_a_suspect,
           a_later_process_is_above_all_refutations_of_earlier_ones,
-          no_accusation_brings_a_member_near_the_end_of_numbers,
-          news_leave_in_the_order_of_how_often_they_were_told,
-          a_suspicion_shortens_with_each_independent_word, who_is_slow_gives_the_others_more_time,
-          a_message_comes_back_as_it_was_and_no_other_byte_will_do,
-          while_the_secret_is_changed_either_is_good, an_id_belongs_to_one_member)
+          no_accusation_can_exhaust_the_incarnations, the_least_transmitted_rumor_is_sent_first,
+          a_suspicion_shortens_with_each_independent_accuser,
+          poor_local_health_extends_the_timeouts,
+          a_datagram_round_trips_and_any_changed_byte_is_rejected,
+          both_secrets_are_accepted_during_rotation, an_id_belongs_to_one_member)

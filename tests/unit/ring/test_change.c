@@ -1,5 +1,4 @@
-/* tests/unit/ring/test_change.c - members come and go, step by step, whoever computes the next one.
- */
+/* tests/unit/ring/test_change.c - membership changes and rebalancing, step by step. */
 #include "ring/change.h"
 
 #include "base/prng.h"
@@ -9,8 +8,8 @@
 
 #include <string.h>
 
-/* Go on until nothing changes, or for so many steps; members join and drain by chance. Return the
- * copies begun. */
+/* Step until nothing changes or the step limit is reached. Members catch up and hand off at random.
+ * Return the number of copies started. */
 static unsigned go_on(struct configuration *now, struct change_request wish, struct prng *prng,
                       unsigned steps_max)
 {
@@ -49,7 +48,8 @@ static unsigned go_on(struct configuration *now, struct change_request wish, str
         configuration_encode(&next, &bytes);
         configuration_release(now);
         configuration_release(&next);
-        ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), now), OK); /* All limits hold. */
+        /* Check the limits on concurrent moves. */
+        ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), now), OK);
         buf_release(&bytes);
     }
     return copies;
@@ -82,7 +82,7 @@ static void check_loads(const struct configuration *now, unsigned active, unsign
     }
 }
 
-/* Members of some racks and weights. */
+/* Members with varied racks and weights. */
 static void first_uneven(struct configuration *made, struct prng *prng)
 {
     first(made, 2 + (unsigned)prng_below(prng, 12), (uint8_t)(1 + prng_below(prng, 5)));
@@ -103,7 +103,7 @@ static void first_uneven(struct configuration *made, struct prng *prng)
     place_release(&place);
 }
 
-TEST(racks_and_weights_do_not_make_a_table_restless)
+TEST(rebalancing_ends_with_any_racks_and_weights)
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
@@ -121,7 +121,7 @@ TEST(racks_and_weights_do_not_make_a_table_restless)
     }
 }
 
-TEST(a_table_that_is_as_wanted_stays)
+TEST(a_balanced_table_does_not_change)
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
@@ -178,7 +178,7 @@ TEST(of_two_concurrent_leaves_only_one_takes_the_spare_member)
     configuration_release(&now);
 }
 
-TEST(who_replaces_another_gets_what_that_one_had)
+TEST(a_replacement_gets_the_replaced_members_partitions)
 {
     struct change_request wish = wish_of(CHANGE_JOIN, 6);
     struct configuration now;
@@ -195,7 +195,7 @@ TEST(who_replaces_another_gets_what_that_one_had)
     configuration_release(&now);
 }
 
-/* All newcomers join, and nobody ever hands over. */
+/* All new replicas catch up, but no handoff completes. */
 static void go_on_without_drain(struct configuration *now, struct change_request wish,
                                 const bool *dead)
 {
@@ -217,7 +217,7 @@ static void go_on_without_drain(struct configuration *now, struct change_request
     }
 }
 
-TEST(who_is_replaced_is_waited_for_unless_it_is_dead)
+TEST(a_replaced_member_hands_off_unless_it_is_dead)
 {
     const struct change_request none = {.kind = CHANGE_NONE};
     struct change_request wish = wish_of(CHANGE_JOIN, 6);
@@ -233,13 +233,13 @@ TEST(who_is_replaced_is_waited_for_unless_it_is_dead)
     ck_assert_int_eq((int)now.members[1].status, MEMBER_GONE);
     ck_assert_uint_eq(change_moving(&now), 0);
     check_loads(&now, 5, 3);
-    go_on_without_drain(&now, wish_of(CHANGE_LEAVE, 3), dead); /* Nobody has taken its place. */
+    go_on_without_drain(&now, wish_of(CHANGE_LEAVE, 3), dead); /* No member replaces it. */
     ck_assert_int_eq((int)now.members[2].status, MEMBER_LEAVING);
     configuration_release(&now);
 }
 
-/* It may have no room for its share. Whoever leaves need not have everything first. */
-TEST(who_joined_and_leaves_again_is_sent_nothing_more)
+/* A joining member may lack disk space, so it can leave before it has received everything. */
+TEST(a_joiner_that_leaves_receives_no_more_partitions)
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
@@ -260,12 +260,13 @@ TEST(who_joined_and_leaves_again_is_sent_nothing_more)
         ck_assert(partition->old.count == 0 || !configured_set_has(&partition->new, 3));
     }
     configuration_release(&now);
-    (void)settle(&next, leave, &prng); /* What it has taken over goes back. */
+    (void)settle(&next, leave, &prng); /* Its partitions move back. */
     check_loads(&next, 3, 3);
     configuration_release(&next);
 }
 
-/* Nobody has joined yet; what becomes of n2, which is dead and is being replaced? */
+/* Return the status of n2, which is dead and being replaced, before any new replica has caught
+ * up. */
 static enum member_status replaced_with(uint8_t r, uint8_t w)
 {
     struct members members = {0};
@@ -292,14 +293,13 @@ static enum member_status replaced_with(uint8_t r, uint8_t w)
     return status;
 }
 
-TEST(who_could_answer_reads_alone_is_given_up_by_an_operator_only)
+TEST(only_an_operator_removes_a_member_that_could_serve_reads)
 {
     ck_assert_int_eq((int)replaced_with(2, 2), MEMBER_REMOVED);
     ck_assert_int_eq((int)replaced_with(1, 3), MEMBER_LEAVING);
 }
 
-/* Member `dead` answers nobody, or takes nothing more: it joins nothing, and who leaves an owner
- * set that it belongs to is never told that it has all. */
+/* Member `dead` is unreachable or full: it never catches up, and no handoff to it completes. */
 static void go_on_without(struct configuration *now, struct change_request wish, uint16_t dead)
 {
     struct members members = {0};
@@ -330,7 +330,7 @@ static void go_on_without(struct configuration *now, struct change_request wish,
     }
 }
 
-/* `end`: how the first one goes, without which the change of `who` goes no further. */
+/* `end` is the request that takes out the first member and so unblocks the change of `who`. */
 static void check_removal(unsigned members_count, uint8_t n, enum change_kind kind, unsigned who,
                           enum change_kind end)
 {
@@ -351,17 +351,16 @@ static void check_removal(unsigned members_count, uint8_t n, enum change_kind ki
     configuration_release(&now);
 }
 
-TEST(who_is_removed_is_waited_for_no_more)
+TEST(no_move_waits_for_a_removed_member)
 {
     check_removal(5, 3, CHANGE_LEAVE, 5, CHANGE_REMOVE);
     check_removal(7, 5, CHANGE_LEAVE, 2, CHANGE_REMOVE);
-    check_removal(4, 5, CHANGE_JOIN, 5,
-                  CHANGE_REMOVE); /* One copy more: all of a partition's owners join. */
+    check_removal(4, 5, CHANGE_JOIN, 5, CHANGE_REMOVE); /* Raising N makes all replicas catch up. */
     check_removal(6, 3, CHANGE_REPLICATION, 0, CHANGE_REMOVE);
 }
 
-/* Else nobody could hand over to it, and it would stay for ever. */
-TEST(who_leaves_with_a_full_disk_is_handed_nothing_over)
+/* Otherwise it would block handoffs forever. */
+TEST(a_leaving_member_with_a_full_disk_gets_no_handoff)
 {
     check_removal(5, 3, CHANGE_LEAVE, 5, CHANGE_LEAVE);
     check_removal(7, 5, CHANGE_LEAVE, 2, CHANGE_LEAVE);
@@ -369,8 +368,8 @@ TEST(who_leaves_with_a_full_disk_is_handed_nothing_over)
     check_removal(6, 3, CHANGE_REPLICATION, 0, CHANGE_LEAVE);
 }
 
-/* Of two owners one was given up, so that nobody can hand over to both; the other leaves, too. */
-TEST(the_last_owner_may_leave_while_others_hand_over)
+/* One of two replicas was removed, which blocks handoffs, and the other leaves too. */
+TEST(the_last_replica_may_leave_during_a_handoff)
 {
     struct configuration now;
 
@@ -409,11 +408,11 @@ TEST(from_one_member_to_seven_and_back_to_one)
     }
     ck_assert_ptr_nonnull(change_request_error(
         &now, &(struct change_request){.kind = CHANGE_LEAVE,
-                                       .member = now.members[6]})); /* The last one. */
+                                       .member = now.members[6]})); /* The last member. */
     configuration_release(&now);
 }
 
-TEST(who_has_not_been_heard_gets_nothing_and_has_no_vote)
+TEST(an_unreachable_joiner_gets_no_partition_and_no_vote)
 {
     struct members members = {.live = {true, true, true, false}};
     struct change_report reports[PARTITIONS] = {0};
@@ -440,7 +439,7 @@ TEST(who_has_not_been_heard_gets_nothing_and_has_no_vote)
     configuration_release(&more);
 }
 
-TEST(a_dead_member_is_replaced_without_a_word_of_it)
+TEST(a_dead_member_is_replaced_without_its_cooperation)
 {
     struct configuration now;
     struct prng prng;
@@ -452,7 +451,7 @@ TEST(a_dead_member_is_replaced_without_a_word_of_it)
     configuration_release(&now);
 }
 
-TEST(a_newcomer_that_dies_on_the_way_is_given_up)
+TEST(a_member_that_dies_while_joining_can_be_removed)
 {
     struct members members = {.live = {true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -465,7 +464,7 @@ TEST(a_newcomer_that_dies_on_the_way_is_given_up)
     prng_init(&prng, 4);
     first(&now, 3, 3);
     ck_assert(change_next(&now, &facts, &join, &next));
-    ck_assert_uint_gt(change_moving(&next), 0); /* It was live: it is taken in at once. */
+    ck_assert_uint_gt(change_moving(&next), 0); /* A live member is activated at once. */
     ck_assert(change_next(&next, &facts, &remove, &more));
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         ck_assert_uint_eq(more.partitions[p].old.count, 0);
@@ -478,7 +477,7 @@ TEST(a_newcomer_that_dies_on_the_way_is_given_up)
     configuration_release(&more);
 }
 
-TEST(few_partitions_move_at_a_time_where_that_is_wanted)
+TEST(the_limit_on_concurrent_moves_is_respected)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -495,15 +494,15 @@ TEST(few_partitions_move_at_a_time_where_that_is_wanted)
         now = next;
         ck_assert_uint_le(change_moving(&now), 5);
         ck_assert_uint_lt(steps++, STEPS_MAX);
-        memset(reports, 0xff, sizeof(reports)); /* All is joined and handed over at once. */
+        memset(reports, 0xff, sizeof(reports)); /* Every catch-up and handoff completes at once. */
     }
     ck_assert_uint_eq(change_copies_left(&now), 0);
     ck_assert_uint_ge(steps, PARTITIONS * 3 / 5 / 5);
     configuration_release(&now);
 }
 
-/* Those that wait for a dead owner may wait for days. */
-TEST(a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others)
+/* Moves that wait for a dead replica may wait for days. */
+TEST(a_move_stalled_by_an_unreachable_member_blocks_no_other)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -518,7 +517,7 @@ TEST(a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others)
     configuration_release(&now);
     now = next;
     ck_assert(!change_next(&now, &facts, &none, &next));
-    members.live[4] = false; /* Who has to join them. */
+    members.live[4] = false; /* The new replica. */
     ck_assert(change_next(&now, &facts, &none, &next));
     ck_assert_uint_gt(change_moving(&next), 2);
     configuration_release(&now);
@@ -536,7 +535,7 @@ static void check_sets(const struct configuration *now, unsigned count, unsigned
     }
 }
 
-TEST(what_is_paused_begins_nothing_until_it_is_resumed)
+TEST(no_move_starts_while_rebalancing_is_paused)
 {
     struct change_request pause = {.kind = CHANGE_PAUSE}, resume = {.kind = CHANGE_RESUME};
     struct configuration now;
@@ -581,7 +580,7 @@ TEST(a_change_that_is_cancelled_half_way_leaves_nothing)
     }
 }
 
-TEST(who_is_given_another_weight_gets_that_share)
+TEST(a_new_weight_changes_the_members_share)
 {
     struct change_request wish = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
     struct configuration now;
@@ -603,7 +602,7 @@ TEST(who_is_given_another_weight_gets_that_share)
     configuration_release(&now);
 }
 
-TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then)
+TEST(a_replica_set_keeps_its_quorums_until_it_has_the_new_n)
 {
     struct change_request wish = {.kind = CHANGE_REPLICATION, .replication = {5, 3, 3}};
     struct configuration now;
@@ -625,7 +624,7 @@ TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then
     (void)settle(&now, wish, &prng);
     check_sets(&now, 5, 3, 3);
     wish.replication =
-        (struct configured_replication){5, 2, 4}; /* Nobody new: all join one another. */
+        (struct configured_replication){5, 2, 4}; /* Same replicas: all catch up with each other. */
     ck_assert_uint_eq(settle(&now, wish, &prng), 0);
     check_sets(&now, 5, 2, 4);
     wish.replication = (struct configured_replication){1, 1, 1};
@@ -634,7 +633,7 @@ TEST(with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then
     configuration_release(&now);
 }
 
-TEST(only_what_contradicts_a_change_under_way_waits_for_it)
+TEST(only_a_conflicting_request_waits_for_the_current_change)
 {
     const struct change_request five = {.kind = CHANGE_REPLICATION, .replication = {5, 3, 3}};
     const struct change_request four = {.kind = CHANGE_REPLICATION, .replication = {4, 3, 3}};
@@ -652,7 +651,7 @@ TEST(only_what_contradicts_a_change_under_way_waits_for_it)
     ck_assert_ptr_nonnull(change_request_blocker(&now, &four));
     ck_assert_ptr_nonnull(change_request_blocker(&now, &heavier));
     ck_assert_ptr_null(change_request_blocker(&now, &other));
-    (void)go_on(&now, four, &prng, 1); /* Nobody may grant it. */
+    (void)go_on(&now, four, &prng, 1); /* The request must not be applied. */
     ck_assert(change_request_is_applied(&now, &five));
     ck_assert_uint_gt(change_replication_copies_left(&now), 0);
     (void)settle(&now, other, &prng);
@@ -665,18 +664,17 @@ TEST(only_what_contradicts_a_change_under_way_waits_for_it)
 
 UNIT_MAIN(
     of_two_concurrent_leaves_only_one_takes_the_spare_member,
-    few_partitions_move_at_a_time_where_that_is_wanted,
-    a_partition_that_waits_for_who_is_away_does_not_hold_up_the_others,
-    who_joined_and_leaves_again_is_sent_nothing_more,
-    who_leaves_with_a_full_disk_is_handed_nothing_over,
-    the_last_owner_may_leave_while_others_hand_over, who_is_removed_is_waited_for_no_more,
-    only_what_contradicts_a_change_under_way_waits_for_it,
-    what_is_paused_begins_nothing_until_it_is_resumed,
-    a_change_that_is_cancelled_half_way_leaves_nothing, who_is_given_another_weight_gets_that_share,
-    with_another_n_every_set_of_owners_changes_and_keeps_its_quorums_until_then,
-    who_replaces_another_gets_what_that_one_had, who_is_replaced_is_waited_for_unless_it_is_dead,
-    who_could_answer_reads_alone_is_given_up_by_an_operator_only,
-    racks_and_weights_do_not_make_a_table_restless, a_dead_member_is_replaced_without_a_word_of_it,
-    a_newcomer_that_dies_on_the_way_is_given_up, a_table_that_is_as_wanted_stays,
+    the_limit_on_concurrent_moves_is_respected,
+    a_move_stalled_by_an_unreachable_member_blocks_no_other,
+    a_joiner_that_leaves_receives_no_more_partitions,
+    a_leaving_member_with_a_full_disk_gets_no_handoff, the_last_replica_may_leave_during_a_handoff,
+    no_move_waits_for_a_removed_member, only_a_conflicting_request_waits_for_the_current_change,
+    no_move_starts_while_rebalancing_is_paused, a_change_that_is_cancelled_half_way_leaves_nothing,
+    a_new_weight_changes_the_members_share, a_replica_set_keeps_its_quorums_until_it_has_the_new_n,
+    a_replacement_gets_the_replaced_members_partitions,
+    a_replaced_member_hands_off_unless_it_is_dead,
+    only_an_operator_removes_a_member_that_could_serve_reads,
+    rebalancing_ends_with_any_racks_and_weights, a_dead_member_is_replaced_without_its_cooperation,
+    a_member_that_dies_while_joining_can_be_removed, a_balanced_table_does_not_change,
     a_fourth_member_takes_its_share_and_nothing_else_is_copied,
-    from_one_member_to_seven_and_back_to_one, who_has_not_been_heard_gets_nothing_and_has_no_vote)
+    from_one_member_to_seven_and_back_to_one, an_unreachable_joiner_gets_no_partition_and_no_vote)

@@ -1,11 +1,11 @@
-/* tests/unit/ring/test_change_capacity.c - a disk that is too small for what its node is to get. */
+/* tests/unit/ring/test_change_capacity.c - rebalancing onto a member whose disk is too small. */
 #include "ring/change.h"
 
 #include "base/prng.h"
 #include "tests/lib/change_fake.h"
 #include "tests/lib/unit.h"
 
-/* The fifth member joins, and has at once what it is given: return how many partitions. */
+/* Join a fifth member that catches up at once. Return the number of partitions that it receives. */
 static unsigned join_with_room(struct configuration *now, struct change_request wish,
                                const uint32_t *takes, unsigned coming_max)
 {
@@ -41,7 +41,7 @@ static unsigned join_with_room(struct configuration *now, struct change_request 
     return has;
 }
 
-TEST(who_has_no_room_is_given_nothing_more_until_it_has)
+TEST(a_full_member_gets_no_partition_until_it_has_space)
 {
     uint32_t takes[CONFIGURATION_MEMBERS_MAX], incoming[CONFIGURATION_MEMBERS_MAX];
     struct configuration now;
@@ -55,15 +55,15 @@ TEST(who_has_no_room_is_given_nothing_more_until_it_has)
     ck_assert_uint_eq(incoming[4], now.copies);
     ck_assert_uint_ge(incoming[4], PARTITIONS * 3 / 5);
     ck_assert_uint_eq(incoming[0], 0);
-    takes[4] = 2; /* At a time: what it has got is no more in the way here. */
+    takes[4] = 2; /* The limit applies to concurrent moves; completed ones do not count here. */
     unsigned has = join_with_room(&now, wish_of(CHANGE_NONE, 5), takes, 2);
     ck_assert_uint_ge(has, PARTITIONS * 3 / 5);
     ck_assert_uint_eq(change_copies_left(&now), 0);
     configuration_release(&now);
 }
 
-/* What is on its way to it waits, and may for days. */
-TEST(who_has_no_room_does_not_hold_up_the_others)
+/* Moves to the full member may wait for days. */
+TEST(a_full_member_does_not_block_other_moves)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -88,14 +88,14 @@ TEST(who_has_no_room_does_not_hold_up_the_others)
     takes[4] = 0;
     ck_assert(!change_next(&next, &facts, &none, &more));
     ck_assert(change_next(&next, &facts, &leave, &more));
-    /* Most that the first one has is to go there, too. */
+    /* Most of the first member's partitions must move there too. */
     ck_assert_uint_gt(change_moving(&more), 2);
     configuration_release(&now);
     configuration_release(&next);
     configuration_release(&more);
 }
 
-/* How many partitions the member that has most of them to hand over does. */
+/* Return the largest number of handoffs in progress at any member. */
 static unsigned handed_over_at_most(const struct configuration *now)
 {
     unsigned counts[CONFIGURATION_MEMBERS_MAX] = {0}, most = 0;
@@ -111,7 +111,7 @@ static unsigned handed_over_at_most(const struct configuration *now)
     return most;
 }
 
-TEST(all_members_share_the_work_of_handing_over)
+TEST(handoffs_are_spread_over_all_members)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -138,5 +138,5 @@ TEST(all_members_share_the_work_of_handing_over)
     configuration_release(&now);
 }
 
-UNIT_MAIN(who_has_no_room_is_given_nothing_more_until_it_has,
-          all_members_share_the_work_of_handing_over, who_has_no_room_does_not_hold_up_the_others)
+UNIT_MAIN(a_full_member_gets_no_partition_until_it_has_space, handoffs_are_spread_over_all_members,
+          a_full_member_does_not_block_other_moves)

@@ -1,5 +1,4 @@
-/* tests/unit/ring/test_configuration.c - a configuration is the same after a journey, or is
- * refused. */
+/* tests/unit/ring/test_configuration.c - encoding, validation and voter selection. */
 #include "ring/configuration.h"
 
 #include "base/prng.h"
@@ -41,7 +40,7 @@ static void make(struct configuration *made, struct prng *prng, unsigned members
     }
 }
 
-TEST(what_is_decoded_is_what_was_encoded)
+TEST(a_configuration_round_trips)
 {
     struct prng prng;
 
@@ -69,7 +68,7 @@ TEST(what_is_decoded_is_what_was_encoded)
     }
 }
 
-TEST(changed_or_cut_bytes_are_refused_or_a_sound_configuration)
+TEST(corrupt_input_is_rejected_or_decodes_to_a_valid_configuration)
 {
     unsigned refused = 0;
     struct prng prng;
@@ -101,7 +100,7 @@ TEST(changed_or_cut_bytes_are_refused_or_a_sound_configuration)
     ck_assert_uint_gt(refused, 5000);
 }
 
-TEST(seven_vote_and_they_are_of_as_many_racks_as_can_be)
+TEST(seven_voters_are_spread_over_the_racks)
 {
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
     struct configuration made;
@@ -137,7 +136,7 @@ static void put_text(struct buf *out, const char *text)
     buf_put(out, text, strlen(text));
 }
 
-TEST(what_the_first_format_does_not_say_is_as_if_nothing_were_under_way)
+TEST(format_1_decodes_with_no_change_in_progress)
 {
     const uint8_t zeros[32] = {0};
     struct configuration read;
@@ -159,7 +158,7 @@ TEST(what_the_first_format_does_not_say_is_as_if_nothing_were_under_way)
     buf_put_u8(&bytes, MEMBER_ACTIVE);
     buf_put_be16(&bytes, CONFIGURATION_NO_MEMBER);
     buf_put_varint(&bytes, 2);
-    buf_put(&bytes, "\0\1\0\0", 4); /* No old owner; n1; nobody leaves. */
+    buf_put(&bytes, "\0\1\0\0", 4); /* No old replica; n1; no leaving replica. */
     ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), &read), OK);
     ck_assert_uint_eq(read.members[0].settled, 4);
     ck_assert_uint_eq(read.settled.n, 3);
@@ -190,7 +189,6 @@ TEST(a_name_rack_or_address_with_other_characters_is_refused)
 }
 
 UNIT_MAIN(a_name_rack_or_address_with_other_characters_is_refused,
-          what_the_first_format_does_not_say_is_as_if_nothing_were_under_way,
-          what_is_decoded_is_what_was_encoded,
-          changed_or_cut_bytes_are_refused_or_a_sound_configuration,
-          seven_vote_and_they_are_of_as_many_racks_as_can_be)
+          format_1_decodes_with_no_change_in_progress, a_configuration_round_trips,
+          corrupt_input_is_rejected_or_decodes_to_a_valid_configuration,
+          seven_voters_are_spread_over_the_racks)

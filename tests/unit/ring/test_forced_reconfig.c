@@ -1,6 +1,5 @@
-/* tests/unit/ring/test_forced_reconfig.c - what those who are left make of a configuration without
- * the others.
- */
+/* tests/unit/ring/test_forced_reconfig.c - the configuration that survivors build without a
+ * majority. */
 #include "ring/forced_reconfig.h"
 
 #include "ring/change.h"
@@ -49,7 +48,7 @@ static void check_sound(const struct configuration *next)
     buf_release(&bytes);
 }
 
-TEST(survivors_read_from_all_of_them_until_they_have_joined)
+TEST(reads_need_all_survivors_until_they_have_synchronised)
 {
     const bool lost[MEMBERS] = {[3] = true, [4] = true, [5] = true};
     const uint32_t epochs[MEMBERS] = {0, 7};
@@ -61,9 +60,9 @@ TEST(survivors_read_from_all_of_them_until_they_have_joined)
     check_sound(&next);
     ck_assert_uint_eq(toll.lost, 3);
     ck_assert_uint_eq(toll.empty, 1);   /* Partition 2: n4 n5 n6. */
-    ck_assert_uint_eq(toll.at_risk, 0); /* The others have lost one owner at most. */
+    ck_assert_uint_eq(toll.at_risk, 0); /* The others lost at most one replica. */
     ck_assert_uint_eq(next.partitions[2].new.count, 1);
-    ck_assert_uint_eq(next.partitions[2].old.count, 1); /* It has forgotten nothing. */
+    ck_assert_uint_eq(next.partitions[2].old.count, 1); /* Its store epoch is unchanged. */
     ck_assert_uint_eq(next.partitions[0].old.count, 0);
     ck_assert_uint_eq(next.partitions[0].new.count, 3);
     const struct configured_partition *left = &next.partitions[1];
@@ -78,7 +77,7 @@ TEST(survivors_read_from_all_of_them_until_they_have_joined)
     configuration_release(&next);
 }
 
-TEST(its_number_is_above_all_that_the_lost_ones_can_choose_and_drawn)
+TEST(the_number_is_random_and_above_any_that_lost_members_can_choose)
 {
     const bool lost[MEMBERS] = {[0] = true, [1] = true};
     const uint32_t epochs[MEMBERS] = {0};
@@ -100,7 +99,7 @@ TEST(its_number_is_above_all_that_the_lost_ones_can_choose_and_drawn)
     configuration_release(&again);
 }
 
-TEST(a_move_that_was_on_goes_back_to_the_old_owners_that_are_left)
+TEST(a_move_in_progress_returns_to_the_surviving_old_replicas)
 {
     const bool lost[MEMBERS] = {[0] = true};
     const uint32_t epochs[MEMBERS] = {0};
@@ -122,6 +121,6 @@ TEST(a_move_that_was_on_goes_back_to_the_old_owners_that_are_left)
     configuration_release(&next);
 }
 
-UNIT_MAIN(survivors_read_from_all_of_them_until_they_have_joined,
-          its_number_is_above_all_that_the_lost_ones_can_choose_and_drawn,
-          a_move_that_was_on_goes_back_to_the_old_owners_that_are_left)
+UNIT_MAIN(reads_need_all_survivors_until_they_have_synchronised,
+          the_number_is_random_and_above_any_that_lost_members_can_choose,
+          a_move_in_progress_returns_to_the_surviving_old_replicas)

@@ -1,5 +1,5 @@
-/* tests/unit/ring/test_paxos.c - one value for a number, whatever is lost, repeated or forgotten.
- */
+/* tests/unit/ring/test_paxos.c - one value is chosen despite lost and duplicate messages and
+ * restarts. */
 #include "ring/paxos.h"
 
 #include "base/prng.h"
@@ -9,7 +9,7 @@
 
 enum { VOTERS = 3, PROPOSERS = 3, LETTERS_MAX = 4096 };
 
-/* A message on its way: to a voter, or back to a proposer. */
+/* A message in flight to a voter or to a proposer. */
 struct packet {
     struct paxos_message message;
     unsigned voter, proposer;
@@ -93,7 +93,7 @@ static void world_step(struct world *world)
         proposal_begin(&world->proposals[proposer], 2, 10 + proposer + 10 * world->lives, VOTERS,
                        bytes_of(value));
         ask(world, proposer, PAXOS_PREPARE);
-    } else if (act < 6) { /* A voter starts again from what it had stored. */
+    } else if (act < 6) { /* A voter restarts from its durable state. */
         unsigned voter = (unsigned)prng_below(prng, VOTERS);
         voter_release(&world->voters[voter]);
         voter_init(&world->voters[voter]);
@@ -102,7 +102,7 @@ static void world_step(struct world *world)
             ck_assert_int_eq(voter_decode(&world->voters[voter], buf_bytes(&world->durable[voter])),
                              OK);
         }
-    } else if (act < 7) { /* And a proposer, which remembers nothing. */
+    } else if (act < 7) { /* A proposer restarts without any state. */
         unsigned proposer = (unsigned)prng_below(prng, PROPOSERS);
         proposal_release(&world->proposals[proposer]);
         proposal_init(&world->proposals[proposer]);
@@ -119,7 +119,7 @@ static void world_step(struct world *world)
     }
 }
 
-TEST(one_value_is_chosen_whatever_is_lost_repeated_or_started_again)
+TEST(one_value_is_chosen_despite_loss_duplicates_and_restarts)
 {
     unsigned decided = 0;
     struct world *world = mem_alloc_zero(1, sizeof(*world));
@@ -148,7 +148,7 @@ TEST(one_value_is_chosen_whatever_is_lost_repeated_or_started_again)
     mem_free(world);
 }
 
-TEST(a_damaged_record_of_a_voter_is_refused)
+TEST(a_corrupt_voter_record_is_rejected)
 {
     struct voter voter;
 
@@ -158,5 +158,5 @@ TEST(a_damaged_record_of_a_voter_is_refused)
     voter_release(&voter);
 }
 
-UNIT_MAIN(one_value_is_chosen_whatever_is_lost_repeated_or_started_again,
-          a_damaged_record_of_a_voter_is_refused)
+UNIT_MAIN(one_value_is_chosen_despite_loss_duplicates_and_restarts,
+          a_corrupt_voter_record_is_rejected)

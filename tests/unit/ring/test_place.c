@@ -1,7 +1,6 @@
-/* tests/unit/ring/test_place.c - what a partition table promises, over random shapes and changes.
- *
- * Each promise is checked by other means than place_init's: fair shares by bisection in floating
- * point, the unavoidable copies by a minimum-cost flow over the whole table. */
+/* tests/unit/ring/test_place.c - the guarantees of replica placement, over random clusters and
+ * changes. Each guarantee is checked by an independent method: fair shares by floating-point
+ * bisection, and the minimum number of copies by a minimum-cost flow over the whole table. */
 #include "ring/place.h"
 
 #include "base/hash.h"
@@ -18,11 +17,11 @@ struct shape {
     unsigned members_count;
     uint32_t partitions_count;
     unsigned n;
-    unsigned born;           /* Names given so far. */
-    unsigned racks, weights; /* How many of each there may be. */
+    unsigned born;           /* Names assigned so far. */
+    unsigned racks, weights; /* Upper limits. */
 };
 
-static uint64_t seed; /* Of the shape being checked. */
+static uint64_t seed; /* Seed of the cluster being checked. */
 
 #define CLAIM(condition, ...)                                                                      \
     do {                                                                                           \
@@ -99,7 +98,7 @@ static unsigned rack_before(const struct shape *shape, unsigned member)
     return count;
 }
 
-/* The least number c such that c members of each rack, where it has them, are enough owners. */
+/* Return the smallest per-rack limit that allows a full replica set. */
 static unsigned rack_limit(const struct shape *shape)
 {
     for (unsigned limit = 1;; limit++) {
@@ -113,7 +112,7 @@ static unsigned rack_limit(const struct shape *shape)
     }
 }
 
-/* Vnodes that the rack of `member` takes when each unit of weight asks for `level`. */
+/* Return the vnodes that the rack of `member` holds at `level` vnodes per unit of weight. */
 static double rack_asks(const struct shape *shape, unsigned member, double level)
 {
     double sum = 0;
@@ -126,7 +125,7 @@ static double rack_asks(const struct shape *shape, unsigned member, double level
     return sum;
 }
 
-/* The level at which the racks, limited, take what there is; or at which one rack is full. */
+/* Return the level at which all vnodes are assigned, or at which one rack is full. */
 static double find_level(const struct shape *shape, int rack_of_member)
 {
     double low = 0, high = 1e7, full = rack_limit(shape) * (double)shape->partitions_count;
@@ -179,7 +178,7 @@ static void check_owners(const struct shape *shape, const struct place *place)
     }
 }
 
-/* Distinct members that are no owners; racks that hold nothing yet come first. */
+/* Fallbacks are distinct non-replicas, and unused racks come first. */
 static void check_fallbacks(const struct shape *shape, const struct place *place)
 {
     unsigned others = shape->members_count - shape_owners(shape), owners = shape_owners(shape);
@@ -222,7 +221,7 @@ static void check_loads(const struct shape *shape, const struct place *place)
     }
 }
 
-/* A table by names, so that the order of the members does not show. */
+/* Describe a table by member names, independently of the member order. */
 static uint64_t digest_of(const struct shape *shape, const struct place *place)
 {
     uint64_t digest = 0;
@@ -265,8 +264,8 @@ static void check_order(const struct shape *shape, const struct place *place,
     place_release(&other);
 }
 
-/* The reference for copies: a network source - partition - rack of it - member - sink, whose last
- * arcs hold the bounds, solved with Bellman and Ford's shortest paths one vnode at a time. */
+/* The reference solver: a flow network source -> partition -> rack -> member -> sink, whose last
+ * arcs carry the load bounds. Bellman-Ford routes one vnode at a time. */
 enum { NODES_MAX = 2 + 8 + 8 * RACKS_MAX + 8, ARCS_MAX = 2000 };
 
 struct network {
@@ -329,7 +328,7 @@ static bool owned_before(const struct place *old, uint32_t partition, const char
     return false;
 }
 
-/* The fewest copies with which any table within the same bounds can be reached from `old`. */
+/* Return the fewest copies that lead from `old` to any table within the same bounds. */
 static int unavoidable(const struct shape *shape, const struct place *old)
 {
     enum { MUST = 1000 };
@@ -394,7 +393,7 @@ static void check_table(const struct shape *shape, const struct place *place,
     }
 }
 
-/* A table and `changes` successors; return how many tables that were. */
+/* Check a table and `changes` successors. Return the number of tables checked. */
 static unsigned check_history(unsigned members_max, uint32_t partitions_max, unsigned changes)
 {
     struct shape shape;
@@ -417,7 +416,7 @@ static unsigned check_history(unsigned members_max, uint32_t partitions_max, uns
     return 1 + changes;
 }
 
-TEST(every_table_keeps_every_promise)
+TEST(every_table_meets_every_guarantee)
 {
     unsigned shapes = 0;
 
@@ -493,7 +492,7 @@ TEST(a_table_is_its_own_successor)
     }
 }
 
-TEST(a_lonely_rack_owns_every_partition)
+TEST(a_single_member_rack_holds_every_partition)
 {
     struct shape shape = {.partitions_count = 64, .n = 3, .weights = 1, .racks = 1};
     struct prng prng;
@@ -512,7 +511,7 @@ TEST(a_lonely_rack_owns_every_partition)
     place_release(&place);
 }
 
-/* A node of another version must compute the same table: what these digests pin down. */
+/* These digests ensure that every version computes the same table. */
 TEST(tables_are_those_of_earlier_versions)
 {
     static const struct {
@@ -550,6 +549,6 @@ TEST(tables_are_those_of_earlier_versions)
     }
 }
 
-UNIT_MAIN(every_table_keeps_every_promise, a_change_copies_no_more_than_it_must,
+UNIT_MAIN(every_table_meets_every_guarantee, a_change_copies_no_more_than_it_must,
           a_newcomer_gets_its_share_and_nothing_else_moves, a_table_is_its_own_successor,
-          a_lonely_rack_owns_every_partition, tables_are_those_of_earlier_versions)
+          a_single_member_rack_holds_every_partition, tables_are_those_of_earlier_versions)

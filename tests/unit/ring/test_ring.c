@@ -83,7 +83,7 @@ TEST(a_newcomer_moves_no_token_of_the_others)
     ring_release(&after);
 }
 
-TEST(the_first_token_is_found_as_by_looking_at_all)
+TEST(the_binary_search_matches_a_linear_search)
 {
     struct shape shape;
     struct ring ring;
@@ -94,7 +94,7 @@ TEST(the_first_token_is_found_as_by_looking_at_all)
     ring_init(&ring, shape.pointers, 5);
     for (int i = 0; i < 10000; i++) {
         uint64_t position = prng_next(&prng);
-        if (i % 3 == 0) { /* On a token, or beside it. */
+        if (i % 3 == 0) { /* At a token or next to it. */
             position = ring.tokens[position % ring.tokens_count].position + (uint64_t)(i % 5) - 2;
         }
         uint32_t expected = 0;
@@ -127,5 +127,5 @@ TEST(tokens_stay_where_they_were_in_earlier_versions)
 }
 
 UNIT_MAIN(tokens_are_sorted_and_in_proportion_to_weight, the_lightest_member_has_a_token,
-          a_newcomer_moves_no_token_of_the_others, the_first_token_is_found_as_by_looking_at_all,
+          a_newcomer_moves_no_token_of_the_others, the_binary_search_matches_a_linear_search,
           tokens_stay_where_they_were_in_earlier_versions)

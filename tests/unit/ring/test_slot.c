@@ -5,7 +5,7 @@
 #include "base/prng.h"
 #include "tests/lib/unit.h"
 
-/* Bit by bit, as the polynomial says: what the table of slot.c must agree with. */
+/* A bitwise CRC, as the reference for the table in slot.c. */
 static unsigned crc16_by_bits(struct bytes bytes)
 {
     unsigned crc = 0;
@@ -64,7 +64,7 @@ TEST(the_hash_tag_alone_decides)
     }
 }
 
-TEST(binary_keys_hash_as_bit_by_bit)
+TEST(binary_keys_match_the_bitwise_crc)
 {
     enum { KEYS = 100000 };
     struct prng prng;
@@ -92,18 +92,18 @@ TEST(partitions_tile_the_slots)
             uint32_t p = slot_partition((uint16_t)slot, q);
             bool inside = p < q && slot_partition_first(p, q) <= slot &&
                           (p + 1 == q || slot_partition_first(p + 1, q) > slot);
-            if (!inside) { /* A ck_assert a time is slow. */
+            if (!inside) { /* One ck_assert per key is too slow. */
                 ck_abort_msg("slot %u is not in partition %u of %u", slot, p, q);
             }
         }
     }
 }
 
-/* CRC16 was not made for this: real keys, alike as they are, must still spread as chance would. */
+/* CRC16 is not designed as a hash, so check that similar real keys still spread uniformly. */
 TEST(english_words_spread_evenly_over_partitions)
 {
     enum { PARTITIONS = 1024 };
-    FILE *words = fopen("/usr/share/dict/words", "r"); /* The package wamerican. */
+    FILE *words = fopen("/usr/share/dict/words", "r"); /* From the wamerican package. */
     uint32_t counts[PARTITIONS] = {0}, keys = 0;
     double square_sum = 0;
     char key[128];
@@ -120,7 +120,7 @@ TEST(english_words_spread_evenly_over_partitions)
     for (unsigned p = 0; p < PARTITIONS; p++) {
         square_sum += (counts[p] - mean) * (counts[p] - mean) / mean;
     }
-    /* Chi squared has mean 1023 and deviation 45; four of them are one chance in 30,000. */
+    /* Chi-squared has mean 1023 and deviation 45. Four deviations occur once in 30,000 trials. */
     ck_assert_double_lt(square_sum, 1023 + 4 * 45);
     ck_assert_double_gt(square_sum, 1023 - 4 * 45);
     ck_assert_uint_gt(keys, 50000);
@@ -141,6 +141,6 @@ TEST(only_powers_of_two_up_to_the_slots_are_partition_counts)
 }
 
 UNIT_MAIN(keys_have_the_slots_of_redis_cluster, the_hash_tag_alone_decides,
-          binary_keys_hash_as_bit_by_bit, partitions_tile_the_slots,
+          binary_keys_match_the_bitwise_crc, partitions_tile_the_slots,
           english_words_spread_evenly_over_partitions,
           only_powers_of_two_up_to_the_slots_are_partition_counts)

@@ -1,5 +1,5 @@
-/* Directories that are made with their names. That the names survive a power failure is shown by
- * tests/crash, which drops every name that was not synced. */
+/* tests/unit/storage/test_directory.c - directory creation. tests/crash checks that the entries
+ * survive a power failure. */
 #include "storage/directory.h"
 
 #include <errno.h>
@@ -43,7 +43,7 @@ static void make_file(const char *name)
     ck_assert_int_eq(fclose(file), 0);
 }
 
-TEST(all_that_is_missing_is_made_for_the_owner_only)
+TEST(missing_directories_are_created_with_mode_0700)
 {
     struct stat status;
     begin();
@@ -56,7 +56,7 @@ TEST(all_that_is_missing_is_made_for_the_owner_only)
 }
 END_TEST
 
-TEST(what_is_there_is_left_as_it_is)
+TEST(an_existing_directory_is_unchanged)
 {
     struct stat status;
     begin();
@@ -70,7 +70,7 @@ TEST(what_is_there_is_left_as_it_is)
 }
 END_TEST
 
-TEST(a_file_is_no_directory)
+TEST(a_file_in_the_path_is_rejected)
 {
     begin();
     make_file("file");
@@ -80,7 +80,7 @@ TEST(a_file_is_no_directory)
 }
 END_TEST
 
-TEST(a_path_that_the_system_has_no_room_for_is_refused)
+TEST(an_overlong_path_is_rejected)
 {
     char longest[PATH_MAX + 1];
     begin();
@@ -88,12 +88,12 @@ TEST(a_path_that_the_system_has_no_room_for_is_refused)
     longest[PATH_MAX] = '\0';
     ck_assert_int_eq(directory_make(longest), ENAMETOOLONG);
     longest[PATH_MAX - 1] = '\0';
-    ck_assert_int_eq(directory_make(longest), ENAMETOOLONG); /* Longer than a name may be. */
+    ck_assert_int_eq(directory_make(longest), ENAMETOOLONG); /* Longer than NAME_MAX. */
     ck_assert_int_eq(directory_make(""), ENOENT);
     ck_assert_int_eq(directory_sync_parent(below("none/at/all")), ENOENT);
     end();
 }
 END_TEST
 
-UNIT_MAIN(all_that_is_missing_is_made_for_the_owner_only, what_is_there_is_left_as_it_is,
-          a_file_is_no_directory, a_path_that_the_system_has_no_room_for_is_refused)
+UNIT_MAIN(missing_directories_are_created_with_mode_0700, an_existing_directory_is_unchanged,
+          a_file_in_the_path_is_rejected, an_overlong_path_is_rejected)

@@ -1,8 +1,6 @@
-/* tests/unit/storage/test_memory.c - the store in memory: the contract, exact crashes, faults, a
- * model.
- *
- * The model of the table is an array searched from the front; the model of a crash is a copy of the
- * whole store after every commit. Neither shares an idea with memory.c. */
+/* tests/unit/storage/test_memory.c - the in-memory store: the storage contract, crashes and
+ * injected faults. The reference model is a plain array, copied after every commit, and shares no
+ * code with memory.c. */
 #include "storage/memory.h"
 
 #include <stdlib.h>
@@ -24,7 +22,7 @@ CONTRACT_LIST(X)
 
 enum { MODEL_KEYS = 40, MODEL_COMMITS = 60 };
 
-/* The whole content of the model: the value of each key, 0 for none. */
+/* The model's contents: the value of each key, or 0 if it is absent. */
 struct image {
     uint32_t values[MODEL_KEYS];
 };
@@ -124,7 +122,7 @@ START_TEST(crash_leaves_exactly_a_prefix_of_commits)
 }
 END_TEST
 
-START_TEST(power_failure_after_a_kill_takes_what_the_system_held)
+START_TEST(power_failure_after_a_kill_loses_unsynced_commits)
 {
     struct storage *storage = memory_new();
     contract_put(storage, "a", "1");
@@ -141,7 +139,7 @@ START_TEST(power_failure_after_a_kill_takes_what_the_system_held)
 }
 END_TEST
 
-START_TEST(a_hole_takes_commits_and_leaves_later_ones)
+START_TEST(a_wal_hole_loses_commits_and_keeps_later_ones)
 {
     enum { COMMITS = 6 };
     struct prng prng;
@@ -192,7 +190,7 @@ START_TEST(a_hole_takes_commits_and_leaves_later_ones)
 }
 END_TEST
 
-START_TEST(amnesia_takes_synced_commits_as_far_as_remembered)
+START_TEST(a_lost_sync_undoes_synced_commits_within_the_history)
 {
     for (uint64_t random = 0; random < 6; random++) {
         struct storage *storage = memory_new();
@@ -222,7 +220,7 @@ START_TEST(failed_commit_is_sticky_and_may_turn_up_after_a_crash)
         memory_fail_commit(storage, 2);
         contract_put(storage, "a", "1");
         contract_commit(storage);
-        contract_commit(storage); /* Of nothing: does not count. */
+        contract_commit(storage); /* An empty commit does not count. */
         contract_put(storage, "b", "2");
         ck_assert_int_eq(storage_commit(storage), ERR_IO);
         contract_expect(storage, bytes_of("b"), NULL);
@@ -268,7 +266,7 @@ START_TEST(failed_sync_is_sticky_and_makes_nothing_durable)
 }
 END_TEST
 
-START_TEST(read_faults_fire_once_and_spoil_nothing)
+START_TEST(read_faults_fire_once_and_corrupt_nothing)
 {
     struct storage *storage = memory_new();
     struct storage_range range = contract_range("", "");
@@ -321,7 +319,7 @@ START_TEST(memory_tier_misses_as_often_as_asked_for)
 }
 END_TEST
 
-START_TEST(rot_stays_until_the_entry_is_written_again)
+START_TEST(corruption_stays_until_the_entry_is_rewritten)
 {
     struct storage *storage = memory_new();
     struct storage_range range = contract_range("", "");
@@ -411,14 +409,14 @@ int main(void)
     CONTRACT_LIST(X)
 #undef X
     tcase_add_loop_test(faults, crash_leaves_exactly_a_prefix_of_commits, 0, 4);
-    tcase_add_test(faults, power_failure_after_a_kill_takes_what_the_system_held);
-    tcase_add_test(faults, a_hole_takes_commits_and_leaves_later_ones);
-    tcase_add_test(faults, amnesia_takes_synced_commits_as_far_as_remembered);
+    tcase_add_test(faults, power_failure_after_a_kill_loses_unsynced_commits);
+    tcase_add_test(faults, a_wal_hole_loses_commits_and_keeps_later_ones);
+    tcase_add_test(faults, a_lost_sync_undoes_synced_commits_within_the_history);
     tcase_add_test(faults, failed_commit_is_sticky_and_may_turn_up_after_a_crash);
     tcase_add_test(faults, failed_sync_is_sticky_and_makes_nothing_durable);
-    tcase_add_test(faults, read_faults_fire_once_and_spoil_nothing);
+    tcase_add_test(faults, read_faults_fire_once_and_corrupt_nothing);
     tcase_add_test(faults, memory_tier_misses_as_often_as_asked_for);
-    tcase_add_test(faults, rot_stays_until_the_entry_is_written_again);
+    tcase_add_test(faults, corruption_stays_until_the_entry_is_rewritten);
     tcase_add_loop_test(faults, many_keys_stay_in_order_however_they_come_and_go, 0, 3);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -1,8 +1,6 @@
-/* tests/unit/storage/test_rocks.c - the store on RocksDB: the contract, a model, refusals, failing
- * disks, kills.
- *
- * Each test gets an empty directory of its own below $TMPDIR. The model of what gets and scans
- * answer is the store in memory. */
+/* tests/unit/storage/test_rocks.c - the RocksDB store: the storage contract, open errors, disk
+ * failures and kills. Each test gets its own empty directory under $TMPDIR. The in-memory store is
+ * the reference model. */
 #include "storage/rocks.h"
 
 #include <dirent.h>
@@ -73,7 +71,7 @@ static struct storage *open_store(void)
     return storage;
 }
 
-/* ... with many small table files. */
+/* Open the store with small memtables, which produce many table files. */
 static struct storage *open_small(void)
 {
     struct rocks_options options = {.directory = directory,
@@ -90,7 +88,7 @@ static struct storage *open_small(void)
     return storage;
 }
 
-/* Expect a refusal whose words name the directory and contain `part`. */
+/* Expect the open to fail with a message that contains the directory and `part`. */
 static void expect_refusal(bool create, enum err expected, const char *part)
 {
     struct storage *storage = NULL;
@@ -166,7 +164,7 @@ static void random_get(struct storage *rocks, struct storage *memory, struct prn
     buf_init(&b, 1024);
     ck_assert_int_eq(contract_get(memory, family, key, &a), contract_get(rocks, family, key, &b));
     ck_assert(bytes_equal(buf_bytes(&a), buf_bytes(&b)));
-    /* A miss of the cache may be all that the memory tier says, but no other answer is allowed. */
+    /* The memory tier may report a cache miss, but never a wrong result. */
     buf_clear(&b);
     enum err err = storage_get(rocks, family, key, STORAGE_TIER_MEMORY, &b);
     ck_assert(err == ERR_WOULD_BLOCK || bytes_equal(buf_bytes(&a), buf_bytes(&b)));
@@ -231,7 +229,7 @@ START_TEST(answers_as_the_store_in_memory_does)
 }
 END_TEST
 
-START_TEST(what_a_start_finds_is_on_disk_before_it_is_served)
+START_TEST(recovered_data_is_durable_before_it_is_served)
 {
     struct storage_stats stats;
     struct storage *storage = open_store();
@@ -251,7 +249,7 @@ static bool files_contain(const char *needle)
 {
     char command[512];
     snprintf(command, sizeof(command), "grep -rqaF -- '%s' '%s'", needle, directory);
-    return system(command) == 0; /* NOLINT: fixed words. */
+    return system(command) == 0; /* NOLINT: the command is constant. */
 }
 
 START_TEST(deleted_key_leaves_no_byte_on_disk)
@@ -275,8 +273,8 @@ START_TEST(deleted_key_leaves_no_byte_on_disk)
 }
 END_TEST
 
-/* As on a full disk after FLUSHALL: nothing else is written. */
-START_TEST(deleted_keys_give_back_their_room_without_more_writes)
+/* Nothing else is written, as on a full disk after FLUSHALL. */
+START_TEST(deleted_keys_free_their_space_without_more_writes)
 {
     enum { KEYS = 200, LOOKS_MAX = 2000 };
     static char value[16000];
@@ -310,7 +308,7 @@ START_TEST(deleted_keys_give_back_their_room_without_more_writes)
 }
 END_TEST
 
-/* Between two keys that are left lie 999 deleted ones. */
+/* 999 deleted keys lie between any two remaining keys. */
 START_TEST(scan_among_deleted_keys_takes_no_longer_than_among_others)
 {
     enum { KEYS = 40000, LEFT = 1000, BYTES_MAX = 256 * 1024 };
@@ -336,8 +334,8 @@ START_TEST(scan_among_deleted_keys_takes_no_longer_than_among_others)
         struct storage_range range = {STORAGE_DATA, bytes_of(last), {NULL, 0}, KEYS, BYTES_MAX};
         ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), OK);
         ck_assert_uint_ge(count, more ? 2 : 1);
-        ck_assert_uint_le(count, 5);       /* Some 2,000 deleted keys count as that many bytes. */
-        found += (int)count - (scans > 0); /* It begins with the last one of those before. */
+        ck_assert_uint_le(count, 5);       /* About 2,000 deleted keys use up this byte limit. */
+        found += (int)count - (scans > 0); /* The scan resumes at the previous last key. */
         snprintf(last, sizeof(last), "%.*s", (int)entries[count - 1].key.size,
                  (const char *)entries[count - 1].key.data);
     }
@@ -348,7 +346,7 @@ START_TEST(scan_among_deleted_keys_takes_no_longer_than_among_others)
 }
 END_TEST
 
-START_TEST(memory_tier_misses_only_what_is_not_cached)
+START_TEST(memory_tier_misses_only_uncached_keys)
 {
     struct storage_stats stats;
     struct buf buf;
@@ -375,8 +373,8 @@ START_TEST(memory_tier_misses_only_what_is_not_cached)
 }
 END_TEST
 
-/* RocksDB opens only the first table files with the store. */
-START_TEST(memory_tier_makes_up_nothing_about_tables_not_opened_yet)
+/* RocksDB opens only some table files at startup. */
+START_TEST(memory_tier_reports_a_miss_for_unopened_tables)
 {
     enum { KEYS = 96, VALUE_SIZE = 32 * 1024 };
     static uint8_t value[VALUE_SIZE];
@@ -462,7 +460,7 @@ static enum err commit_batch(struct storage *storage, uint64_t batch)
     return storage_commit(storage);
 }
 
-/* Expect batches first.. without a gap and each as a whole. Return the number after the last. */
+/* Expect complete, consecutive batches from `first` on. Return the number after the last. */
 static uint64_t expect_batches(struct storage *storage, uint64_t first)
 {
     uint8_t from[9];
@@ -523,7 +521,7 @@ START_TEST(bad_block_is_reported_and_never_a_short_answer)
     arena_init(&arena, 4096);
     ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), ERR_CORRUPT);
     ck_assert_ptr_nonnull(strstr(storage_failure(storage), "Corruption"));
-    ck_assert_int_eq(commit_batch(storage, 100), OK); /* A failed read stops nothing. */
+    ck_assert_int_eq(commit_batch(storage, 100), OK); /* A failed read is not fatal. */
     ck_assert_int_eq(storage_sync(storage), OK);
     arena_release(&arena);
     buf_release(&buf);
@@ -568,7 +566,7 @@ START_TEST(directory_without_permission_is_refused)
 }
 END_TEST
 
-START_TEST(directory_is_the_owners_alone_whatever_the_umask)
+START_TEST(directory_has_mode_0700_whatever_the_umask)
 {
     static const mode_t masks[] = {0, 022, 0277};
     for (size_t i = 0; i < ARRAY_COUNT(masks); i++) {
@@ -584,7 +582,7 @@ START_TEST(directory_is_the_owners_alone_whatever_the_umask)
 }
 END_TEST
 
-START_TEST(damaged_store_is_refused_and_left_alone)
+START_TEST(corrupt_store_is_refused_and_left_unchanged)
 {
     struct storage *storage = open_store();
     contract_put(storage, "a", "1");
@@ -595,7 +593,7 @@ START_TEST(damaged_store_is_refused_and_left_alone)
     expect_refusal(true, ERR_CORRUPT, "restore a backup");
     ck_assert_int_eq(change_files("CURRENT", unlink_path), 1);
     expect_refusal(true, ERR_CORRUPT, "CURRENT");
-    ck_assert_int_eq(change_files(".sst", unlink_path), 1); /* It was still there. */
+    ck_assert_int_eq(change_files(".sst", unlink_path), 1); /* The file still existed. */
 }
 END_TEST
 
@@ -626,9 +624,8 @@ START_TEST(second_opening_is_refused_with_the_pid_of_the_first)
 }
 END_TEST
 
-/* Run `child_main` in a child. It and nothing before it may open a store: RocksDB's threads belong
- * to the process, and one that is forked has none of them, so that its first flush would wait for
- * ever. */
+/* Run `child_main` in a child process. The parent must not have opened a store: RocksDB's threads
+ * do not survive a fork, so the child's first flush would wait forever. */
 static pid_t fork_child(void (*child_main)(uint64_t, int), uint64_t argument, int *in)
 {
     int out[2];
@@ -643,7 +640,8 @@ static pid_t fork_child(void (*child_main)(uint64_t, int), uint64_t argument, in
     return child;
 }
 
-/* In a child whose files may grow to a megabyte only. Tell the number of synced batches. */
+/* In a child with a file size limit of 1 MB: write until a failure, and report the number of synced
+ * batches. */
 static void write_until_full(uint64_t synced, int out)
 {
     struct rlimit limit;
@@ -657,7 +655,7 @@ static void write_until_full(uint64_t synced, int out)
         ck_assert_uint_lt(synced, 10000);
     }
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
-    for (int i = 0; i < 10; i++) { /* There is room again, and yet. */
+    for (int i = 0; i < 10; i++) { /* Writes must fail even with space available again. */
         ck_assert_int_eq(commit_batch(storage, synced + 1), ERR_IO);
         ck_assert_int_eq(storage_sync(storage), ERR_IO);
     }
@@ -665,11 +663,11 @@ static void write_until_full(uint64_t synced, int out)
     ck_assert_int_eq(write(out, &synced, sizeof(synced)), sizeof(synced));
 }
 
-START_TEST(first_failed_write_is_the_last_one)
+START_TEST(no_write_succeeds_after_a_failed_one)
 {
     uint64_t synced = 0;
     int in;
-    /* The child ends as a node does: without closing the store. */
+    /* The child exits without closing the store, as a node does. */
     expect_child_ok(fork_child(write_until_full, 0, &in));
     ck_assert_int_eq(read(in, &synced, sizeof(synced)), sizeof(synced));
     close(in);
@@ -681,7 +679,8 @@ START_TEST(first_failed_write_is_the_last_one)
 }
 END_TEST
 
-/* In a child until it is killed: commit batches from `next` on, sync each third, tell which. */
+/* In a child, until it is killed: commit batches from `next` on, and sync and report every
+ * third. */
 static void write_until_killed(uint64_t next, int out)
 {
     struct storage *storage = open_store();
@@ -697,7 +696,7 @@ static void write_until_killed(uint64_t next, int out)
     }
 }
 
-/* In a child: expect whole batches, tell how many there are. */
+/* In a child: check that all batches are complete, and report their number. */
 static void tell_batches(uint64_t first, int out)
 {
     struct storage *storage = open_store();
@@ -715,7 +714,7 @@ START_TEST(kill_loses_no_synced_batch_and_tears_none)
         uint64_t synced = 0, told = 0;
         int in;
         pid_t child = fork_child(write_until_killed, next, &in);
-        /* After its first sync or, each fifth time, perhaps while it replays the log. */
+        /* Kill after the first sync or, every fifth time, possibly during WAL replay. */
         if (round % 5 != 4) {
             ck_assert_int_eq(read(in, &synced, sizeof(synced)), sizeof(synced));
         }
@@ -815,20 +814,20 @@ int main(void)
     CONTRACT_LIST(X)
 #undef X
     tcase_add_loop_test(rest, answers_as_the_store_in_memory_does, 0, 4);
-    tcase_add_test(rest, what_a_start_finds_is_on_disk_before_it_is_served);
+    tcase_add_test(rest, recovered_data_is_durable_before_it_is_served);
     tcase_add_test(rest, deleted_key_leaves_no_byte_on_disk);
-    tcase_add_test(rest, deleted_keys_give_back_their_room_without_more_writes);
+    tcase_add_test(rest, deleted_keys_free_their_space_without_more_writes);
     tcase_add_test(rest, scan_among_deleted_keys_takes_no_longer_than_among_others);
-    tcase_add_test(rest, memory_tier_misses_only_what_is_not_cached);
-    tcase_add_test(rest, memory_tier_makes_up_nothing_about_tables_not_opened_yet);
+    tcase_add_test(rest, memory_tier_misses_only_uncached_keys);
+    tcase_add_test(rest, memory_tier_reports_a_miss_for_unopened_tables);
     tcase_add_test(rest, bad_block_is_reported_and_never_a_short_answer);
     tcase_add_test(rest, absent_store_is_refused_unless_it_may_be_made);
     tcase_add_test(rest, file_in_place_of_the_directory_is_refused);
     tcase_add_test(rest, directory_without_permission_is_refused);
-    tcase_add_test(rest, directory_is_the_owners_alone_whatever_the_umask);
-    tcase_add_test(rest, damaged_store_is_refused_and_left_alone);
+    tcase_add_test(rest, directory_has_mode_0700_whatever_the_umask);
+    tcase_add_test(rest, corrupt_store_is_refused_and_left_unchanged);
     tcase_add_test(rest, second_opening_is_refused_with_the_pid_of_the_first);
-    tcase_add_test(rest, first_failed_write_is_the_last_one);
+    tcase_add_test(rest, no_write_succeeds_after_a_failed_one);
     tcase_add_test(rest, kill_loses_no_synced_batch_and_tears_none);
     tcase_add_test(rest, sync_and_scan_run_beside_commits);
     SRunner *runner = srunner_create(suite);

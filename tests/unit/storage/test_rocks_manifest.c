@@ -1,7 +1,6 @@
-/* tests/unit/storage/test_rocks_manifest.c - a MANIFEST whose last record a power failure tore.
- *
- * The real library judges: what it calls a corruption must be found torn, and open once it is cut.
- */
+/* tests/unit/storage/test_rocks_manifest.c - repair of a MANIFEST after a power failure. RocksDB is
+ * the reference: a file that it rejects as corrupt must be detected as torn, and must open after
+ * truncation. */
 #include "storage/rocks_manifest.h"
 
 #include <dirent.h>
@@ -27,7 +26,7 @@ static void remove_files(const char *path)
     for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL;
          entry = readdir(dir)) {
         (void)snprintf(name, sizeof(name), "%s/%s", path, entry->d_name);
-        (void)unlink(name); /* "." and ".." stay. */
+        (void)unlink(name); /* Fails harmlessly for "." and "..". */
     }
     if (dir != NULL) {
         closedir(dir);
@@ -80,7 +79,7 @@ static off_t size_of(const char *path)
     return status.st_size;
 }
 
-/* Find out the MANIFEST's name by tearing it: append what only looks like a record. */
+/* Find the MANIFEST's name by appending an invalid record to it. */
 static void append(const uint8_t *data, size_t size)
 {
     char current[PATH_MAX], name[64] = "";
@@ -97,7 +96,8 @@ static void append(const uint8_t *data, size_t size)
     close(fd);
 }
 
-/* Header of a full record of this length, and a payload whose middle is not what was written. */
+/* Append the header of a full record of this length, and a payload that is corrupt in the
+ * middle. */
 static void torn_record(uint8_t *out)
 {
     memset(out, 'x', RECORD);
@@ -107,7 +107,7 @@ static void torn_record(uint8_t *out)
     out[6] = 1;
 }
 
-TEST(a_whole_file_is_not_torn)
+TEST(an_intact_file_is_not_torn)
 {
     begin();
     char path[PATH_MAX];
@@ -131,11 +131,11 @@ TEST(a_torn_end_is_cut_off_and_the_store_opens)
     ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
     ck_assert_int_eq(rocks_manifest_truncate(path, cut_at), 0);
     ck_assert_int_eq(size_of(manifest), before);
-    put_and_close("after"); /* It opens, and can be written. */
+    put_and_close("after"); /* Check that the store opens and accepts writes. */
     end();
 }
 
-TEST(what_is_kept_has_the_torn_end_still)
+TEST(the_backup_keeps_the_torn_record)
 {
     begin();
     uint8_t record[RECORD];
@@ -150,7 +150,7 @@ TEST(what_is_kept_has_the_torn_end_still)
     end();
 }
 
-/* Any cut of the last record short is no tear: RocksDB opens such a file by itself. */
+/* A truncated last record is not torn: RocksDB opens such a file unaided. */
 TEST(a_file_that_ends_early_is_left_to_rocksdb)
 {
     begin();
@@ -161,7 +161,7 @@ TEST(a_file_that_ends_early_is_left_to_rocksdb)
         append(record, size);
         char path[PATH_MAX];
         ck_assert(!rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
-        put_and_close("again"); /* Begins another MANIFEST. */
+        put_and_close("again"); /* This starts a new MANIFEST. */
     }
     end();
 }
@@ -189,11 +189,11 @@ static void write_current(const char *name)
     ck_assert_int_eq(fclose(file), 0);
 }
 
-/* CURRENT names a MANIFEST that is not there, or is nothing that RocksDB can read. */
+/* CURRENT names a MANIFEST that is missing or unreadable. */
 static void check_the_one_before_counts(bool there)
 {
     begin();
-    append((const uint8_t *)"", 0); /* Says which there is. */
+    append((const uint8_t *)"", 0); /* Finds the current MANIFEST. */
     char path[PATH_MAX], next[PATH_MAX];
     ck_assert(!rocks_manifest_has_previous(directory, path, sizeof(path)));
     write_current("MANIFEST-000999");
@@ -216,17 +216,17 @@ static void check_the_one_before_counts(bool there)
     end();
 }
 
-TEST(the_file_before_the_one_whose_name_is_lost_counts)
+TEST(a_missing_manifest_falls_back_to_the_previous_one)
 {
     check_the_one_before_counts(false);
 }
 
-TEST(the_file_before_one_that_does_not_open_counts)
+TEST(an_unreadable_manifest_falls_back_to_the_previous_one)
 {
     check_the_one_before_counts(true);
 }
 
-UNIT_MAIN(the_file_before_the_one_whose_name_is_lost_counts,
-          the_file_before_one_that_does_not_open_counts, a_whole_file_is_not_torn,
-          a_torn_end_is_cut_off_and_the_store_opens, what_is_kept_has_the_torn_end_still,
+UNIT_MAIN(a_missing_manifest_falls_back_to_the_previous_one,
+          an_unreadable_manifest_falls_back_to_the_previous_one, an_intact_file_is_not_torn,
+          a_torn_end_is_cut_off_and_the_store_opens, the_backup_keeps_the_torn_record,
           a_file_that_ends_early_is_left_to_rocksdb, a_file_without_one_whole_record_is_not_cut)
