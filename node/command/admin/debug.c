@@ -78,28 +78,28 @@ static void debug_protocol(struct invocation *in, struct bytes type)
 {
     struct reply *reply = &in->reply;
 
-    if (bytes_word_is(type, "string")) {
+    if (bytes_match_option(type, "string")) {
         reply_bulk_text(reply, "Hello World");
-    } else if (bytes_word_is(type, "integer")) {
+    } else if (bytes_match_option(type, "integer")) {
         reply_integer(reply, 12345);
-    } else if (bytes_word_is(type, "double")) {
+    } else if (bytes_match_option(type, "double")) {
         reply_double(reply, 3.141);
-    } else if (bytes_word_is(type, "null")) {
+    } else if (bytes_match_option(type, "null")) {
         reply_null(reply);
-    } else if (bytes_word_is(type, "array") || bytes_word_is(type, "set")) {
-        (bytes_word_is(type, "set") ? reply_set : reply_array)(reply, 3);
+    } else if (bytes_match_option(type, "array") || bytes_match_option(type, "set")) {
+        (bytes_match_option(type, "set") ? reply_set : reply_array)(reply, 3);
         for (int64_t i = 0; i < 3; i++) {
             reply_integer(reply, i);
         }
-    } else if (bytes_word_is(type, "map")) {
+    } else if (bytes_match_option(type, "map")) {
         reply_map(reply, 3);
         for (int64_t i = 0; i < 3; i++) {
             reply_integer(reply, i);
             reply_bool(reply, i == 1);
         }
-    } else if (bytes_word_is(type, "bignum")) {
+    } else if (bytes_match_option(type, "bignum")) {
         reply_big_number(reply, "1234567999999999999999999999999999999");
-    } else if (bytes_word_is(type, "attrib")) {
+    } else if (bytes_match_option(type, "attrib")) {
         if (reply->resp >= 3) {
             reply_attribute(reply, 1);
             reply_bulk_text(reply, "key-popularity");
@@ -108,17 +108,17 @@ static void debug_protocol(struct invocation *in, struct bytes type)
             reply_integer(reply, 90);
         }
         reply_bulk_text(reply, "Some real reply following the attribute");
-    } else if (bytes_word_is(type, "push") && reply->resp < 3) {
+    } else if (bytes_match_option(type, "push") && reply->resp < 3) {
         reply_error(reply, "ERR RESP2 is not supported by this command");
-    } else if (bytes_word_is(type, "push")) {
+    } else if (bytes_match_option(type, "push")) {
         reply_push(reply, 2);
         reply_bulk_text(reply, "server-cpu-usage");
         reply_integer(reply, 42);
         reply_bulk_text(reply, "Some real reply following the push reply");
-    } else if (bytes_word_is(type, "verbatim")) {
+    } else if (bytes_match_option(type, "verbatim")) {
         reply_verbatim(reply, BYTES_LITERAL("This is a verbatim\nstring"));
-    } else if (bytes_word_is(type, "true") || bytes_word_is(type, "false")) {
-        reply_bool(reply, bytes_word_is(type, "true"));
+    } else if (bytes_match_option(type, "true") || bytes_match_option(type, "false")) {
+        reply_bool(reply, bytes_match_option(type, "true"));
     } else {
         reply_error(reply, "ERR Wrong protocol type name. Please use one of the following: "
                            "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|"
@@ -187,26 +187,28 @@ enum run run_debug(struct invocation *in)
                     "this option in the configuration file, and then restart the server.");
         return RUN_REPLIED;
     }
-    if (in->argc == 2 && bytes_word_is(sub, "HELP")) {
+    if (in->argc == 2 && bytes_match_option(sub, "HELP")) {
         return run_help(in);
     }
-    if (one && bytes_word_is(sub, "SLEEP")) {
+    if (one && bytes_match_option(sub, "SLEEP")) {
         return debug_sleep(in);
     }
-    if (one && bytes_word_is(sub, "OBJECT")) {
+    if (one && bytes_match_option(sub, "OBJECT")) {
         return debug_object(in);
     }
-    if (bytes_word_is(sub, "DIGEST-VALUE") || (in->argc == 2 && bytes_word_is(sub, "DIGEST"))) {
+    if (bytes_match_option(sub, "DIGEST-VALUE") ||
+        (in->argc == 2 && bytes_match_option(sub, "DIGEST"))) {
         return debug_digest(in);
     }
-    if (one && bytes_word_is(sub, "PROTOCOL")) {
+    if (one && bytes_match_option(sub, "PROTOCOL")) {
         debug_protocol(in, in->argv[2]);
-    } else if ((one && bytes_word_is(sub, "SET-ACTIVE-EXPIRE")) || bytes_word_is(sub, "LOADAOF")) {
+    } else if ((one && bytes_match_option(sub, "SET-ACTIVE-EXPIRE")) ||
+               bytes_match_option(sub, "LOADAOF")) {
         reply_ok(&in->reply);
-    } else if (one && bytes_word_is(sub, "ERROR")) {
+    } else if (one && bytes_match_option(sub, "ERROR")) {
         reply_error_printf(&in->reply, "%.*s", (int)MIN(in->argv[2].size, (size_t)512),
                            in->argv[2].size == 0 ? "" : (const char *)in->argv[2].data);
-    } else if (one && bytes_word_is(sub, "LOG")) {
+    } else if (one && bytes_match_option(sub, "LOG")) {
         char text[512];
         snprintf(text, sizeof(text), "DEBUG LOG: %.*s", (int)MIN(in->argv[2].size, (size_t)400),
                  in->argv[2].size == 0 ? "" : (const char *)in->argv[2].data);
