@@ -1,66 +1,70 @@
-/* gossip/table.h - what one node holds of every member, and what follows from hearing more.
+/* gossip/table.h - this node's view of every member's liveness, and the suspicion state machine.
  *
- *            accused, by anybody                 enough words, and time is up
+ *              any accusation                enough accusers, and timeout
  *     ALIVE ---------------------> SUSPECT ---------------------------------> DEAD
  *       ^                             |                                        |
- *       +-------- refuted: the member has said a higher incarnation -----------+---- LEFT
+ *       +------- refutation: the member announces a higher incarnation --------+---- LEFT
  *
- * SWIM 4.2 (suspicion before death) with Lifeguard's suspicion: it starts long, and each
- * independent accuser makes it shorter. Beyond the papers no member dies by one word where there
- * are three: a node that hears nobody goes on suspecting everybody, and kills none. Pure. */
+ * Suspicion follows SWIM, section 4.2, with Lifeguard's timeout, which starts long and shrinks with
+ * each independent accuser. In addition, with three or more active members a single accuser never
+ * marks a member dead, so a node that cannot receive causes no false deaths. Pure. */
 #pragma once
 
-#include "gossip/news.h"
-#include "gossip/pace.h"
+#include "gossip/broadcast.h"
 #include "gossip/rumor.h"
+#include "gossip/timing.h"
 
-struct record {
+struct table_record {
     struct rumor rumor;
-    uint64_t since_ns; /* In this state. */
+    uint64_t since_ns; /* When the member entered its state, or its suspicion restarted. */
     bool is_member;
 };
 
-enum heard {
-    HEARD_NOTHING, /* Known already, or of a stranger. */
-    HEARD_NEWS,
-    HEARD_REFUTED, /* It was about ourselves, and is denied from now on. */
+/* The effect of a received rumor. */
+enum table_effect {
+    TABLE_UNCHANGED, /* The rumor was stale, implausible or about a non-member. */
+    TABLE_UPDATED,
+    TABLE_REFUTED, /* The rumor was about this node, which raised its incarnation. */
 };
 
 struct table {
-    struct record *records; /* By member. */
+    struct table_record *records; /* Indexed by member. */
     uint16_t capacity, self;
-    uint16_t members_count; /* With ourselves; */
-    uint16_t active_count;  /* those that are alive or suspect. */
+    uint16_t members_count; /* Including this node. */
+    uint16_t active_count;  /* Members that are alive or suspect. */
     uint16_t *suspects;
     uint16_t suspects_count;
-    const struct gossip_pace *pace;
-    uint64_t expire_ns; /* When some suspect may have to be declared dead. */
-    bool left;          /* We have said so: nothing is refuted any more. */
-    struct news news;
-    uint64_t insane; /* Rumors that no member can have caused. */
-    void *context;   /* Of changed. */
+    const struct gossip_timing *timing;
+    uint64_t expire_ns; /* Next time that a suspicion may expire. */
+    bool left;          /* This node has announced its shutdown and no longer refutes. */
+    struct broadcast broadcast;
+    uint64_t implausible; /* Rumors dropped because of an implausible incarnation. */
+    void *context;        /* Passed to `changed`. */
     void (*changed)(void *context, uint16_t member);
 };
 
-/* `pace` is borrowed. `changed` is called after every change of a state, or of its accusers; may be
- * NULL. */
+/* Initialise an empty table. `timing` is borrowed. `changed` may be NULL; it is called whenever
+ * another member's state or number of accusers changes. */
 void table_init(struct table *table, uint16_t capacity, uint16_t self,
-                const struct gossip_pace *pace, void (*changed)(void *context, uint16_t member),
+                const struct gossip_timing *timing, void (*changed)(void *context, uint16_t member),
                 void *context);
+/* Free the table's arrays. */
 void table_release(struct table *table);
-/* A member of which nothing is known yet, or ourselves with our incarnation. */
+/* Add `member` as alive. `incarnation` is 0, except for this node. */
 void table_add(struct table *table, uint64_t now_ns, uint16_t member, uint64_t incarnation);
+/* Remove `member`, which must not be this node. Do nothing if it is absent. */
 void table_remove(struct table *table, uint16_t member);
-enum heard table_hear(struct table *table, uint64_t now_ns, const struct rumor *heard);
-/* We have probed the member in vain. */
+/* Merge a received rumor, and queue any resulting change for broadcast. */
+enum table_effect table_merge(struct table *table, uint64_t now_ns, const struct rumor *received);
+/* Add this node as an accuser of `member` after a failed probe. */
 void table_accuse(struct table *table, uint64_t now_ns, uint16_t member);
-/* It has answered ourselves: for us its time begins anew, until it has heard of the suspicion. */
-void table_vouch(struct table *table, uint64_t now_ns, uint16_t member);
-/* Declare dead whose time is up. */
+/* Restart a suspect's timeout after its direct ACK, to give it time to refute. */
+void table_restart_suspicion(struct table *table, uint64_t now_ns, uint16_t member);
+/* Mark the suspects whose timeout has passed as dead. */
 void table_expire(struct table *table, uint64_t now_ns);
-/* Time that we have slept through proves nothing: every suspect gets it back. */
-void table_pardon(struct table *table, uint64_t slept_ns);
-/* We stop, and say so. */
+/* Extend every suspicion by the time for which this process was paused. */
+void table_extend_suspicions(struct table *table, uint64_t paused_ns);
+/* Mark this node as LEFT and queue that rumor. Call this at most once. */
 void table_leave(struct table *table, uint64_t now_ns);
-/* Alive or suspect. */
+/* Return whether `member` is alive or suspect. */
 bool table_is_active(const struct table *table, uint16_t member);

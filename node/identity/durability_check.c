@@ -160,7 +160,7 @@ void memory_on_start(struct node *node, const struct event_start *event)
         memcpy(memory->commit_marker.boot_id, event->boot_id,
                sizeof(memory->commit_marker.boot_id));
     }
-    memory->life = prng_next(&node->prng) | 1; /* 0 says: unknown. */
+    memory->run_id = prng_next(&node->prng) | 1; /* 0 says: unknown. */
 }
 
 bool memory_is_whole(const struct node *node)

@@ -26,7 +26,7 @@ static bool parse_text(struct invocation *in, struct bytes text, char *out, size
     return true;
 }
 
-static bool reply_if_error(struct invocation *in, const struct change_wish *request,
+static bool reply_if_error(struct invocation *in, const struct change_request *request,
                            const char *problem)
 {
     const char *name = request->member.ring.name;
@@ -40,7 +40,7 @@ static bool reply_if_error(struct invocation *in, const struct change_wish *requ
 /* Submit a change request. An optional PLAN or FOLLOW comes after the first `args_count` arguments:
  * PLAN describes the effect without applying it, and FOLLOW only asks for the progress. Return true
  * if `result` is set, and false if the reply has been written. */
-static bool change(struct invocation *in, struct change_wish *request, unsigned args_count,
+static bool change(struct invocation *in, struct change_request *request, unsigned args_count,
                    struct change_result *result)
 {
     const struct clients_io *io = &in->clients->io;
@@ -48,7 +48,7 @@ static bool change(struct invocation *in, struct change_wish *request, unsigned 
 
     request->follows = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "follow");
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
-    if (in->argc > args_count + 1 + (request->room > 0) ||
+    if (in->argc > args_count + 1 + (request->capacity_bytes > 0) ||
         (in->argc > args_count && !plan_only && !request->follows)) {
         (void)command_syntax_error(in);
         return false;
@@ -75,7 +75,7 @@ static bool change(struct invocation *in, struct change_wish *request, unsigned 
 
 enum run run_rf_join(struct invocation *in)
 {
-    struct change_wish request = {.kind = CHANGE_JOIN};
+    struct change_request request = {.kind = CHANGE_JOIN};
     struct configured_member *member = &request.member;
     struct change_result result;
     int64_t weight = 0;
@@ -120,7 +120,7 @@ enum run run_rf_join(struct invocation *in)
         !command_i64(in, in->argv[args_count + 1], &room)) {
         return RUN_REPLIED;
     }
-    request.room = (uint64_t)MAX(room, (int64_t)0);
+    request.capacity_bytes = (uint64_t)MAX(room, (int64_t)0);
     if (change(in, &request, args_count, &result)) {
         if (result.agreed) {
             reply_bulk(&in->reply, result.configuration);
@@ -132,7 +132,7 @@ enum run run_rf_join(struct invocation *in)
 }
 
 /* Submit a change request and reply with its progress. */
-static enum run submit_and_reply(struct invocation *in, struct change_wish *request,
+static enum run submit_and_reply(struct invocation *in, struct change_request *request,
                                  unsigned args_count)
 {
     struct change_result result;
@@ -157,7 +157,7 @@ static enum run submit_and_reply(struct invocation *in, struct change_wish *requ
 
 static enum run leave(struct invocation *in, enum change_kind kind)
 {
-    struct change_wish request = {.kind = kind};
+    struct change_request request = {.kind = kind};
 
     if (!parse_text(in, in->argv[1], request.member.ring.name, sizeof(request.member.ring.name),
                     "the name", CONFIGURATION_NAME_CHARACTERS)) {
@@ -179,21 +179,21 @@ enum run run_rf_remove(struct invocation *in)
 
 enum run run_rf_pause(struct invocation *in)
 {
-    return submit_and_reply(in, &(struct change_wish){.kind = CHANGE_PAUSE}, 1);
+    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_PAUSE}, 1);
 }
 
 enum run run_rf_resume(struct invocation *in)
 {
-    return submit_and_reply(in, &(struct change_wish){.kind = CHANGE_RESUME}, 1);
+    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_RESUME}, 1);
 }
 
 enum run run_rf_cancel(struct invocation *in)
 {
-    return submit_and_reply(in, &(struct change_wish){.kind = CHANGE_CANCEL}, 1);
+    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_CANCEL}, 1);
 }
 
 /* Parse the node name and weight at argv[at]. Return false after replying with an error. */
-static bool parse_weight(struct invocation *in, unsigned at, struct change_wish *request)
+static bool parse_weight(struct invocation *in, unsigned at, struct change_request *request)
 {
     const struct configuration *agreed = clients_view(in->clients)->agreed;
     char name[64];
@@ -205,7 +205,7 @@ static bool parse_weight(struct invocation *in, unsigned at, struct change_wish 
         return false;
     }
     int index = configuration_find(agreed, name);
-    if (index < 0 || agreed->members[index].standing == STANDING_GONE) {
+    if (index < 0 || agreed->members[index].status == MEMBER_GONE) {
         reply_error_printf(&in->reply, "ERR %s: no member has this name", name);
         return false;
     }
@@ -220,7 +220,7 @@ static bool parse_weight(struct invocation *in, unsigned at, struct change_wish 
 
 enum run run_rf_rebalance(struct invocation *in)
 {
-    struct change_wish request = {.kind = CHANGE_WEIGHTS};
+    struct change_request request = {.kind = CHANGE_WEIGHTS};
     unsigned args_count =
         in->argc - (in->argc % 2 == 0); /* An unpaired last argument is PLAN or FOLLOW. */
 
@@ -234,7 +234,7 @@ enum run run_rf_rebalance(struct invocation *in)
 
 /* Validate N, R and W against this node's other options. Return false after replying with an
  * error. */
-static bool check_quorum_options(struct invocation *in, struct configured_shape shape)
+static bool check_quorum_options(struct invocation *in, struct configured_replication shape)
 {
     struct options *changed = mem_alloc(sizeof(*changed));
     struct buf error;
@@ -256,7 +256,7 @@ static bool check_quorum_options(struct invocation *in, struct configured_shape 
 /* R and W are majorities where they are not given. */
 enum run run_rf_setn(struct invocation *in)
 {
-    struct change_wish request = {.kind = CHANGE_SHAPE};
+    struct change_request request = {.kind = CHANGE_REPLICATION};
     bool all = in->argc > 3;
     int64_t n, r, w;
 
@@ -267,14 +267,15 @@ enum run run_rf_setn(struct invocation *in)
     if (all && (!command_i64(in, in->argv[2], &r) || !command_i64(in, in->argv[3], &w))) {
         return RUN_REPLIED;
     }
-    if (n < 1 || n > CONFIGURATION_OWNERS_MAX || r < 1 || r > n || w < 1 || w > n) {
+    if (n < 1 || n > CONFIGURATION_REPLICAS_MAX || r < 1 || r > n || w < 1 || w > n) {
         reply_error_printf(&in->reply, "ERR N must be from 1 to %d, and R and W from 1 to N",
-                           CONFIGURATION_OWNERS_MAX);
+                           CONFIGURATION_REPLICAS_MAX);
         return RUN_REPLIED;
     }
-    request.shape = (struct configured_shape){(uint8_t)n, (uint8_t)r, (uint8_t)w};
-    return check_quorum_options(in, request.shape) ? submit_and_reply(in, &request, all ? 4 : 2)
-                                                   : RUN_REPLIED;
+    request.replication = (struct configured_replication){(uint8_t)n, (uint8_t)r, (uint8_t)w};
+    return check_quorum_options(in, request.replication)
+               ? submit_and_reply(in, &request, all ? 4 : 2)
+               : RUN_REPLIED;
 }
 
 /* A long word, so that nobody says it without having read it. */

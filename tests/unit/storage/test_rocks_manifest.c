@@ -1,7 +1,6 @@
-/* tests/unit/storage/test_rocks_manifest.c - a MANIFEST whose last record a power failure tore.
- *
- * The real library judges: what it calls a corruption must be found torn, and open once it is cut.
- */
+/* tests/unit/storage/test_rocks_manifest.c - repair of a MANIFEST after a power failure. RocksDB is
+ * the reference: a file that it rejects as corrupt must be detected as torn, and must open after
+ * truncation. */
 #include "storage/rocks_manifest.h"
 
 #include <dirent.h>
@@ -27,7 +26,7 @@ static void remove_files(const char *path)
     for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL;
          entry = readdir(dir)) {
         (void)snprintf(name, sizeof(name), "%s/%s", path, entry->d_name);
-        (void)unlink(name); /* "." and ".." stay. */
+        (void)unlink(name); /* Fails harmlessly for "." and "..". */
     }
     if (dir != NULL) {
         closedir(dir);
@@ -40,7 +39,7 @@ static enum err try_open(struct storage **storage)
     struct rocks_options options = {
         .directory = directory, .cache_bytes = 1 << 20, .sync = true, .create = true};
     struct buf words;
-    buf_init(&words, 2 * ROCKS_WORDS_SIZE_MIN);
+    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
     enum err err = rocks_open(&options, storage, &words);
     buf_release(&words);
     return err;
@@ -80,7 +79,7 @@ static off_t size_of(const char *path)
     return status.st_size;
 }
 
-/* Find out the MANIFEST's name by tearing it: append what only looks like a record. */
+/* Find the MANIFEST's name by appending an invalid record to it. */
 static void append(const uint8_t *data, size_t size)
 {
     char current[PATH_MAX], name[64] = "";
@@ -97,7 +96,8 @@ static void append(const uint8_t *data, size_t size)
     close(fd);
 }
 
-/* Header of a full record of this length, and a payload whose middle is not what was written. */
+/* Append the header of a full record of this length, and a payload that is corrupt in the
+ * middle. */
 static void torn_record(uint8_t *out)
 {
     memset(out, 'x', RECORD);
@@ -107,7 +107,7 @@ static void torn_record(uint8_t *out)
     out[6] = 1;
 }
 
-TEST(a_whole_file_is_not_torn)
+TEST(an_intact_file_is_not_torn)
 {
     begin();
     char path[PATH_MAX];
@@ -128,29 +128,29 @@ TEST(a_torn_end_is_cut_off_and_the_store_opens)
     ck_assert(rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
     ck_assert_str_eq(path, manifest);
     ck_assert_uint_eq(cut_at, (uint64_t)before);
-    ck_assert_int_eq(rocks_manifest_keep(directory, kept), 0);
-    ck_assert_int_eq(rocks_manifest_cut(path, cut_at), 0);
+    ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
+    ck_assert_int_eq(rocks_manifest_truncate(path, cut_at), 0);
     ck_assert_int_eq(size_of(manifest), before);
-    put_and_close("after"); /* It opens, and can be written. */
+    put_and_close("after"); /* Check that the store opens and accepts writes. */
     end();
 }
 
-TEST(what_is_kept_has_the_torn_end_still)
+TEST(the_backup_keeps_the_torn_record)
 {
     begin();
     uint8_t record[RECORD];
     torn_record(record);
     append(record, sizeof(record));
     off_t whole = size_of(manifest);
-    ck_assert_int_eq(rocks_manifest_keep(directory, kept), 0);
-    ck_assert_int_eq(rocks_manifest_cut(manifest, (uint64_t)(whole - RECORD)), 0);
+    ck_assert_int_eq(rocks_manifest_back_up(directory, kept), 0);
+    ck_assert_int_eq(rocks_manifest_truncate(manifest, (uint64_t)(whole - RECORD)), 0);
     char copy[PATH_MAX];
     (void)snprintf(copy, sizeof(copy), "%s%s", kept, strrchr(manifest, '/'));
     ck_assert_int_eq(size_of(copy), whole);
     end();
 }
 
-/* Any cut of the last record short is no tear: RocksDB opens such a file by itself. */
+/* A truncated last record is not torn: RocksDB opens such a file unaided. */
 TEST(a_file_that_ends_early_is_left_to_rocksdb)
 {
     begin();
@@ -161,7 +161,7 @@ TEST(a_file_that_ends_early_is_left_to_rocksdb)
         append(record, size);
         char path[PATH_MAX];
         ck_assert(!rocks_manifest_is_torn(directory, path, sizeof(path), &cut_at));
-        put_and_close("again"); /* Begins another MANIFEST. */
+        put_and_close("again"); /* This starts a new MANIFEST. */
     }
     end();
 }
@@ -189,13 +189,13 @@ static void write_current(const char *name)
     ck_assert_int_eq(fclose(file), 0);
 }
 
-/* CURRENT names a MANIFEST that is not there, or is nothing that RocksDB can read. */
+/* CURRENT names a MANIFEST that is missing or unreadable. */
 static void check_the_one_before_counts(bool there)
 {
     begin();
-    append((const uint8_t *)"", 0); /* Says which there is. */
+    append((const uint8_t *)"", 0); /* Finds the current MANIFEST. */
     char path[PATH_MAX], next[PATH_MAX];
-    ck_assert(!rocks_manifest_has_before(directory, path, sizeof(path)));
+    ck_assert(!rocks_manifest_has_previous(directory, path, sizeof(path)));
     write_current("MANIFEST-000999");
     (void)snprintf(next, sizeof(next), "%s/MANIFEST-000999", directory);
     int fd = there ? open(next, O_WRONLY | O_CREAT, 0600) : -1;
@@ -203,9 +203,9 @@ static void check_the_one_before_counts(bool there)
     close(fd);
     struct storage *storage = NULL;
     ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
-    ck_assert(rocks_manifest_has_before(directory, path, sizeof(path)));
+    ck_assert(rocks_manifest_has_previous(directory, path, sizeof(path)));
     ck_assert_str_eq(path, manifest);
-    ck_assert_int_eq(rocks_manifest_choose(directory, path), 0);
+    ck_assert_int_eq(rocks_manifest_set_current(directory, path), 0);
     ck_assert_int_eq(try_open(&storage), OK);
     struct buf out;
     buf_init(&out, 16);
@@ -216,17 +216,17 @@ static void check_the_one_before_counts(bool there)
     end();
 }
 
-TEST(the_file_before_the_one_whose_name_is_lost_counts)
+TEST(a_missing_manifest_falls_back_to_the_previous_one)
 {
     check_the_one_before_counts(false);
 }
 
-TEST(the_file_before_one_that_does_not_open_counts)
+TEST(an_unreadable_manifest_falls_back_to_the_previous_one)
 {
     check_the_one_before_counts(true);
 }
 
-UNIT_MAIN(the_file_before_the_one_whose_name_is_lost_counts,
-          the_file_before_one_that_does_not_open_counts, a_whole_file_is_not_torn,
-          a_torn_end_is_cut_off_and_the_store_opens, what_is_kept_has_the_torn_end_still,
+UNIT_MAIN(a_missing_manifest_falls_back_to_the_previous_one,
+          an_unreadable_manifest_falls_back_to_the_previous_one, an_intact_file_is_not_torn,
+          a_torn_end_is_cut_off_and_the_store_opens, the_backup_keeps_the_torn_record,
           a_file_that_ends_early_is_left_to_rocksdb, a_file_without_one_whole_record_is_not_cut)
