@@ -45,7 +45,18 @@ folder_library(rf_gossip FILES ${GOSSIP_FILES} LINK rf_base)
 folder_library(rf_storage_memory FILES ${STORAGE_FILES} LINK rf_base)
 folder_library(rf_storage_rocks FILES ${STORAGE_ROCKS_FILES}
   LINK rf_storage_memory rocksdb_static stdc++ m Threads::Threads ${CMAKE_DL_LIBS})
-folder_library(rf_quorum FILES ${QUORUM_FILES} LINK rf_ring rf_base)
+
+# Each folder of quorum/ is a library that links only the one below it, so a test of one folder fails
+# to link if that folder calls upward.
+set(below rf_ring)
+foreach(folder record env vnode blob replica coordinator multikey transfer repair scrub)
+  file(GLOB files CONFIGURE_DEPENDS quorum/${folder}/*.c)
+  folder_library(rf_quorum_${folder} FILES ${files} LINK ${below})
+  set(below rf_quorum_${folder})
+endforeach()
+file(GLOB files CONFIGURE_DEPENDS quorum/*.c)
+folder_library(rf_quorum FILES ${files} LINK ${below})
+
 folder_library(rf_node_pure FILES ${NODE_PURE_FILES} LINK rf_quorum rf_gossip rf_ring rf_base m)
 folder_library(rf_node FILES ${NODE_SHELL_FILES}
   LINK rf_node_pure rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS

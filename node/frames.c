@@ -5,6 +5,8 @@
 #include "node/cluster/handshake.h"
 #include "node/env/state.h"
 #include "node/peer/subscriber_count.h"
+#include "quorum/dispatch.h"
+#include "quorum/membership.h"
 
 static void on_phase(struct node *node, struct connection *connection, uint16_t flags)
 {

@@ -5,6 +5,8 @@
  * options ends the node in words; what does not fit itself is damage, and the store is put aside.
  */
 #include "node/env/state.h"
+#include "quorum/record/meta.h"
+#include "quorum/recovery.h"
 
 #include <string.h>
 

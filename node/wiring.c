@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/refbuf.h"
+#include "quorum/maintenance.h"
 
 #include <stdarg.h>
 #include <stdio.h>

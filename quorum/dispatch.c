@@ -1,15 +1,31 @@
-/* quorum/dispatch.c - who handles which message, and which scan. */
-#include "quorum/hint.h"
-#include "quorum/stamp.h"
+/* quorum/dispatch.c - routes each incoming message to its module. */
+#include "quorum/dispatch.h"
+
+#include "quorum/blob/fetch.h"
+#include "quorum/coordinator/forward.h"
+#include "quorum/coordinator/query.h"
+#include "quorum/coordinator/refusal.h"
+#include "quorum/coordinator/replicate.h"
+#include "quorum/coordinator/start.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/modules.h"
+#include "quorum/multikey/scan_replica.h"
+#include "quorum/repair/pull.h"
+#include "quorum/replica/actor_fence.h"
+#include "quorum/replica/hint_replay.h"
+#include "quorum/replica/missed_writes.h"
+#include "quorum/transfer/receive.h"
+#include "quorum/transfer/send.h"
 
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     if (message->request >> 63 != 0) {
-        hint_on_refuse(quorum, from, message->request);
+        hint_on_refuse(&quorum->hints, from, message->request);
     } else if ((message->request & SYNC_ID) != 0) {
-        transfer_on_refuse(quorum, from, message);
+        transfer_on_refuse(&quorum->transfers, from, message);
     } else {
-        request_on_refuse(quorum, from, message);
+        request_on_refuse(&quorum->coordinator, from, message);
     }
 }
 
@@ -19,19 +35,25 @@ static void dispatch_other(struct quorum *quorum, uint16_t from, const struct me
     switch (message->type) {
     case MESSAGE_STAMP:
     case MESSAGE_STAMPED:
-        stamp_on_message(quorum, from, message);
+        timestamps_on_message(&quorum->timestamps, from, message);
         return;
     case MESSAGE_EPOCHS:
-        epochs_on_message(quorum, from, message);
+        store_epochs_on_message(&quorum->store_epochs, from, message);
         return;
     case MESSAGE_SCRUB:
-        scrub_on_ask(quorum, from, message);
+        scrub_on_ask(&quorum->scrub, from, message);
         return;
     case MESSAGE_SCRUBBED:
-        scrub_on_told(quorum, from, message);
+        scrub_on_told(&quorum->scrub, from, message);
+        return;
+    case MESSAGE_LIST:
+        key_scan_on_request(&quorum->key_scans, from, message);
+        return;
+    case MESSAGE_LISTED:
+        key_scan_on_page(&quorum->key_scans, from, message);
         return;
     default:
-        list_on_message(quorum, from, message);
+        dbsize_on_message(&quorum->dbsize, from, message);
         return;
     }
 }
@@ -42,18 +64,18 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_ASK:
     case MESSAGE_DELTA:
     case MESSAGE_REPAIR:
-        replica_on_message(quorum, from, message);
+        replica_on_message(&quorum->replica, from, message);
         return;
     case MESSAGE_ANSWER:
-        request_on_answer(quorum, from, message);
+        request_on_answer(&quorum->coordinator, from, message);
         return;
     case MESSAGE_ACKS:
         for (size_t i = 0; i + 8 <= message->acks.size; i += 8) {
             uint64_t id = be64_at(message->acks.data + i);
             if (id >> 63 != 0) {
-                hint_on_ack(quorum, from, id);
+                hint_on_ack(&quorum->hints, from, id);
             } else {
-                request_on_ack(quorum, from, id);
+                request_on_ack(&quorum->coordinator, from, id);
             }
         }
         return;
@@ -61,22 +83,22 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         on_refuse(quorum, from, message);
         return;
     case MESSAGE_HINT:
-        hint_on_message(quorum, from, message);
+        hint_on_message(&quorum->hints, from, message);
         return;
     case MESSAGE_CLOCKS:
-        repair_on_clocks(quorum, from, message);
+        anti_entropy_on_report(&quorum->anti_entropy, from, message);
         return;
     case MESSAGE_MISSING:
-        repair_on_missing(quorum, from, message);
+        missed_writes_on_request(&quorum->vnode.store, from, message);
         return;
     case MESSAGE_STATE:
-        repair_on_state(quorum, from, message);
+        pull_on_response(&quorum->anti_entropy, from, message);
         return;
     case MESSAGE_FORWARD:
-        request_on_forward(quorum, from, message);
+        request_on_forward(&quorum->coordinator, from, message);
         return;
     case MESSAGE_RESULT:
-        request_on_result(quorum, from, message);
+        request_on_result(&quorum->coordinator, from, message);
         return;
     case MESSAGE_LIST:
     case MESSAGE_LISTED:
@@ -90,27 +112,30 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         dispatch_other(quorum, from, message);
         return;
     case MESSAGE_SYNC_ASK:
-        transfer_on_ask(quorum, from, message);
+        transfer_on_ask(&quorum->transfers, from, message);
         return;
     case MESSAGE_SYNC_CHUNK:
-        transfer_on_chunk(quorum, from, message);
+        transfer_on_chunk(&quorum->transfers, from, message);
         return;
     case MESSAGE_BLOB_ASK:
     case MESSAGE_BLOB:
     case MESSAGE_BLOB_OFFER:
     case MESSAGE_BLOB_HAVE:
-        blob_on_message(quorum, from, message);
+        blob_on_message(&quorum->blobs, from, message);
         return;
     case MESSAGE_END:
         return;
     }
 }
 
-void message_dispatch(struct quorum *quorum, uint16_t from, const struct message *message)
+void message_dispatch(void *context, uint16_t from, const struct message *message)
 {
-    if ((message->epoch == quorum->partitions[message->partition].epoch ||
-         fence_passes(quorum, from, message)) &&
-        retire_passes(quorum, from, message) && blob_passes(quorum, from, message)) {
+    struct quorum *quorum = context;
+
+    if ((message->epoch == quorum->env.replicas[message->partition].epoch ||
+         fence_passes(&quorum->fence, from, message)) &&
+        actor_fence_passes(&quorum->fence, from, message) &&
+        blob_passes(&quorum->blobs, from, message)) {
         dispatch(quorum, from, message);
     }
 }
@@ -118,20 +143,21 @@ void message_dispatch(struct quorum *quorum, uint16_t from, const struct message
 /* What no correct member sends. */
 static bool message_is_sound(const struct quorum *quorum, const struct message *message)
 {
-    if (message->partition >= quorum->options.partitions_count) {
+    if (message->partition >= quorum->env.options.partitions_count) {
         return false;
     }
     switch (message->type) {
     case MESSAGE_ASK:
     case MESSAGE_REPAIR:
     case MESSAGE_FORWARD:
-        return partition_of_key(quorum, message->key) == message->partition;
+        return partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_DELTA:
         return message->versions_count >= 1 &&
-               partition_of_key(quorum, message->key) == message->partition;
+               partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_HINT:
-        return message->versions_count == 1 && message->target < quorum->options.members_count &&
-               partition_of_key(quorum, message->key) == message->partition;
+        return message->versions_count == 1 &&
+               message->target < quorum->env.options.members_count &&
+               partition_of_key(&quorum->env, message->key) == message->partition;
     default:
         return true;
     }
@@ -140,36 +166,15 @@ static bool message_is_sound(const struct quorum *quorum, const struct message *
 void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
                        const struct message *message)
 {
-    quorum->now = now;
-    ASSERT(from < quorum->options.members_count);
+    env_set_now(&quorum->env, now);
+    ASSERT(from < quorum->env.options.members_count);
     if (!message_is_sound(quorum, message)) {
         return; /* Another partition count is refused at the handshake: this is a damaged peer. */
     }
-    if (quorum->depth++ == 0) {
-        arena_reset(&quorum->step);
-    }
-    hear_hlc(quorum, message->hlc);
-    if (epochs_fit(quorum, from, message)) {
+    env_enter(&quorum->env, now);
+    hlc_observe(&quorum->env, message->hlc);
+    if (store_epoch_is_current(&quorum->store_epochs, from, message)) {
         message_dispatch(quorum, from, message);
     }
-    quorum->depth--;
-}
-
-void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err err,
-                    const struct quorum_scanned *entries, size_t count, bool more)
-{
-    quorum->now = now;
-    quorum->stats.records_scanned += err == OK ? count : 0;
-    if (quorum->depth++ == 0) {
-        arena_reset(&quorum->step);
-    }
-    if (!hint_on_scan(quorum, id, err, entries, count) &&
-        !sweep_on_scan(quorum, id, err, entries, count, more) &&
-        !transfer_on_scan(quorum, id, err, entries, count, more) &&
-        !orphans_on_scan(quorum, id, err, entries, count, more) &&
-        !patrol_on_scan(quorum, id, err, entries, count, more)) {
-        bool known = list_on_scan(quorum, id, err, entries, count, more);
-        MAYBE(known); /* The list may have ended meanwhile. */
-    }
-    quorum->depth--;
+    env_leave(&quorum->env);
 }

@@ -8,6 +8,8 @@
 #include "node/env/state.h"
 
 #include "base/mutant.h"
+#include "quorum/maintenance.h"
+#include "quorum/membership.h"
 
 /* In exchanges of clocks, which bring the news that all of this waits for. */
 enum {

@@ -15,6 +15,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/pack.h"
+#include "quorum/membership.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -10,6 +10,7 @@
  * the store's own flushes and compactions. Reads are answered always. The eighth keeps a disk at
  * the limit from going to and fro. */
 #include "node/env/state.h"
+#include "quorum/membership.h"
 
 enum {
     MEGABYTE = 1024 * 1024,

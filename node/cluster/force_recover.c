@@ -5,6 +5,7 @@
  * lost whom it does not reach, and cannot know whether they live on elsewhere. */
 #include "node/env/state.h"
 
+#include "quorum/membership.h"
 #include "ring/forced_reconfig.h"
 
 struct losses {

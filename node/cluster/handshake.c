@@ -15,6 +15,7 @@
 #include "base/mutant.h"
 #include "base/pack.h"
 #include "node/config/secret.h"
+#include "quorum/membership.h"
 
 #include <stdio.h>
 #include <string.h>

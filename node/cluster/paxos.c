@@ -7,6 +7,7 @@
 #include "node/env/state.h"
 
 #include "base/pack.h"
+#include "quorum/membership.h"
 
 #include <string.h>
 

@@ -12,6 +12,7 @@
 
 #include "base/coverage.h"
 #include "base/mutant.h"
+#include "quorum/membership.h"
 
 #include <string.h>
 

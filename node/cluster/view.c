@@ -1,6 +1,7 @@
 /* node/cluster/view.c - what clients and people may know of the cluster. */
 #include "node/cluster/handshake.h"
 #include "node/env/state.h"
+#include "quorum/membership.h"
 
 #include <stdio.h>
 #include <stdlib.h>

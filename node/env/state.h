@@ -32,8 +32,9 @@
 #include "node/config/secret.h"
 #include "node/node.h"
 #include "node/peer/wire.h"
+#include "quorum/prefetch.h"
 #include "quorum/quorum.h"
-#include "quorum/timestamp.h"
+#include "quorum/record/timestamp.h"
 #include "ring/change.h"
 #include "ring/paxos.h"
 #include "ring/place.h"
@@ -295,7 +296,8 @@ struct node {
     uint8_t genesis[16];
     enum phase phase;
     bool clean;       /* The last stop left its mark. */
-    bool folding;     /* Owners may lack a sum that its next increment builds on; quorum/fold.c. */
+    bool folding;     /* Owners may lack a sum that its next increment builds on;
+                         quorum/coordinator/counter_compact.c. */
     bool known;       /* The directory had a node id. */
     bool keeps_actor; /* If all peers bear out that no later process has used it. */
     uint64_t boot, actor, hlc_bound;

@@ -8,6 +8,7 @@
 #include "gossip/gossip.h"
 #include "node/env/event.h"
 #include "quorum/quorum.h"
+#include "quorum/stats.h"
 #include "ring/change.h"
 #include "ring/place.h"
 

@@ -6,6 +6,9 @@
 #include "node/env/state.h"
 
 #include "base/mutant.h"
+#include "quorum/maintenance.h"
+#include "quorum/record/meta.h"
+#include "quorum/recovery.h"
 
 #include <string.h>
 

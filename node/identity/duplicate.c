@@ -24,6 +24,7 @@
 
 #include "base/mutant.h"
 #include "base/pack.h"
+#include "quorum/membership.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,9 +2,9 @@
  * acknowledged?
  *
  * Every commit carries the record "commit": its number and a hash over all commits so far; behind
- * them a sum over all that is stored, which quorum/doubt.c looks after. The shell writes number and
- * hash, with who we are, into the file `anchor` once the commit is durable. At a start the two are
- * compared:
+ * them a sum over all that is stored, which quorum/scrub/startup_check.c looks after. The shell
+ * writes number and hash, with who we are, into the file `anchor` once the commit is durable. At a
+ * start the two are compared:
  *
  *     store          anchor        verdict
  *     nothing        nothing       new: a member that lost everything learns it from its peers
@@ -14,7 +14,7 @@
  *     same number    other hash    amnesiac: this is not the store that the anchor was written for
  *     same           same          proven
  *     ahead          behind        proven: all that was synced is there. Of what came later a
- *                                  part may be missing, see quorum/doubt.c
+ *                                  part may be missing, see quorum/scrub/startup_check.c
  *     other names or ids           refused: one of the two is of another node
  *
  * The anchor reaches the disk itself up to anchor-sync-ms later than the store. After kill -9 the
@@ -24,6 +24,8 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/membership.h"
+#include "quorum/recovery.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -13,6 +13,7 @@
 
 #include "base/mutant.h"
 #include "base/pack.h"
+#include "quorum/membership.h"
 
 #include <stdio.h>
 #include <string.h>

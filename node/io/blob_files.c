@@ -2,7 +2,7 @@
 
 #include "base/mutant.h"
 #include "node/io/ballast.h"
-#include "quorum/blob.h"
+#include "quorum/blob/blob.h"
 #include "storage/directory.h"
 
 #include <dirent.h>

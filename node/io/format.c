@@ -1,7 +1,7 @@
 #include "node/io/format.h"
 
 #include "node/node.h"
-#include "quorum/blob.h"
+#include "quorum/record/blob_ref.h"
 
 /* Is anything noted of a large value? */
 static bool has_large(struct storage *storage)

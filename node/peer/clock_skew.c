@@ -79,7 +79,7 @@ static int64_t far_limit_ms(const struct node *node, const struct node_member *m
 }
 
 /* What time it has been for anybody, it is for all: so nobody is shown what has expired for another
- * (quorum/expiry.c). Of clocks that are as near to each other as they should be. */
+ * (quorum/coordinator/expiry.c). Of clocks that are as near to each other as they should be. */
 static bool is_later(const struct node *node, int64_t told_ms, int64_t now_ms)
 {
     return told_ms > now_ms &&

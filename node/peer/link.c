@@ -5,6 +5,7 @@
 #include "node/cluster/handshake.h"
 #include "node/env/state.h"
 #include "node/peer/subscriber_count.h"
+#include "quorum/membership.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
-#include "quorum/message.h"
+#include "quorum/record/message.h"
 
 enum {
     WIRE_VERSION = 1,

@@ -2,6 +2,7 @@
 #include "node/peer/wire.h"
 
 #include "node/peer/wire_parts.h"
+#include "quorum/record/key.h"
 
 /* Keys of a body's map. Never reused for anything else. */
 enum field {

@@ -1,6 +1,9 @@
 /* node/peer/wire_parts.c - writing and reading stand side by side: who changes one changes both. */
 #include "node/peer/wire_parts.h"
 
+#include "quorum/record/blob_ref.h"
+#include "quorum/record/replicas.h"
+
 enum {
     OP_LARGE = 0x80,        /* Beside the flags of a touch. */
     OP_WAITED = 0x40,       /* As long as it may: for silent owners it waits no more. */

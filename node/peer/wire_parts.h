@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/pack.h"
-#include "quorum/message.h"
+#include "quorum/record/message.h"
 
 /* The number of groups of `width` items in the array that begins here. */
 uint32_t wire_get_groups(struct unpack *in, uint32_t width);

@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
-#include "quorum/timestamp.h"
+#include "quorum/record/timestamp.h"
 
 #include <string.h>
 

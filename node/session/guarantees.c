@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "ring/slot.h"
 
 #include <string.h>

@@ -9,6 +9,7 @@
  * full meanwhile, what has come is given up, the rest is not kept, and the command is refused. Of
  * who may not write the key nothing is kept at all. */
 #include "node/command/dispatch.h"
+#include "quorum/large_value.h"
 
 #include <string.h>
 

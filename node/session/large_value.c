@@ -5,8 +5,9 @@
  * itself GET  -> the operation itself -> STREAMING: each piece leaves as it comes others that want
  * the value -> GATHERING: all of it, then they go on as if it had been small
  *
- * quorum/blob.h says how the pieces are kept. Here no step handles more than one piece per value,
- * and the quorum says when the next may come. */
+ * quorum/blob/blob.h says how the pieces are kept. Here no step handles more than one piece per
+ * value, and the quorum says when the next may come. */
+#include "quorum/large_value.h"
 #include "node/command/data/fanout.h"
 
 #include <stdio.h>

@@ -40,7 +40,7 @@ def messages():
     """Return (number, name) of each frame type. Data messages are numbered consecutively from the first."""
     types = read("node/peer/wire.h").split("enum wire_type", 1)[1]
     control = re.findall(r"^    WIRE_([A-Z_]+) = (\d+),", types, re.MULTILINE)
-    data = re.findall(r"^    MESSAGE_([A-Z_]+)(?: = (\d+))?,", read("quorum/message.h"), re.MULTILINE)
+    data = re.findall(r"^    MESSAGE_([A-Z_]+)(?: = (\d+))?,", read("quorum/record/message.h"), re.MULTILINE)
     first = int(data[0][1])
     return ([(int(number), name) for name, number in control] +
             [(first + index, name) for index, (name, _) in enumerate(data) if name != "END"])

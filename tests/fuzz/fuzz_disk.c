@@ -5,7 +5,7 @@
  * it answers every command about every key, damaged or not; what it wrote itself it can read after
  * a crash. */
 #include "base/hash.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"

@@ -1,7 +1,7 @@
 #include "tests/fuzz/fuzz_object.h"
 
 #include "base/hash.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "node/resp/causal_token.h"
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 
 /* Years ahead of the fuzzers' clocks, and within timestamp_limit. */
 #define FUZZ_TIMESTAMP_MAX (1ULL << 58)

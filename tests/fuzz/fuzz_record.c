@@ -9,8 +9,8 @@
  * - a record's versions can be ranked, expired and dropped, and written again;
  * - sets of dots obey the laws of sets. */
 #include "base/hash.h"
-#include "quorum/key.h"
-#include "quorum/object.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_object.h"
 

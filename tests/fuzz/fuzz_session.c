@@ -10,8 +10,8 @@
 #include "base/hash.h"
 #include "node/resp/parser.h"
 #include "node/resp/rdb.h"
-#include "quorum/key.h"
-#include "quorum/object.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"
@@ -59,7 +59,7 @@ static const struct options *options_of(bool password)
     return &options[password];
 }
 
-/* A node that has run for a while: right after its start DBSIZE waits (quorum/sweep.c). */
+/* A node that has run for a while: right after its start DBSIZE waits (quorum/repair/sweep.c). */
 static void start(struct fuzz_node *node, const struct options *options, struct storage *storage,
                   uint64_t seed)
 {

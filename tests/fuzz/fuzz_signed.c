@@ -5,7 +5,7 @@
  * - the node answers every command, whatever the content;
  * - a later write replaces an earlier one;
  * - the hybrid clock ends at most an hour ahead of the wall clock. */
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_node.h"

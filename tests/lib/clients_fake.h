@@ -9,7 +9,7 @@
 #include "base/prng.h"
 #include "base/refbuf.h"
 #include "node/command/clients.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "ring/place.h"
 #include "ring/slot.h"
 #include "tests/lib/unit.h"

@@ -1,12 +1,12 @@
-/* tests/lib/json_replay.h - replicas of quorum/partition.h that do what a line of a trace says.
+/* tests/lib/json_replay.h - replicas of quorum/vnode/vnode.h that do what a line of a trace says.
  *
  * Objects pass through their stored record between steps, as in production; a crash rebuilds the
  * partition from what was durable, as recovery does. The model logs a dot again when its delta
  * comes twice; so does the replay, which stands in the caller's place. */
 #pragma once
 
-#include "quorum/counter.h"
-#include "quorum/partition.h"
+#include "quorum/record/counter.h"
+#include "quorum/vnode/vnode.h"
 #include "tests/lib/json_trace.h"
 #include "tests/lib/unit.h"
 
@@ -173,8 +173,9 @@ static inline void apply(struct replay *replay, struct replica *replica, const j
     follow_expiry(replay, replica, &object, &version, 1);
     if (partition_apply(&replica->partition, &object, &version, replaced->dots, replaced->count,
                         &replay->arena) ||
-        partition_repair(&replica->partition, &object, NULL, 0, replaced->dots, replaced->count,
-                         &replay->arena)) { /* As quorum/replica.c does where the dot is known. */
+        partition_repair(
+            &replica->partition, &object, NULL, 0, replaced->dots, replaced->count,
+            &replay->arena)) { /* As quorum/replica/replica.c does where the dot is known. */
         save(replay, replica, key, &object);
     }
     log_dot(replay, replica, version.dot, key_name(key));

@@ -4,7 +4,7 @@
  * not look like that aborts. Header only, so that the other tests need no libjansson. */
 #pragma once
 
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 
 #include <jansson.h>
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "node/env/state.h"
+#include "quorum/membership.h"
 
 static inline void owners_step(struct node *core, struct now now, uint16_t partition,
                                const struct owners *owners, struct effects *effects)

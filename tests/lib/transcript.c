@@ -1,6 +1,6 @@
 #include "tests/lib/transcript.h"
 
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/lib/transcript_world.h"
 

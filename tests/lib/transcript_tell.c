@@ -1,6 +1,6 @@
 /* tests/lib/transcript_tell.c - lines of the story, and what is not a message: replies and disks.
  */
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 #include "storage/memory.h"
 #include "tests/lib/transcript_world.h"
 

@@ -1,6 +1,6 @@
 /* tests/lib/transcript_words.c - messages of members, as one would tell them to a colleague. */
 #include "node/peer/wire.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "tests/lib/transcript_world.h"
 
 #include <string.h>

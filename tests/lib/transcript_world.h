@@ -10,9 +10,9 @@
 
 #include "base/arena.h"
 #include "node/node.h"
-#include "quorum/message.h"
-#include "quorum/object.h"
-#include "quorum/owners.h"
+#include "quorum/record/message.h"
+#include "quorum/record/object.h"
+#include "quorum/record/replicas.h"
 #include "tests/lib/resp_client.h"
 
 enum { WORLD_NODES_MAX = 9, WORLD_FACES = 2, WORLD_ACTORS_MAX = 64, WORLD_SAVED_MAX = 8 };

@@ -2,8 +2,10 @@
 #pragma once
 
 #include "base/prng.h"
-#include "quorum/key.h"
-#include "quorum/message.h"
+#include "quorum/record/blob_ref.h"
+#include "quorum/record/key.h"
+#include "quorum/record/message.h"
+#include "quorum/record/replicas.h"
 
 struct maker {
     struct prng prng;

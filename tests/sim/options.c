@@ -10,7 +10,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "quorum/owners.h"
+#include "quorum/record/replicas.h"
 
 enum { RUNS_DEFAULT = 100, JOBS_MAX = 64 };
 

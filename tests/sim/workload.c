@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "quorum/key.h"
+#include "quorum/membership.h"
+#include "quorum/record/key.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
 #include "tests/sim/check/touch.h"

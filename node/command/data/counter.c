@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 /* INCR, DECR, INCRBY, DECRBY, INCRBYFLOAT: counters that lose nothing. What they mean where nodes
- * count at the same time is in quorum/counter.h and docs/clients/redis-compatibility.md. */
+ * count at the same time is in quorum/record/counter.h and docs/clients/redis-compatibility.md. */
 
 static void on_count(struct call *call, uint32_t part, const struct op_result *result)
 {

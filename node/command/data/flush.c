@@ -3,8 +3,8 @@
 #include "ring/slot.h"
 
 /* FLUSHALL, FLUSHDB [ASYNC | SYNC]: one write per partition, which deletes whatever keys there are
- * (quorum/clear.c). Both answer when it is done. On the cluster face: the partitions whose primary
- * this node is. */
+ * (quorum/vnode/range_tombstone.c). Both answer when it is done. On the cluster face: the
+ * partitions whose primary this node is. */
 
 /* Reply with OK, with the first error if nothing was deleted, or with counts after a partial
  * flush. */

@@ -15,7 +15,7 @@ from cluster import (Cluster, arguments, check, check_equal, count, main, run_cl
 KEYS = 4000
 SAMPLE = 13        # Every so many keys are compared owner by owner.
 PARTITIONS = 16
-AT_ONCE = 4        # Partitions that one node fetches at a time (quorum/transfer.c),
+AT_ONCE = 4        # Partitions that one node fetches at a time (quorum/transfer/receive.c),
 SENDERS = 2        # and those of a sender that has just gone wait for it while others begin.
 KILLS = 3          # Of the receiver, and as many of a sender.
 SYNC_S = 60

@@ -9,7 +9,7 @@
  * nothing is noted of large values any more. Prints how many it was. Exit status 0 unless the store
  * cannot be used.
  */
-#include "quorum/clock.h"
+#include "quorum/record/dotset.h"
 #include "tests/e2e/lib/store_open.h"
 
 #include <stdlib.h>

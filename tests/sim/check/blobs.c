@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "quorum/blob.h"
 #include "quorum/quorum.h"
+#include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
 #include "tests/sim/sim.h"
 

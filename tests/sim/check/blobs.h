@@ -2,7 +2,7 @@
  * pieces that nobody names do not stay. */
 #pragma once
 
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 
 struct sim;
 

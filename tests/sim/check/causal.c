@@ -346,7 +346,7 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
         /* Read repair spreads a version without what it replaced: until it is acknowledged, or all
          * replicas are alike, both may be shown. For ever, when those that knew what it replaced
          * have given up their clocks: amnesiacs, one of two that ran with the same identity, and
-         * damaged copies (quorum/adopt.c, quorum/healing.c). */
+         * damaged copies (quorum/repair/orphan.c, quorum/transfer/rebuild.c). */
         const uint64_t *marks = sim->marks.counts;
         bool forgotten = sim->clone.made || marks[MARK_AMNESIAC] > 0 || marks[MARK_ROT] > 0 ||
                          marks[MARK_ROT_HEALED] > 0;

@@ -4,9 +4,12 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "quorum/key.h"
-#include "quorum/object.h"
+#include "quorum/maintenance.h"
+#include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
+#include "quorum/stats.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"
 
@@ -227,7 +230,7 @@ static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_
 }
 
 /* Actors that are no more have gone from all clocks, but for as many as may stay. A copy in doubt
- * holds that up, for ten minutes at most (quorum/doubt.c). */
+ * holds that up, for ten minutes at most (quorum/scrub/startup_check.c). */
 static bool clocks_are_short(const struct sim *sim, char *words, size_t words_size)
 {
     unsigned there = 0, most = sim->swarm.retire_actors;

@@ -5,8 +5,9 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "quorum/hint.h"
-#include "quorum/key.h"
+#include "quorum/membership.h"
+#include "quorum/record/key.h"
+#include "quorum/replica/hint_store.h"
 #include "storage/memory.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"

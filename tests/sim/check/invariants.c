@@ -5,9 +5,10 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "quorum/key.h"
-#include "quorum/object.h"
 #include "quorum/quorum.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
+#include "quorum/stats.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"

@@ -10,7 +10,7 @@
 #include "base/arena.h"
 #include "base/map.h"
 #include "node/node.h"
-#include "quorum/clock.h"
+#include "quorum/record/dotset.h"
 
 struct place;
 struct sim;

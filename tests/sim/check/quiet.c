@@ -1,5 +1,6 @@
 #include "tests/sim/check/quiet.h"
 
+#include "quorum/stats.h"
 #include "tests/sim/sim.h"
 
 enum {

@@ -6,8 +6,10 @@
 
 #include "base/coverage.h"
 #include "base/hash.h"
-#include "quorum/object.h"
+#include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/record/object.h"
+#include "quorum/stats.h"
 #include "ring/place.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/hash.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/sim/faults/cut.h"
 #include "tests/sim/faults/forget.h"

@@ -5,7 +5,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/prng.h"
-#include "quorum/clock.h"
+#include "quorum/record/dotset.h"
 
 /* The dots that a token of this cluster names, in `arena`. Return how many; 0 too when it is none.
  */

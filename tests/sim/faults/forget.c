@@ -3,6 +3,8 @@
 #include <inttypes.h>
 
 #include "node/env/state.h"
+#include "quorum/membership.h"
+#include "quorum/recovery.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "node/env/state.h"
+#include "quorum/membership.h"
 #include "tests/sim/sim.h"
 
 enum { MILLI = 1000000, ASK_MS = 100 };

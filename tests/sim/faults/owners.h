@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "quorum/owners.h"
+#include "quorum/record/replicas.h"
 #include "tests/sim/faults/swarm.h"
 
 struct sim;

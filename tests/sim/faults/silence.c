@@ -2,7 +2,9 @@
 
 #include "base/hash.h"
 #include "node/peer/wire.h"
+#include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/stats.h"
 #include "tests/sim/world/conn.h"
 
 enum { FRAME_MAX = 256 << 20 };

@@ -3,7 +3,7 @@
  *
  * Such an answer is wrong even where this run's histories happen to survive it, so the frames
  * themselves are watched: what was asked of a vnode that was SYNCING then, and has been ever since,
- * must not be answered (quorum/syncing.c). */
+ * must not be answered (quorum/transfer/catchup.c). */
 #pragma once
 
 #include "node/node.h"

@@ -3,7 +3,7 @@
 
 #include "base/mutant.h"
 #include "node/env/state.h"
-#include "quorum/blob.h"
+#include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/check/tombstones.h"

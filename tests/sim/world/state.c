@@ -1,6 +1,7 @@
 #include "tests/sim/world/state.h"
 
-#include "quorum/state.h"
+#include "quorum/membership.h"
+#include "quorum/modules.h"
 #include "tests/sim/sim.h"
 
 static void print_members(FILE *out, const char *word, const uint16_t *members, unsigned count)
@@ -20,7 +21,8 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
         [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",   [SYNC_DRAINING] = "DRAINING",
     };
 
-    (void)fprintf(out, "; %s%s", WORDS[transfer->reason], transfer->telling ? " (telling)" : "");
+    (void)fprintf(out, "; %s%s", WORDS[transfer->progress.reason],
+                  transfer->progress.telling ? " (telling)" : "");
     print_members(out, "has joined", transfer->joined, transfer->joined_count);
     if (transfer->sender != QUORUM_MEMBER_NONE) {
         print_members(out, "asks", &transfer->sender, 1);
@@ -30,12 +32,12 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
 
 static void print_partition(const struct quorum *quorum, unsigned node, uint16_t index, FILE *out)
 {
-    const struct partition *partition = &quorum->partitions[index];
-    const struct owners *owners = &quorum->owners[index];
-    const struct suspect *suspect = &quorum->scrub->suspects[index];
-    const struct move *move = &quorum->moves[index];
+    const struct partition *partition = &quorum->vnode.vnodes.partitions[index];
+    const struct owners *owners = &quorum->env.replica_sets[index];
+    const struct suspect *suspect = &quorum->vnode.health.suspects[index];
+    const struct move *move = &quorum->vnode.vnodes.moves[index];
 
-    if (partition->transfer == NULL && !suspect->damaged && !suspect->doubted &&
+    if (quorum->transfers.by_partition[index] == NULL && !suspect->damaged && !suspect->doubted &&
         owners->old.count + owners->leaving_count == 0 && !move->keeps) {
         return;
     }
@@ -43,8 +45,8 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     print_members(out, "old", owners->old.members, owners->old.count);
     print_members(out, "new", owners->new.members, owners->new.count);
     print_members(out, "leaving", owners->leaving, owners->leaving_count);
-    if (partition->transfer != NULL) {
-        print_transfer(out, partition->transfer);
+    if (quorum->transfers.by_partition[index] != NULL) {
+        print_transfer(out, quorum->transfers.by_partition[index]);
     }
     (void)fprintf(out, "%s%s%s; others syncing %x, of them empty %x\n",
                   suspect->damaged ? "; damaged" : "", suspect->doubted ? "; doubted" : "",
@@ -57,11 +59,11 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
     const struct node *core = sim->nodes[i].core;
     const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
 
-    if (quorum == NULL || partition >= quorum->options.partitions_count) {
+    if (quorum == NULL || partition >= quorum->env.options.partitions_count) {
         return false;
     }
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
-    *damaged = quorum->scrub->suspects[partition].damaged || reason == SYNC_DAMAGED ||
+    *damaged = quorum->vnode.health.suspects[partition].damaged || reason == SYNC_DAMAGED ||
                reason == SYNC_AMNESIAC;
     return true;
 }
@@ -75,7 +77,7 @@ void state_print(const struct sim *sim, FILE *out)
             (void)fprintf(out, "n%u does not serve\n", i + 1);
             continue;
         }
-        for (uint32_t p = 0; p < quorum->options.partitions_count; p++) {
+        for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
             print_partition(quorum, i, (uint16_t)p, out);
         }
     }

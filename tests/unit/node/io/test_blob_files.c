@@ -10,7 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "quorum/blob.h"
+#include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
 #include "tests/lib/unit.h"
 

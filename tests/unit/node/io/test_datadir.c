@@ -11,7 +11,7 @@
 
 #include "node/config/options.h"
 #include "node/node.h"
-#include "quorum/blob.h"
+#include "quorum/record/blob_ref.h"
 #include "storage/storage.h"
 #include "tests/lib/unit.h"
 

@@ -5,7 +5,7 @@
 #include "node/peer/wire.h"
 
 #include "base/pack.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "base/prng.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

@@ -2,7 +2,7 @@
 #include "node/session/guarantees.h"
 
 #include "node/command/dispatch.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "ring/slot.h"
 #include "tests/lib/clients_fake.h"
 

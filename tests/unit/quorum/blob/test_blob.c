@@ -1,31 +1,65 @@
 /* tests/unit/quorum/blob/test_blob.c - how fast pieces of large values are handled, and how many
  * are asked for.
  */
-#include "quorum/blob.h"
+#include "quorum/blob/blob.h"
+
+#include "base/hash.h"
+#include "quorum/blob/fetch.h"
+#include "quorum/blob/refs.h"
+#include "quorum/blob/throttle.h"
+#include "quorum/env/env.h"
+#include "quorum/record/message.h"
+#include "quorum/vnode/layer.h"
+#include "ring/place.h"
 
 #include <string.h>
 
-#include "base/hash.h"
 #include "tests/lib/unit.h"
 
 enum { PIECE = 64 * 1024, MB = 1024 * 1024 };
 
 static const uint64_t MS = 1000000, SECOND = 1000000000;
-static struct quorum quorum;
+static struct env env;
+static struct vnode_layer layer;
+static struct blobs blobs;
 
+/* Two live members, which are the replicas of all partitions. */
 static void begin(void)
 {
-    quorum = (struct quorum){.now.ns = SECOND, .options.blob_bytes_per_second = (uint64_t)64 * MB};
-    blobs_init(&quorum);
+    static const struct ring_member members[] = {{.name = "n1", .weight = 1},
+                                                 {.name = "n2", .weight = 1}};
+    struct place place;
+
+    place_init(&place, members, 2, 16, 2, NULL);
+    const struct quorum_options options = {
+        .members_count = 2,
+        .n = 2,
+        .r = 2,
+        .w = 2,
+        .partitions_count = 16,
+        .blob_bytes_per_second = (uint64_t)64 * MB,
+        .place = &place,
+    };
+    env_init(&env, &options, (struct dispatcher){0});
+    place_release(&place);
+    env.now.ns = SECOND;
+    member_set_reach(&env, 1, REACH_LIVE, true /* fresh */);
+    vnode_layer_init(&layer, &env);
+    blobs_init(&blobs, &layer);
+}
+
+static void sync_batch(void)
+{
+    commit_on_durable(&layer.commit, commit_close(&layer.commit));
 }
 
 /* Handle pieces for a second, each as early as it is allowed. Return the megabytes. */
 static uint64_t handled_mb(void)
 {
-    uint64_t end_ns = quorum.now.ns + SECOND, size = 0;
+    uint64_t end_ns = env.now.ns + SECOND, size = 0;
 
-    while (quorum.now.ns < end_ns) {
-        quorum.now.ns = blob_pace(&quorum, PIECE);
+    while (env.now.ns < end_ns) {
+        env.now.ns = blob_throttle(&blobs, PIECE);
         size += PIECE;
     }
     return size / MB;
@@ -35,14 +69,14 @@ TEST(pieces_are_handled_at_the_configured_rate)
 {
     begin();
     ck_assert_uint_eq(handled_mb(), 64);
-    quorum.now.ns += 60 * SECOND; /* Idle time earns no more than a short burst. */
+    env.now.ns += 60 * SECOND; /* Idle time earns no more than a short burst. */
     ck_assert_uint_eq(handled_mb(), 64);
 }
 
 TEST(a_disk_that_is_behind_slows_pieces_down)
 {
     begin();
-    quorum.blobs.owed = BLOB_OWED_MAX + 1;
+    blobs.owed = BLOB_OWED_MAX + 1;
     ck_assert_uint_le(handled_mb(), 3);
 }
 
@@ -105,23 +139,16 @@ static void on_read(void *context, uint64_t id, int family, struct bytes key)
 
 static void begin_fetching(void)
 {
-    static struct member members[2] = {{.live = true}, {.live = true}};
-    static struct holders holders = {.members = {0, SOURCE}, .count = 2};
-
     begin();
-    members[SOURCE].pieces = (struct pieces){0};
     asked = (struct asked){0};
-    buf_init(&quorum.scratch, SIZE_MAX);
-    quorum.members = members;
-    quorum.holders = &holders;
-    quorum.options.blob_bytes_per_second = (uint64_t)1024 * MB;
-    quorum.options.io = (struct quorum_io){
+    env.options.blob_bytes_per_second = (uint64_t)1024 * MB;
+    env.options.io = (struct quorum_io){
         .send = on_send, .put = on_put, .put_piece = on_put_piece, .read = on_read};
     for (unsigned i = 0; i < VALUES; i++) {
         refs[i] = (struct blob_ref){.size = PIECES, .piece_size = 1, .id = {(uint8_t)i}};
-        blob_fetch(&quorum, blob_take(&quorum, &refs[i], 0), SOURCE);
+        blob_fetch(&blobs, blob_take(&blobs, &refs[i], 0), SOURCE);
     }
-    blobs_on_timer(&quorum);
+    blobs_on_timer(&blobs);
 }
 
 /* The member sends these pieces of what it was asked for of this value. */
@@ -138,7 +165,7 @@ static void answer_from(unsigned value, unsigned first, unsigned end)
                                 .position = i,
                                 .blob = {ref, sizeof(ref)},
                                 .piece = {stored, sizeof(stored)}};
-        blob_on_message(&quorum, SOURCE, &piece);
+        blob_on_message(&blobs, SOURCE, &piece);
     }
 }
 
@@ -150,12 +177,10 @@ static void answer_some(unsigned value, unsigned count)
 /* The first value comes whole, and is kept. */
 static void fetch_first(void)
 {
-    quorum.sequence = 1;
-    quorum.now.ns += MS;
+    env.now.ns += MS;
     answer_some(0, PIECES);
-    quorum.durable = 1;
-    blob_on_durable(&quorum, be64_at(refs[0].id));
-    blob_on_read(&quorum, keeping, OK, (struct bytes){NULL, 0});
+    sync_batch();
+    blob_on_read(&blobs, keeping, OK, (struct bytes){NULL, 0});
 }
 
 /* All but the last piece. */
@@ -168,49 +193,50 @@ TEST(a_member_is_asked_for_a_few_pieces_of_all_values_at_once)
 {
     begin_fetching();
     ck_assert_uint_eq(asked.open, 32);
-    quorum.now.ns += MS;
+    env.now.ns += MS;
     answer(0);
-    blobs_on_timer(&quorum);
+    blobs_on_timer(&blobs);
     ck_assert_uint_eq(asked.open, 32 + PIECES - 1);
 }
 
 TEST(half_as_many_once_some_were_lost)
 {
     begin_fetching();
-    quorum.now.ns += MS;
+    env.now.ns += MS;
     answer(0);
-    blobs_on_timer(&quorum);
+    blobs_on_timer(&blobs);
     asked.open = 0;
-    quorum.now.ns += 2 * SECOND;
-    blobs_on_timer(&quorum);
-    blobs_on_timer(&quorum);
+    env.now.ns += 2 * SECOND;
+    blobs_on_timer(&blobs);
+    blobs_on_timer(&blobs);
     ck_assert_uint_eq(asked.open, 16);
 }
 
 TEST(a_disk_that_gets_full_meanwhile_takes_no_more_pieces)
 {
     begin_fetching();
-    quorum.members[0].room = ROOM_NONE;
-    quorum.now.ns += MS;
+    env.members[0].room = ROOM_NONE;
+    env.now.ns += MS;
     asked.open = 0;
     answer(0);
-    blobs_on_timer(&quorum);
+    blobs_on_timer(&blobs);
     ck_assert_uint_eq(asked.open, 0);
-    quorum.members[0].room = ROOM_ENOUGH;
 }
 
 /* Would a process that begins now take the value that was noted last for whole? */
 static bool is_whole_after_a_restart(void)
 {
-    static struct quorum next;
+    struct vnode_layer next_layer;
+    struct blobs next;
 
-    next = (struct quorum){.options.partitions_count = 1};
-    blobs_init(&next);
-    ck_assert_int_eq(quorum_recover_blob(&next, (struct bytes){noted_name, sizeof(noted_name)},
-                                         (struct bytes){noted, noted_size}),
+    vnode_layer_init(&next_layer, &env);
+    blobs_init(&next, &next_layer);
+    ck_assert_int_eq(blob_recover(&next, (struct bytes){noted_name, sizeof(noted_name)},
+                                  (struct bytes){noted, noted_size}),
                      OK);
     bool whole = blob_find(&next, &refs[0])->whole;
     blobs_release(&next);
+    vnode_layer_release(&next_layer);
     return whole;
 }
 
@@ -224,17 +250,14 @@ TEST(a_value_that_a_record_names_is_whole_once_it_was_fetched)
     const struct object object = {.versions = &version, .versions_count = 1};
 
     begin_fetching();
-    quorum.options.partitions_count = 1;
-    quorum.sequence = 1;
     blob_ref_encode(&refs[0], ref);
-    blob_on_named(&quorum, BYTES_LITERAL("\0\0 any key"), &object);
+    blob_on_named(&blobs, BYTES_LITERAL("\0\0 any key"), &object);
     ck_assert(!is_whole_after_a_restart());
-    quorum.now.ns += MS;
+    env.now.ns += MS;
     answer_some(0, PIECES);
-    quorum.durable = 1;
-    blob_on_durable(&quorum, be64_at(refs[0].id));
+    sync_batch();
     ck_assert(!is_whole_after_a_restart());
-    blob_on_read(&quorum, keeping, ERR_NOT_FOUND, (struct bytes){NULL, 0});
+    blob_on_read(&blobs, keeping, ERR_NOT_FOUND, (struct bytes){NULL, 0});
     ck_assert(is_whole_after_a_restart());
 }
 
@@ -248,14 +271,14 @@ TEST(what_nothing_names_any_more_stays_while_it_is_fetched)
     fetch_first();
     blob_ref_encode(&refs[0], ref);
     for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
-        quorum.now.ns += SECOND;
-        blob_on_message(&quorum, SOURCE, &ask);
-        blobs_on_timer(&quorum);
-        ck_assert_ptr_nonnull(blob_find(&quorum, &refs[0]));
+        env.now.ns += SECOND;
+        blob_on_message(&blobs, SOURCE, &ask);
+        blobs_on_timer(&blobs);
+        ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     }
-    quorum.now.ns += BLOB_GRACE_S * SECOND;
-    blobs_on_timer(&quorum);
-    ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
+    env.now.ns += BLOB_GRACE_S * SECOND;
+    blobs_on_timer(&blobs);
+    ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
 /* A version that names it may have been on its way here all that time. */
@@ -265,19 +288,18 @@ TEST(what_was_fetched_stays_while_its_node_stands_still)
 
     begin_fetching();
     fetch_first();
-    quorum.now.ns += slept_ns;
-    blobs_on_sleep(&quorum, slept_ns);
-    blobs_on_timer(&quorum);
-    ck_assert_ptr_nonnull(blob_find(&quorum, &refs[0]));
-    quorum.now.ns += slept_ns; /* Awake. */
-    blobs_on_timer(&quorum);
-    ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
+    env.now.ns += slept_ns;
+    blobs_on_sleep(&blobs, slept_ns);
+    blobs_on_timer(&blobs);
+    ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
+    env.now.ns += slept_ns; /* Awake. */
+    blobs_on_timer(&blobs);
+    ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
 /* A power failure may take a batch that was not synced, and leave a later one. */
 TEST(what_a_batch_says_of_a_value_needs_none_that_is_not_durable)
 {
-    static struct partition partition;
     const struct bytes key = BYTES_LITERAL("\0\0 any key");
     uint8_t ref[BLOB_REF_SIZE];
     struct version version = {.kind = VERSION_STRING,
@@ -287,31 +309,29 @@ TEST(what_a_batch_says_of_a_value_needs_none_that_is_not_durable)
     const struct object object = {.versions = &version, .versions_count = 1}, empty = {0};
 
     begin_fetching();
-    quorum.options.partitions_count = 1;
-    quorum.partitions = &partition;
     fetch_first();
     blob_ref_encode(&refs[0], ref);
-    for (quorum.sequence = 2; quorum.sequence < 4; quorum.sequence++) {
+    for (layer.commit.sequence = 2; layer.commit.sequence < 4; layer.commit.sequence++) {
         noted_size = 0;
-        blob_on_change(&quorum, key, &object, &object);
+        blob_on_change(&blobs, key, &object, &object);
         ck_assert_uint_gt(noted_size, 0);
         ck_assert(is_whole_after_a_restart());
     }
-    quorum.durable = 3;
+    layer.commit.durable = 3;
     noted_size = 0;
-    blob_on_change(&quorum, key, &object, &object);
+    blob_on_change(&blobs, key, &object, &object);
     ck_assert_uint_eq(noted_size, 0);
 
-    blob_on_change(&quorum, key, &object, &empty);
+    blob_on_change(&blobs, key, &object, &empty);
     for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
-        quorum.now.ns += SECOND;
-        blobs_on_timer(&quorum);
-        ck_assert_ptr_nonnull(blob_find(&quorum, &refs[0]));
+        env.now.ns += SECOND;
+        blobs_on_timer(&blobs);
+        ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     }
-    quorum.durable = 4;
-    quorum.now.ns += SECOND;
-    blobs_on_timer(&quorum);
-    ck_assert_ptr_null(blob_find(&quorum, &refs[0]));
+    layer.commit.durable = 4;
+    env.now.ns += SECOND;
+    blobs_on_timer(&blobs);
+    ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
 UNIT_MAIN(pieces_are_handled_at_the_configured_rate, a_disk_that_is_behind_slows_pieces_down,

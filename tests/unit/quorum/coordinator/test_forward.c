@@ -1,7 +1,10 @@
 /* tests/unit/quorum/coordinator/test_forward.c - how long a write that was passed on may still be
  * begun, by clocks that stand still or begin anew. */
-#include "quorum/request.h"
+#include "quorum/coordinator/forward.h"
 
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/env.h"
+#include "quorum/record/message.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -11,19 +14,20 @@
 enum { TIMEOUT_MS = 300, OWN = 0, SENDER = 1 };
 
 static struct member members[2];
-static struct quorum quorum;
+static struct env env;
+static const struct coordinator coordinator = {.env = &env};
 
 static void fresh(void)
 {
     memset(members, 0, sizeof(members));
-    quorum = (struct quorum){.members = members, .options.members_count = 2};
+    env = (struct env){.members = members, .options.members_count = 2};
 }
 
 /* A PONG has come, a millisecond after its PING was sent; its sender's clock says `clock_ns`. */
 static void hear(uint64_t now_ns, uint64_t clock_ns)
 {
-    quorum.now.ns = now_ns;
-    quorum_hear_clock(&quorum, quorum.now, SENDER, now_ns - SECOND / 1000, clock_ns);
+    env.now.ns = now_ns;
+    member_observe_clock(&env, SENDER, now_ns - SECOND / 1000, clock_ns);
 }
 
 /* Whether a write is begun that comes `now_ns`, and was sent when its sender's clock said that. */
@@ -35,8 +39,8 @@ static bool begins(uint64_t now_ns, uint64_t clock_ns, uint64_t after_ns)
         .sent_after_ns = after_ns,
     };
 
-    quorum.now.ns = now_ns;
-    return forward_until_ns(&quorum, SENDER, &message) >= now_ns;
+    env.now.ns = now_ns;
+    return forward_until_ns(&coordinator, SENDER, &message) >= now_ns;
 }
 
 START_TEST(a_write_is_begun_until_its_sender_has_given_it_up)
@@ -53,8 +57,8 @@ START_TEST(a_slow_answer_makes_no_write_look_new)
 {
     fresh();
     hear(100 * SECOND, 7000 * SECOND);
-    quorum.now.ns = 103 * SECOND;
-    quorum_hear_clock(&quorum, quorum.now, SENDER, 101 * SECOND, 7001 * SECOND);
+    env.now.ns = 103 * SECOND;
+    member_observe_clock(&env, SENDER, 101 * SECOND, 7001 * SECOND);
     ck_assert(!begins(103 * SECOND, 7002 * SECOND, 101 * SECOND));
 }
 END_TEST

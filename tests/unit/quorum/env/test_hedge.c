@@ -1,6 +1,6 @@
 /* tests/unit/quorum/env/test_hedge.c - answer times against a sorted array, and the budget against
  * a count. */
-#include "quorum/hedge.h"
+#include "quorum/env/hedge.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"

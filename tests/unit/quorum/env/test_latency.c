@@ -1,6 +1,6 @@
 /* tests/unit/quorum/env/test_latency.c - who is slow: by what it took, and by what it has not
  * answered yet. */
-#include "quorum/latency.h"
+#include "quorum/env/latency.h"
 
 #include "tests/lib/unit.h"
 

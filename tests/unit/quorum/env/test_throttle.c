@@ -1,6 +1,6 @@
 /* tests/unit/quorum/env/test_throttle.c - background work rests longer where its timer comes late.
  */
-#include "quorum/yield.h"
+#include "quorum/env/throttle.h"
 
 #include "tests/lib/unit.h"
 

@@ -3,7 +3,7 @@
  *
  * The rules against other versions are held against model/partition_model.py in
  * test_model_replay.c. */
-#include "quorum/counter.h"
+#include "quorum/record/counter.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"

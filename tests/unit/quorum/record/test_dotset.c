@@ -1,6 +1,6 @@
 /* tests/unit/quorum/record/test_dotset.c - clocks are sets of dots: every operation agrees with a
  * bitmap. */
-#include "quorum/clock.h"
+#include "quorum/record/dotset.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"

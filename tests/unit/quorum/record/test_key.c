@@ -1,6 +1,6 @@
 /* tests/unit/quorum/record/test_key.c - stored names: what a client calls a key, found again, in
  * the order of slots. */
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 
 #include "base/prng.h"
 #include "ring/slot.h"

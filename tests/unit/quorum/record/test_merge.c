@@ -4,7 +4,7 @@
  * Here every owner says at once what it holds and what it covers, as in the model. Production
  * answers speak of the dots asked about and of what is held besides; who has said nothing of a dot
  * is asked again. Both must come to the same. */
-#include "quorum/merge.h"
+#include "quorum/record/merge.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"
@@ -94,7 +94,7 @@ static struct decision decide(const struct config *config)
 
 /* -- The answers as they would come. */
 
-/* What `owner` answers when asked about `asked`, as quorum/replica.c does. */
+/* What `owner` answers when asked about `asked`, as quorum/replica/replica.c does. */
 static struct answer answer_of(const struct config *config, unsigned owner, struct dot *asked,
                                uint32_t asked_count, struct arena *arena)
 {
@@ -122,7 +122,7 @@ static struct answer answer_of(const struct config *config, unsigned owner, stru
     return answer;
 }
 
-/* Ask again, about all that anyone holds; what came before is kept (quorum/ask.c). */
+/* Ask again, about all that anyone holds; what came before is kept (quorum/coordinator/query.c). */
 static void ask_again(const struct config *config, unsigned owner, struct answer *answer,
                       struct dot *asked, uint32_t asked_count, struct arena *arena)
 {

@@ -2,7 +2,7 @@
  * does, step by step.
  *
  * The model writes a line for every step of its random schedules: what was done to which replica,
- * and what that replica holds afterwards. Here the same is done with quorum/partition.c, object.c
+ * and what that replica holds afterwards. Here the same is done with quorum/vnode/vnode.c, object.c
  * and dotlog.c, and compared. Residual dots that the clock covers by now say nothing; either side
  * may have tidied them away, so they are left out. */
 #include "tests/lib/json_replay.h"

@@ -1,11 +1,11 @@
 /* tests/unit/quorum/record/test_object.c - versions of one key: what yields, what stays, and the
  * stored record.
  */
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 
 #include "base/hash.h"
 #include "base/prng.h"
-#include "quorum/timestamp.h"
+#include "quorum/record/timestamp.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* tests/unit/quorum/record/test_owners.c - what a set of owners may be. */
-#include "quorum/owners.h"
+#include "quorum/record/replicas.h"
 
 #include "tests/lib/unit.h"
 

@@ -1,7 +1,9 @@
 /* tests/unit/quorum/repair/test_exchange.c - clocks that have grown over years are still told, in
  * more messages: a frame that is too large would end the connection, again and again. */
 #include "node/peer/wire.h"
+#include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/recovery.h"
 #include "ring/place.h"
 
 #include <string.h>

@@ -1,9 +1,12 @@
 /* tests/unit/quorum/repair/test_sweep.c - how many keys the sweep reads at once while clients ask:
  * few, so that they do not wait, and more the longer it has not come to an end; and that it comes
  * to all. */
-#include "quorum/key.h"
-#include "quorum/object.h"
-#include "quorum/state.h"
+#include "quorum/env/placement.h"
+#include "quorum/modules.h"
+#include "quorum/quorum.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
+#include "quorum/repair/tombstone_gc.h"
 #include "ring/place.h"
 #include "ring/slot.h"
 
@@ -176,15 +179,15 @@ TEST(what_many_deletes_took_is_free_once_they_are_forgotten)
     struct arena arena;
     struct now now;
     struct quorum *quorum = start(&place, &arena, &now, keys);
-    uint16_t index = partition_of_key(quorum, keys[0].key);
-    struct partition *partition = &quorum->partitions[index];
+    uint16_t index = partition_of_key(&quorum->env, keys[0].key);
+    struct partition *partition = &quorum->vnode.vnodes.partitions[index];
 
     for (unsigned i = 0; i < 1000; i++) {
         partition_note_tombstone(partition, keys[0].key, true);
     }
-    ck_assert_uint_eq(collect_tombstones(quorum, index, 999), 999);
+    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 999);
     ck_assert_uint_eq(partition->tombstones_count, 1);
-    ck_assert_uint_eq(collect_tombstones(quorum, index, 999), 1);
+    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 1);
     ck_assert_uint_le(partition->tombstones.capacity, 256);
     stop(quorum, &place, &arena);
 }

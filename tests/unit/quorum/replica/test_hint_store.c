@@ -1,7 +1,7 @@
 /* tests/unit/quorum/replica/test_hint_store.c - the record of a hint: whole, or refused. */
-#include "quorum/hint.h"
+#include "quorum/replica/hint_store.h"
 
-#include "quorum/timestamp.h"
+#include "quorum/record/timestamp.h"
 #include "tests/lib/unit.h"
 #include "tests/lib/wire_fake.h"
 

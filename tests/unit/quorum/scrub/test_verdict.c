@@ -1,6 +1,6 @@
 /* tests/unit/quorum/scrub/test_verdict.c - owners that hold different things: whose copy is
  * damaged? */
-#include "quorum/damage.h"
+#include "quorum/scrub/verdict.h"
 
 #include "tests/lib/unit.h"
 

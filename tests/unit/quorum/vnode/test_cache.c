@@ -1,6 +1,6 @@
 /* tests/unit/quorum/vnode/test_cache.c - the cache never lies: what it has is the newest, what it
  * lost was durable. */
-#include "quorum/cache.h"
+#include "quorum/vnode/cache.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"

@@ -1,7 +1,7 @@
 /* tests/unit/quorum/vnode/test_dotlog.c - the log of dots and the segments it occupies, against a
  * plain array.
  */
-#include "quorum/dotlog.h"
+#include "quorum/vnode/dotlog.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"

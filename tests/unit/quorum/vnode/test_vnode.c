@@ -3,7 +3,7 @@
  *
  * Longer histories with crashes and more replicas are replayed from the model
  * (test_model_replay.c). */
-#include "quorum/partition.h"
+#include "quorum/vnode/vnode.h"
 
 #include "tests/lib/unit.h"
 

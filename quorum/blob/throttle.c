@@ -1,0 +1,26 @@
+/* quorum/blob/throttle.c - the rate limit for large values.
+ *
+ * Pieces share the event loop with small requests and heartbeats. One token bucket per node spaces
+ * them out, so that the loop serves other work between them. */
+#include "quorum/blob/throttle.h"
+
+#include "quorum/blob/blob.h"
+#include "quorum/env/env.h"
+
+static const uint64_t SECOND_NS = 1000000000;
+
+/* Extra delay per piece while more than BLOB_OWED_MAX bytes wait for the disk. */
+static const uint64_t DISK_BEHIND_NS = 20000000;
+
+uint64_t blob_throttle(struct blobs *blobs, size_t size)
+{
+    struct env *env = blobs->env;
+    uint64_t earliest_ns = env->now.ns - MIN(env->now.ns, (uint64_t)BLOB_CREDIT_NS);
+    uint64_t cost_ns = size * SECOND_NS / env->options.blob_bytes_per_second;
+
+    if (blobs->owed > BLOB_OWED_MAX) {
+        cost_ns += DISK_BEHIND_NS;
+    }
+    blobs->paced_ns = MAX(blobs->paced_ns, earliest_ns) + cost_ns;
+    return MAX(blobs->paced_ns, env->now.ns);
+}

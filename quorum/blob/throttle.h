@@ -1,0 +1,10 @@
+/* quorum/blob/throttle.h - the rate limit for large values. */
+#pragma once
+
+#include "base/base.h"
+
+struct blobs;
+
+/* Charge `size` bytes to the rate limit for large values. Return the earliest time, in ns, at which
+ * the next piece may be handled. */
+uint64_t blob_throttle(struct blobs *blobs, size_t size);

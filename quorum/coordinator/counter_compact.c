@@ -1,0 +1,187 @@
+/* quorum/coordinator/counter_compact.c - one counter of a node, instead of one for each of its
+ * unclean starts.
+ *
+ * A node that starts anew after an unclean stop counts on under a new actor, since the last sum of
+ * the earlier one may be known to others only. So a key that goes on being counted would grow with
+ * each such start. The earlier counters are folded into the present one (model/partition_model.py,
+ * fold) when all owners have answered and hold the same last sum of each, some seconds after
+ * members were last seen to come or go: what an earlier life had sent has arrived by then, or is
+ * lost with its connection. Only their own node folds them: two that did it would count twice. The
+ * new one has the highest rank of theirs; having been asked, every owner ranks what it writes from
+ * now on above that, so what would have ended one of them ends the new one.
+ *
+ * What goes on from the new counter has the earlier ones in its sum, and whoever gets it may never
+ * get the fold itself: a connection closes, then we lose power. So until every owner is known to
+ * have the fold, what goes on from it replaces the earlier counters as well. That is remembered by
+ * this process alone: the record QUORUM_FOLDING_RECORD tells the next one to count under a new
+ * actor, which goes on from nothing. */
+#include "quorum/coordinator/counter_compact.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/meta.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/vnodes.h"
+
+#include <string.h>
+
+enum { FOLDS_MAX = 1024 };
+
+/* A fold that some owner may lack. */
+struct fold {
+    struct fold *next;
+    uint16_t partition;
+    struct dot dot; /* Its own, */
+    uint32_t replaced_count;
+    struct dot *replaced; /* and those of the earlier counters. */
+    size_t key_size;
+    uint8_t key[];
+};
+
+static void fold_free(struct coordinator *coordinator, struct fold **at)
+{
+    struct fold *fold = *at;
+
+    *at = fold->next;
+    coordinator->compactions_count--;
+    mem_free(fold->replaced);
+    mem_free(fold);
+}
+
+void counter_compact_release(struct coordinator *coordinator)
+{
+    while (coordinator->compactions != NULL) {
+        fold_free(coordinator, &coordinator->compactions);
+    }
+}
+
+static bool all_have(const struct coordinator *coordinator, const struct fold *fold)
+{
+    const struct partition *partition = &coordinator->vnodes->partitions[fold->partition];
+    unsigned count;
+    const uint16_t *owners = replicas_of(coordinator->env, fold->partition, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (owners[i] != coordinator->env->options.self &&
+            (!partition->seen_valid[i] || !clock_has(&partition->seen[i], fold->dot))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void counter_compact_prune(struct coordinator *coordinator)
+{
+    if (coordinator->compactions == NULL) {
+        return;
+    }
+    for (struct fold **at = &coordinator->compactions; *at != NULL;) {
+        if (all_have(coordinator, *at)) {
+            fold_free(coordinator, at);
+        } else {
+            at = &(*at)->next;
+        }
+    }
+    if (coordinator->compactions == NULL) {
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), NULL);
+    }
+}
+
+void counter_compact_note(struct coordinator *coordinator, const struct request *request,
+                          struct dot dot)
+{
+    const struct counted *counted = request->counter.counted;
+    struct fold *fold = mem_alloc_zero(1, sizeof(*fold) + request->op.key.size);
+
+    if (coordinator->compactions == NULL) {
+        const struct bytes yes = BYTES_LITERAL("1");
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), &yes);
+    }
+    fold->next = coordinator->compactions;
+    fold->partition = request->partition;
+    fold->dot = dot;
+    fold->replaced = mem_alloc_zero(counted->own_count, sizeof(fold->replaced[0]));
+    memcpy(fold->replaced, counted->own, counted->own_count * sizeof(fold->replaced[0]));
+    fold->replaced_count = counted->own_count;
+    fold->key_size = request->op.key.size;
+    memcpy(fold->key, request->op.key.data, fold->key_size);
+    coordinator->compactions = fold;
+    coordinator->compactions_count++;
+}
+
+const struct dot *counter_compact_replaced(struct coordinator *coordinator, struct request *request,
+                                           uint32_t *count)
+{
+    const struct counted *counted = request->counter.counted;
+    const struct dot *replaced = counted->own;
+
+    *count = counted->own_count;
+    if (counted->own_count == 0 || MUTANT(fold_forgotten)) {
+        return replaced;
+    }
+    for (const struct fold *fold = coordinator->compactions; fold != NULL; fold = fold->next) {
+        if (!bytes_equal((struct bytes){fold->key, fold->key_size}, request->op.key)) {
+            continue;
+        }
+        struct dot *more = ARENA_ARRAY(&request->arena, struct dot, *count + fold->replaced_count);
+        memcpy(more, replaced, *count * sizeof(more[0]));
+        for (uint32_t i = 0; i < fold->replaced_count; i++) {
+            bool there = false;
+            for (uint32_t j = 0; j < *count; j++) {
+                there = there || dot_equal(more[j], fold->replaced[i]);
+            }
+            if (!there) {
+                more[(*count)++] = fold->replaced[i];
+            }
+        }
+        replaced = more;
+    }
+    return replaced;
+}
+
+/* Every other owner has answered, and holds it. */
+static bool all_hold(const struct request *request, struct dot dot)
+{
+    for (unsigned i = 0; i < request->owners_count; i++) {
+        bool spoken = false;
+        if (i != request->self &&
+            (!request->query.answers[i].answered ||
+             answer_status(&request->query.answers[i], dot, &spoken) != DOT_HELD)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool counter_compact_prepare(struct coordinator *coordinator, struct request *request,
+                             const struct merged *merged)
+{
+    struct env *env = coordinator->env;
+    const struct holders *holders = &env->replicas[request->partition];
+    struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
+    uint64_t actor = env->options.actor;
+
+    counter_compact_prune(coordinator);
+    if (!orphan_set_is_quiet(coordinator->orphans) || coordinator->compactions_count == FOLDS_MAX ||
+        holders->old != 0 || env->replica_sets[request->partition].leaving_count > 0 ||
+        !object_fold(&merged->object, actor, request->wall_ms, &request->arena, counted) ||
+        !disk_space_here(env, false)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < counted->own_count; i++) {
+        if (counted->own[i].actor != actor && !all_hold(request, counted->own[i]) &&
+            !MUTANT(fold_early)) {
+            return false;
+        }
+    }
+    request->counter.counted = counted;
+    request->counter.folds = true;
+    request->op.kind = OP_INCREMENT; /* By nothing. */
+    env->stats.folded++;
+    return true;
+}

@@ -1,0 +1,233 @@
+/* quorum/coordinator/forward.c - operations on keys that others own: passed on to an owner, which
+ * coordinates.
+ *
+ * Once, if it writes: two coordinators would make two writes of it. A read may go to a second owner
+ * when the first one is slow, and the first good result counts. */
+#include "quorum/coordinator/forward.h"
+
+#include "base/mutant.h"
+#include "quorum/blob/fetch.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/hedging.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hedge.h"
+#include "quorum/env/latency.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
+
+/* Where its sender's clock is not known: each second we learn how old a message can be. */
+enum { FORWARD_LATE_MS = 2000 };
+
+/* So long after this process stood still it may read what was sent meanwhile. What its sender says
+ * after it has answered a later PING is new. */
+static const uint64_t WOKE_NS = 200000000;
+
+/* Who can coordinate, best first: owners that are ready, have not refused it, have room, and are
+ * not slow. */
+static uint32_t coordinators(struct coordinator *coordinator, const struct request *request)
+{
+    struct env *env = coordinator->env;
+    uint32_t ready = request_ready(coordinator, request),
+             writable = request_writable(coordinator, request);
+    int self = replica_index(env, request->partition, env->options.self);
+    uint32_t others = ~(self >= 0 ? 1U << self : 0);
+
+    /* Whoever has room; when nobody has, let one say so. */
+    ready = ((writable & others) != 0 ? writable : ready) & others & ~request->failed;
+    for (unsigned i = 0; i < request->owners_count; i++) {
+        bool stops = env->members[request->owners[i]].stops && !MUTANT(stop_untold);
+        ready &= ~((uint32_t)stops << i);
+    }
+    if (request->sets[1] != 0) {
+        ready &= request->sets[1]; /* The new ones may still be joining. */
+    }
+    /* Another one would fetch the value first. */
+    uint32_t holders = ready & blob_holders(coordinator->blobs, request->partition, &request->op);
+    ready = holders != 0 ? holders : ready;
+    uint32_t fast = ready & ~snitch_slow_coordinators(env, request->partition, ready);
+    return fast != 0 && !MUTANT(double_coordination) ? fast : ready;
+}
+
+static void forward_to(struct coordinator *coordinator, struct request *request, unsigned owner)
+{
+    struct env *env = coordinator->env;
+    bool reads = !op_is_write(request->op.kind);
+    uint64_t left_ns = request->deadline_ns - MIN(env->now.ns, request->deadline_ns);
+    struct message message = {
+        .type = MESSAGE_FORWARD,
+        .partition = request->partition,
+        .request = request->id,
+        .key = request->op.key,
+        .op = request->op,
+        .position = env->now.ns / 1000000,
+    };
+
+    request->state = REQUEST_FORWARDED;
+    request->forward.to = request->owners[owner];
+    request->epoch = env->replicas[request->partition].epoch;
+    message.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
+    env->stats.forwarded++;
+    latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT], request->id,
+                 env->now.ns);
+    request_arm(coordinator, request, request->deadline_ns);
+    if (reads && !request->query.hedged) { /* It asks another owner in its turn. */
+        env->stats.asking++;
+        hedge_earn(&coordinator->hedges);
+        uint64_t after_ns = 2 * hedge_delay_ns(coordinator, request->forward.to);
+        request_arm(coordinator, request, env->now.ns + after_ns);
+    }
+    send_message(env, request->forward.to, &message);
+}
+
+void request_forward(struct coordinator *coordinator, struct request *request)
+{
+    bool noted = request->op.kind == OP_SETTLE || request->op.kind == OP_REAP;
+    if (noted) { /* By another owner as well; or we try again. */
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
+        return;
+    }
+    unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->owners_count);
+    uint32_t able = coordinators(coordinator, request);
+
+    for (unsigned i = 0; i < request->owners_count; i++) {
+        unsigned owner = (start + i) % request->owners_count;
+        if ((able >> owner & 1) == 0) {
+            continue;
+        }
+        forward_to(coordinator, request, owner);
+        if (!MUTANT(double_coordination)) {
+            return;
+        }
+    }
+    if (able == 0 && request->forward.before != QUORUM_MEMBER_NONE) {
+        request->forward.to = request->forward.before; /* It may answer yet. */
+        request->forward.before = QUORUM_MEMBER_NONE;
+    } else if (able == 0 && request->stamped.stale) { /* That takes all owners. */
+        uint32_t ready = request_ready(coordinator, request) & request->sets[0];
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, replica_count(request->sets[0]),
+                     replica_count(ready));
+    } else if (able == 0) {
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
+    }
+}
+
+void forward_hedge(struct coordinator *coordinator, struct request *request)
+{
+    int slow = replica_index(coordinator->env, request->partition, request->forward.to);
+    uint32_t failed = request->failed;
+
+    if (op_is_write(request->op.kind) || slow < 0) {
+        return;
+    }
+    request->failed |= 1U << slow;
+    if (coordinators(coordinator, request) != 0 && request_may_hedge(coordinator, request)) {
+        request->forward.before = request->forward.to;
+        request_forward(coordinator, request);
+    }
+    request->failed = failed;
+}
+
+/* It met too few owners, and has changed nothing: it may have just started, or stand apart. Another
+ * owner may meet more. Return false when there is none. */
+static bool forward_elsewhere(struct coordinator *coordinator, struct request *request,
+                              uint16_t from)
+{
+    int owner = replica_index(coordinator->env, request->partition, from);
+
+    request->failed |= owner < 0 ? 0 : 1U << owner;
+    if (owner < 0 || coordinators(coordinator, request) == 0) {
+        return false;
+    }
+    request_forward(coordinator, request);
+    return true;
+}
+
+void request_on_result(struct coordinator *coordinator, uint16_t from,
+                       const struct message *message)
+{
+    struct request *request = request_find(coordinator, message->request);
+
+    latency_heard(&coordinator->env->members[from].latencies[LATENCY_RESULT], message->request,
+                  coordinator->env->now.ns);
+    if (request == NULL || request->state != REQUEST_FORWARDED ||
+        (request->forward.to != from && request->forward.before != from)) {
+        return;
+    }
+    if (message->result.outcome != OUTCOME_DONE && request->forward.before != QUORUM_MEMBER_NONE) {
+        /* The other one may do better. */
+        if (request->forward.to == from) {
+            request->forward.to = request->forward.before;
+        }
+        request->forward.before = QUORUM_MEMBER_NONE;
+        return;
+    }
+    bool no_room = message->result.outcome == OUTCOME_NO_ROOM;
+    bool may_elsewhere =
+        message->result.outcome == OUTCOME_NO_QUORUM || (no_room && !op_is_write(request->op.kind));
+    if (may_elsewhere && forward_elsewhere(coordinator, request, from)) {
+        return;
+    }
+    request->result = message->result;
+    request_finish(coordinator, request, message->result.outcome);
+}
+
+uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
+                          const struct message *message)
+{
+    const struct env *env = coordinator->env;
+    const struct lag *lag = &env->members[from].lag;
+    uint64_t now_ns = env->now.ns;
+    uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
+    uint64_t waits_ns = (uint64_t)message->op.timeout_ms * 1000000;
+    int64_t clock = (int64_t)(MIN(message->position, (uint64_t)INT64_MAX / 4000000) * 1000000);
+    bool known = lag->known && message->position != 0 && !MUTANT(forward_age_guessed);
+
+    if (!op_is_write(message->op.kind) || MUTANT(forward_ageless)) {
+        return 0;
+    }
+    if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + WOKE_NS) {
+        return env->woke_ns - 1; /* Who still waits has another owner write. */
+    }
+    if (known && clock + lag->least_ns > (int64_t)(now_ns + WOKE_NS)) {
+        return now_ns - 1; /* Sent later than now: our clock has stood still with its machine. */
+    }
+    if (message->op.large) {
+        return 0;
+    }
+    if (!known) {
+        return after_ns + waits_ns + FORWARD_LATE_MS * 1000000ULL;
+    }
+    uint64_t sent_ns = (uint64_t)MAX(clock + lag->most_ns, 0);
+    return MIN(MAX(sent_ns, after_ns), now_ns) + waits_ns;
+}
+
+void forward_lost(struct coordinator *coordinator, struct request *request)
+{
+    if (op_is_write(request->op.kind)) {
+        request_fail(coordinator, request, OUTCOME_UNCERTAIN, request->w[0], 0);
+    } else {
+        request->forward.before = QUORUM_MEMBER_NONE;
+        request_forward(coordinator, request);
+    }
+}
+
+void request_leave(struct coordinator *coordinator, struct request *request,
+                   enum refuse_reason reason)
+{
+    if (request->origin.member == QUORUM_MEMBER_NONE) {
+        request_forward(coordinator, request);
+        return;
+    }
+    struct message message = {
+        .type = MESSAGE_REFUSE,
+        .partition = request->partition,
+        .request = request->origin.id,
+        .reason = reason,
+    };
+    send_message(coordinator->env, request->origin.member, &message);
+    request_unlink(coordinator, request);
+    request_free(coordinator, request);
+}

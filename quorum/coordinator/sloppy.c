@@ -1,0 +1,176 @@
+/* quorum/coordinator/sloppy.c - the coordinator's side of a sloppy quorum: who stands in for which
+ * owner.
+ *
+ * Dynamo, section 4.6: the next live nodes on the ring behind the owners. A hint leaves only once
+ * our own copy is durable: then an owner's reported clocks hold its dot, no tombstone can be
+ * forgotten that has not met it, and a late hint brings nothing back (model/hint_model.py, bug
+ * hint_after_forget). One disk counts once: owner i counts by its own ack or by its fallback's. */
+#include "quorum/coordinator/sloppy.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/replicate.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/vnode/commit.h"
+
+/* The members that stand in for owners of a partition, in order of preference. */
+static const uint16_t *fallbacks_of(const struct coordinator *coordinator, uint16_t partition,
+                                    unsigned *count)
+{
+    *count = coordinator->env->replica_sets[partition].fallbacks_count;
+    return coordinator->env->replica_sets[partition].fallbacks;
+}
+
+bool sloppy_allowed(const struct request *request)
+{
+    bool touch = request->op.kind == OP_TOUCH && request->op.one_round; /* Its second round. */
+    bool one_round = request->op.sloppy && (touch || !request_two_rounds(request));
+
+    return op_is_write(request->op.kind) && (one_round || MUTANT(hint_counts_in_strict));
+}
+
+unsigned sloppy_spare(const struct coordinator *coordinator, const struct request *request)
+{
+    const struct env *env = coordinator->env;
+    unsigned live = 0, count;
+    const uint16_t *fallbacks = fallbacks_of(coordinator, request->partition, &count);
+
+    for (unsigned k = 0; k < count && sloppy_allowed(request); k++) {
+        live += fallbacks[k] != env->options.self && member_is_live(env, fallbacks[k]) &&
+                disk_space_at(env, fallbacks[k], request_deletes(request));
+    }
+    return live;
+}
+
+static bool stands_in(const struct request *request, uint16_t member)
+{
+    for (unsigned i = 0; i < request->owners_count; i++) {
+        if (request->write.fallbacks[i] == member) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Bit k, when the member is fallback k of the partition. */
+static uint32_t fallback_bit(const struct coordinator *coordinator, const struct request *request,
+                             uint16_t member)
+{
+    unsigned count;
+    const uint16_t *fallbacks = fallbacks_of(coordinator, request->partition, &count);
+    uint32_t bit = 0;
+
+    for (unsigned k = 0; k < count; k++) {
+        bit |= (uint32_t)(fallbacks[k] == member) << k;
+    }
+    return bit;
+}
+
+/* The next live fallback that stands in for nobody and was not sent a hint yet. One that was may
+ * have refused it, or its queue was full for a moment: the hint itself can fill it. */
+static uint16_t sloppy_next(const struct coordinator *coordinator, const struct request *request)
+{
+    unsigned count;
+    const uint16_t *fallbacks = fallbacks_of(coordinator, request->partition, &count);
+
+    for (unsigned k = 0; k < count; k++) {
+        if (fallbacks[k] != coordinator->env->options.self && /* Who has just left may be one. */
+            member_is_live(coordinator->env, fallbacks[k]) &&
+            (request->write.offered >> k & 1) == 0 && !stands_in(request, fallbacks[k])) {
+            return fallbacks[k];
+        }
+    }
+    return QUORUM_MEMBER_NONE;
+}
+
+static void sloppy_send_to(struct coordinator *coordinator, struct request *request, unsigned owner)
+{
+    struct message hint = *request->write.round;
+
+    hint.type = MESSAGE_HINT;
+    hint.complete = false;
+    hint.request |= HINT_ID;
+    hint.versions_count = 1;
+    hint.target = request->owners[owner];
+    if (MUTANT(delete_leaves_no_hint) && hint.versions[0].kind == VERSION_TOMBSTONE) {
+        request->write.hinted |= 1U << owner;
+        return;
+    }
+    send_when_durable(coordinator->commit, request->write.fallbacks[owner], &hint,
+                      MUTANT(hint_before_durable) ? 0 : request->wait_sequence);
+}
+
+void sloppy_send(struct coordinator *coordinator, struct request *request)
+{
+    if (!sloppy_allowed(request) || request->write.round->type != MESSAGE_DELTA) {
+        return;
+    }
+    uint32_t settled = request_ready(coordinator, request) | request->write.acked |
+                       request->write.hinted | request_self_bit(request);
+    for (unsigned i = 0; i < request->owners_count; i++) {
+        uint16_t *fallback = &request->write.fallbacks[i];
+        if ((settled >> i & 1) != 0 ||
+            (*fallback != QUORUM_MEMBER_NONE && member_is_live(coordinator->env, *fallback))) {
+            continue;
+        }
+        uint16_t next = sloppy_next(coordinator, request);
+        if (next != QUORUM_MEMBER_NONE) {
+            *fallback = next; /* Else who was asked may answer yet. */
+            request->write.offered |= fallback_bit(coordinator, request, next);
+            sloppy_send_to(coordinator, request, i);
+        }
+    }
+}
+
+static int owner_of_fallback(const struct request *request, uint16_t member)
+{
+    for (unsigned i = 0; i < request->owners_count; i++) {
+        if (request->write.fallbacks[i] == member) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+void sloppy_on_ack(struct coordinator *coordinator, struct request *request, uint16_t from)
+{
+    int owner = owner_of_fallback(request, from);
+
+    if (owner >= 0) {
+        request->write.hinted |= 1U << owner;
+        request_count_acks(coordinator, request);
+    }
+}
+
+void sloppy_on_refuse(struct coordinator *coordinator, struct request *request, uint16_t from)
+{
+    int owner = owner_of_fallback(request, from);
+
+    if (owner >= 0) {
+        request->write.fallbacks[owner] = QUORUM_MEMBER_NONE;
+    }
+    sloppy_send(coordinator, request);
+}
+
+void sloppy_on_member(struct coordinator *coordinator, struct request *request, uint16_t member,
+                      bool fresh, bool forgot)
+{
+    int owner = owner_of_fallback(request, member);
+
+    if (request->state != REQUEST_WRITING || !sloppy_allowed(request)) {
+        return;
+    }
+    if (forgot && owner >= 0) {
+        request->write.hinted &= ~(1U << owner);
+    }
+    if (forgot || fresh) {
+        request->write.offered &= ~fallback_bit(coordinator, request, member);
+        if (owner >= 0 && (request->write.hinted >> owner & 1) == 0) {
+            request->write.fallbacks[owner] = QUORUM_MEMBER_NONE;
+        }
+    }
+    sloppy_send(coordinator, request);
+}

@@ -1,0 +1,166 @@
+/* quorum/coordinator/write_at.c - what a coordinator does with a write whose timestamp is older
+ * than the request itself.
+ *
+ * Tombstones are collected because whoever has applied one issues only higher ranks from then on.
+ * So nothing is written under a stamp at or below what anybody still holds: that came later, and
+ * has overwritten us already; it is brought to W owners, as by a read. What has gone from here may
+ * have ranked above the stamp too, but only where a key holds nothing older: all owners have
+ * applied such a thing. Each partition keeps a *floor*, the highest rank that any key here has
+ * fallen from; at or below it all owners are asked. Where none of them holds anything above the
+ * stamp, such a thing is gone everywhere. Where one of them cannot tell, this node writes nothing:
+ * another owner may know more, or the whole MSET can begin again. */
+#include "quorum/coordinator/write_at.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/forward.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/coordinator/start.h"
+#include "quorum/env/env.h"
+#include "quorum/vnode/vnodes.h"
+#include "quorum/vnode/watermark.h"
+
+void write_at_note(const struct coordinator *coordinator, struct request *request,
+                   const struct object *object)
+{
+    request->stamped.floor = coordinator->vnodes->partitions[request->partition].floor;
+    request->stamped.top = request->op.stamp != 0 ? object_top_timestamp(object) : 0;
+}
+
+static bool any_hides(const struct version *versions, uint32_t count, uint64_t stamp)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (version_hides(&versions[i], stamp)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_overtaken(const struct request *request, const struct object *object)
+{
+    uint64_t stamp = request->op.stamp;
+    /* Who was asked about what we held then does not tell its rank, and here it may be gone. */
+    bool overtaken = request->stamped.top >= stamp ||
+                     any_hides(object->versions, object->versions_count, stamp) ||
+                     any_hides(request->query.known, request->query.known_count, stamp);
+
+    for (unsigned i = 0; i < request->owners_count && !overtaken; i++) {
+        const struct answer *answer = &request->query.answers[i];
+        overtaken = answer->answered && any_hides(answer->versions, answer->versions_count, stamp);
+    }
+    return overtaken && !MUTANT(stamp_writes_below);
+}
+
+/* Nothing that ranks above the stamp has gone from this key. */
+static bool is_above_floor(const struct coordinator *coordinator, const struct request *request,
+                           const struct object *object)
+{
+    bool holds = false;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        holds = holds || (version_hides(version, 0) && (version->flags & VERSION_IMPLIED) == 0);
+    }
+    return holds || request->op.stamp > coordinator->vnodes->partitions[request->partition].floor ||
+           MUTANT(stamp_no_floor);
+}
+
+/* Those that may still hold something: who was given up for good does not come back. */
+static uint32_t all_owners(const struct coordinator *coordinator, const struct request *request)
+{
+    uint32_t all = (uint32_t)request->sets[0] | request->sets[1];
+
+    return all & ~(uint32_t)coordinator->env->replicas[request->partition].lost;
+}
+
+/* All owners have said that they do not hold it, and nothing has gone since. */
+static bool is_gone(const struct coordinator *coordinator, const struct request *request)
+{
+    uint32_t told = request->query.answered | request_self_bit(request);
+
+    return (all_owners(coordinator, request) & ~told) == 0 &&
+           request->stamped.floor == coordinator->vnodes->partitions[request->partition].floor;
+}
+
+/* Ask all owners. False: one of them is not there. */
+static bool ask_all(struct coordinator *coordinator, struct request *request)
+{
+    uint32_t all = all_owners(coordinator, request);
+
+    if ((all & ~request_ready(coordinator, request)) != 0) {
+        return false;
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        request->r[i] = MAX(request->r[i], (uint8_t)replica_count(request->sets[i] & all));
+    }
+    request_forget_answers(request);
+    request->stamped.asks_owners = true;
+    request_load(coordinator, request, REQUEST_BEGINNING);
+    return true;
+}
+
+/* Nothing is written here. */
+static void refuse(struct coordinator *coordinator, struct request *request)
+{
+    request->failed |=
+        request->query.asked & ~request->query.answered; /* Nor would they coordinate it. */
+    request->stamped.asks_owners = false;
+    request->stamped.stale = true;
+    coordinator->env->stats.stamps_refused++;
+    request_leave(coordinator, request, REFUSE_STAMP);
+}
+
+bool write_at_refuses(struct coordinator *coordinator, struct request *request)
+{
+    if (request->stamped.asks_owners) {
+        refuse(coordinator, request);
+        return true;
+    }
+    return false;
+}
+
+bool write_at_allows(struct coordinator *coordinator, struct request *request,
+                     const struct object *object)
+{
+    if (is_overtaken(request, object)) {
+        request->op.kind = OP_GET;
+        request->op.stamp = 0;
+        request->stamped.overtaken = true;
+        request_begin_again(coordinator, request);
+        return false;
+    }
+    if (is_above_floor(coordinator, request, object) || is_gone(coordinator, request)) {
+        return true;
+    }
+    if (!ask_all(coordinator, request)) {
+        refuse(coordinator, request);
+    }
+    return false;
+}
+
+bool write_at_allows_blind(struct coordinator *coordinator, struct request *request,
+                           const struct object *object)
+{
+    bool lasting = true;
+    unsigned needed, got;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        bool lasts = version->kind == VERSION_STRING && version->expiry_ms == 0;
+        lasting = lasting && (lasts || !version_hides(version, request->op.stamp));
+    }
+    if ((lasting || MUTANT(stamp_blind_below)) && is_above_floor(coordinator, request, object)) {
+        return true;
+    }
+    request->op.one_round = false;
+    request_take_owners(coordinator, request);
+    if (request_suffices(request, request_ready(coordinator, request), 0, NEED_R | NEED_W, &needed,
+                         &got)) {
+        request_begin_again(coordinator, request);
+    } else {
+        request->op.one_round = true;
+        refuse(coordinator, request);
+    }
+    return false;
+}

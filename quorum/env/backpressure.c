@@ -1,0 +1,56 @@
+/* quorum/env/backpressure.c - free disk space, write stalls and client load, by which work is
+ * refused or throttled. */
+#include "quorum/env/backpressure.h"
+
+#include "quorum/env/env.h"
+#include "quorum/record/message.h"
+
+enum {
+    STRAIN_FEW = 16,
+};
+
+static bool room_suffices(enum room room, bool deletes)
+{
+    return room == ROOM_ENOUGH || (deletes && room == ROOM_SHORT);
+}
+
+bool disk_space_at(const struct env *env, uint16_t member, bool deletes)
+{
+    return room_suffices(env->members[member].room, deletes);
+}
+
+bool disk_space_here(const struct env *env, bool deletes)
+{
+    return disk_space_at(env, env->options.self, deletes);
+}
+
+bool disk_space_refuses(const struct env *env, const struct message *message)
+{
+    if (message->type == MESSAGE_DELTA || message->type == MESSAGE_HINT) {
+        return !disk_space_here(env, message->versions[0].kind != VERSION_STRING);
+    }
+    return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
+}
+
+void write_stall_set(struct env *env, enum strain strain)
+{
+    env->strain = strain;
+}
+
+bool write_stall_refuses(const struct env *env)
+{
+    uint32_t few = env->options.requests_max / STRAIN_FEW;
+
+    return env->strain == STRAIN_STOPPED ||
+           (env->strain == STRAIN_DELAYED && env->requests_in_flight > few);
+}
+
+void env_note_request(struct env *env)
+{
+    env->last_request_ns = env->now.ns;
+}
+
+void env_set_requests_in_flight(struct env *env, size_t count)
+{
+    env->requests_in_flight = count;
+}

@@ -1,0 +1,104 @@
+/* quorum/env/env.c - the environment of all modules: options, time, members, placement and I/O. */
+#include "quorum/env/env.h"
+
+#include "base/mutant.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "ring/configuration.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+/* Where the numbers of our requests begin. What we asked for in an earlier life may still be
+ * answered or acknowledged, over a new connection: no number of ours may be among those. */
+static uint64_t first_request(uint64_t seed)
+{
+    struct prng prng;
+
+    prng_init(&prng, seed ^ 0x6e756d6265727321U);
+    return prng_next(&prng) >> 3; /* The upper bits tell lists and full sync. */
+}
+
+void env_init(struct env *env, const struct quorum_options *options, struct dispatcher dispatcher)
+{
+    ASSERT(options->members_count <= CONFIGURATION_MEMBERS_MAX);
+    *env = (struct env){
+        .options = *options,
+        .hlc = options->hlc,
+        .drain_ns = UINT64_MAX,
+        .id_last = MUTANT(numbers_restart) ? 0 : first_request(options->hash_seed),
+        .dispatcher = dispatcher,
+    };
+    arena_init(&env->step, 64 * 1024);
+    prng_init(&env->prng, options->hash_seed ^ 0x9e3779b97f4a7c15U);
+    env->members = mem_alloc_zero(options->members_count, sizeof(struct member));
+    placement_init(env);
+    timers_init(&env->timers);
+    range_scans_init(env);
+}
+
+void env_release(struct env *env)
+{
+    range_scans_release(env);
+    timers_release(&env->timers);
+    placement_release(env);
+    mem_free(env->members);
+    arena_release(&env->step);
+}
+
+void env_log(struct env *env, int level, const char *format, ...)
+{
+    char text[512];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    env->options.io.log(env->options.io.context, level, text);
+}
+
+void env_set_now(struct env *env, struct now now)
+{
+    env->now = now;
+}
+
+void env_enter(struct env *env, struct now now)
+{
+    env->now = now;
+    if (env->depth++ == 0) {
+        arena_reset(&env->step);
+    }
+}
+
+void env_leave(struct env *env)
+{
+    ASSERT(env->depth > 0);
+    env->depth--;
+}
+
+void env_serve(struct env *env)
+{
+    env->serving = true;
+    wall_clock_start(env);
+}
+
+void env_on_resume(struct env *env)
+{
+    env->woke_ns = env->now.ns;
+}
+
+void env_drain(struct env *env, uint64_t until_ns)
+{
+    env->drain_ns = until_ns;
+}
+
+void env_set_actor(struct env *env, uint64_t actor)
+{
+    env->options.actor = actor;
+}
+
+uint64_t env_next_id(struct env *env)
+{
+    return ++env->id_last;
+}

@@ -1,0 +1,91 @@
+/* quorum/env/env.h - the environment of all modules: options, time, members, placement and I/O.
+ *
+ * Every call from the node is one step. A step has a fixed time and a scratch arena. */
+#pragma once
+
+#include "base/arena.h"
+#include "base/map.h"
+#include "base/prng.h"
+#include "quorum/env/conditions.h"
+#include "quorum/env/counters.h"
+#include "quorum/env/io.h"
+#include "quorum/env/members.h"
+#include "quorum/env/options.h"
+#include "quorum/env/timers.h"
+#include "quorum/record/replicas.h"
+
+struct message;
+
+/* The handler of messages that were deferred and can be processed now. */
+struct dispatcher {
+    void (*dispatch)(void *context, uint16_t from, const struct message *message);
+    void *context;
+};
+
+/* The state that every module needs. Other modules read the fields, and change them only through
+ * the functions of this folder. The exception is `stats`, in which each module counts its own
+ * events. */
+struct env {
+    struct quorum_options options;
+    struct quorum_stats stats;
+    struct prng prng;
+
+    /* The current step: one call from the node, with the calls nested in it. */
+    struct now now;
+    struct arena step; /* Scratch memory, valid until the step ends. */
+    unsigned depth;    /* Nested calls share the scratch memory. */
+
+    /* Members and placement: members.h, placement.h. */
+    struct member *members;
+    struct owners *replica_sets; /* By partition, as configured. */
+    struct holders *replicas;    /* By partition, as one list. */
+    uint64_t newest_epoch;       /* The highest epoch of any partition. */
+    uint64_t replica_changes;    /* Increases whenever a partition gets new replicas; never 0. */
+    uint8_t n, r, w;             /* The effective defaults. */
+    uint8_t replicas_max;        /* The replica count of the partition that has the most. */
+
+    /* Clocks: hlc.h. */
+    uint64_t hlc;
+    int64_t common_wall_ms;      /* The cluster's wall clock minus our monotonic one; 0: unknown. */
+    uint64_t hear_wall_until_ns; /* A starting node waits until then for the cluster's time. */
+    uint64_t leapt_ns;           /* When the cluster's time jumped ahead; 0: it has not. */
+
+    /* Life cycle. */
+    bool serving;      /* Recovery has ended. */
+    uint64_t woke_ns;  /* When this process last resumed from a pause; 0: never. */
+    uint64_t drain_ns; /* The deadline of a graceful shutdown; UINT64_MAX: none has begun. */
+
+    /* Load, by which background work throttles itself: backpressure.h. */
+    enum strain strain;
+    size_t requests_in_flight; /* The number that this node coordinates. */
+    uint64_t last_request_ns;  /* When a client or another coordinator last sent a request. */
+
+    uint64_t id_last; /* The request id that was issued last. */
+    struct timers timers;
+    struct map scans; /* Disk scans in flight, by id: range_scan.h. */
+    uint64_t scan_last;
+    struct dispatcher dispatcher;
+};
+
+/* Initialize `env` with a copy of `options`. The initial placement comes from `options->place`. */
+void env_init(struct env *env, const struct quorum_options *options, struct dispatcher dispatcher);
+/* Free all memory. Scans in flight are dropped without a callback. */
+void env_release(struct env *env);
+/* Log a line of at most 511 bytes. Levels: 1 notice, 2 warning, 3 error. */
+void env_log(struct env *env, int level, const char *format, ...) PRINTF_LIKE(3, 4);
+/* Set the time for a call that needs no scratch memory of its own. */
+void env_set_now(struct env *env, struct now now);
+/* Begin a step at time `now`. Unless the call is nested, the scratch arena is reset. */
+void env_enter(struct env *env, struct now now);
+/* End the step that env_enter began. */
+void env_leave(struct env *env);
+/* Record that recovery has ended. */
+void env_serve(struct env *env);
+/* Record that the process has just resumed from a pause. */
+void env_on_resume(struct env *env);
+/* Begin a graceful shutdown: every request must end by `until_ns`. */
+void env_drain(struct env *env, uint64_t until_ns);
+/* Set the actor under which this node issues dots. */
+void env_set_actor(struct env *env, uint64_t actor);
+/* Return a new request id. Ids increase, and begin at a random value in each process. */
+uint64_t env_next_id(struct env *env);

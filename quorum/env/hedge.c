@@ -1,0 +1,75 @@
+#include "quorum/env/hedge.h"
+
+#include "base/base.h"
+
+/* Octave and the two bits behind its first: times of one bucket differ by a quarter at most. */
+static unsigned bucket_of(uint64_t microseconds)
+{
+    if (microseconds < 4) {
+        return (unsigned)microseconds;
+    }
+    unsigned octave = 63U - (unsigned)__builtin_clzll(microseconds);
+    unsigned bucket = (octave - 1) * 4 + (unsigned)(microseconds >> (octave - 2) & 3);
+    return MIN(bucket, (unsigned)HEDGE_BUCKETS - 1);
+}
+
+/* The first microsecond that is in the next bucket. */
+static uint64_t bucket_end(unsigned bucket)
+{
+    if (bucket < 4) {
+        return bucket + 1U;
+    }
+    unsigned octave = bucket / 4 + 1;
+    return (uint64_t)(4 + bucket % 4 + 1) << (octave - 2);
+}
+
+void hedge_note(struct hedge_times *times, uint64_t nanoseconds)
+{
+    times->counts[bucket_of(nanoseconds / 1000)]++;
+    times->total++;
+    if (times->total < HEDGE_WINDOW) {
+        return;
+    }
+    times->total = 0;
+    for (unsigned i = 0; i < HEDGE_BUCKETS; i++) {
+        times->counts[i] /= 2;
+        times->total += times->counts[i];
+    }
+    ASSERT(times->total < HEDGE_WINDOW);
+}
+
+uint64_t hedge_p95_ns(const struct hedge_times *times)
+{
+    uint32_t within = 0;
+
+    if (times->total < HEDGE_SAMPLES_MIN) {
+        return 0;
+    }
+    for (unsigned i = 0; i < HEDGE_BUCKETS; i++) {
+        within += times->counts[i];
+        if (within * 100 >= times->total * 95) {
+            return bucket_end(i) * 1000;
+        }
+    }
+    ASSERT(within == times->total);
+    return bucket_end(HEDGE_BUCKETS - 1) * 1000;
+}
+
+void hedge_init(struct hedge_budget *budget)
+{
+    budget->hundredths = HEDGE_SAVED_MAX;
+}
+
+void hedge_earn(struct hedge_budget *budget)
+{
+    budget->hundredths = MIN(budget->hundredths + HEDGE_EARNED, (uint32_t)HEDGE_SAVED_MAX);
+}
+
+bool hedge_take(struct hedge_budget *budget)
+{
+    if (budget->hundredths < HEDGE_COST) {
+        return false;
+    }
+    budget->hundredths -= HEDGE_COST;
+    return true;
+}

@@ -1,0 +1,66 @@
+/* quorum/env/members.c - what this node knows about each member: reachability, disk space and
+ * latency. */
+#include "quorum/env/members.h"
+
+#include "quorum/env/env.h"
+#include "ring/configuration.h"
+
+#include <string.h>
+
+bool member_is_live(const struct env *env, uint16_t member)
+{
+    return member == env->options.self || env->members[member].live;
+}
+
+void member_set_disk_space(struct env *env, uint16_t member, enum room room)
+{
+    ASSERT(member < env->options.members_count);
+    env->members[member].room = room;
+}
+
+void member_set_stopping(struct env *env, uint16_t member, bool stops)
+{
+    ASSERT(member < env->options.members_count);
+    env->members[member].stops = stops;
+}
+
+void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, uint64_t clock_ns)
+{
+    ASSERT(member < env->options.members_count);
+    ASSERT(asked_ns <= env->now.ns);
+    struct lag *lag = &env->members[member].lag;
+    int64_t clock = (int64_t)MIN(clock_ns, (uint64_t)INT64_MAX / 4);
+    struct lag told = {true, (int64_t)asked_ns - clock, (int64_t)env->now.ns - clock};
+    struct lag both = {true, MAX(lag->least_ns, told.least_ns), MIN(lag->most_ns, told.most_ns)};
+
+    /* Where they contradict each other a clock has stood still, or is a little faster. */
+    *lag = lag->known && both.least_ns <= both.most_ns ? both : told;
+}
+
+void members_grow(struct env *env, uint16_t count)
+{
+    uint16_t before = env->options.members_count;
+
+    ASSERT(count >= before);
+    ASSERT(count <= CONFIGURATION_MEMBERS_MAX);
+    env->members = mem_resize(env->members, count * sizeof(struct member));
+    memset(env->members + before, 0, (count - before) * sizeof(struct member));
+    env->options.members_count = count;
+}
+
+void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fresh)
+{
+    struct member *member = &env->members[index];
+    bool live = reach == REACH_LIVE;
+
+    if (member->live != live && fresh) {
+        member->lag.known = false; /* The member may run on another machine, with another clock. */
+    }
+    member->live = live;
+    member->silent = reach == REACH_SILENT;
+}
+
+void member_reset_latencies(struct env *env, uint16_t member)
+{
+    memset(env->members[member].latencies, 0, sizeof(env->members[member].latencies));
+}

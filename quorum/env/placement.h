@@ -1,0 +1,80 @@
+/* quorum/env/placement.h - the replicas of each partition. */
+#pragma once
+
+#include "base/bytes.h"
+#include "quorum/env/env.h"
+#include "quorum/record/replicas.h"
+
+/* Compute the initial replicas of all partitions from `options.place`. */
+void placement_init(struct env *env);
+void placement_release(struct env *env);
+/* Return true if this node is in the new replica set of the partition. */
+bool placement_is_new_replica(const struct env *env, uint16_t partition);
+/* Return true if the partition is moving and this node is in its old replica set. */
+bool placement_is_old_replica(const struct env *env, uint16_t partition);
+/* Before anything is loaded: the owners of a partition that has had the same ones ever since the
+ * cluster was formed, though other partitions have others. `place` cannot tell that. */
+void placement_set_initial(struct env *env, uint16_t partition, const struct owners *owners);
+/* What is obeyed; borrowed until the next call. */
+const struct owners *placement_replica_sets(const struct env *env, uint16_t partition);
+/* The configured n, r and w, and how many owners the partition with most has: fewer than n while
+ * there are fewer members, who has left not counted. What each set needs comes with
+ * handoff_set_replicas. */
+void placement_set_quorum_sizes(struct env *env, uint8_t n, uint8_t r, uint8_t w,
+                                uint8_t owners_max);
+/* Return the partition of an encoded key. */
+uint16_t partition_of_key(const struct env *env, struct bytes key);
+/* Set [first, end) to the slots of a partition. */
+void partition_slots(const struct env *env, uint16_t partition, uint32_t *first, uint32_t *end);
+/* Return true if another replica holds all acknowledged writes, so that our copy can be rebuilt. */
+bool placement_has_other_copy(const struct env *env, uint16_t partition);
+/* Return the replicas that hold all acknowledged writes: the old set while the partition moves. */
+const struct owner_set *placement_authoritative_set(const struct env *env, uint16_t partition);
+/* Return the number of authoritative replicas other than this node, without the lost ones. */
+unsigned placement_other_copies(const struct env *env, uint16_t partition);
+/* Replace the replicas of a partition with a copy of `replicas`. */
+void placement_set(struct env *env, uint16_t partition, const struct owners *replicas);
+/* Remove the leaving members that `update`, of the same epoch, no longer lists. The list only
+ * shrinks, so the order of updates does not matter. Return true if a member was removed. */
+bool placement_shrink_leaving(struct env *env, uint16_t partition, const struct owners *update);
+/* Take the fallbacks and the lost replicas from `update`, of the same epoch. Return true if the
+ * set of lost replicas changed. */
+bool placement_update(struct env *env, uint16_t partition, const struct owners *update);
+
+/* Owners of a partition: effective N of them, and more while it moves. */
+static inline const uint16_t *replicas_of(const struct env *env, uint16_t partition,
+                                          unsigned *count)
+{
+    *count = env->replicas[partition].count;
+    return env->replicas[partition].members;
+}
+
+/* The index of a member among the owners, -1 when it is none. */
+static inline int replica_index(const struct env *env, uint16_t partition, uint16_t member)
+{
+    const struct holders *holders = &env->replicas[partition];
+
+    if (member == env->options.self) {
+        return holders->self;
+    }
+    for (int i = 0; i < holders->count; i++) {
+        if (holders->members[i] == member) {
+            return i;
+        }
+    }
+    return -1;
+}
+
+/* Owner `owner` comes only now, and may lack keys. */
+static inline bool replica_is_joining(const struct env *env, uint16_t partition, unsigned owner)
+{
+    uint16_t old = env->replicas[partition].old;
+
+    return old != 0 && (old >> owner & 1) == 0;
+}
+
+/* Owner `owner` was given up for good. */
+static inline bool replica_is_lost(const struct env *env, uint16_t partition, unsigned owner)
+{
+    return (env->replicas[partition].lost >> owner & 1) != 0;
+}

@@ -1,0 +1,56 @@
+/* quorum/env/range_scan.c - reads ranges of keys from the disk, and passes each result to its
+ * waiter. */
+#include "quorum/env/range_scan.h"
+
+#include "quorum/env/env.h"
+
+void range_scans_init(struct env *env)
+{
+    map_init(&env->scans);
+}
+
+void range_scans_release(struct env *env)
+{
+    MAP_FOR (i, &env->scans) {
+        mem_free(env->scans.slots[i].value);
+    }
+    map_release(&env->scans);
+}
+
+/* Keep a copy of `waiter`. Return the id under which the disk will answer. */
+static uint64_t add_waiter(struct env *env, struct scan_waiter waiter)
+{
+    struct scan_waiter *copy = mem_alloc(sizeof(*copy));
+
+    *copy = waiter;
+    (void)map_set(&env->scans, ++env->scan_last, copy);
+    return env->scan_last;
+}
+
+void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range range)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    io->scan(io->context, add_waiter(env, waiter), range.from, range.to, range.entries_max,
+             range.bytes_max);
+}
+
+void range_scan_hints(struct env *env, struct scan_waiter waiter, struct scan_range range)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    io->scan_hints(io->context, add_waiter(env, waiter), range.from, range.to, range.entries_max,
+                   range.bytes_max);
+}
+
+void range_scan_on_result(struct env *env, uint64_t id, enum err err,
+                          const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct scan_waiter *waiter = map_remove(&env->scans, id);
+
+    env->stats.records_scanned += err == OK ? count : 0;
+    if (waiter != NULL) {
+        waiter->on_scan(waiter->context, waiter->id, err, entries, count, more);
+        mem_free(waiter);
+    }
+}

@@ -1,0 +1,33 @@
+/* quorum/env/range_scan.h - reads ranges of keys from the disk, and passes each result to its
+ * waiter. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/err.h"
+
+struct env;
+struct quorum_scanned;
+
+struct scan_range {
+    struct bytes from, to; /* `from` is inclusive, `to` exclusive; an empty `to` means the end. */
+    uint32_t entries_max, bytes_max;
+};
+
+/* `on_scan` is called once, in a later step, with `context` and `id`. The entries are borrowed.
+ * `more` means that a limit ended the scan before the end of the range. */
+struct scan_waiter {
+    void (*on_scan)(void *context, uint64_t id, enum err err, const struct quorum_scanned *entries,
+                    size_t count, bool more);
+    void *context;
+    uint64_t id;
+};
+
+void range_scans_init(struct env *env);
+void range_scans_release(struct env *env);
+/* Read a range of records. */
+void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range range);
+/* Read a range of hints. */
+void range_scan_hints(struct env *env, struct scan_waiter waiter, struct scan_range range);
+/* Pass the result of disk scan `id` to its waiter. An unknown id is ignored. */
+void range_scan_on_result(struct env *env, uint64_t id, enum err err,
+                          const struct quorum_scanned *entries, size_t count, bool more);

@@ -1,0 +1,36 @@
+/* quorum/env/send.c - sends messages to other members. */
+#include "quorum/env/send.h"
+
+#include "quorum/env/env.h"
+
+void send_message(struct env *env, uint16_t member, struct message *message)
+{
+    message->hlc = env->hlc;
+    if (message->partition < env->options.partitions_count) {
+        message->epoch = env->replicas[message->partition].epoch;
+    }
+    env->options.io.send(env->options.io.context, member, message);
+}
+
+void send_refusal(struct env *env, uint16_t to, const struct message *message,
+                  enum refuse_reason reason)
+{
+    struct message answer = {
+        .type = MESSAGE_REFUSE,
+        .partition = message->partition,
+        .request = message->request,
+        .question = message->question,
+        .reason = reason,
+    };
+    send_message(env, to, &answer);
+}
+
+void report_newer_epoch(struct env *env, uint16_t from, uint16_t partition, uint64_t epoch)
+{
+    const struct quorum_io *io = &env->options.io;
+
+    env->stats.epochs_behind++;
+    if (io->behind != NULL) {
+        io->behind(io->context, from, partition, epoch);
+    }
+}

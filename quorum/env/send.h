@@ -1,0 +1,16 @@
+/* quorum/env/send.h - sends messages to other members. */
+#pragma once
+
+#include "quorum/record/message.h"
+
+struct env;
+
+/* Stamp `message` with our hybrid clock and its partition's epoch, and send it. The message is
+ * borrowed. It is dropped if the member is not connected. */
+void send_message(struct env *env, uint16_t member, struct message *message);
+/* Tell the node that member `from` knows a newer epoch of `partition`, so that the node fetches
+ * the configuration. */
+void report_newer_epoch(struct env *env, uint16_t from, uint16_t partition, uint64_t epoch);
+/* Reply to `message` that this node cannot serve it. */
+void send_refusal(struct env *env, uint16_t to, const struct message *message,
+                  enum refuse_reason reason);

@@ -1,0 +1,51 @@
+/* quorum/large_value.c - writes and reads large values, chunk by chunk. blob/blob.h has the design.
+ */
+#include "quorum/large_value.h"
+
+#include "quorum/blob/fetch.h"
+#include "quorum/modules.h"
+
+bool quorum_blob_new(struct quorum *quorum, struct now now, uint64_t size, uint32_t piece_size,
+                     struct bytes key, struct blob_ref *out)
+{
+    env_set_now(&quorum->env, now);
+    return blob_create(&quorum->blobs, size, piece_size, key, out);
+}
+
+bool quorum_blob_has_room(const struct quorum *quorum)
+{
+    return blob_has_disk_space(&quorum->blobs);
+}
+
+uint64_t quorum_blob_put(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                         struct bytes piece)
+{
+    env_set_now(&quorum->env, now);
+    return blob_append(&quorum->blobs, ref, piece);
+}
+
+void quorum_blob_spread(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                        unsigned w, uint64_t token)
+{
+    env_set_now(&quorum->env, now);
+    blob_replicate(&quorum->blobs, ref, w, token);
+}
+
+void quorum_blob_use(struct quorum *quorum, struct now now, const struct blob_ref *ref)
+{
+    env_set_now(&quorum->env, now);
+    blob_open(&quorum->blobs, ref);
+}
+
+void quorum_blob_leave(struct quorum *quorum, struct now now, const struct blob_ref *ref, bool done)
+{
+    env_set_now(&quorum->env, now);
+    blob_close(&quorum->blobs, ref, done);
+}
+
+uint64_t quorum_blob_read(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                          uint32_t index, uint64_t token)
+{
+    env_set_now(&quorum->env, now);
+    return blob_read_for_client(&quorum->blobs, ref, index, token);
+}

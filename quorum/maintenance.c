@@ -1,0 +1,61 @@
+/* quorum/maintenance.c - scrubs and rebuilds on request, and the steps of actor GC. */
+#include "quorum/maintenance.h"
+
+#include "quorum/modules.h"
+#include "quorum/replica/actor_fence.h"
+#include "quorum/scrub/rebuild_turn.h"
+#include "quorum/vnode/vnodes.h"
+
+unsigned quorum_actors(const struct quorum *quorum)
+{
+    return vnodes_actors_max(&quorum->vnode.vnodes);
+}
+
+unsigned quorum_closed(const struct quorum *quorum)
+{
+    return vnodes_closed_generation(&quorum->vnode.vnodes);
+}
+
+bool quorum_may_promise(struct quorum *quorum, struct now now, unsigned generation)
+{
+    env_set_now(&quorum->env, now);
+    return actor_gc_is_ready(&quorum->actor_gc, generation);
+}
+
+void quorum_promise(struct quorum *quorum, unsigned generation)
+{
+    actor_fence_set(&quorum->fence, generation);
+}
+
+bool quorum_regrets(const struct quorum *quorum)
+{
+    return actor_fence_was_hit(&quorum->fence);
+}
+
+void quorum_close(struct quorum *quorum, uint16_t index, unsigned generation)
+{
+    env_enter(&quorum->env, quorum->env.now);
+    vnode_close_generation(&quorum->vnode.vnodes, index, generation);
+    env_leave(&quorum->env);
+}
+
+void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32_t last,
+                   struct verify_result *out)
+{
+    env_set_now(&quorum->env, now);
+    scrub_verify(&quorum->scrub, first, last, out);
+}
+
+uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last)
+{
+    env_set_now(&quorum->env, now);
+    return disk_scan_request_range(&quorum->disk_scan, first, last);
+}
+
+bool quorum_repair(struct quorum *quorum, struct now now, uint16_t partition)
+{
+    env_enter(&quorum->env, now);
+    bool result = rebuild_request(&quorum->scrub, partition);
+    env_leave(&quorum->env);
+    return result;
+}

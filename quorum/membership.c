@@ -1,0 +1,177 @@
+/* quorum/membership.c - tells the quorum about members, their reachability, and the replicas of
+ * partitions. */
+#include "quorum/membership.h"
+
+#include "quorum/blob/fetch.h"
+#include "quorum/coordinator/reroute.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/modules.h"
+#include "quorum/replica/hint_replay.h"
+#include "quorum/transfer/handoff.h"
+#include "quorum/transfer/receive.h"
+#include "quorum/transfer/send.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/readiness.h"
+#include "quorum/vnode/status.h"
+
+static void member_changed(struct quorum *quorum, uint16_t member, bool live, bool fresh)
+{
+    if (live) {
+        store_epochs_send(&quorum->store_epochs, member); /* Before any answer or ack. */
+        blobs_on_member(&quorum->blobs, member, fresh);
+        scrub_on_return(&quorum->scrub, member, fresh);
+        readiness_on_live(&quorum->vnode.readiness, member);
+    }
+    anti_entropy_on_member(&quorum->anti_entropy, member, live);
+    reroute_on_member(&quorum->coordinator, member, live, fresh);
+    coordinator_end_stranded(&quorum->coordinator);
+    key_scans_on_member(&quorum->key_scans, member, live);
+    dbsize_on_member(&quorum->dbsize, member, live);
+    timestamps_on_member(&quorum->timestamps, member, live);
+    transfer_on_member(&quorum->transfers, member, live, fresh);
+    hint_on_member(&quorum->hints, member, live, fresh);
+}
+
+void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, enum reach reach,
+                      bool fresh)
+{
+    const struct member *it = &quorum->env.members[member];
+    bool live = reach == REACH_LIVE, changed = it->live != live;
+
+    env_set_now(&quorum->env, now);
+    ASSERT(member < quorum->env.options.members_count);
+    if (!changed && it->silent == (reach == REACH_SILENT)) {
+        return;
+    }
+    env_enter(&quorum->env, now);
+    member_set_reach(&quorum->env, member, reach, fresh);
+    if (changed) {
+        member_changed(quorum, member, live, fresh);
+    } else if (reach == REACH_GONE) { /* It was silent. */
+        transfer_send_on_member(&quorum->transfers, member, false, false);
+    }
+    coordinator_retry_suspect_waits(&quorum->coordinator);
+    env_leave(&quorum->env);
+}
+
+void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_count)
+{
+    uint16_t before = quorum->env.options.members_count;
+
+    env_set_now(&quorum->env, now);
+    ASSERT(members_count >= before);
+    if (members_count > before) {
+        hints_set_members(&quorum->hints, members_count);
+        members_grow(&quorum->env, members_count);
+    }
+}
+
+uint64_t quorum_newest_epoch(const struct quorum *quorum)
+{
+    return quorum->env.newest_epoch;
+}
+
+void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8_t *w)
+{
+    *n = quorum->env.n;
+    *r = quorum->env.r;
+    *w = quorum->env.w;
+}
+
+void quorum_member_epoch(struct quorum *quorum, struct now now, uint16_t member, uint32_t epoch)
+{
+    env_enter(&quorum->env, now);
+    store_epoch_on_hello(&quorum->store_epochs, member, epoch);
+    env_leave(&quorum->env);
+}
+
+uint32_t quorum_epoch_of(const struct quorum *quorum, uint16_t member)
+{
+    return store_epoch_of(&quorum->store_epochs, member);
+}
+
+enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partition)
+{
+    return vnode_sync_reason(&quorum->vnode.vnodes, partition);
+}
+
+void quorum_begin_owners(struct quorum *quorum, uint16_t partition, const struct owners *owners)
+{
+    placement_set_initial(&quorum->env, partition, owners);
+}
+
+void quorum_set_owners(struct quorum *quorum, struct now now, uint16_t partition,
+                       const struct owners *owners)
+{
+    env_enter(&quorum->env, now);
+    handoff_set_replicas(&quorum->transfers, partition, owners);
+    env_leave(&quorum->env);
+}
+
+const struct owners *quorum_owners(const struct quorum *quorum, uint16_t partition)
+{
+    return placement_replica_sets(&quorum->env, partition);
+}
+
+void quorum_set_shape(struct quorum *quorum, uint8_t n, uint8_t r, uint8_t w, uint8_t owners_max)
+{
+    placement_set_quorum_sizes(&quorum->env, n, r, w, owners_max);
+}
+
+void quorum_set_paused(struct quorum *quorum, bool paused)
+{
+    transfers_set_paused(&quorum->transfers, paused);
+}
+
+bool quorum_joined(const struct quorum *quorum, uint16_t partition)
+{
+    return handoff_is_joined(&quorum->vnode.vnodes, partition);
+}
+
+bool quorum_drained(const struct quorum *quorum, uint16_t partition)
+{
+    return handoff_is_released(&quorum->vnode.vnodes, partition);
+}
+
+void quorum_set_room(struct quorum *quorum, uint16_t member, enum room room)
+{
+    member_set_disk_space(&quorum->env, member, room);
+}
+
+bool quorum_is_late(const struct quorum *quorum)
+{
+    return transfers_delay_clients(&quorum->transfers);
+}
+
+void quorum_set_stops(struct quorum *quorum, uint16_t member, bool stops)
+{
+    member_set_stopping(&quorum->env, member, stops);
+}
+
+void quorum_hear_clock(struct quorum *quorum, struct now now, uint16_t member, uint64_t asked_ns,
+                       uint64_t clock_ns)
+{
+    env_set_now(&quorum->env, now);
+    member_observe_clock(&quorum->env, member, asked_ns, clock_ns);
+}
+
+void quorum_on_unsupported(struct quorum *quorum, uint16_t member)
+{
+    timestamps_on_unsupported(&quorum->timestamps, member);
+}
+
+bool quorum_member_live(const struct quorum *quorum, uint16_t member)
+{
+    return member_is_live(&quorum->env, member);
+}
+
+bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition)
+{
+    return vnode_has_quorum(&quorum->vnode.vnodes, partition);
+}
+
+bool quorum_partition_behind(struct quorum *quorum, uint16_t partition)
+{
+    return readiness_is_behind(&quorum->vnode.readiness, partition);
+}

@@ -1,0 +1,45 @@
+/* quorum/modules.h - struct quorum: owns all modules. Only the files directly in quorum/ include
+ * this header.
+ *
+ * The modules are listed from the lowest to the highest. Each has pointers to lower ones only. */
+#pragma once
+
+#include "quorum/blob/blob.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/env.h"
+#include "quorum/multikey/dbsize.h"
+#include "quorum/multikey/scan.h"
+#include "quorum/multikey/timestamp.h"
+#include "quorum/repair/exchange.h"
+#include "quorum/repair/orphan.h"
+#include "quorum/repair/sweep.h"
+#include "quorum/replica/epoch_fence.h"
+#include "quorum/replica/hint_store.h"
+#include "quorum/replica/replica.h"
+#include "quorum/scrub/actor_gc.h"
+#include "quorum/scrub/compare.h"
+#include "quorum/scrub/disk_scan.h"
+#include "quorum/transfer/store_epoch.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/layer.h"
+
+struct quorum {
+    struct env env;
+    struct vnode_layer vnode;
+    struct blobs blobs;
+    struct fence fence;
+    struct replica replica;
+    struct hints hints;
+    struct coordinator coordinator;
+    struct key_scans key_scans;
+    struct dbsize dbsize;
+    struct timestamps timestamps;
+    struct store_epochs store_epochs;
+    struct transfers transfers;
+    struct sweep sweep;
+    struct orphan_scan orphan_scan;
+    struct anti_entropy anti_entropy;
+    struct disk_scan disk_scan;
+    struct scrub scrub;
+    struct actor_gc actor_gc;
+};

@@ -1,0 +1,128 @@
+/* quorum/prefetch.c - fetch into the processor's caches what a batch of messages will touch.
+ *
+ * Records, requests and clocks are spread over far more memory than the caches hold, so that nearly
+ * every message waits for main memory several times, one address depending on the one before.
+ * Within a batch those waits overlap: each pass below takes one step along the pointers, for all
+ * messages (Chen, Ailamaki, Gibbons, Mowry, Improving Hash Join Performance through Prefetching,
+ * ICDE 2004: group prefetching). Nothing is changed or remembered, and an address that turns out
+ * wrong costs nothing. */
+#include "quorum/prefetch.h"
+
+#include "quorum/coordinator/request.h"
+#include "quorum/modules.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+
+enum { ACKS_AHEAD_MAX = 32, REQUEST_HEAD_SIZE = 256 };
+
+/* What the passes know of one message. */
+struct ahead {
+    uint64_t hash;
+    const struct request *request; /* Of an ANSWER. */
+    const struct partition *partition;
+};
+
+static bool is_keyed(const struct message *message)
+{
+    return message->type == MESSAGE_ASK || message->type == MESSAGE_DELTA ||
+           message->type == MESSAGE_REPAIR;
+}
+
+static const struct partition *partition_at(const struct quorum *quorum, uint16_t partition)
+{
+    bool known = partition < quorum->env.options.partitions_count; /* Not checked yet. */
+
+    return &quorum->vnode.vnodes.partitions[known ? partition : 0];
+}
+
+/* The same pass as pass_one and pass_two, over the ids of one message. */
+static void acks_ahead(const struct quorum *quorum, struct bytes acks)
+{
+    size_t size = MIN(acks.size, (size_t)ACKS_AHEAD_MAX * 8);
+
+    for (size_t i = 0; i + 8 <= size; i += 8) {
+        map_ahead(&quorum->coordinator.requests, be64_at(acks.data + i));
+    }
+    for (size_t i = 0; i + 8 <= size; i += 8) {
+        const struct request *request =
+            map_get(&quorum->coordinator.requests, be64_at(acks.data + i));
+        mem_ahead(request, sizeof(*request));
+    }
+}
+
+static void pass_slots(const struct quorum *quorum, const struct message *message,
+                       struct ahead *ahead)
+{
+    if (is_keyed(message)) {
+        ahead->hash = cache_hash(&quorum->vnode.store.cache, message->key);
+        ahead->partition = partition_at(quorum, message->partition);
+        cache_ahead_slot(&quorum->vnode.store.cache, ahead->hash);
+        mem_ahead(ahead->partition, offsetof(struct partition, seen));
+    } else if (message->type == MESSAGE_ANSWER) {
+        map_ahead(&quorum->coordinator.requests, message->request);
+    }
+}
+
+static void pass_entries(const struct quorum *quorum, const struct message *message,
+                         struct ahead *ahead)
+{
+    if (is_keyed(message)) {
+        cache_ahead_entry(&quorum->vnode.store.cache, ahead->hash);
+        mem_ahead(ahead->partition->clock.intervals, 64);
+        if (message->type == MESSAGE_DELTA) {
+            buf_ahead(&ahead->partition->log.entries);
+            summary_prefetch(&quorum->vnode.summary, message->key);
+        }
+    } else if (message->type == MESSAGE_ANSWER) {
+        ahead->request = map_get(&quorum->coordinator.requests, message->request);
+        mem_ahead(ahead->request, sizeof(*ahead->request));
+    }
+}
+
+/* From here on an ANSWER's own key: its request goes on with it at once. */
+static void pass_request_slots(const struct quorum *quorum, struct ahead *ahead)
+{
+    if (ahead->request != NULL) {
+        ahead->partition = partition_at(quorum, ahead->request->partition);
+        cache_ahead_slot(&quorum->vnode.store.cache, ahead->request->key_hash);
+        mem_ahead(ahead->request->op.key.data, REQUEST_HEAD_SIZE);
+        mem_ahead(ahead->partition, offsetof(struct partition, seen));
+    }
+}
+
+static void pass_request_entries(const struct quorum *quorum, const struct ahead *ahead)
+{
+    if (ahead->request != NULL) {
+        cache_ahead_entry(&quorum->vnode.store.cache, ahead->request->key_hash);
+        mem_ahead(ahead->partition->clock.intervals, 64);
+        if (op_is_write(ahead->request->op.kind)) {
+            buf_ahead(&ahead->partition->log.entries);
+            summary_prefetch(&quorum->vnode.summary, ahead->request->op.key);
+        }
+    }
+}
+
+void quorum_ahead(const struct quorum *quorum, const struct message *messages, size_t count)
+{
+    ASSERT(count <= QUORUM_AHEAD_MAX);
+    if (count < 2) {
+        return; /* Nothing to overlap with. */
+    }
+    struct ahead ahead[QUORUM_AHEAD_MAX] = {0};
+    for (size_t i = 0; i < count; i++) {
+        pass_slots(quorum, &messages[i], &ahead[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        pass_entries(quorum, &messages[i], &ahead[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        pass_request_slots(quorum, &ahead[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        pass_request_entries(quorum, &ahead[i]);
+        if (messages[i].type == MESSAGE_ACKS) {
+            acks_ahead(quorum, messages[i].acks);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+/* quorum/record/blob_ref.c - what stands for a large value in a version, and what is noted of it.
+ */
+#include "quorum/record/blob_ref.h"
+
+#include "quorum/record/object.h"
+
+#include <string.h>
+
+void blob_ref_encode(const struct blob_ref *ref, uint8_t out[BLOB_REF_SIZE])
+{
+    out[0] = 0; /* No number begins so, and no text. */
+    be64_set(out + 1, ref->size);
+    be32_set(out + 9, ref->piece_size);
+    memcpy(out + 13, ref->id, BLOB_ID_SIZE);
+}
+
+bool blob_ref_decode(struct bytes payload, struct blob_ref *out)
+{
+    if (payload.size != BLOB_REF_SIZE || payload.data[0] != 0) {
+        return false;
+    }
+    out->size = be64_at(payload.data + 1);
+    out->piece_size = be32_at(payload.data + 9);
+    memcpy(out->id, payload.data + 13, BLOB_ID_SIZE);
+    return out->size > 0 && out->piece_size > 0 && out->piece_size <= BLOB_PIECE_MAX &&
+           (out->size - 1) / out->piece_size < UINT32_MAX;
+}
+
+bool blob_ref_fits(bool large, struct bytes payload)
+{
+    struct blob_ref ref;
+
+    return !large || blob_ref_decode(payload, &ref);
+}
+
+bool version_blob(const struct version *version, struct blob_ref *out)
+{
+    return (version->flags & VERSION_LARGE) != 0 && version->kind == VERSION_STRING &&
+           !version->payload_absent && blob_ref_decode(version->payload, out);
+}
+
+uint32_t blob_piece_size(const struct blob_ref *ref, uint32_t index)
+{
+    uint64_t begin = (uint64_t)index * ref->piece_size;
+
+    ASSERT(begin < ref->size);
+    return (uint32_t)MIN((uint64_t)ref->piece_size, ref->size - begin);
+}
+
+void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole, uint64_t key,
+                      uint8_t name[BLOB_NAME_SIZE], uint8_t head[BLOB_HEAD_SIZE])
+{
+    name[0] = 'b';
+    memcpy(name + 1, ref->id, BLOB_ID_SIZE);
+    be64_set(head, ref->size);
+    be32_set(head + 8, ref->piece_size);
+    be16_set(head + 12, partition);
+    head[14] = whole;
+    be64_set(head + 15, key);
+}
+
+bool blob_head_decode(struct bytes name, struct bytes head, struct blob_ref *ref,
+                      uint16_t *partition, bool *whole, uint64_t *key)
+{
+    struct reader in = reader_of(head);
+
+    if (name.size != BLOB_NAME_SIZE || name.data[0] != 'b' || head.size != BLOB_HEAD_SIZE) {
+        return false;
+    }
+    *ref = (struct blob_ref){.size = reader_be64(&in)};
+    memcpy(ref->id, name.data + 1, BLOB_ID_SIZE);
+    ref->piece_size = reader_be32(&in);
+    *partition = reader_be16(&in);
+    *whole = reader_u8(&in) != 0;
+    *key = reader_be64(&in);
+    return ref->size > 0 && ref->piece_size > 0 && ref->piece_size <= BLOB_PIECE_MAX &&
+           (ref->size - 1) / ref->piece_size < UINT32_MAX;
+}

@@ -1,0 +1,259 @@
+#include "quorum/record/counter.h"
+
+#include "base/mutant.h"
+
+/* The hybrid timestamp at which a span is over; they end in the year 10889. Hybrid clocks may be
+ * ahead of the wall clocks, by 10 s after an unclean start: then its time can be over before the
+ * timestamps of what it was begun for. So these are below its end in any case. */
+static uint64_t span_end(const struct version *span)
+{
+    uint64_t expiry_ms = (uint64_t)span->expiry_ms;
+    uint64_t end = expiry_ms > UINT64_MAX >> 16 ? UINT64_MAX : expiry_ms << 16;
+
+    return MUTANT(span_by_wall) ? end : MAX(end, span->timestamp + 1);
+}
+
+bool counter_is_hidden(const struct object *object, const struct version *counter, int64_t wall_ms)
+{
+    bool has_value = false, has_span = false;
+    uint64_t end = 0; /* Of a span that is over. */
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        bool gone = version_is_gone(version, wall_ms);
+        if (version->kind <= VERSION_STRING && gone && version->timestamp >= counter->timestamp) {
+            return true;
+        }
+        has_value = has_value || (version->kind == VERSION_STRING && !gone);
+        has_span = has_span || (version->kind == VERSION_SPAN && !gone);
+        if (version->kind == VERSION_SPAN && gone) {
+            end = MAX(end, span_end(version));
+        }
+    }
+    if (has_value || has_span) {
+        return !has_value && end > counter->timestamp;
+    }
+    /* Its value may have been forgotten here already: then its own word on expiry counts. */
+    return end > counter->timestamp || (counter->expiry_ms != 0 && counter->expiry_ms <= wall_ms);
+}
+
+/* A counter that is part of what the key shows. */
+static bool counter_counts(const struct object *object, const struct version *version,
+                           int64_t wall_ms)
+{
+    return version->kind == VERSION_COUNTER && !counter_is_hidden(object, version, wall_ms);
+}
+
+bool counter_span_is_over(const struct object *object, const struct version *span, int64_t wall_ms)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_STRING && !version_is_gone(version, wall_ms)) {
+            return false;
+        }
+    }
+    return span->kind == VERSION_SPAN && version_is_gone(span, wall_ms);
+}
+
+bool object_has_hidden(const struct object *object, int64_t wall_ms)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if ((version->kind == VERSION_COUNTER && counter_is_hidden(object, version, wall_ms)) ||
+            counter_span_is_over(object, version, wall_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int64_t object_due(const struct object *object, int64_t wall_ms, int64_t drift_ms)
+{
+    int64_t due_ms = INT64_MAX;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->expiry_ms == 0 || version->expiry_ms >= INT64_MAX - drift_ms) {
+            continue;
+        }
+        /* A counter outlives its time: by then it is deleted, or has got another time. */
+        int64_t at_ms = version->expiry_ms + drift_ms;
+        if (version->kind <= VERSION_STRING || at_ms > wall_ms) {
+            due_ms = MIN(due_ms, at_ms);
+        }
+    }
+    return due_ms;
+}
+
+const struct version *object_winner(const struct object *object, int64_t wall_ms)
+{
+    const struct version *winner = NULL, *newest = NULL;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind <= VERSION_STRING) {
+            bool live = !version_is_gone(version, wall_ms);
+            if (live && (winner == NULL || version_compare_tag(version, winner) > 0)) {
+                winner = version;
+            }
+        } else if (counter_counts(object, version, wall_ms) &&
+                   (newest == NULL || version_compare_tag(version, newest) > 0)) {
+            newest = version;
+        }
+    }
+    return winner != NULL ? winner : newest;
+}
+
+int64_t object_expiry(const struct object *object, const struct version *winner)
+{
+    for (uint32_t i = 0; i < object->versions_count && winner->kind == VERSION_COUNTER; i++) {
+        const struct version *version = &object->versions[i];
+        /* One whose time is over says nothing of what has been counted since. */
+        if (version->kind == VERSION_SPAN &&
+            (version->expiry_ms == 0 || span_end(version) > winner->timestamp)) {
+            return version->expiry_ms;
+        }
+    }
+    return winner->expiry_ms;
+}
+
+const struct version *object_touched(const struct object *object, int64_t wall_ms,
+                                     struct arena *arena, struct version *fresh)
+{
+    const struct version *winner = object_winner(object, wall_ms);
+    uint64_t floor = 0, timestamp = 0;
+
+    if (winner == NULL || winner->kind != VERSION_COUNTER) {
+        return winner;
+    }
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_SPAN && !version_is_gone(version, wall_ms)) {
+            return version;
+        }
+        if (version->kind == VERSION_SPAN) {
+            floor = MAX(floor, span_end(version));
+        } else if (counter_counts(object, version, wall_ms)) {
+            timestamp = MAX(timestamp, version->timestamp);
+        }
+    }
+    ASSERT(timestamp > 0);
+    uint8_t *payload = arena_alloc(arena, sizeof(floor));
+    be64_set(payload, floor);
+    *fresh = (struct version){.kind = VERSION_SPAN,
+                              .timestamp = timestamp,
+                              .payload = {payload, sizeof(floor)},
+                              .payload_size = sizeof(floor)};
+    return fresh;
+}
+
+bool object_show(const struct object *object, int64_t wall_ms, struct arena *arena,
+                 struct version *out)
+{
+    const struct version *winner = object_winner(object, wall_ms);
+    struct bytes sum = bytes_of("0");
+    bool begun = false;
+
+    if (winner == NULL) {
+        return false;
+    }
+    *out = *winner;
+    out->expiry_ms = object_expiry(object, winner);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (!counter_counts(object, &object->versions[i], wall_ms)) {
+            continue;
+        }
+        if (!begun && winner->kind != VERSION_COUNTER && !number_of(winner->payload, arena, &sum)) {
+            return true; /* Two SETs of one timestamp: the other one held a number. */
+        }
+        begun = true;
+        sum = number_add(sum, object->versions[i].payload, arena);
+        out->payload = sum;
+        out->payload_size = sum.size;
+    }
+    return true;
+}
+
+/* The rank of a new counter: that of the value it is added to, or of the counters there are. */
+static uint64_t counter_timestamp(const struct object *object, int64_t wall_ms)
+{
+    const struct version *top = object_top(object);
+    uint64_t timestamp = 0;
+
+    if (top != NULL && !version_is_gone(top, wall_ms)) {
+        return top->timestamp;
+    }
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (counter_counts(object, &object->versions[i], wall_ms)) {
+            timestamp = MAX(timestamp, object->versions[i].timestamp);
+        }
+    }
+    return timestamp;
+}
+
+enum number_error object_increment(const struct object *object, const struct increment *increment,
+                                   struct arena *arena, struct counted *out)
+{
+    struct dot *own = ARENA_ARRAY(arena, struct dot, object->versions_count + 1);
+    struct version shown = {.payload = bytes_of("0")};
+    struct bytes sum = bytes_of("0"), before, value;
+    struct counted counted = {.own = own};
+
+    (void)object_show(object, increment->wall_ms, arena, &shown);
+    enum number_error error = (increment->is_float ? number_increment_float : number_increment)(
+        shown.payload, increment->amount, arena, &value);
+    if (error != NUMBER_OK) {
+        return error;
+    }
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        bool mine =
+            version->dot.actor == increment->actor ||
+            (MUTANT(counter_continues) && version->dot.actor >> 44 == increment->actor >> 44);
+        if (counter_counts(object, version, increment->wall_ms) &&
+            (mine || MUTANT(counter_folds_others))) {
+            own[counted.own_count++] = version->dot;
+            counted.folded = counted.folded || (version->flags & VERSION_FOLDED) != 0;
+            sum = number_add(sum, version->payload, arena);
+            counted.timestamp = MAX(counted.timestamp, version->timestamp);
+        }
+    }
+    bool number = number_of(shown.payload, arena, &before);
+    ASSERT(number);
+    counted.value = value;
+    counted.sum = number_add(sum, number_subtract(value, before, arena), arena);
+    counted.expiry_ms = shown.expiry_ms;
+    if (counted.timestamp == 0) {
+        counted.timestamp = counter_timestamp(object, increment->wall_ms);
+    }
+    if (MUTANT(counter_new_rank)) {
+        counted.timestamp = 0;
+    }
+    *out = counted;
+    return NUMBER_OK;
+}
+
+bool object_fold(const struct object *object, uint64_t actor, int64_t wall_ms, struct arena *arena,
+                 struct counted *out)
+{
+    struct dot *own = ARENA_ARRAY(arena, struct dot, object->versions_count + 1);
+    struct counted folded = {.own = own, .sum = bytes_of("0"), .folded = true};
+    struct version shown = {0};
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->dot.actor >> 44 != actor >> 44 || !counter_counts(object, version, wall_ms)) {
+            continue;
+        }
+        folded.timestamp = MAX(folded.timestamp, version->timestamp);
+        folded.sum = number_add(folded.sum, version->payload, arena);
+        own[folded.own_count++] = version->dot;
+    }
+    if (folded.own_count < 2 || !object_show(object, wall_ms, arena, &shown)) {
+        return false;
+    }
+    folded.expiry_ms = shown.expiry_ms;
+    *out = folded;
+    return true;
+}

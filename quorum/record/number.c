@@ -1,0 +1,225 @@
+#include "quorum/record/number.h"
+
+#include <errno.h>
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { FLOAT_TEXT_MAX = 5 * 1024 }; /* Longer text is no float for Redis. */
+
+/* -- Exact decimals: sign, and digits around a point. */
+
+struct decimal {
+    bool negative;
+    struct bytes whole, fraction;
+};
+
+/* Return false unless it is a minus or nothing, digits, and perhaps a point and digits. */
+static bool decimal_parse(struct bytes text, struct decimal *out)
+{
+    struct decimal decimal = {.negative = text.size > 0 && text.data[0] == '-'};
+    size_t at = decimal.negative, start = at;
+
+    if (text.size == 0) {
+        return false;
+    }
+
+    while (at < text.size && text.data[at] >= '0' && text.data[at] <= '9') {
+        at++;
+    }
+    decimal.whole = (struct bytes){text.data + start, at - start};
+    if (at < text.size && text.data[at] == '.') {
+        start = ++at;
+        while (at < text.size && text.data[at] >= '0' && text.data[at] <= '9') {
+            at++;
+        }
+        decimal.fraction = (struct bytes){text.data + start, at - start};
+        if (decimal.fraction.size == 0) {
+            return false;
+        }
+    }
+    *out = decimal;
+    return decimal.whole.size > 0 && at == text.size;
+}
+
+/* The digits of `decimal` with the point behind `whole` of them. */
+static uint8_t *decimal_digits(const struct decimal *decimal, size_t whole, size_t fraction,
+                               struct arena *arena)
+{
+    uint8_t *digits = arena_alloc_zero(arena, whole + fraction + 1);
+
+    for (size_t i = 0; i < decimal->whole.size; i++) {
+        digits[whole - decimal->whole.size + i] = decimal->whole.data[i] - '0';
+    }
+    for (size_t i = 0; i < decimal->fraction.size; i++) {
+        digits[whole + i] = decimal->fraction.data[i] - '0';
+    }
+    return digits;
+}
+
+/* a + sign * b in place, |a| >= |b| where the sign is negative. */
+static void digits_add(uint8_t *a, const uint8_t *b, size_t count, int sign)
+{
+    int carry = 0;
+
+    for (size_t i = count; i > 0; i--) {
+        int digit = a[i - 1] + sign * (b[i - 1] + carry);
+        carry = digit > 9 || digit < 0;
+        a[i - 1] = (uint8_t)(digit - sign * carry * 10);
+    }
+    ASSERT(carry == 0);
+}
+
+static struct bytes digits_text(const uint8_t *digits, size_t whole, size_t fraction, bool negative,
+                                struct arena *arena)
+{
+    uint8_t *text = arena_alloc(arena, whole + fraction + 2);
+    size_t first = 0, size = 0;
+
+    while (first + 1 < whole && digits[first] == 0) {
+        first++;
+    }
+    while (fraction > 0 && digits[whole + fraction - 1] == 0) {
+        fraction--;
+    }
+    if (negative && !(first + 1 == whole && digits[first] == 0 && fraction == 0)) {
+        text[size++] = '-';
+    }
+    for (size_t i = first; i < whole + fraction; i++) {
+        if (i == whole) {
+            text[size++] = '.';
+        }
+        text[size++] = '0' + digits[i];
+    }
+    return (struct bytes){text, size};
+}
+
+static struct bytes decimals_add(struct decimal a, struct decimal b, struct arena *arena)
+{
+    size_t whole = MAX(a.whole.size, b.whole.size) + 1; /* Room for a carry. */
+    size_t fraction = MAX(a.fraction.size, b.fraction.size);
+    uint8_t *x = decimal_digits(&a, whole, fraction, arena);
+    uint8_t *y = decimal_digits(&b, whole, fraction, arena);
+
+    if (a.negative == b.negative) {
+        digits_add(x, y, whole + fraction, 1);
+        return digits_text(x, whole, fraction, a.negative, arena);
+    }
+    if (memcmp(x, y, whole + fraction) >= 0) {
+        digits_add(x, y, whole + fraction, -1);
+        return digits_text(x, whole, fraction, a.negative, arena);
+    }
+    digits_add(y, x, whole + fraction, -1);
+    return digits_text(y, whole, fraction, b.negative, arena);
+}
+
+static struct bytes number_sum(struct bytes a, struct bytes b, bool subtract, struct arena *arena)
+{
+    struct decimal x = {0}, y = {0};
+    int64_t i, j, sum;
+
+    if (bytes_to_i64(a, &i) && bytes_to_i64(b, &j) &&
+        !(subtract ? __builtin_sub_overflow(i, j, &sum) : __builtin_add_overflow(i, j, &sum))) {
+        return bytes_of(arena_printf(arena, "%lld", (long long)sum));
+    }
+    /* A peer or a record may say anything: that counts as 0. */
+    x = decimal_parse(a, &x) ? x : (struct decimal){0};
+    y = decimal_parse(b, &y) ? y : (struct decimal){0};
+    y.negative = y.negative != subtract;
+    return decimals_add(x, y, arena);
+}
+
+struct bytes number_add(struct bytes a, struct bytes b, struct arena *arena)
+{
+    return number_sum(a, b, false, arena);
+}
+
+struct bytes number_subtract(struct bytes a, struct bytes b, struct arena *arena)
+{
+    return number_sum(a, b, true, arena);
+}
+
+/* -- Floats. */
+
+/* As string2ld of Redis. */
+static bool float_parse(struct bytes text, struct arena *arena, long double *out)
+{
+    char *end;
+
+    if (text.size == 0 || text.size >= FLOAT_TEXT_MAX) {
+        return false;
+    }
+    char *copy = arena_alloc_zero(arena, text.size + 1);
+    memcpy(copy, text.data, text.size);
+    if (strchr(" \t\n\v\f\r", copy[0]) != NULL) {
+        return false;
+    }
+    errno = 0;
+    long double value = strtold(copy, &end);
+    bool out_of_range = errno == ERANGE && (isinf(value) || fpclassify(value) == FP_ZERO);
+    if ((size_t)(end - copy) != text.size || out_of_range || isnan(value)) {
+        return false;
+    }
+    *out = value;
+    return true;
+}
+
+/* As ld2string of Redis with LD_STR_HUMAN. */
+static struct bytes float_text(long double value, struct arena *arena)
+{
+    struct bytes text = bytes_of(arena_printf(arena, "%.17Lf", value));
+
+    while (text.data[text.size - 1] == '0') {
+        text.size--;
+    }
+    text.size -= text.data[text.size - 1] == '.';
+    return bytes_equal(text, bytes_of("-0")) ? bytes_of("0") : text;
+}
+
+bool number_of(struct bytes text, struct arena *arena, struct bytes *out)
+{
+    struct decimal decimal;
+    long double value;
+
+    if (text.size < FLOAT_TEXT_MAX && decimal_parse(text, &decimal)) {
+        *out = text;
+        return true;
+    }
+    if (!float_parse(text, arena, &value) || isinf(value)) {
+        return false;
+    }
+    *out = float_text(value, arena);
+    return true;
+}
+
+/* -- What commands make of them. */
+
+enum number_error number_increment(struct bytes value, struct bytes amount, struct arena *arena,
+                                   struct bytes *out)
+{
+    int64_t old, add, sum;
+
+    if (!bytes_to_i64(value, &old) || !bytes_to_i64(amount, &add)) {
+        return NUMBER_NOT_INTEGER;
+    }
+    if (__builtin_add_overflow(old, add, &sum)) {
+        return NUMBER_OVERFLOW;
+    }
+    *out = bytes_of(arena_printf(arena, "%lld", (long long)sum));
+    return NUMBER_OK;
+}
+
+enum number_error number_increment_float(struct bytes value, struct bytes amount,
+                                         struct arena *arena, struct bytes *out)
+{
+    long double old, add;
+
+    if (!float_parse(value, arena, &old) || !float_parse(amount, arena, &add)) {
+        return NUMBER_NOT_FLOAT;
+    }
+    if (isnan(old + add) || isinf(old + add)) {
+        return NUMBER_NOT_FINITE;
+    }
+    *out = float_text(old + add, arena);
+    return NUMBER_OK;
+}

@@ -1,0 +1,486 @@
+#include "quorum/record/object.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/record/timestamp.h"
+
+#include <string.h>
+
+enum { OBJECT_FORMAT = 1, VERSION_SIZE_MIN = 8 + 1 + 8 + 8 + 1 + 1 + 1 };
+
+struct dot version_origin(const struct version *version)
+{
+    return version->flags & VERSION_TOUCHED ? version->origin : version->dot;
+}
+
+int version_compare_tag(const struct version *a, const struct version *b)
+{
+    struct dot a_origin = version_origin(a), b_origin = version_origin(b);
+
+    if (a->timestamp != b->timestamp) {
+        return a->timestamp < b->timestamp ? -1 : 1;
+    }
+    if (MUTANT(rank_by_arrival)) {
+        return a > b ? -1 : a < b;
+    }
+    if (!dot_equal(a_origin, b_origin) && !MUTANT(touch_own_rank)) {
+        return dot_compare(a_origin, b_origin);
+    }
+    if (a->touches != b->touches && !MUTANT(touch_own_rank)) {
+        return a->touches < b->touches ? -1 : 1;
+    }
+    return dot_compare(a->dot, b->dot);
+}
+
+bool version_deletes(const struct version *version)
+{
+    return version->kind == VERSION_TOMBSTONE || version->kind == VERSION_CLEAR;
+}
+
+bool version_is_gone(const struct version *version, int64_t wall_ms)
+{
+    return version_deletes(version) || (version->expiry_ms != 0 && version->expiry_ms <= wall_ms);
+}
+
+uint64_t span_floor(const struct version *span)
+{
+    struct reader in = reader_of(span->payload);
+    uint64_t floor = reader_be64(&in);
+
+    return in.failed ? 0 : floor; /* An answer without payloads does not tell it. */
+}
+
+void object_init(struct object *object)
+{
+    *object = (struct object){0};
+}
+
+struct object object_clone(const struct object *object, struct arena *arena)
+{
+    struct object copy = *object;
+
+    copy.versions_capacity = object->versions_count + 2; /* Room for the write that follows. */
+    copy.residual_capacity = object->residual_count + 2;
+    copy.versions = ARENA_ARRAY(arena, struct version, copy.versions_capacity);
+    copy.residual = ARENA_ARRAY(arena, struct dot, copy.residual_capacity);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        copy.versions[i] = object->versions[i];
+    }
+    for (uint32_t i = 0; i < object->residual_count; i++) {
+        copy.residual[i] = object->residual[i];
+    }
+    return copy;
+}
+
+const struct version *object_find(const struct object *object, struct dot dot)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (dot_equal(object->versions[i].dot, dot)) {
+            return &object->versions[i];
+        }
+    }
+    return NULL;
+}
+
+const struct version *object_top(const struct object *object)
+{
+    const struct version *top = NULL;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind <= VERSION_STRING &&
+            (top == NULL || version_compare_tag(version, top) > 0)) {
+            top = version;
+        }
+    }
+    return top;
+}
+
+bool object_residual_has(const struct object *object, struct dot dot)
+{
+    for (uint32_t i = 0; i < object->residual_count; i++) {
+        if (dot_equal(object->residual[i], dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool object_covers(const struct object *object, const struct clock *clock, struct dot dot)
+{
+    return clock_has(clock, dot) || object_residual_has(object, dot);
+}
+
+bool object_same(const struct object *a, const struct object *b)
+{
+    bool same = a->versions_count == b->versions_count && a->residual_count == b->residual_count;
+
+    for (uint32_t i = 0; same && i < a->versions_count; i++) {
+        same = dot_equal(a->versions[i].dot, b->versions[i].dot);
+    }
+    for (uint32_t i = 0; same && i < a->residual_count; i++) {
+        same = dot_equal(a->residual[i], b->residual[i]);
+    }
+    return same;
+}
+
+bool object_is_empty(const struct object *object)
+{
+    return object->versions_count == 0 && object->residual_count == 0;
+}
+
+/* Room for one more in an array of an arena: the old array is left to the arena. */
+static void *object_room(struct arena *arena, void *old, uint32_t count, uint32_t *capacity,
+                         size_t size)
+{
+    if (count < *capacity) {
+        return old;
+    }
+    *capacity = MAX(4U, *capacity * 2);
+    void *grown = arena_alloc(arena, *capacity * size);
+    if (count > 0) {
+        memcpy(grown, old, count * size);
+    }
+    return grown;
+}
+
+static void object_add_residual(struct object *object, struct dot dot, struct arena *arena)
+{
+    uint32_t at = 0;
+
+    if (MUTANT(residual_lost)) {
+        return;
+    }
+    while (at < object->residual_count && dot_compare(object->residual[at], dot) < 0) {
+        at++;
+    }
+    if (at < object->residual_count && dot_equal(object->residual[at], dot)) {
+        return;
+    }
+    object->residual = object_room(arena, object->residual, object->residual_count,
+                                   &object->residual_capacity, sizeof(struct dot));
+    memmove(&object->residual[at + 1], &object->residual[at],
+            (object->residual_count - at) * sizeof(struct dot));
+    object->residual[at] = dot;
+    object->residual_count++;
+}
+
+void object_forget(struct object *object, struct dot dot)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (dot_equal(object->versions[i].dot, dot)) {
+            memmove(&object->versions[i], &object->versions[i + 1],
+                    (object->versions_count - i - 1) * sizeof(struct version));
+            object->versions_count--;
+            return;
+        }
+    }
+}
+
+/* The dot of an implied tombstone is that of a clear, which only the clear itself may bring into a
+ * clock: so no key remembers it as one of its own. Should it come back, it is outranked again. */
+static bool is_implied(const struct version *version)
+{
+    return (version->flags & VERSION_IMPLIED) != 0;
+}
+
+void object_drop(struct object *object, struct dot dot, struct arena *arena)
+{
+    const struct version *held = object_find(object, dot);
+    bool implied = held != NULL && is_implied(held);
+
+    object_forget(object, dot);
+    if (!implied) {
+        object_add_residual(object, dot, arena);
+    }
+}
+
+/* Its value is outranked, its actor has counted on, or a new time to live has begun behind it. */
+static bool counter_is_over(const struct object *object, const struct version *counter,
+                            const struct version *top)
+{
+    bool over = top->timestamp > counter->timestamp && !MUTANT(counter_outlives_delete);
+
+    for (uint32_t i = 0; i < object->versions_count && !over; i++) {
+        const struct version *other = &object->versions[i];
+        if (other->kind == VERSION_SPAN) {
+            over = span_floor(other) > counter->timestamp;
+        } else {
+            over = other->kind == VERSION_COUNTER && other->dot.actor == counter->dot.actor &&
+                   other->dot.counter > counter->dot.counter && !MUTANT(counter_older_too);
+        }
+    }
+    return over;
+}
+
+/* By the whole rank, as a span yields to another: what ended the other one, and took its rank,
+ * ends this one as well (reap_version). */
+static bool span_is_over(const struct object *object, const struct version *span,
+                         const struct version *top)
+{
+    bool over = version_compare_tag(top, span) > 0;
+
+    for (uint32_t i = 0; i < object->versions_count && !over; i++) {
+        const struct version *other = &object->versions[i];
+        over = other->kind == VERSION_SPAN && version_compare_tag(other, span) > 0;
+    }
+    return over;
+}
+
+/* The version has to go, beside what the object holds. */
+static bool version_is_over(const struct object *object, const struct version *version,
+                            const struct version *top)
+{
+    if (version->kind == VERSION_COUNTER) {
+        return counter_is_over(object, version, top);
+    }
+    if (version->kind == VERSION_SPAN) {
+        return span_is_over(object, version, top);
+    }
+    bool yields = !(version->flags & VERSION_CAUSAL) || version->kind == VERSION_TOMBSTONE ||
+                  MUTANT(sibling_merge);
+    return yields && version_compare_tag(version, top) < 0;
+}
+
+void object_rank(struct object *object, struct arena *arena)
+{
+    const struct version *top = object_top(object);
+    uint32_t kept = 0;
+
+    if (object->versions_count < 2) {
+        return;
+    }
+    struct version highest = top != NULL ? *top : (struct version){.timestamp = 0};
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        struct version version = object->versions[i];
+        if (!version_is_over(object, &version, &highest)) {
+            object->versions[kept++] = version;
+        } else if (!is_implied(&version)) {
+            object_add_residual(object, version.dot, arena);
+        }
+    }
+    ASSERT(kept > 0);
+    object->versions_count = kept;
+}
+
+static bool explains(const struct version *held, const struct version *version)
+{
+    if (held->kind == VERSION_COUNTER) { /* Only its own node replaces a counter. */
+        bool folded = (held->flags & VERSION_FOLDED) != 0 || MUTANT(restart_explains);
+        return version->kind == VERSION_COUNTER &&
+               (held->dot.actor == version->dot.actor ||
+                (folded && dot_issuer(held->dot) == dot_issuer(version->dot)));
+    }
+    if (held->kind == VERSION_SPAN) { /* It ends what the one before it has hidden. */
+        bool ends =
+            held->payload_absent || span_floor(held) > version->timestamp || MUTANT(span_explains);
+        return version->kind == VERSION_SPAN ? version_compare_tag(held, version) > 0
+                                             : version->kind == VERSION_COUNTER && ends;
+    }
+    if (version->kind == VERSION_COUNTER) {
+        return held->timestamp > version->timestamp ||
+               (held->timestamp == version->timestamp && held->kind != VERSION_STRING);
+    }
+    return (version->flags & VERSION_CAUSAL) != 0 || version_compare_tag(held, version) > 0;
+}
+
+bool object_explains(const struct object *object, const struct version *version)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (explains(&object->versions[i], version)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool object_recall(const struct object *object, const struct clock *clock, struct version *version)
+{
+    struct dot origin = version_origin(version);
+    const struct version *top = object_top(object);
+    const struct version lowest = {.timestamp = 0};
+    bool yields = object_covers(object, clock, version->dot) || MUTANT(touch_unknown_value) ||
+                  version_is_over(object, version, top != NULL ? top : &lowest);
+
+    ASSERT(version->payload_absent);
+    ASSERT(version->payload.size == 0);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *held = &object->versions[i];
+        if (held->kind == version->kind && dot_equal(version_origin(held), origin)) {
+            version->payload = held->payload;
+            version->payload_size = held->payload.size;
+            version->payload_absent = false;
+            return true;
+        }
+    }
+    version->payload_absent = !yields;
+    version->payload_size = yields ? 0 : version->payload_size;
+    return yields;
+}
+
+bool object_insert(struct object *object, const struct clock *clock, const struct version *version,
+                   struct arena *arena)
+{
+    uint32_t at = 0;
+
+    if (object_covers(object, clock, version->dot)) {
+        return object_find(object, version->dot) != NULL;
+    }
+    while (at < object->versions_count && dot_compare(object->versions[at].dot, version->dot) < 0) {
+        at++;
+    }
+    if (at < object->versions_count && dot_equal(object->versions[at].dot, version->dot)) {
+        return true;
+    }
+    ASSERT(!version->payload_absent);
+    object->versions = object_room(arena, object->versions, object->versions_count,
+                                   &object->versions_capacity, sizeof(struct version));
+    memmove(&object->versions[at + 1], &object->versions[at],
+            (object->versions_count - at) * sizeof(struct version));
+    object->versions[at] = *version;
+    object->versions_count++;
+    object_rank(object, arena);
+    return object_find(object, version->dot) != NULL;
+}
+
+void object_tidy(struct object *object, const struct clock *clock)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < object->residual_count; i++) {
+        if (!clock_has(clock, object->residual[i])) {
+            object->residual[kept++] = object->residual[i];
+        }
+    }
+    object->residual_count = kept;
+}
+
+unsigned object_expire(struct object *object, int64_t before_ms, struct arena *arena)
+{
+    unsigned expired = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        struct version *version = &object->versions[i];
+        if (version->kind == VERSION_STRING && version->expiry_ms != 0 &&
+            version->expiry_ms <= before_ms) {
+            version->kind = VERSION_TOMBSTONE;
+            version->payload = (struct bytes){NULL, 0};
+            version->payload_size = 0;
+            version->expiry_ms = 0;
+            expired++;
+        }
+    }
+    if (expired > 0) {
+        object_rank(object, arena);
+    }
+    return expired;
+}
+
+void version_encode(const struct version *version, struct buf *out)
+{
+    ASSERT(!version->payload_absent);
+    buf_put_be64(out, version->dot.actor);
+    buf_put_varint(out, version->dot.counter);
+    buf_put_be64(out, version->timestamp);
+    buf_put_be64(out, (uint64_t)version->expiry_ms);
+    buf_put_u8(out, version->kind);
+    buf_put_u8(out, version->flags);
+    if (version->flags & VERSION_TOUCHED) {
+        buf_put_be64(out, version->origin.actor);
+        buf_put_varint(out, version->origin.counter);
+        buf_put_varint(out, version->touches);
+    }
+    buf_put_varint(out, version->payload.size);
+    buf_put_bytes(out, version->payload);
+}
+
+void object_encode(const struct object *object, struct bytes key, struct buf *out)
+{
+    ASSERT(!object_is_empty(object));
+    size_t start = out->size;
+
+    buf_put_u8(out, OBJECT_FORMAT);
+    buf_put_be64(out, 0); /* The checksum's place. */
+    buf_put_varint(out, object->versions_count);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        version_encode(&object->versions[i], out);
+    }
+    buf_put_varint(out, object->residual_count);
+    for (uint32_t i = 0; i < object->residual_count; i++) {
+        buf_put_be64(out, object->residual[i].actor);
+        buf_put_varint(out, object->residual[i].counter);
+    }
+    struct bytes rest = {out->data + start + 9, out->size - start - 9};
+    be64_set(out->data + start + 1, hash_xxh3_2(key, rest));
+}
+
+static struct dot dot_decode(struct reader *in)
+{
+    struct dot dot = {reader_be64(in), 0};
+
+    dot.counter = reader_varint(in);
+    in->failed = in->failed || dot.counter == 0 || dot.counter > CLOCK_COUNTER_MAX;
+    return dot;
+}
+
+void version_decode(struct reader *in, struct version *version)
+{
+    *version = (struct version){0};
+    version->dot = dot_decode(in);
+    version->timestamp = reader_be64(in);
+    in->failed = in->failed || version->timestamp > TIMESTAMP_MAX;
+    version->expiry_ms = (int64_t)reader_be64(in);
+    version->kind = reader_u8(in);
+    version->flags = reader_u8(in);
+    if (version->flags & VERSION_TOUCHED) {
+        version->origin = dot_decode(in);
+        version->touches = reader_varint(in);
+        in->failed = in->failed || version->touches == 0;
+    }
+    version->payload_size = reader_varint(in);
+    version->payload = reader_bytes(in, (size_t)version->payload_size);
+}
+
+enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
+                       struct object *out)
+{
+    struct reader in = reader_of(record);
+    struct object object = {0};
+
+    uint8_t format = reader_u8(&in);
+    uint64_t checksum = reader_be64(&in);
+    if (in.failed) {
+        return ERR_MALFORMED;
+    }
+    if (format != OBJECT_FORMAT) {
+        return ERR_UNSUPPORTED;
+    }
+    if (checksum != hash_xxh3_2(key, (struct bytes){in.at, reader_left(&in)}) &&
+        !MUTANT(checksum_ignored)) {
+        return ERR_CORRUPT;
+    }
+    uint64_t versions = reader_varint(&in);
+    if (in.failed || versions > reader_left(&in) / VERSION_SIZE_MIN) {
+        return ERR_MALFORMED;
+    }
+    object.versions_capacity =
+        (uint32_t)versions + 2; /* Room for the write that usually follows. */
+    object.versions = ARENA_ARRAY(arena, struct version, object.versions_capacity);
+    for (; object.versions_count < versions; object.versions_count++) {
+        version_decode(&in, &object.versions[object.versions_count]);
+    }
+    uint64_t residual = reader_varint(&in);
+    if (in.failed || residual > reader_left(&in) / 9) {
+        return ERR_MALFORMED;
+    }
+    object.residual_capacity = (uint32_t)residual;
+    object.residual = ARENA_ARRAY(arena, struct dot, residual);
+    for (; object.residual_count < residual; object.residual_count++) {
+        object.residual[object.residual_count] = dot_decode(&in);
+    }
+    if (!reader_done(&in)) {
+        return ERR_MALFORMED;
+    }
+    *out = object;
+    return OK;
+}

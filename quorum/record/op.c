@@ -1,0 +1,8 @@
+/* quorum/record/op.c - one operation on one key, and its result. */
+#include "quorum/record/op.h"
+
+bool op_is_write(enum op_kind kind)
+{
+    return kind == OP_SET || kind == OP_DEL || kind == OP_CAUSAL_SET || kind == OP_CAUSAL_DEL ||
+           kind == OP_TOUCH || kind == OP_INCREMENT || kind == OP_REAP;
+}

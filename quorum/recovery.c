@@ -1,0 +1,108 @@
+/* quorum/recovery.c - restores the quorum from the disk before it serves, and declares data loss.
+ */
+#include "quorum/recovery.h"
+
+#include "quorum/modules.h"
+#include "quorum/scrub/startup_check.h"
+#include "quorum/transfer/data_loss.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store_range_tombstone.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+
+enum err quorum_recover_clock(struct quorum *quorum, uint16_t partition, struct bytes value)
+{
+    return vnode_recover_checkpoint(&quorum->vnode.vnodes, partition, value);
+}
+
+enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value)
+{
+    return vnodes_recover_segment(&quorum->vnode.vnodes, key, value);
+}
+
+void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes value)
+{
+    ASSERT(quorum->env.depth == 0);
+    env_enter(&quorum->env, quorum->env.now);
+    hint_recover(&quorum->hints, key, value);
+    env_leave(&quorum->env);
+}
+
+enum err quorum_recover_epoch(struct quorum *quorum, uint16_t member, struct bytes value)
+{
+    return store_epoch_recover(&quorum->store_epochs, member, value);
+}
+
+enum err quorum_recover_sync(struct quorum *quorum, uint16_t partition, struct bytes value)
+{
+    return transfer_recover(&quorum->transfers, partition, value);
+}
+
+enum err quorum_recover_absence(struct quorum *quorum, uint16_t partition, struct bytes value)
+{
+    return health_recover(&quorum->vnode.health, partition, value);
+}
+
+enum err quorum_recover_owners(struct quorum *quorum, uint16_t index, struct bytes value)
+{
+    return handoff_state_recover(&quorum->vnode.vnodes, index, value);
+}
+
+enum err quorum_recover_blob(struct quorum *quorum, struct bytes name, struct bytes value)
+{
+    return blob_recover(&quorum->blobs, name, value);
+}
+
+void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
+{
+    ASSERT(!quorum->vnode.commit.batch_open);
+    commit_recover_sequence(&quorum->vnode.commit, last);
+}
+
+void quorum_recover_content(struct quorum *quorum, uint64_t content)
+{
+    summary_recover_total(&quorum->vnode.summary, content);
+}
+
+void quorum_recover_unsynced(struct quorum *quorum)
+{
+    startup_check_on_power_failure(&quorum->scrub);
+}
+
+bool quorum_content(const struct quorum *quorum, uint64_t *content)
+{
+    return summary_total(&quorum->vnode.summary, content);
+}
+
+void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
+{
+    vnodes_set_identity(&quorum->vnode.vnodes, actor, hlc);
+}
+
+void quorum_set_amnesiac(struct quorum *quorum, struct now now, uint32_t epoch)
+{
+    env_enter(&quorum->env, now);
+    data_loss_begin(&quorum->transfers, epoch);
+    env_leave(&quorum->env);
+}
+
+void quorum_accept_loss(struct quorum *quorum, struct now now)
+{
+    env_enter(&quorum->env, now);
+    data_loss_accept(&quorum->transfers);
+    env_leave(&quorum->env);
+}
+
+bool quorum_is_amnesiac(const struct quorum *quorum)
+{
+    return vnodes_lost_data(&quorum->vnode.vnodes);
+}
+
+enum err quorum_recover_clear(struct quorum *quorum, uint16_t partition, uint8_t database,
+                              struct bytes record)
+{
+    return store_recover_range_tombstone(&quorum->vnode.store, partition, database, record);
+}

@@ -1,0 +1,420 @@
+/* quorum/repair/exchange.c - durable clocks, and what they allow to be collected.
+ *
+ * Every period owners tell each other the durable clocks of shared partitions, where they changed;
+ * and a part of the members the digests of what is believed of their clocks, so that no lost
+ * message hides a difference for longer than DIGEST_EXCHANGES periods. An idle node thus sends to
+ * a few members per period, and not to all. */
+#include "quorum/repair/exchange.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/counter_compact.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/repair/log_gc.h"
+#include "quorum/repair/orphan.h"
+#include "quorum/repair/pull.h"
+#include "quorum/repair/sweep.h"
+#include "quorum/repair/tombstone_gc.h"
+#include "quorum/transfer/handoff.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/readiness.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+#include <string.h>
+
+enum {
+    CLOCKS_PER_MESSAGE = 256,
+    CLOCK_ENTRIES_PER_MESSAGE = 16384, /* Some 30 bytes each at most: half of the smallest frame. */
+    DIGEST_EXCHANGES = 16, /* Every member is told all digests once in so many exchanges. */
+    FORGOT_BIT = 0x8000,   /* Beside a partition: we are filled anew, so nobody else should be. */
+    OWNERS_EXCHANGES = 4,  /* All of them, in so many after owners have changed. */
+    EXCHANGE_CUT_MIN = 16, /* Partitions: then an exchange is cut into steps; */
+    EXCHANGE_PARTS = 4,    /* in each of the first ones it comes to a part of them. */
+};
+
+static const uint64_t EXCHANGE_STEP_NS = 1000000;
+
+static void on_replicas(void *context, uint16_t partition)
+{
+    struct anti_entropy *anti_entropy = context;
+    struct pull_state *pull = &anti_entropy->pulls[partition];
+
+    memset(pull->lacking_since_ns, 0, sizeof(pull->lacking_since_ns));
+    pull->truncated_by = 0;
+    anti_entropy->replicas_changed = anti_entropy->vnodes->round;
+    anti_entropy->next_round_ns = MIN(anti_entropy->next_round_ns, anti_entropy->env->now.ns);
+}
+
+static void on_replica_reset(void *context, uint16_t partition, unsigned replica)
+{
+    struct anti_entropy *anti_entropy = context;
+
+    anti_entropy->pulls[partition].lacking_since_ns[replica] = 0;
+}
+
+static void on_caught_up(void *context, uint16_t partition)
+{
+    struct anti_entropy *anti_entropy = context;
+
+    anti_entropy->pulls[partition].truncated_by = 0;
+}
+
+static void on_rebuild(void *context)
+{
+    anti_entropy_run_now(context);
+}
+
+void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *layer,
+                       struct transfers *transfers, struct sweep *sweep,
+                       struct orphan_scan *orphan_scan)
+{
+    *anti_entropy = (struct anti_entropy){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .orphans = &layer->orphans,
+        .health = &layer->health,
+        .store = &layer->store,
+        .readiness = &layer->readiness,
+        .coordinator = transfers->coordinator,
+        .transfers = transfers,
+        .sweep = sweep,
+        .orphan_scan = orphan_scan,
+    };
+    anti_entropy->pulls =
+        mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
+    anti_entropy->replicas_changed = 0U - 64U; /* Long ago. */
+    vnodes_observe(anti_entropy->vnodes,
+                   (struct vnode_observer){.context = anti_entropy,
+                                           .on_replicas = on_replicas,
+                                           .on_replica_reset = on_replica_reset,
+                                           .on_caught_up = on_caught_up,
+                                           .on_rebuild = on_rebuild});
+}
+
+void anti_entropy_release(struct anti_entropy *anti_entropy)
+{
+    mem_free(anti_entropy->pulls);
+}
+
+/* What an owner is believed to have said last: its clock, in which epoch, and whether it is
+ * SYNCING. */
+static uint64_t digest_of(const struct clock *clock, uint64_t epoch, bool syncing)
+{
+    uint64_t digest = clock_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
+
+    digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
+
+    return MUTANT(digest_omits) ? digest & 1 : digest;
+}
+
+static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
+{
+    struct env *env = anti_entropy->env;
+    uint32_t partitions = env->options.partitions_count;
+    /* Clocks told to who did not know the epoch yet are told again soon. */
+    bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < OWNERS_EXCHANGES;
+    if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_EXCHANGES != 0) {
+        return; /* The turn of others. */
+    }
+    uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
+    struct message message = {.type = MESSAGE_CLOCKS, .digests = {bytes, 0}};
+
+    for (uint32_t p = 0; p < partitions; p++) {
+        int theirs = replica_index(env, (uint16_t)p, member);
+        if (theirs < 0 || replica_index(env, (uint16_t)p, env->options.self) < 0) {
+            continue;
+        }
+        const struct partition *partition = &anti_entropy->vnodes->partitions[p];
+        bool on = (partition->others_syncing >> theirs & 1) != 0;
+        uint64_t digest = partition->seen_valid[theirs]
+                              ? digest_of(&partition->seen[theirs], env->replicas[p].epoch, on)
+                              : 0; /* We have heard nothing, or may believe it no more. */
+        be16_set(bytes + message.digests.size, (uint16_t)p);
+        be64_set(bytes + message.digests.size + 2, digest);
+        message.digests.size += 10;
+        env->stats.digests_sent++;
+    }
+    if (message.digests.size > 0) {
+        send_message(env, member, &message);
+    }
+}
+
+/* Where a member believes another clock of us than the one we told it a period ago, it is told
+ * again. */
+static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
+                            const struct message *message)
+{
+    struct env *env = anti_entropy->env;
+
+    for (size_t i = 0; i + 10 <= message->digests.size; i += 10) {
+        uint16_t p = be16_at(message->digests.data + i);
+        int theirs = p < env->options.partitions_count ? replica_index(env, p, from) : -1;
+        if (theirs < 0 || replica_index(env, p, env->options.self) < 0) {
+            continue;
+        }
+        struct partition *partition = &anti_entropy->vnodes->partitions[p];
+        uint64_t said = be64_at(message->digests.data + i + 2);
+        bool settled = anti_entropy->vnodes->round - partition->told_exchange[theirs] > 1;
+        if (settled && partition->told[theirs] == partition->clock_version &&
+            digest_of(&partition->clock, env->replicas[p].epoch,
+                      vnode_is_syncing(anti_entropy->vnodes, p)) != said) {
+            env->stats.digests_differing++;
+            partition_report_again(partition, (unsigned)theirs);
+        }
+    }
+}
+
+/* All clocks of one message are of one epoch: that of the partition in its header. */
+static void clocks_flush(struct anti_entropy *anti_entropy, uint16_t member,
+                         struct message *message)
+{
+    send_when_durable(anti_entropy->commit, member, message,
+                      MUTANT(collect_volatile_clock) ? 0 : commit_newest(anti_entropy->commit));
+    message->clocks_count = 0;
+    message->partitions.size = 0;
+}
+
+static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
+{
+    struct env *env = anti_entropy->env;
+    struct message_clock *clocks =
+        ARENA_ARRAY(&env->step, struct message_clock, CLOCKS_PER_MESSAGE);
+    struct message message = {.type = MESSAGE_CLOCKS, .clocks = clocks};
+    uint32_t entries = 0;
+    uint8_t *flagged = arena_alloc(&env->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
+
+    message.partitions.data = flagged;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        struct partition *partition = &anti_entropy->vnodes->partitions[p];
+        int theirs = replica_index(env, (uint16_t)p, member);
+        int ours = replica_index(env, (uint16_t)p, env->options.self);
+        if (theirs < 0 || ours < 0 || partition->told[theirs] == partition->clock_version) {
+            continue;
+        }
+        bool full = message.clocks_count == CLOCKS_PER_MESSAGE ||
+                    entries + partition->clock.count > CLOCK_ENTRIES_PER_MESSAGE;
+        if (message.clocks_count > 0 &&
+            (full || env->replicas[message.partition].epoch != env->replicas[p].epoch)) {
+            clocks_flush(anti_entropy, member, &message);
+            entries = 0;
+        }
+        entries += partition->clock.count;
+        message.partition = message.clocks_count == 0 ? (uint16_t)p : message.partition;
+        partition_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
+        clocks[message.clocks_count++] = (struct message_clock){(uint16_t)p, partition->clock};
+        if (vnode_is_syncing(anti_entropy->vnodes, (uint16_t)p)) {
+            /* Also while it only tells: no other copy may begin to be healed beside it. */
+            bool heals = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_DAMAGED;
+            uint32_t forgot =
+                heals || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p) ? FORGOT_BIT : 0;
+            be16_set(flagged + message.partitions.size, (uint16_t)(p | forgot));
+            message.partitions.size += 2;
+        }
+        env->stats.clocks_sent++;
+    }
+    if (message.clocks_count > 0) {
+        clocks_flush(anti_entropy, member, &message);
+    }
+}
+
+static void note_syncing(struct anti_entropy *anti_entropy, uint16_t from,
+                         const struct message *message)
+{
+    for (size_t i = 0; i + 2 <= message->partitions.size; i += 2) {
+        uint16_t told = be16_at(message->partitions.data + i);
+        uint16_t partition = told & (uint16_t)~FORGOT_BIT;
+        if (partition < anti_entropy->env->options.partitions_count) {
+            health_note_peer_syncing(anti_entropy->health, partition, from, true);
+            if ((told & FORGOT_BIT) != 0) {
+                health_note_peer_rebuilding(anti_entropy->health, partition, from);
+            }
+        }
+    }
+}
+
+void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
+                            const struct message *message)
+{
+    struct env *env = anti_entropy->env;
+
+    for (uint32_t i = 0; i < message->clocks_count; i++) {
+        const struct message_clock *told = &message->clocks[i];
+        if (told->partition >= env->options.partitions_count) {
+            continue;
+        }
+        int owner = replica_index(env, told->partition, from);
+        uint64_t epoch = env->replicas[told->partition].epoch;
+        if (message->epoch > epoch) {
+            report_newer_epoch(env, from, told->partition, message->epoch);
+        } else if (message->epoch == epoch && owner >= 0) { /* It counts for one set of owners. */
+            readiness_update(anti_entropy->readiness,
+                             told->partition); /* Under load the new report is ahead. */
+            partition_seen(&anti_entropy->vnodes->partitions[told->partition], (unsigned)owner,
+                           &told->clock);
+            health_note_peer_syncing(anti_entropy->health, told->partition, from, false);
+        }
+    }
+    note_syncing(anti_entropy, from, message);
+    compare_digests(anti_entropy, from, message);
+}
+
+/* No partition may eat the budgets of those behind it: where one is used up the next exchange
+ * begins, or elsewhere each time. */
+static void exchange_partition(struct anti_entropy *anti_entropy, uint16_t index)
+{
+    struct env *env = anti_entropy->env;
+    struct exchange *exchange = &anti_entropy->exchange;
+    struct partition *partition = &anti_entropy->vnodes->partitions[index];
+    int self = replica_index(env, index, env->options.self);
+    unsigned owners_count;
+
+    (void)replicas_of(env, index, &owners_count);
+    if (self < 0) {
+        return;
+    }
+    if (exchange->log_left > 0) {
+        exchange->log_left -= MIN(exchange->log_left, log_gc(anti_entropy->vnodes, index));
+        exchange->next = exchange->log_left == 0 ? index + 1U : exchange->next;
+    }
+    if (env->replica_sets[index].leaving_count > 0 &&
+        (anti_entropy->vnodes->round + index) % DIGEST_EXCHANGES == 0) {
+        handoff_confirm_drained(anti_entropy->transfers, index);
+    }
+    if (partition->tombstones_due && exchange->tombstones_left > 0 &&
+        !handoff_keeps_tombstones(anti_entropy->vnodes, index) &&
+        partition_may_forget(partition, owners_count, (unsigned)self)) {
+        exchange->tombstones_left -=
+            tombstone_gc(anti_entropy->sweep, index, exchange->tombstones_left);
+    }
+    pull_note_lacking(anti_entropy, index);
+    readiness_update(anti_entropy->readiness, index);
+    if (partition->checkpoint_due && !MUTANT(checkpoint_missing)) {
+        vnode_checkpoint(anti_entropy->vnodes, index);
+    }
+}
+
+static void exchange_begin(struct anti_entropy *anti_entropy)
+{
+    struct env *env = anti_entropy->env;
+    struct exchange *exchange = &anti_entropy->exchange;
+    uint32_t start = exchange->next % env->options.partitions_count;
+
+    anti_entropy->next_round_ns = env->now.ns + (uint64_t)env->options.clock_exchange_ms * 1000000;
+    vnodes_begin_round(anti_entropy->vnodes);
+    *exchange = (struct exchange){
+        .start = start,
+        .next = start + 61,
+        .log_left = COLLECT_LOG_BYTES,
+        .tombstones_left = COLLECT_TOMBSTONES,
+        .is_cut = env->options.partitions_count >= EXCHANGE_CUT_MIN &&
+                  anti_entropy->commit->sequence != exchange->sequence,
+        .sequence = anti_entropy->commit->sequence,
+        .checkpointed = anti_entropy->vnodes->checkpointed <= anti_entropy->commit->durable ||
+                        MUTANT(checkpoint_unsynced),
+    };
+    counter_compact_prune(anti_entropy->coordinator);
+}
+
+/* The n-th part of all partitions. */
+static void exchange_part(struct anti_entropy *anti_entropy, unsigned n, unsigned parts)
+{
+    uint32_t count = anti_entropy->env->options.partitions_count;
+
+    for (uint32_t i = n * count / parts; i < (n + 1) * count / parts; i++) {
+        exchange_partition(anti_entropy, (uint16_t)((anti_entropy->exchange.start + i) % count));
+    }
+    /* No segment goes before the checkpoint that stands for it: that is in this batch, or was in
+     * one before the last exchange ended, which is durable. */
+    if (n == 0 && anti_entropy->exchange.checkpointed) {
+        vnodes_delete_segments(anti_entropy->vnodes, COLLECT_SEGMENTS);
+    }
+}
+
+/* Return false when there is no member from this one on. */
+static bool exchange_tell(struct anti_entropy *anti_entropy, unsigned member)
+{
+    struct env *env = anti_entropy->env;
+
+    while (member < env->options.members_count &&
+           (member == env->options.self || !member_is_live(env, (uint16_t)member))) {
+        member++;
+        anti_entropy->exchange.step++;
+    }
+    if (member < env->options.members_count) {
+        tell_clocks(anti_entropy, (uint16_t)member);
+        tell_digests(anti_entropy, (uint16_t)member);
+    }
+    return member + 1U < env->options.members_count;
+}
+
+void anti_entropy_on_timer(void *context)
+{
+    struct anti_entropy *anti_entropy = context;
+    struct exchange *exchange = &anti_entropy->exchange;
+    bool more = true;
+
+    do {
+        if (exchange->step == 0) {
+            exchange_begin(anti_entropy);
+        }
+        unsigned parts = exchange->is_cut ? EXCHANGE_PARTS : 1;
+        unsigned step = exchange->step++;
+        if (step < parts) {
+            exchange_part(anti_entropy, step, parts);
+        } else if (step == parts) {
+            pull_request(anti_entropy);
+            orphan_resolve_due(anti_entropy->orphan_scan);
+        } else {
+            more = exchange_tell(anti_entropy, step - parts - 1);
+        }
+    } while (more && !exchange->is_cut);
+    exchange->step = more ? exchange->step : 0;
+    exchange->at_ns = anti_entropy->env->now.ns + EXCHANGE_STEP_NS;
+}
+
+uint64_t anti_entropy_deadline_ns(const void *context)
+{
+    const struct anti_entropy *anti_entropy = context;
+
+    return anti_entropy->exchange.step != 0 ? anti_entropy->exchange.at_ns
+                                            : anti_entropy->next_round_ns;
+}
+
+void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool live)
+{
+    struct env *env = anti_entropy->env;
+
+    orphan_set_retry(anti_entropy->orphans);
+    /* What it told us was durable and stays true; but it may have missed what we told it. */
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        int owner = replica_index(env, (uint16_t)p, member);
+        if (owner >= 0 && !MUTANT(digest_omits)) {
+            partition_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)owner);
+        }
+    }
+    for (uint32_t p = 0; p < env->options.partitions_count && live; p++) {
+        if (env->replica_sets[p].leaving_count > 0) {
+            handoff_confirm_drained(anti_entropy->transfers,
+                                    (uint16_t)p); /* It may have forgotten who said so. */
+        }
+    }
+    if (live && env->serving) {
+        anti_entropy->next_round_ns = env->now.ns;
+    }
+}
+
+void anti_entropy_run_now(struct anti_entropy *anti_entropy)
+{
+    anti_entropy->next_round_ns = anti_entropy->env->now.ns;
+}

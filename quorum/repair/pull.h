@@ -1,0 +1,14 @@
+/* quorum/repair/pull.h - anti-entropy: requests the writes that this node has missed, and merges
+ * the responses. */
+#pragma once
+
+#include "base/base.h"
+
+struct anti_entropy;
+struct message;
+
+void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
+                      const struct message *state);
+/* Since when do we lack what each owner has? */
+void pull_note_lacking(struct anti_entropy *anti_entropy, uint16_t index);
+void pull_request(struct anti_entropy *anti_entropy);

@@ -1,0 +1,458 @@
+/* quorum/repair/sweep.c - a slow walk over the stored keys: expiry, forgotten tombstones, counts of
+ * keys.
+ *
+ * The first pass after a start visits every slot and counts. Later a slot is visited again only
+ * when something in it falls due: the earliest expiry found there, plus the drift of clocks. */
+#include "quorum/repair/sweep.h"
+
+#include "base/coverage.h"
+#include "base/mutant.h"
+#include "quorum/blob/blob.h"
+#include "quorum/blob/refs.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/coordinator/start.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/store_range_tombstone.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/sweep_schedule.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+enum {
+    SWEEP_BYTES_MAX = 4 * 1024 * 1024,
+    SWEEP_PERIOD_MS = 10,   /* Between scans while there is work. */
+    SWEEP_LATE_MS = 1,      /* The same when there has been work for SWEEP_IDLE_MS. */
+    REAPS_PER_MS = 2,       /* Then: each is a write of a quorum. */
+    SWEEP_FAILED_MS = 1000, /* After a scan that failed. */
+    SWEEP_WRITTEN_MS = 1,   /* The open batch is written by then, as a rule. */
+    SWEEP_IDLE_MS = 250,    /* Between looks at what is due. */
+    GAP_MAX = 64,           /* Slots between two that are due, which one scan reads as well, */
+    GAP_ENTRIES = 64,       /* where there are no more keys in them, or a clear has to be done. */
+};
+
+enum {
+    REAP_TIMEOUT_MS = 5000,
+    KEYS_MAX = 1000,
+    KEYS_DUE = 128,       /* Of what has expired, at a time: each may be written; */
+    KEYS_DUE_BESIDE = 32, /* the same while clients ask, */
+    DOUBLE_MS = 300,      /* twice as many after so long without rest, */
+    DOUBLE_MAX = 4,       /* and so on, so often. */
+    KEYS_BESIDE = 100, /* After a clear, while clients ask: they wait for all that a scan finds. */
+    BESIDE_MS = 200,   /* They did so long ago, at most. */
+};
+
+static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
+
+void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
+                struct coordinator *coordinator)
+{
+    *sweep = (struct sweep){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .schedule = &layer->schedule,
+        .summary = &layer->summary,
+        .orphans = &layer->orphans,
+        .health = &layer->health,
+        .store = &layer->store,
+        .blobs = blobs,
+        .coordinator = coordinator,
+    };
+    buf_init(&sweep->from_key, SIZE_MAX);
+}
+
+void sweep_release(struct sweep *sweep)
+{
+    buf_release(&sweep->from_key);
+}
+
+/* A clear has left something to do here. `hidden`: it has deleted the key. */
+static bool is_stale(struct sweep *sweep, struct bytes key, const struct object *stored,
+                     bool *hidden)
+{
+    *hidden = false;
+    if (sweep->vnodes->range_tombstones_count == 0) {
+        return false;
+    }
+    struct object seen = object_clone(stored, &sweep->env->step);
+    range_tombstone_apply(sweep->vnodes, key, &seen, false);
+    *hidden = summary_is_live(key, stored) && !summary_is_live(key, &seen);
+    return !object_same(stored, &seen);
+}
+
+static bool has_value(const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (object->versions[i].kind != VERSION_TOMBSTONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A key that had to be tidied could not be read: look at it again later. */
+static void sweep_retry_key(struct sweep *sweep, struct bytes key)
+{
+    sweep->retries++;
+    sweep_schedule_retry(sweep->schedule, key_slot(key), key_slot(key) + 1U);
+}
+
+/* Have a quorum delete the counters of an expired value: the first owner that is ready does. */
+static void reap(struct sweep *sweep, uint16_t partition, struct bytes key)
+{
+    struct op op = {.kind = OP_REAP, .timeout_ms = REAP_TIMEOUT_MS, .key = key};
+    unsigned first = 0;
+    unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
+
+    while (first < self && !replica_is_ready(sweep->vnodes, partition, first)) {
+        first++;
+    }
+    sweep_retry_key(sweep, key);
+    if (first == self) {
+        coordinator_start(sweep->coordinator, &op, (struct op_waiter){0});
+    }
+}
+
+/* Expire what is over, and forget what no owner needs. The record is in the cache. */
+static void tidy_key(struct sweep *sweep, struct bytes key, struct object *before)
+{
+    struct env *env = sweep->env;
+    uint16_t index = partition_of_key(env, key);
+    struct partition *partition = &sweep->vnodes->partitions[index];
+    struct object object = object_clone(before, &env->step);
+    unsigned owners_count;
+    int self = replica_index(env, index, env->options.self);
+    uint32_t residual = object.residual_count;
+
+    (void)replicas_of(env, index, &owners_count);
+    if (self < 0 || (object_is_empty(before) && store_restore_range_tombstone(sweep->store, key))) {
+        return;
+    }
+    range_tombstone_apply(sweep->vnodes, key, &object, false);
+    int64_t limit_ms = wall_clock_ms(env) - env->options.max_clock_drift_ms;
+    unsigned expired = object_expire(&object, limit_ms, &env->step);
+    /* Nobody takes it for damage once the clock is set back: see quorum/scrub/compare.c. */
+    hlc_observe(env, expired > 0 ? (uint64_t)wall_clock_ms(env) << 16 : 0);
+    bool forgot = false;
+    bool needed = key_is_clear(key) && !sweep_schedule_is_swept(sweep->schedule, index);
+    if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
+        partition_may_forget(partition, owners_count, (unsigned)self)) {
+        forgot = partition_forget(partition, &object, owners_count, (unsigned)self);
+        orphan_set_note(sweep->orphans, key, &object,
+                        NULL); /* What keeps a tombstone here for good. */
+    }
+    object_tidy(&object, &partition->clock);
+    env->stats.versions_expired += expired;
+    env->stats.tombstones_collected += forgot;
+    if (expired > 0 || forgot || object.residual_count != residual ||
+        store_is_stale(sweep->store, key)) {
+        store_save(sweep->store, key, &object, before);
+    } else {
+        sweep_schedule_expiry(sweep->schedule, key,
+                              &object); /* The clock may have been set back meanwhile. */
+        sweep_schedule_tombstone(sweep->schedule, key, &object, false);
+    }
+    bool gone = expired > 0 && !has_value(&object);
+    if (object_has_hidden(&object, limit_ms)) {
+        reap(sweep, index, key);
+    }
+    if (gone) { /* Last: whoever is told may have waiting commands begun, of this key, too. */
+        env->options.io.expired(env->options.io.context, key);
+    }
+}
+
+/* What the cache holds of a damaged record is as good as ever (quorum/vnode/quarantine.c), so a
+ * clear must have reached it before the clear goes: what it had deleted would be there again. */
+static void sweep_damaged(struct sweep *sweep, struct bytes key)
+{
+    struct object object;
+    uint64_t sequence;
+
+    sweep->env->stats.corrupt_records++;
+    if (!key_is_placed(key) || store_restore_range_tombstone(sweep->store, key)) {
+        return;
+    }
+    uint64_t cleared_at;
+    bool cleared = range_tombstone_covers(sweep->vnodes, key, &cleared_at) || key_is_clear(key);
+    blob_on_found(sweep->blobs, key, NULL);
+    bool cached = store_peek(sweep->store, key, &object, &sequence);
+    if (sweep->counting || (cleared && !cached)) {
+        health_on_unreadable(sweep->health, key);
+    }
+    if (!cleared || MUTANT(clear_skips_damaged)) {
+        return;
+    }
+    if (cleared_at > 0 && sweep->summary->written[key_slot(key)] <= cleared_at &&
+        store_is_unrecoverable(sweep->store, key)) {
+        store_discard(sweep->store, key); /* It was there when all was deleted. */
+        return;
+    }
+    if (!cached || store_is_stale(sweep->store, key)) {
+        sweep_schedule_unswept(sweep->schedule, key_slot(key));
+    }
+    if (cached) {
+        tidy_key(sweep, key, &object);
+    }
+}
+
+static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
+{
+    struct env *env = sweep->env;
+    struct object object;
+
+    if (entry->key.size <= KEY_PREFIX_SIZE ||
+        object_decode(entry->value, entry->key, &env->step, &object) != OK) {
+        sweep_damaged(sweep, entry->key);
+        return;
+    }
+    if (sweep->counting) {
+        store_hear(sweep->store, &object);
+        orphan_set_note(sweep->orphans, entry->key, &object, NULL);
+        blob_on_found(sweep->blobs, entry->key, &object);
+    }
+    int64_t due = object_due(&object, wall_clock_ms(env), env->options.max_clock_drift_ms);
+    bool hidden, stale = is_stale(sweep, entry->key, &object, &hidden);
+    if (stale) {
+        sweep_schedule_unswept(sweep->schedule, key_slot(entry->key));
+    }
+    bool over = due <= wall_clock_ms(env);
+    if (!over) { /* Also where something else of it may go now. */
+        COVERAGE_MARK(residual_ttl, sweep->counting && due < INT64_MAX && object.residual_count);
+        sweep_schedule_slot(sweep->schedule, key_slot(entry->key), due);
+    }
+    if (stale || over || object_has_tombstone(&object) || object.residual_count > 0 ||
+        object_has_hidden(&object, wall_clock_ms(env))) {
+        sweep_key(sweep, entry->key);
+    }
+    if (sweep->counting && summary_count_scanned(sweep->summary, entry->key, &object, hidden)) {
+        blob_on_named(sweep->blobs, entry->key, &object);
+    }
+}
+
+/* The first pass tries the same range again; a slot that was due stays due. */
+static void scan_failed(struct sweep *sweep, enum err err)
+{
+    if (!sweep->health->file_corrupt) {
+        env_log(sweep->env, 3, "the sweep cannot read slots %u to %u: %s", sweep->slot,
+                sweep->slot_end - 1, err_text(err));
+    }
+    if (sweep->counting) { /* Nobody else reads all before this pass has ended. */
+        vnodes_notify_scan_failed(sweep->vnodes, err);
+    } else {
+        buf_clear(&sweep->from_key);
+        sweep_schedule_retry(sweep->schedule, sweep->slot, sweep->slot_end);
+    }
+    summary_forget_changes(sweep->summary);
+    sweep->scan_id = 0;
+    sweep_schedule_set_next(sweep->schedule,
+                            sweep->env->now.ns + (uint64_t)SWEEP_FAILED_MS * 1000000);
+}
+
+/* Where more falls due than one scan in a while can end, the next one follows soon. */
+static uint64_t pause_ns(const struct sweep *sweep)
+{
+    bool late = sweep->vnodes->range_tombstones_count == 0 &&
+                sweep->schedule->earliest_ms <= wall_clock_ms(sweep->env) - SWEEP_IDLE_MS;
+
+    return (late ? SWEEP_LATE_MS + sweep->retries / REAPS_PER_MS : SWEEP_PERIOD_MS) * 1000000ULL;
+}
+
+static void sweep_on_scan(void *context, uint64_t id, enum err err,
+                          const struct quorum_scanned *entries, size_t entries_count, bool more)
+{
+    struct sweep *sweep = context;
+
+    if (id != sweep->scan_id) {
+        return;
+    }
+    if (err != OK) {
+        scan_failed(sweep, err);
+        return;
+    }
+    for (size_t i = 0; i < entries_count; i++) {
+        sweep_entry(sweep, &entries[i]);
+    }
+    struct bytes covered = {NULL, 0}; /* Empty: all of the range. */
+    buf_clear(&sweep->from_key);
+    uint32_t next = sweep->slot_end;
+    if (more && entries_count > 0) {
+        /* Go on behind the last key: the key with a zero byte more is the next possible one. */
+        const struct bytes last = entries[entries_count - 1].key;
+        buf_put_bytes(&sweep->from_key, last);
+        buf_put_u8(&sweep->from_key, 0);
+        next = key_slot(last);
+        covered = last;
+    }
+    if (sweep->counting) {
+        summary_advance(sweep->summary, covered);
+        if (next == SLOTS_COUNT) {
+            blob_on_all_found(sweep->blobs);
+            vnodes_notify_counted(sweep->vnodes);
+        }
+    } else {
+        summary_on_swept(sweep->summary, sweep->slot, next);
+        sweep->cursor = next; /* Not where the scan was to end: what is behind would starve. */
+    }
+    uint64_t near = (uint64_t)GAP_ENTRIES * (next - sweep->slot) / (entries_count + 1);
+    sweep->gap = (uint32_t)MIN(near, (uint64_t)GAP_MAX);
+    bool again = !sweep->counting && sweep->from_key.size > 0;
+    sweep->scan_id = 0;
+    if (again) { /* A slot with many keys: its rest at once; the slots behind it in their turn. */
+        for (uint32_t slot = next + 1; slot < sweep->slot_end; slot++) {
+            sweep_schedule_slot(sweep->schedule, slot, wall_clock_ms(sweep->env));
+        }
+        scan_start(sweep, next, next + 1, false);
+        return;
+    }
+    sweep_schedule_set_next(sweep->schedule, sweep->env->now.ns + pause_ns(sweep));
+}
+
+/* What expires together is gone soon; where more and more does, it has to be kept up with. */
+static uint32_t keys_due_beside(const struct sweep *sweep)
+{
+    uint64_t times = (sweep->env->now.ns - sweep->rested_ns) / (DOUBLE_MS * 1000000ULL);
+
+    return (uint32_t)KEYS_DUE_BESIDE << MIN(times, (uint64_t)DOUBLE_MAX);
+}
+
+/* How many keys the sweep may read at once: all may have to be tidied. */
+static uint32_t tidy_keys_max(const struct sweep *sweep, bool counting)
+{
+    const struct env *env = sweep->env;
+    bool beside = env->now.ns - env->last_request_ns < (uint64_t)BESIDE_MS * 1000000;
+
+    if (sweep->vnodes->range_tombstones_count == 0) {
+        uint32_t due = keys_due_beside(sweep);
+        return counting ? KEYS_MAX : beside ? due : MAX(due, (uint32_t)KEYS_DUE);
+    }
+    return beside && disk_space_here(env, false) ? KEYS_BESIDE
+                                                 : KEYS_MAX; /* A full disk is urgent. */
+}
+
+/* -- Scanning. */
+
+static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting)
+{
+    struct env *env = sweep->env;
+    struct bytes from = buf_bytes(&sweep->from_key);
+    struct bytes to = {NULL, 0};
+
+    if (from.size == 0) {
+        from = key_at_slot(&env->step, slot);
+    }
+    if (slot_end < SLOTS_COUNT) {
+        to = key_at_slot(&env->step, slot_end);
+    }
+    if (!counting && sweep->from_key.size == 0) {
+        sweep_schedule_begin(sweep->schedule, slot, slot_end);
+    }
+    sweep->slot = slot;
+    sweep->slot_end = slot_end;
+    sweep->counting = counting;
+    sweep->scan_id = ++sweep->scan_next;
+    sweep_schedule_set_next(sweep->schedule, UINT64_MAX);
+    sweep->retries = 0;
+    uint32_t most = tidy_keys_max(sweep, counting);
+    range_scan(env, (struct scan_waiter){sweep_on_scan, sweep, sweep->scan_id},
+               (struct scan_range){from, to, most, SWEEP_BYTES_MAX});
+}
+
+uint64_t sweep_deadline_ns(const void *context)
+{
+    const struct sweep *sweep = context;
+
+    return sweep->schedule->next_ns;
+}
+
+/* Scan the next slots that are due. Return false when none is; then the earliest is known again. */
+static bool scan_next_due(struct sweep *sweep)
+{
+    uint32_t slot = sweep_schedule_find_due(sweep->schedule, sweep->cursor);
+    uint32_t gap = sweep->vnodes->range_tombstones_count > 0 ? GAP_MAX : sweep->gap;
+
+    if (slot == SLOTS_COUNT) {
+        return false;
+    }
+    scan_start(sweep, slot, sweep_schedule_take(sweep->schedule, slot, gap), false);
+    return true;
+}
+
+void sweep_on_timer(void *context)
+{
+    struct sweep *sweep = context;
+    struct env *env = sweep->env;
+
+    if (wall_clock_ms(env) < sweep->wall_ms) {
+        sweep_schedule_on_clock_set_back(sweep->schedule);
+    }
+    sweep->wall_ms = wall_clock_ms(env);
+    if (sweep->summary->first_pass < SLOTS_COUNT) {
+        summary_begin_pass(sweep->summary);
+        if (sweep->commit->batch_open && !MUTANT(count_open_batch)) {
+            /* Changes made before the scan must be in what it reads: let the turn end first. */
+            sweep_schedule_set_next(sweep->schedule,
+                                    env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
+            return;
+        }
+        scan_start(sweep, sweep->summary->first_pass, SLOTS_COUNT, true);
+        return;
+    }
+    if (sweep->vnodes->range_tombstones_count > 0 &&
+        sweep->commit->batch_open) { /* As above: nothing may be missed. */
+        sweep_schedule_set_next(sweep->schedule,
+                                env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
+        return;
+    }
+    bool due = sweep->schedule->earliest_ms <= wall_clock_ms(env) ||
+               sweep->vnodes->range_tombstones_count > 0;
+    if (due && scan_next_due(sweep)) {
+        return;
+    }
+    sweep->rested_ns = env->now.ns;
+    sweep_schedule_set_next(sweep->schedule, env->now.ns + (uint64_t)SWEEP_IDLE_MS * 1000000);
+}
+
+void sweep_serve(struct sweep *sweep)
+{
+    sweep->rested_ns = sweep->env->now.ns;
+}
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    struct sweep *sweep = context;
+    struct object object;
+    uint64_t sequence;
+
+    (void)waiter;
+    if (err == OK && store_peek(sweep->store, key, &object, &sequence)) {
+        tidy_key(sweep, key, &object);
+    } else {
+        sweep_retry_key(sweep, key);
+    }
+}
+
+void sweep_key(struct sweep *sweep, struct bytes key)
+{
+    const struct load_waiter waiter = {.on_load = on_load, .context = sweep};
+    struct object object;
+    uint64_t sequence;
+
+    if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
+        tidy_key(sweep, key, &object);
+    }
+}

@@ -1,0 +1,56 @@
+/* quorum/repair/sweep.h - the sweep: the first pass after a start, active expiry and range
+ * tombstones. */
+#pragma once
+
+#include "base/bytes.h"
+
+struct blobs;
+struct commit;
+struct coordinator;
+struct env;
+struct health;
+struct orphan_set;
+struct store;
+struct summary;
+struct sweep_schedule;
+struct vnode_layer;
+struct vnodes;
+
+/* The progress of the sweep. vnode/sweep_schedule.h says which slots are due. */
+struct sweep {
+    struct env *env;
+    struct commit *commit;
+    struct vnodes *vnodes;
+    struct sweep_schedule *schedule;
+    struct summary *summary;
+    struct orphan_set *orphans;
+    struct health *health;
+    struct store *store;
+    struct blobs *blobs;
+    struct coordinator *coordinator;
+
+    /* The scan in flight. */
+    uint64_t scan_id; /* 0: there is none. */
+    uint64_t scan_next;
+    uint32_t slot, slot_end;
+    bool counting;       /* It belongs to the first pass. */
+    uint32_t retries;    /* The keys that it has scheduled for another attempt. */
+    struct buf from_key; /* Where it, or the next scan of the same range, begins. */
+
+    uint32_t cursor;    /* The slot at which the search for due slots continues. */
+    uint32_t gap;       /* How many slots that are not due one scan may bridge. */
+    int64_t wall_ms;    /* The wall clock at the previous step. */
+    uint64_t rested_ns; /* When the sweep last found nothing to do. */
+};
+
+/* Initialize the sweep. All arguments must outlive it. */
+void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
+                struct coordinator *coordinator);
+void sweep_release(struct sweep *sweep);
+/* The deadline and the body of this module's task (env/timers.h). */
+uint64_t sweep_deadline_ns(const void *context);
+void sweep_on_timer(void *context);
+/* Record that recovery has ended, and the sweep may begin. */
+void sweep_serve(struct sweep *sweep);
+/* Expire the versions of one key and collect its tombstones, now or once its record is loaded. */
+void sweep_key(struct sweep *sweep, struct bytes key);

@@ -1,0 +1,28 @@
+/* quorum/repair/tombstone_gc.c - tombstone GC: removes the tombstones that every replica has. */
+#include "quorum/repair/tombstone_gc.h"
+
+#include "quorum/env/env.h"
+#include "quorum/repair/sweep.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    TOMBSTONES_KEEP_SIZE = 256, /* Per partition, and there can be 16384. */
+};
+
+uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
+{
+    struct partition *partition = &sweep->vnodes->partitions[index];
+    uint32_t count;
+    /* Take the keys out first: a tombstone that must stay is queued again. */
+    struct bytes keys = partition_take_tombstones(partition, budget, &sweep->env->step, &count);
+
+    for (size_t at = 0; at < keys.size;) {
+        struct bytes key = {keys.data + at + 4, be32_at(keys.data + at)};
+        at += 4 + key.size;
+        sweep_key(sweep, key);
+    }
+    if (partition->tombstones_count == 0) { /* Many may have been deleted at once. */
+        partition_clear_tombstones(partition, TOMBSTONES_KEEP_SIZE);
+    }
+    return count;
+}

@@ -1,0 +1,33 @@
+/* quorum/replica/ack.c - acknowledges a write to its coordinator once the write is durable. */
+#include "quorum/replica/ack.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/send.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+/* What is SYNCING applies, and acknowledges nothing: it counts in no quorum. */
+void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked, uint64_t sequence)
+{
+    struct env *env = vnodes->env;
+    uint64_t request = acked->request;
+
+    if (request == 0) {
+        return; /* Nobody waits. */
+    }
+    if (vnode_is_syncing(vnodes, acked->partition) && !MUTANT(sync_counts_while_syncing)) {
+        env->stats.sync_refusals++;
+        send_refusal(env, to, acked, REFUSE_SYNCING);
+        return;
+    }
+    if (sequence <= vnodes->commit->durable || MUTANT(ack_unsynced)) {
+        uint8_t id[8];
+        be64_set(id, request);
+        struct message message = {.type = MESSAGE_ACKS, .acks = {id, sizeof(id)}};
+        send_message(env, to, &message);
+        return;
+    }
+    commit_ack_when_durable(vnodes->commit, sequence, to, request);
+}

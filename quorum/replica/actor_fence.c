@@ -1,0 +1,75 @@
+/* quorum/replica/actor_fence.c - refuses unknown dots of old actors while actor GC
+ * (scrub/actor_gc.c) is in progress. */
+#include "quorum/replica/actor_fence.h"
+
+#include "quorum/env/send.h"
+#include "quorum/replica/epoch_fence.h"
+#include "quorum/vnode/vnodes.h"
+
+void actor_fence_set(struct fence *fence, unsigned generation)
+{
+    fence->promised = generation;
+    fence->regrets = false;
+}
+
+bool actor_fence_was_hit(const struct fence *fence)
+{
+    return fence->regrets;
+}
+
+static bool is_unknown(const struct fence *fence, const struct clock *clock, struct dot dot)
+{
+    return actor_generation(dot.actor) < fence->promised && !clock_has(clock, dot);
+}
+
+static bool brings_unknown(const struct fence *fence, const struct message *message)
+{
+    const struct partition *partition = &fence->vnodes->partitions[message->partition];
+    const struct clock *clock = &partition->clock;
+    bool brings = message->type == MESSAGE_DELTA || message->type == MESSAGE_REPAIR ||
+                  message->type == MESSAGE_HINT || message->type == MESSAGE_STATE;
+    bool unknown = false;
+
+    if (!brings || partition->sync != NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < message->versions_count; i++) {
+        unknown = unknown || is_unknown(fence, clock, message->versions[i].dot);
+    }
+    for (uint32_t i = 0; i < message->joined_count; i++) {
+        unknown = unknown || is_unknown(fence, clock, message->joined[i]);
+    }
+    for (uint32_t i = 0; i < message->logged_count; i++) {
+        unknown = unknown || is_unknown(fence, clock, message->logged[i].dot);
+    }
+    for (uint32_t i = 0; i < message->keys_count; i++) {
+        for (uint32_t j = 0; j < message->keys[i].versions_count; j++) {
+            unknown = unknown || is_unknown(fence, clock, message->keys[i].versions[j].dot);
+        }
+    }
+    return unknown;
+}
+
+bool actor_fence_admits(struct fence *fence, uint16_t index, const struct object *object)
+{
+    bool unknown = false;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        unknown = unknown || is_unknown(fence, &fence->vnodes->partitions[index].clock,
+                                        object->versions[i].dot);
+    }
+    fence->regrets = fence->regrets || unknown;
+    return !unknown;
+}
+
+bool actor_fence_passes(struct fence *fence, uint16_t from, const struct message *message)
+{
+    if (fence->promised == 0 || !brings_unknown(fence, message)) {
+        return true;
+    }
+    fence->regrets = true;
+    if (message->type != MESSAGE_STATE) {
+        send_refusal(fence->env, from, message, REFUSE_BUSY);
+    }
+    return false;
+}

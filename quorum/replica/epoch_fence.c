@@ -1,0 +1,80 @@
+/* quorum/replica/epoch_fence.c - every message about data carries its partition's epoch.
+ *
+ * A replica refuses an older one: its sender counts owners that count no more. A newer one waits
+ * here until this node has learnt of that epoch; whatever is answered was seen by a replica that
+ * obeys it. What is sent from time to time anyway is dropped in both cases. */
+#include "quorum/replica/epoch_fence.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/send.h"
+#include "quorum/vnode/layer.h"
+
+void fence_init(struct fence *fence, struct vnode_layer *layer)
+{
+    *fence = (struct fence){.env = layer->env, .vnodes = &layer->vnodes};
+    deferred_init(&fence->deferred);
+}
+
+void fence_release(struct fence *fence)
+{
+    deferred_release(&fence->deferred);
+}
+
+void fence_open(struct fence *fence, uint16_t partition)
+{
+    uint64_t epoch = fence->env->replicas[partition].epoch;
+    struct list ready;
+
+    list_init(&ready);
+    LIST_FOR_SAFE (link, after, &fence->deferred.all) {
+        struct deferred_message *parked = CONTAINER_OF(link, struct deferred_message, link);
+        if (parked->message->partition == partition && parked->message->epoch <= epoch) {
+            list_remove(link);
+            list_push_back(&ready, link);
+        }
+    }
+    deferred_dispatch(fence->env, &fence->deferred, &ready);
+}
+
+/* Somebody waits for an answer to it. */
+static bool is_asked(enum message_type type)
+{
+    return type == MESSAGE_ASK || type == MESSAGE_DELTA || type == MESSAGE_REPAIR ||
+           type == MESSAGE_FORWARD || type == MESSAGE_HINT || type == MESSAGE_SYNC_ASK;
+}
+
+static bool is_told(enum message_type type)
+{
+    return type == MESSAGE_MISSING || type == MESSAGE_STATE || type == MESSAGE_SCRUB ||
+           type == MESSAGE_SCRUBBED;
+}
+
+bool fence_passes(struct fence *fence, uint16_t from, const struct message *message)
+{
+    struct env *env = fence->env;
+    uint64_t epoch = env->replicas[message->partition].epoch;
+    bool asked = is_asked(message->type);
+
+    if (!asked && !is_told(message->type) && message->type != MESSAGE_REFUSE) {
+        return true; /* It belongs to a question that has a number, or to no partition. */
+    }
+    if (message->epoch > epoch) {
+        report_newer_epoch(env, from, message->partition, message->epoch);
+        if (message->type == MESSAGE_SYNC_ASK && MUTANT(sync_unfenced)) {
+            return true;
+        }
+        if (asked) {
+            deferred_add(&fence->deferred, from, message);
+        }
+        return message->type == MESSAGE_REFUSE;
+    }
+    if (message->type == MESSAGE_REFUSE || MUTANT(no_fence)) {
+        return true;
+    }
+    env->stats.epochs_refused += asked;
+    if (asked) {
+        send_refusal(env, from, message, REFUSE_EPOCH);
+    }
+    return false;
+}

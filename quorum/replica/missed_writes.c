@@ -1,0 +1,184 @@
+/* quorum/replica/missed_writes.c - writes that another owner has missed: those keys of the log that
+ * it lacks, each once, as they are now. */
+#include "quorum/replica/missed_writes.h"
+
+#include "base/hash.h"
+#include "quorum/env/deferred.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    STATE_KEYS_MAX = 512,
+    STATE_BYTES_MAX = 256 * 1024,
+    KEY_TABLE = 2 * STATE_KEYS_MAX,
+};
+
+_Static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "a mask finds a place in the table");
+
+/* The keys of one answer, found by hash. */
+struct key_set {
+    struct message_key *keys;
+    uint32_t count;
+    uint16_t table[KEY_TABLE]; /* Index + 1; 0: free. */
+};
+
+/* The place of a key in the table, or where it would stand. */
+static uint32_t key_place(const struct store *store, const struct key_set *set, struct bytes key)
+{
+    uint32_t at = (uint32_t)hash_seeded(key, store->env->options.hash_seed) & (KEY_TABLE - 1);
+
+    while (set->table[at] != 0 && !bytes_equal(set->keys[set->table[at] - 1].key, key)) {
+        at = (at + 1) & (KEY_TABLE - 1);
+    }
+    return at;
+}
+
+/* Choose the first keys of the log that the asker lacks. Return how many log entries it lacks. */
+static uint64_t choose_keys(struct store *store, const struct partition *partition,
+                            const struct clock *theirs, struct key_set *set, bool *complete)
+{
+    struct dotlog_entry entry;
+    uint64_t lacking = 0;
+    size_t at = 0;
+
+    *complete = true;
+    while (dotlog_next(&partition->log, &at, &entry)) {
+        if (clock_has(theirs, entry.dot)) {
+            continue;
+        }
+        lacking++;
+        if (store_is_unreadable(store, entry.key)) {
+            continue; /* It must not hold up the others: another owner may have it. */
+        }
+        uint32_t place = key_place(store, set, entry.key);
+        if (set->table[place] != 0) {
+            continue;
+        }
+        if (set->count == STATE_KEYS_MAX) {
+            *complete = false;
+            continue;
+        }
+        set->keys[set->count++] = (struct message_key){.key = entry.key};
+        set->table[place] = (uint16_t)set->count;
+    }
+    return lacking;
+}
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    struct store *store = context;
+
+    (void)key;
+    if (err == OK) {
+        dispatch_again(store->env, waiter->from, waiter->message);
+    } else {
+        store->env->stats.unreadable++; /* The next anti-entropy round asks again. */
+    }
+}
+
+/* Fill in what we hold of each key. Return false when one has to be read first. */
+static bool fill_keys(struct store *store, uint16_t from, const struct message *missing,
+                      struct message_key *keys, uint32_t *count, bool *complete)
+{
+    const struct load_waiter waiter = {
+        .on_load = on_load, .context = store, .from = from, .message = missing};
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < *count; i++) {
+        struct object object;
+        uint64_t sequence;
+        if (i > 0 && !store_peek(store, keys[i].key, &object, &sequence)) {
+            /* Read it for the next question, and answer with what there is: waiting for each key in
+             * turn could push the first ones out again. */
+            store_ahead_keys(store, keys + i, *count - i);
+            *count = i;
+            *complete = false;
+            return true;
+        }
+        if (i == 0 && store_load_first(store, keys, *count, waiter, &object) == LOAD_WAITING) {
+            return false;
+        }
+        for (uint32_t j = 0; j < object.versions_count; j++) {
+            bytes += 64 + object.versions[j].payload.size;
+        }
+        if (i > 0 && bytes > STATE_BYTES_MAX) {
+            *count = i;
+            *complete = false;
+            return true;
+        }
+        keys[i].versions = object.versions;
+        keys[i].versions_count = object.versions_count;
+        keys[i].residual = object.residual;
+        keys[i].residual_count = object.residual_count;
+    }
+    return true;
+}
+
+/* The dot of a version that is listed names itself. */
+static bool key_holds(const struct message_key *key, struct dot dot)
+{
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        if (dot_equal(key->versions[i].dot, dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void missed_writes_on_request(struct store *store, uint16_t from, const struct message *missing)
+{
+    struct env *env = store->env;
+    struct partition *partition = &store->vnodes->partitions[missing->partition];
+    struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
+    struct message_clock clock = {.partition = missing->partition, .clock = partition->clock};
+    struct message state = {
+        .type = MESSAGE_STATE,
+        .partition = missing->partition,
+        .clocks = &clock,
+        .clocks_count = 1,
+        .payloads = health_may_lack_siblings(store->health, missing->partition),
+    };
+
+    if (missing->clocks_count != 1 || /* An amnesiac's word is worth nothing. */
+        vnode_is_untrusted(store->vnodes, missing->partition) ||
+        replica_index(env, missing->partition, env->options.self) < 0 ||
+        replica_index(env, missing->partition, from) < 0) {
+        return;
+    }
+    const struct clock *theirs = &missing->clocks[0].clock;
+    set->keys = ARENA_ARRAY(&env->step, struct message_key, STATE_KEYS_MAX);
+    uint64_t lacking = choose_keys(store, partition, theirs, set, &state.complete);
+    if (lacking > 0 && set->count == 0) {
+        return; /* Nothing of it can be read: an empty answer would be asked for again at once. */
+    }
+    state.keys = set->keys;
+    state.keys_count = set->count;
+    state.truncated = lacking < clock_missing_count(&partition->clock, theirs);
+    /* What the log still has is sent all the same: only the dots it names are joined. */
+    if (!fill_keys(store, from, missing, set->keys, &state.keys_count, &state.complete)) {
+        return;
+    }
+    struct message_logged *logged =
+        ARENA_ARRAY(&env->step, struct message_logged, partition->log.count);
+    struct dotlog_entry entry;
+    size_t at = 0;
+    while (dotlog_next(&partition->log, &at, &entry)) {
+        uint16_t index = set->table[key_place(store, set, entry.key)];
+        if (index != 0 && index <= state.keys_count && !clock_has(theirs, entry.dot) &&
+            !key_holds(&set->keys[index - 1], entry.dot)) {
+            logged[state.logged_count++] = (struct message_logged){entry.dot, entry.key};
+        }
+    }
+    state.logged = logged;
+    env->stats.states_sent++;
+    env->stats.state_keys += state.keys_count;
+    env->stats.state_bytes += message_keys_bytes(&state);
+    send_when_durable(store->commit, from, &state, commit_newest(store->commit));
+}

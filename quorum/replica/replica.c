@@ -1,0 +1,312 @@
+/* quorum/replica/replica.c - the replica's side: answer what is held, apply deltas, take read
+ * repair. */
+#include "quorum/replica/replica.h"
+
+#include "base/mutant.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/conditions.h"
+#include "quorum/env/deferred.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/replica/ack.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+
+void replica_init(struct replica *replica, struct vnode_layer *layer)
+{
+    *replica = (struct replica){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .summary = &layer->summary,
+        .health = &layer->health,
+        .store = &layer->store,
+    };
+}
+
+/* One status per dot asked; empty when all are held. */
+static struct bytes statuses_of(struct replica *replica, const struct message *ask,
+                                const struct object *object, const struct clock *clock)
+{
+    uint8_t *statuses = arena_alloc(&replica->env->step, ask->dots_count);
+    bool all_held = true;
+
+    for (uint32_t i = 0; i < ask->dots_count; i++) {
+        enum dot_status status = DOT_UNKNOWN;
+        if (object_find(object, ask->dots[i]) != NULL) {
+            status = DOT_HELD;
+        } else if (object_covers(object, clock, ask->dots[i])) {
+            status = DOT_OBSOLETE;
+        }
+        statuses[i] = (uint8_t)status;
+        all_held = all_held && status == DOT_HELD;
+    }
+    return all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, ask->dots_count};
+}
+
+static void on_ask(struct replica *replica, uint16_t from, const struct message *ask,
+                   const struct object *object, uint64_t sequence)
+{
+    struct env *env = replica->env;
+    struct clock room;
+    const struct clock *clock = range_tombstone_dots(replica->vnodes, ask->key, &room);
+    struct message answer = {
+        .type = MESSAGE_ANSWER,
+        .partition = ask->partition,
+        .request = ask->request,
+        .question = ask->question,
+        .position = wall_clock_reported_ms(env),
+        .statuses = statuses_of(replica, ask, object, clock),
+        .truncated = health_may_lack(replica->health, ask->partition, object),
+    };
+    struct version *versions = ARENA_ARRAY(&env->step, struct version, object->versions_count);
+    struct message_clock known = {.partition = ask->partition,
+                                  .clock = replica->vnodes->partitions[ask->partition].clock};
+
+    clock_release(&room);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        bool asked = false;
+        for (uint32_t j = 0; j < ask->dots_count && !asked; j++) {
+            asked = dot_equal(object->versions[i].dot, ask->dots[j]);
+        }
+        if (!asked) {
+            struct version *version = &versions[answer.versions_count++];
+            *version = object->versions[i];
+            if (!ask->payloads) {
+                version->payload_absent = true;
+                version->payload = (struct bytes){NULL, 0};
+            }
+        }
+    }
+    answer.versions = versions;
+    if (key_is_clear(ask->key)) { /* Its coordinator wants to know what there is to delete. */
+        answer.clocks = &known;
+        answer.clocks_count = 1;
+        answer.complete =
+            summary_is_empty(replica->summary, ask->partition, key_database(ask->key));
+        sequence = commit_newest(replica->commit);
+    } else if (ask->complete || answer.truncated || answer.versions_count > 0 ||
+               answer.statuses.size > 0) {
+        /* It wants to know whether a dot is in any clock; or who has forgotten what:
+         * record/merge.c. */
+        answer.clocks = &known;
+        answer.clocks_count = 1;
+    }
+    env->stats.asks++;
+    env->stats.answers_same += answer.statuses.size == 0 && answer.versions_count == 0;
+    send_when_durable(replica->commit, from, &answer, sequence);
+}
+
+/* Several writes in one: the last, and those that it replaced on the way and stands for
+ * (quorum/replica/hint_store.h). Joined as a state of one key is. Return false when all of it was
+ * known. */
+static bool apply_joined(struct replica *replica, const struct message *delta,
+                         const struct version *version, struct object *object)
+{
+    struct partition *partition = &replica->vnodes->partitions[delta->partition];
+    struct clock theirs;
+    bool fresh = false;
+
+    clock_init(&theirs);
+    (void)clock_add(&theirs, version->dot);
+    for (uint32_t i = 0; i < delta->joined_count; i++) {
+        (void)clock_add(&theirs, delta->joined[i]);
+    }
+    partition_join_key(partition, object, &theirs, version, 1, delta->dots, delta->dots_count,
+                       &replica->env->step);
+    clock_release(&theirs);
+    for (uint32_t i = 0; i <= delta->joined_count; i++) {
+        struct dot dot = i < delta->joined_count ? delta->joined[i] : version->dot;
+        fresh = vnode_add_dot(replica->vnodes, delta->partition, dot, delta->key) || fresh;
+    }
+    object_tidy(object, &partition->clock);
+    return fresh;
+}
+
+/* Apply one delta to the object, and log it. Return false when it was known. */
+static bool apply_delta(struct replica *replica, const struct message *delta,
+                        const struct version *version, struct object *object)
+{
+    struct partition *partition = &replica->vnodes->partitions[delta->partition];
+
+    if (MUTANT(hint_overwrites) && delta->request >> 63 != 0) {
+        object->versions_count = 0;
+    }
+    if (delta->joined_count > 0) {
+        return apply_joined(replica, delta, version, object);
+    }
+    if (!partition_apply(partition, object, version, delta->dots, delta->dots_count,
+                         &replica->env->step)) {
+        return false;
+    }
+    vnode_log(replica->vnodes, delta->partition, version->dot, delta->key);
+    return true;
+}
+
+/* Versions of unknown ancestry, which do not bring their dots into the clock. */
+static bool apply_repair(struct replica *replica, const struct message *repair,
+                         const struct version *given, uint32_t given_count, struct object *object)
+{
+    struct env *env = replica->env;
+    struct version *versions = ARENA_ARRAY(&env->step, struct version, given_count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < given_count; i++) {
+        hlc_observe(env, given[i].timestamp);
+        env->stats.read_repair_bytes += 40 + given[i].payload.size;
+        if (!vnode_transfer_covers(replica->vnodes, repair->partition, repair->key, given[i].dot)) {
+            versions[count++] = given[i];
+        }
+    }
+    return partition_repair(&replica->vnodes->partitions[repair->partition], object, versions,
+                            count, repair->dots, repair->dots_count, &env->step);
+}
+
+static void on_delta(struct replica *replica, uint16_t from, const struct message *delta,
+                     const struct object *before)
+{
+    struct env *env = replica->env;
+    struct version local = delta->versions[0];
+    const struct version *version = &local;
+    struct object object = object_clone(before, &env->step);
+
+    if (local.payload_absent &&
+        !object_recall(before, &replica->vnodes->partitions[delta->partition].clock, &local)) {
+        send_refusal(env, from, delta, REFUSE_VALUE);
+        return;
+    }
+    if (MUTANT(expiry_local) && local.expiry_ms != 0) {
+        local.expiry_ms += env->now.wall_ms - (int64_t)(local.timestamp >> 16);
+    }
+    hlc_observe(env, version->timestamp);
+    lost_record_on_write(replica->health, from, delta, before);
+    if (vnode_transfer_covers(replica->vnodes, delta->partition, delta->key, version->dot) ||
+        !apply_delta(replica, delta, version, &object)) {
+        env->stats.deltas_duplicate++;
+        /* Its dot may have been adopted, which says nothing of what it replaced. */
+        if (apply_repair(replica, delta, delta->versions + 1, delta->versions_count - 1, &object)) {
+            store_save(replica->store, delta->key, &object, before);
+        }
+        /* It may have been applied in the batch that is still open. */
+        replica_ack(replica->vnodes, from, delta, commit_newest(replica->commit));
+        return;
+    }
+    env->stats.deltas_applied++;
+    if (delta->versions_count >
+        1) { /* What its coordinator has seen: quorum/coordinator/increment.c. */
+        (void)apply_repair(replica, delta, delta->versions + 1, delta->versions_count - 1, &object);
+    }
+    store_save(replica->store, delta->key, &object, before);
+    replica_ack(replica->vnodes, from, delta, replica->commit->sequence);
+}
+
+static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
+                      const struct object *before, uint64_t sequence)
+{
+    struct partition *partition = &replica->vnodes->partitions[repair->partition];
+    struct object object = object_clone(before, &replica->env->step);
+    bool changed = false;
+
+    lost_record_on_repair(replica->health, repair, before);
+    lost_record_on_versions(replica->health, repair->partition, before, repair->versions,
+                            repair->versions_count);
+    if (apply_repair(replica, repair, repair->versions, repair->versions_count, &object)) {
+        if (MUTANT(repair_clock)) {
+            for (uint32_t i = 0; i < repair->versions_count; i++) {
+                (void)clock_add(&partition->clock, repair->versions[i].dot);
+            }
+        }
+        replica->env->stats.repairs_applied++;
+        changed = true;
+    }
+    /* What somebody's clock has comes by log as well, and says there what it has replaced. */
+    changed = (MUTANT(repair_adopts) && !vnode_is_syncing(replica->vnodes, repair->partition) &&
+               vnode_adopt_key(replica->vnodes, repair->partition, NULL, repair->key, &object)) ||
+              changed;
+    if (changed) {
+        store_save(replica->store, repair->key, &object, before);
+        sequence = replica->commit->sequence;
+    }
+    replica_ack(replica->vnodes, from, repair, sequence);
+}
+
+/* A message from a coordinator that this node is too busy for. */
+static bool strain_refuses(const struct replica *replica, const struct message *message)
+{
+    uint32_t most = replica->env->options.requests_max;
+
+    if (replica->env->strain == STRAIN_STOPPED && message->type != MESSAGE_ASK) {
+        return true; /* The loop would wait with the store. */
+    }
+    return replica->store->loads_count >= most ||
+           replica->commit->waiters_count >= 2 * (size_t)most;
+}
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    struct replica *replica = context;
+    struct env *env = replica->env;
+
+    (void)key;
+    if (err == OK) {
+        dispatch_again(env, waiter->from, waiter->message);
+    } else {
+        env->stats.unreadable++;
+        send_refusal(env, waiter->from, waiter->message, REFUSE_UNREADABLE);
+    }
+}
+
+void replica_on_message(struct replica *replica, uint16_t from, const struct message *message)
+{
+    struct env *env = replica->env;
+    struct object object;
+    uint64_t sequence = 0;
+    const struct load_waiter waiter = {
+        .on_load = on_load, .context = replica, .from = from, .message = message};
+
+    env_note_request(env);
+    if (strain_refuses(replica, message)) {
+        env->stats.busy_refusals++;
+        send_refusal(env, from, message, REFUSE_BUSY);
+        return;
+    }
+    if (disk_space_refuses(env, message)) {
+        send_refusal(env, from, message, REFUSE_NO_ROOM);
+        return;
+    }
+    if (replica_index(env, message->partition, env->options.self) < 0) {
+        send_refusal(env, from, message, REFUSE_NOT_OWNER);
+        return;
+    }
+    if (vnode_sync_reason(replica->vnodes, message->partition) == SYNC_DROPPING) {
+        send_refusal(env, from, message, REFUSE_SYNCING); /* It would be deleted as well. */
+        return;
+    }
+    if (message->type == MESSAGE_ASK && vnode_is_syncing(replica->vnodes, message->partition) &&
+        !MUTANT(sync_serves_reads)) {
+        env->stats.sync_refusals++;
+        send_refusal(env, from, message, REFUSE_SYNCING);
+        return;
+    }
+    enum load_result result = store_load(replica->store, message->key, waiter, &object, &sequence);
+    if (result == LOAD_WAITING) {
+        return;
+    }
+    if (message->type == MESSAGE_ASK) {
+        on_ask(replica, from, message, &object, sequence);
+    } else if (message->type == MESSAGE_DELTA) {
+        on_delta(replica, from, message, &object);
+    } else {
+        ASSERT(message->type == MESSAGE_REPAIR);
+        on_repair(replica, from, message, &object, sequence);
+    }
+}

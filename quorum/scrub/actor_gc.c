@@ -1,0 +1,92 @@
+/* quorum/scrub/actor_gc.c - the dots of actors that are no more: is there anything of them that
+ * some owner lacks? ring/renew.h says why; model/retire_model.py what is lost where one condition
+ * fails.
+ *
+ * A member promises to take in nothing more of earlier generations once, of all partitions it owns,
+ *   - all owners have said, since the generation began, that they have the same dots of them,
+ *   - and since then all owners held the same, whether a clock has it or not
+ * (quorum/scrub/compare.c); but for what may have expired somewhere, since a dead sibling can stay
+ * as long as a live one,
+ *   - and nothing is stored here that is in no clock, nor any hint.
+ * What all have said is durable and can only grow; and who has promised lets nothing grow. So once
+ * all have promised, the same dots are everywhere, and there are no others. Where one comes all the
+ * same, before all have promised, the next configuration lets everybody take it in. */
+#include "quorum/scrub/actor_gc.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/replica/hint_store.h"
+#include "quorum/scrub/compare.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/vnodes.h"
+
+enum { COMPARED_AT_ONCE = 64 };
+
+void actor_gc_init(struct actor_gc *actor_gc, struct vnode_layer *layer, struct hints *hints,
+                   struct scrub *scrub)
+{
+    *actor_gc = (struct actor_gc){
+        .env = layer->env,
+        .vnodes = &layer->vnodes,
+        .orphans = &layer->orphans,
+        .health = &layer->health,
+        .hints = hints,
+        .scrub = scrub,
+    };
+}
+
+/* All owners have the same dots of earlier generations. */
+static bool is_everywhere(const struct actor_gc *actor_gc, uint16_t index, unsigned generation)
+{
+    const struct partition *partition = &actor_gc->vnodes->partitions[index];
+    const struct holders *holders = &actor_gc->env->replicas[index];
+
+    if (partition->sync != NULL || partition->others_syncing != 0 || holders->old != 0 ||
+        actor_gc->env->replica_sets[index].leaving_count > 0) {
+        return false;
+    }
+    for (int i = 0; i < holders->count; i++) {
+        if (i != holders->self &&
+            (!partition->seen_valid[i] ||
+             !clock_equal_before(&partition->clock, &partition->seen[i], generation))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
+{
+    struct env *env = actor_gc->env;
+    uint32_t partitions_count = env->options.partitions_count, unlike = partitions_count;
+
+    if ((actor_gc->hints->count > 0 && !MUTANT(retire_hinted)) ||
+        (orphan_set_has_any(actor_gc->orphans) && !MUTANT(retire_unsettled))) {
+        return false;
+    }
+    for (uint32_t i = 0; i < partitions_count; i++) {
+        uint32_t p = (actor_gc->next + i) % partitions_count;
+        const struct suspect *suspect = &actor_gc->health->suspects[p];
+        const struct comparison *comparison = &actor_gc->scrub->comparisons[p];
+        bool owner = env->replicas[p].self >= 0;
+        if (owner ? !is_everywhere(actor_gc, (uint16_t)p, generation)
+                  : actor_gc->vnodes->moves[p].keeps ||
+                        actor_gc->vnodes->partitions[p].sync != NULL) {
+            return false;
+        }
+        bool alike = !suspect->damaged && !suspect->doubted &&
+                     ((comparison->lasting_alike && comparison->compared_ns != 0) ||
+                      env->replicas[p].count == 1 || MUTANT(retire_unsettled));
+        unlike = owner && !alike ? MIN(unlike, i) : unlike;
+    }
+    if (unlike < partitions_count) {
+        uint32_t first = (actor_gc->next + unlike) % partitions_count;
+        scrub_soon(actor_gc->scrub, first, COMPARED_AT_ONCE);
+        actor_gc->next = (first + 1) % partitions_count; /* It may be written to all the time. */
+        return false;
+    }
+    return true;
+}

@@ -1,0 +1,527 @@
+/* quorum/scrub/compare.c - are the replicas the same? Content hashes per slot, compared between
+ * owners.
+ *
+ * Of every slot a sum over its keys of a hash of what is alive: key, dot, timestamp, expiry, kind,
+ * value. Tombstones and residual dots are left out: owners collect them at different times. With
+ * equal clocks and nothing about to expire all owners have the same sums, and what has no time to
+ * live is the same whatever the time; where one owner's differs
+ * from what more than half of them agree on, twice, that one is damaged: a record of it vanished,
+ * or an old one came back. It knows by comparing itself, and nobody else decides for it.
+ *
+ * Wall clocks may be minutes apart, and what expires goes first where the clock is ahead. So
+ * question and answer say what time it is, and what has expired by the latest of these clocks, or
+ * is about to, is not compared. That clock may have been set back since: the hybrid clock, which
+ * all hear of and no restart takes back, is never behind the time at which something expired.
+ *
+ *      READY --a record is unreadable or has changed, or its slot is the odd one out--> DAMAGED -->
+ * READY
+ *
+ * How it is healed, and when: quorum/transfer/rebuild.c. */
+#include "quorum/scrub/compare.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/repair/exchange.h"
+#include "quorum/repair/orphan.h"
+#include "quorum/repair/sweep.h"
+#include "quorum/scrub/disk_scan.h"
+#include "quorum/scrub/rebuild_turn.h"
+#include "quorum/scrub/report.h"
+#include "quorum/scrub/startup_check.h"
+#include "quorum/scrub/verdict.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/sweep_schedule.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum {
+    FIRST_MS = 30000,     /* After a start. */
+    COMPARE_MS = 1000,    /* Between partitions. */
+    AGAIN_MS = 30000,     /* Before one that was alike is looked at again, where there are few. */
+    COMPARE_BUSY_MS = 20, /* The same while clients wait for RF.VERIFY. */
+    CONFIRM_MS = 5000,    /* Between two looks at a slot that differs. */
+    TORN_MS = 10000,      /* Until the others have looked as well: see quorum/scrub/verdict.h. */
+};
+
+static void on_replicas(void *context, uint16_t partition)
+{
+    struct scrub *scrub = context;
+    struct comparison *comparison = &scrub->comparisons[partition];
+
+    *comparison = (struct comparison){.looked_ns = comparison->looked_ns};
+    if (scrub->partition == partition) {
+        scrub->request = 0; /* Its responses come from the previous replicas. */
+    }
+    if (scrub->turn.partition == partition) {
+        scrub->turn.request = 0;
+    }
+}
+
+static void on_recheck(void *context)
+{
+    struct scrub *scrub = context;
+
+    scrub->at_ns = MAX(scrub->env->now.ns, (uint64_t)1);
+}
+
+void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entropy *anti_entropy,
+                struct disk_scan *disk_scan)
+{
+    *scrub = (struct scrub){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .schedule = &layer->schedule,
+        .summary = &layer->summary,
+        .quarantine = &layer->quarantine,
+        .health = &layer->health,
+        .store = &layer->store,
+        .transfers = anti_entropy->transfers,
+        .sweep = anti_entropy->sweep,
+        .orphan_scan = anti_entropy->orphan_scan,
+        .disk_scan = disk_scan,
+    };
+    scrub->comparisons =
+        mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
+    scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
+    vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
+                                                          .on_replicas = on_replicas,
+                                                          .on_recheck = on_recheck,
+                                                          .on_counted = startup_check_run});
+}
+
+void scrub_release(struct scrub *scrub)
+{
+    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+        mem_free(scrub->told[i]);
+    }
+    mem_free(scrub->comparisons);
+    mem_free(scrub->verdicts);
+}
+
+/* What sums_of returns is so long. */
+static size_t sums_size(const struct scrub *scrub)
+{
+    return SLOTS_COUNT / scrub->env->options.partitions_count * DAMAGE_SLOT_SIZE + DAMAGE_KEYS_SIZE;
+}
+
+/* How long before and after its time clocks that are as close as they should be may disagree. */
+static int64_t soon_ms(const struct scrub *scrub)
+{
+    return 2 * (int64_t)scrub->env->options.max_clock_drift_ms + SWEEP_SETTLED_MS;
+}
+
+/* What can be compared of the slots from `first` to before `end`, as quorum/scrub/verdict.h has it,
+ * a byte for each: nothing where keys are not counted yet or are being looked at; only what lasts
+ * where something is about to expire by a wall clock that shows `latest_ms`. */
+static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
+                             int64_t latest_ms, uint8_t *out)
+{
+    int64_t settled_ms = latest_ms + soon_ms(scrub);
+    uint32_t scanned = scrub->sweep->scan_id != 0 ? scrub->sweep->slot : end;
+
+    for (uint32_t slot = first; slot < end; slot++) {
+        bool known = slot < scrub->summary->first_pass && scrub->schedule->swept[slot] == SWEPT &&
+                     (slot < scanned || slot >= scrub->sweep->slot_end);
+        *out++ = !known                                       ? DAMAGE_NONE
+                 : scrub->schedule->due_ms[slot] > settled_ms ? DAMAGE_ALL
+                                                              : DAMAGE_LASTING;
+    }
+}
+
+/* How many keys the partition has; then per slot what can be compared just now, and the sums. By
+ * the latest clock of those who compare, something may have expired elsewhere that is still here.
+ */
+static struct bytes sums_of(struct scrub *scrub, uint16_t partition, int64_t latest_ms)
+{
+    struct env *env = scrub->env;
+    uint32_t slots = SLOTS_COUNT / env->options.partitions_count;
+    uint32_t first = slot_partition_first(partition, env->options.partitions_count);
+    struct key_counts counts;
+    uint64_t all = 0;
+    uint8_t *bytes = arena_alloc(&env->step, sums_size(scrub));
+    uint8_t *comparable = arena_alloc(&env->step, slots);
+
+    summary_counts(scrub->summary, partition, &counts);
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        all += counts.keys[d];
+    }
+    be64_set(bytes, all);
+
+    comparable_slots(scrub, first, first + slots, latest_ms, comparable);
+    for (uint32_t i = 0; i < slots; i++) {
+        uint8_t *at = bytes + DAMAGE_KEYS_SIZE + i * DAMAGE_SLOT_SIZE;
+        at[0] = scrub->summary->unsure[first + i] ? DAMAGE_NONE : comparable[i];
+        be64_set(at + 1, scrub->summary->sums[first + i].all);
+        be64_set(at + 9, scrub->summary->sums[first + i].lasting);
+    }
+    return (struct bytes){bytes, sums_size(scrub)};
+}
+
+void scrub_on_return(struct scrub *scrub, uint16_t member, bool fresh)
+{
+    for (uint32_t p = 0; p < scrub->env->options.partitions_count; p++) {
+        if (replica_index(scrub->env, (uint16_t)p, member) >= 0) {
+            health_allow_rebuild(scrub->health, (uint16_t)p);
+        }
+    }
+    if (fresh) {
+        startup_check_on_member(scrub);
+    }
+    health_recheck(scrub->health);
+}
+
+/* -- Comparing. */
+
+/* The latest time that a wall clock has shown, as far as we know; SCRUB and SCRUBBED carry it. */
+static uint64_t wall_told(const struct scrub *scrub)
+{
+    return MAX((uint64_t)MAX(scrub->env->now.wall_ms, (int64_t)0), scrub->env->hlc >> 16);
+}
+
+/* The later one of that and what a peer says. */
+static int64_t wall_latest(const struct scrub *scrub, uint64_t told_ms)
+{
+    return (int64_t)MIN(MAX(wall_told(scrub), told_ms), (uint64_t)INT64_MAX / 2);
+}
+
+static void compare_begin(struct scrub *scrub, uint16_t partition)
+{
+    struct env *env = scrub->env;
+    unsigned count;
+    const uint16_t *owners = replicas_of(env, partition, &count);
+
+    scrub->partition = partition;
+    scrub->request = SCRUB_ID | ++scrub->request_next;
+    scrub->told_mask = 0;
+    scrub->asked_ns = env->now.ns;
+    scrub->latest_ms = wall_latest(scrub, 0);
+    scrub->digest = clock_digest(&scrub->vnodes->partitions[partition].clock);
+    scrub->asked_mask = comparable_replicas(scrub, partition);
+    int self = env->replicas[partition].self;
+    unsigned there = (unsigned)__builtin_popcount(scrub->asked_mask);
+    bool all = there == count && env->replicas[partition].old == 0;
+    bool some = there > 1 && self >= 0 && (scrub->asked_mask >> self & 1) != 0 &&
+                health_is_unverified(scrub->health, partition);
+    if (!all && !some) {
+        scrub->request = 0; /* It is compared when all owners are there. */
+        return;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (owners[i] != env->options.self && (scrub->asked_mask >> i & 1) != 0) {
+            struct message ask = {.type = MESSAGE_SCRUB,
+                                  .partition = partition,
+                                  .request = scrub->request,
+                                  .position_end = wall_told(scrub),
+                                  .truncated = scrub->comparisons[partition].torn};
+            send_message(env, owners[i], &ask);
+        }
+    }
+}
+
+/* Compare so many partitions at once, if nothing else was asked for. */
+static void look_soon(struct scrub *scrub, uint32_t partition, uint32_t count)
+{
+    if (scrub->hurry > 0) {
+        return; /* What was asked for before comes first. */
+    }
+    scrub->next = partition;
+    scrub->hurry = count;
+    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)COMPARE_BUSY_MS * 1000000);
+}
+
+void scrub_soon(struct scrub *scrub, uint32_t partition, uint32_t count)
+{
+    scrub->at_ns = scrub->at_ns == 0 ? UINT64_MAX : scrub->at_ns; /* Not 30 s after the start. */
+    look_soon(scrub, partition, MIN(count, scrub->env->options.partitions_count));
+    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)COMPARE_BUSY_MS * 1000000);
+}
+
+void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask)
+{
+    struct env *env = scrub->env;
+    struct message answer = {
+        .type = MESSAGE_SCRUBBED, .partition = ask->partition, .request = ask->request};
+
+    if (ask->complete) {
+        rebuild_turn_on_request(scrub, from, ask);
+        return;
+    }
+    if (replica_index(env, ask->partition, env->options.self) < 0) {
+        answer.reason = REFUSE_NOT_OWNER;
+    } else if (scrub->vnodes->partitions[ask->partition].sync != NULL) {
+        answer.reason = REFUSE_SYNCING;
+    } else {
+        if (ask->truncated && !scrub->comparisons[ask->partition].torn) {
+            look_soon(scrub, ask->partition, 1); /* Who is damaged must know before one heals. */
+        }
+        answer.position = clock_digest(&scrub->vnodes->partitions[ask->partition].clock);
+        answer.position_end = wall_told(scrub);
+        answer.counts = sums_of(scrub, ask->partition, wall_latest(scrub, ask->position_end));
+    }
+    send_message(env, from, &answer);
+}
+
+/* Look at every slot and note what is to be said of it. Return false when all that can be compared
+ * is the same; else who is damaged is in `damage`. */
+static bool compare_slots(struct scrub *scrub, unsigned count, struct damage *damage)
+{
+    uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
+    uint32_t first = slot_partition_first(scrub->partition, scrub->env->options.partitions_count);
+    bool alike = true, lasting = true, differs = false;
+
+    damage_init(damage, scrub->told, count);
+    for (uint32_t slot = 0; slot < slots; slot++) {
+        enum verdict verdict = damage_look(damage, slot);
+        scrub->verdicts[first + slot] = (uint8_t)verdict;
+        alike = alike && verdict == VERDICT_SAME;
+        lasting = lasting && (verdict == VERDICT_SAME || verdict == VERDICT_LASTING);
+        differs = differs || verdict == VERDICT_DIFFERS;
+    }
+    scrub->comparisons[scrub->partition].alike = alike;
+    scrub->comparisons[scrub->partition].lasting_alike = lasting;
+    return differs;
+}
+
+static void note_told(struct scrub *scrub, unsigned owner, struct bytes sums)
+{
+    scrub->told[owner] = mem_resize(scrub->told[owner], sums.size);
+    memcpy(scrub->told[owner], sums.data, sums.size);
+    scrub->told_mask |= 1U << owner;
+}
+
+/* Some owners are away. Whoever has applied the same as a doubted copy holds the same, or that one
+ * lacks something. Of the others this says nothing. */
+static void compare_some(struct scrub *scrub, unsigned count, unsigned self)
+{
+    uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
+    uint8_t *told[QUORUM_OWNERS_MAX];
+    unsigned there = 0, own = 0;
+    bool alike = true, differs = false;
+    struct damage damage;
+
+    for (unsigned i = 0; i < count; i++) {
+        own = i == self ? there : own;
+        if ((scrub->asked_mask >> i & 1) != 0) {
+            told[there++] = scrub->told[i];
+        }
+    }
+    damage_init(&damage, told, there);
+    for (uint32_t slot = 0; slot < slots; slot++) {
+        enum verdict verdict = damage_look(&damage, slot);
+        alike = alike && verdict == VERDICT_SAME;
+        differs = differs || verdict == VERDICT_DIFFERS;
+    }
+    if (alike) {
+        health_set_verified(scrub->health, scrub->partition);
+    } else if (differs && (there == 2 || damage_has(&damage, own))) {
+        health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
+    }
+}
+
+/* All have answered, with our clock. */
+static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
+{
+    struct env *env = scrub->env;
+    const struct suspect *suspect = &scrub->health->suspects[scrub->partition];
+    struct comparison *comparison = &scrub->comparisons[scrub->partition];
+    struct damage damage;
+
+    note_told(scrub, self, sums_of(scrub, scrub->partition, scrub->latest_ms));
+    if ((unsigned)__builtin_popcount(scrub->asked_mask) < count ||
+        env->replicas[scrub->partition].old != 0) {
+        compare_some(scrub, count, self);
+        return;
+    }
+    bool differs = compare_slots(scrub, count, &damage);
+
+    comparison->compared_ns = env->now.ns;
+    env->stats.scrub_compared++;
+    env->stats.scrub_differing += differs;
+    if (differs) {
+        orphan_scan_request(scrub->orphan_scan, scrub->partition);
+    } else {
+        health_reset_backoff(scrub->health, scrub->partition);
+    }
+    uint64_t waited_ns = env->now.ns - suspect->since_ns;
+    comparison->torn = damage_is_torn(&damage);
+    comparison->undecided = differs && count == 2;
+    if (comparison->alike) {
+        health_set_verified(scrub->health, scrub->partition);
+    }
+    bool odd = damage_has(&damage, self) && !comparison->torn;
+    if (suspect->doubted && (odd || (differs && count == 2)) && !MUTANT(sums_ignored)) {
+        /* It was to be expected. Of two owners, too, this is the damaged one. */
+        health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
+    } else if (!damage_has(&damage, self) || MUTANT(sums_ignored)) {
+        health_set_outlier(scrub->health, scrub->partition, 0);
+    } else if (suspect->since_ns == 0) {
+        health_set_outlier(scrub->health, scrub->partition, env->now.ns);
+        comparison->looked_ns = env->now.ns;
+    } else if (!comparison->torn && waited_ns >= (uint64_t)CONFIRM_MS * 1000000) {
+        health_mark_corrupt(scrub->health, scrub->partition,
+                            "the other owners agree on other contents");
+    } else if (comparison->torn && waited_ns >= (uint64_t)TORN_MS * 1000000 &&
+               damage_first(&damage) == self) {
+        health_mark_corrupt(scrub->health, scrub->partition,
+                            "too few owners agree on its contents, and this copy has fewest keys");
+    }
+}
+
+void scrub_on_told(struct scrub *scrub, uint16_t from, const struct message *told)
+{
+    struct env *env = scrub->env;
+    unsigned count;
+
+    if (rebuild_turn_on_response(scrub, from, told) || told->request != scrub->request ||
+        told->partition != scrub->partition) {
+        return;
+    }
+    (void)replicas_of(env, told->partition, &count);
+    int owner = replica_index(env, told->partition, from);
+    int self = replica_index(env, told->partition, env->options.self);
+    if (owner < 0 || owner == self || self < 0 || told->reason != 0 ||
+        told->position != scrub->digest || told->counts.size != sums_size(scrub) ||
+        scrub->vnodes->partitions[told->partition].sync != NULL) {
+        scrub->request = 0; /* Not comparable now: another time. */
+        return;
+    }
+    note_told(scrub, (unsigned)owner, told->counts);
+    scrub->told_mask |= 1U << self;
+    scrub->latest_ms = MAX(scrub->latest_ms, wall_latest(scrub, told->position_end));
+    if (scrub->told_mask == scrub->asked_mask) {
+        scrub->request = 0;
+        /* What was written meanwhile makes it another time. */
+        if (clock_digest(&scrub->vnodes->partitions[told->partition].clock) == scrub->digest) {
+            compare_end(scrub, count, (unsigned)self);
+        }
+    }
+}
+
+/* -- Time. */
+
+/* What was suspected waits for a second look; else the next of our partitions. */
+static void compare_next(struct scrub *scrub)
+{
+    struct env *env = scrub->env;
+    uint32_t partitions = env->options.partitions_count;
+
+    for (uint32_t i = 0; i < partitions; i++) {
+        uint32_t p = (scrub->next + i) % partitions;
+        const struct suspect *suspect = &scrub->health->suspects[p];
+        const struct comparison *comparison = &scrub->comparisons[p];
+        if (suspect->since_ns != 0 && !suspect->damaged &&
+            env->now.ns - comparison->looked_ns >= (uint64_t)CONFIRM_MS * 1000000) {
+            scrub->comparisons[p].looked_ns = env->now.ns;
+            compare_begin(scrub, (uint16_t)p);
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < partitions; i++) {
+        uint32_t p = scrub->next;
+        const struct comparison *comparison = &scrub->comparisons[p];
+        bool due = scrub->hurry > 0 || !comparison->alike ||
+                   env->now.ns - comparison->compared_ns >= (uint64_t)AGAIN_MS * 1000000;
+        scrub->next = (p + 1) % partitions;
+        scrub->hurry -= scrub->hurry > 0;
+        if (due && replica_index(env, (uint16_t)p, env->options.self) >= 0) {
+            compare_begin(scrub, (uint16_t)p);
+            return;
+        }
+    }
+}
+
+void scrub_on_timer(void *context)
+{
+    struct scrub *scrub = context;
+    struct env *env = scrub->env;
+    bool doubts = scrub->health->doubted_count > 0 && scrub->hurry == 0;
+    uint32_t doubted = doubts ? startup_check_next(scrub) : UINT32_MAX;
+    uint64_t wait_ms = scrub->hurry > 0 || doubted != UINT32_MAX ? COMPARE_BUSY_MS : COMPARE_MS;
+
+    if (scrub->at_ns == 0) {
+        scrub->at_ns = env->now.ns + (uint64_t)FIRST_MS * 1000000;
+        return;
+    }
+    scrub->at_ns = env->now.ns + wait_ms * 1000000;
+    if (env->n == 1) {
+        scrub->hurry = 0; /* There is nobody to compare with. */
+        return;
+    }
+    startup_check_on_timer(scrub);
+    rebuild_turn_next(scrub);
+    orphan_scan_step(scrub->orphan_scan);
+    if (scrub->request != 0 && env->now.ns - scrub->asked_ns < (uint64_t)COMPARE_MS * 1000000) {
+        return; /* Answers are on their way. */
+    }
+    if (doubted != UINT32_MAX) {
+        scrub->next = (doubted + 1) % env->options.partitions_count;
+        compare_begin(scrub, (uint16_t)doubted);
+        return;
+    }
+    compare_next(scrub);
+}
+
+uint64_t scrub_deadline_ns(const void *context)
+{
+    const struct scrub *scrub = context;
+
+    return scrub->at_ns;
+}
+
+/* -- Verdicts, for people. */
+
+void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct verify_result *out)
+{
+    struct env *env = scrub->env;
+    uint32_t partitions = env->options.partitions_count;
+
+    ASSERT(first <= last && last < SLOTS_COUNT);
+    *out = (struct verify_result){0};
+    for (uint32_t p = slot_partition((uint16_t)first, partitions);
+         p <= slot_partition((uint16_t)last, partitions); p++) {
+        if (replica_index(env, (uint16_t)p, env->options.self) >= 0) {
+            out->reading += disk_scan_is_due(scrub->disk_scan, (uint16_t)p);
+            out->damaged +=
+                scrub->health->suspects[p].damaged || vnode_is_syncing(scrub->vnodes, (uint16_t)p);
+            out->unread_ms = MAX(out->unread_ms, disk_scan_age_ms(scrub->disk_scan, (uint16_t)p));
+        }
+    }
+    for (uint32_t slot = first; slot <= last; slot++) {
+        uint16_t p = slot_partition((uint16_t)slot, partitions);
+        const struct comparison *comparison = &scrub->comparisons[p];
+        uint64_t age_ns = env->now.ns - comparison->compared_ns;
+        if (replica_index(env, p, env->options.self) < 0) {
+            out->elsewhere++;
+            continue;
+        }
+        if (!placement_has_other_copy(env, p) && scrub->quarantine->records.count == 0) {
+            out->identical++; /* There is no other copy. */
+            continue;
+        }
+        if (comparison->compared_ns == 0 || scrub->verdicts[slot] == VERDICT_UNKNOWN ||
+            scrub->verdicts[slot] == VERDICT_LASTING) {
+            out->unknown++;
+            continue;
+        }
+        out->oldest_ms = MAX(out->oldest_ms, age_ns / 1000000);
+        if (scrub->verdicts[slot] == VERDICT_SAME) {
+            out->identical++;
+        } else if (out->differing++ < VERIFY_SLOTS_MAX) {
+            out->slots[out->differing - 1] = (uint16_t)slot;
+        }
+    }
+    uint32_t next = slot_partition((uint16_t)first, partitions);
+    look_soon(scrub, next, slot_partition((uint16_t)last, partitions) - next + 1U);
+}

@@ -1,0 +1,396 @@
+/* quorum/scrub/disk_scan.c - reads all that is stored, again and again and slowly, so that rot is
+ * found before the record is needed.
+ *
+ * Partition after partition, at most `scrub-bytes-per-second`, slower while clients' requests are
+ * in flight; a new pass begins `scrub-period-s` after the last one began. Of every record the
+ * checksum is verified; of every slot the sum of contents is made anew and held against the one in
+ * memory, which has followed every change since the start. Where they differ the disk has changed
+ * something behind our back: no other owner is needed to know that.
+ *
+ * What a client or a peer could not read is looked at soon, and only what cannot be read here
+ * either is damaged: a cable may have been at fault. */
+#include "quorum/scrub/disk_scan.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store_range_tombstone.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum {
+    SCAN_ENTRIES_MAX = 512,
+    SCAN_BYTES_MAX = 256 * 1024,
+    ENTRY_COST = 64,  /* Bytes that an entry counts for besides its own. */
+    WRITTEN_MS = 1,   /* The open batch is written by then, as a rule. */
+    FAILED_MS = 1000, /* After a scan that failed. */
+    IDLE_MS = 250,    /* Between looks at whether there is something to do. */
+    BUSY = 64,        /* Requests in flight: then it takes BUSY_TIMES as long. */
+    BUSY_TIMES = 4,
+    FAILURES_MAX = 3, /* Then a table file is damaged, and not a cable. */
+    TURN_MS = 4000,   /* A member's turn to begin anew is the first half of it. */
+};
+
+/* Read this partition before the others: something of it could not be read, or has been healed. */
+static void disk_scan_request(void *context, uint16_t partition)
+{
+    struct disk_scan *disk_scan = context;
+
+    disk_scan->due_count += !disk_scan->due[partition];
+    disk_scan->due[partition] = true;
+    disk_scan->at_ns =
+        MIN(disk_scan->at_ns, disk_scan->env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+}
+
+/* Tell the transfers whether the partition that is being read has shown a mismatch. */
+static void publish_mismatch(struct disk_scan *disk_scan)
+{
+    bool found = disk_scan->reading && disk_scan->differs;
+
+    health_set_mismatch(disk_scan->health, found ? disk_scan->partition : UINT32_MAX);
+}
+
+/* A block of a table file is damaged: no single record can be mended, since the file is in the way
+ * of every scan and compaction. The rest of it is served as long as it can be. */
+static void disk_scan_on_failure(void *context, enum err err)
+{
+    struct disk_scan *disk_scan = context;
+    struct env *env = disk_scan->env;
+
+    disk_scan->at_ns = env->now.ns + (uint64_t)FAILED_MS * 1000000;
+    if (err != ERR_CORRUPT || ++disk_scan->failures < FAILURES_MAX) {
+        return;
+    }
+    disk_scan->failures = 0;
+    disk_scan->reading = false;
+    publish_mismatch(disk_scan);
+    if (!disk_scan->health->file_corrupt) {
+        env_log(env, 3, "a table file of the store is damaged, and cannot be read to its end; %s",
+                env->n == 1 ? "there is no other copy: restore a backup"
+                            : "the store is made anew once all other members are there");
+    }
+    health_set_file_corrupt(disk_scan->health, true);
+}
+
+static void note_change(struct disk_scan *disk_scan, struct bytes key)
+{
+    disk_scan->changed[key_slot(key)] = 1;
+    disk_scan->any_changed =
+        disk_scan->any_changed || partition_of_key(disk_scan->env, key) == disk_scan->partition;
+}
+
+static void on_change(void *context, struct bytes key, const struct object *before,
+                      const struct object *after)
+{
+    (void)before;
+    (void)after;
+    note_change(context, key);
+}
+
+static void on_discard(void *context, struct bytes key, const struct object *cached)
+{
+    (void)cached;
+    note_change(context, key);
+}
+
+void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
+{
+    uint32_t partitions = layer->env->options.partitions_count;
+
+    *disk_scan = (struct disk_scan){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .summary = &layer->summary,
+        .health = &layer->health,
+        .store = &layer->store,
+    };
+    disk_scan->read_ns = mem_alloc_zero(partitions, sizeof(disk_scan->read_ns[0]));
+    disk_scan->due = mem_alloc_zero(partitions, sizeof(disk_scan->due[0]));
+    disk_scan->changed = mem_alloc_zero(SLOTS_COUNT, 1);
+    disk_scan->next = partitions;
+    buf_init(&disk_scan->cursor, SIZE_MAX);
+    vnodes_observe(disk_scan->vnodes,
+                   (struct vnode_observer){.context = disk_scan,
+                                           .on_change = on_change,
+                                           .on_discard = on_discard,
+                                           .on_suspect = disk_scan_request,
+                                           .on_scan_failed = disk_scan_on_failure});
+}
+
+void disk_scan_release(struct disk_scan *disk_scan)
+{
+    mem_free(disk_scan->read_ns);
+    mem_free(disk_scan->due);
+    mem_free(disk_scan->changed);
+    buf_release(&disk_scan->cursor);
+}
+
+bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition)
+{
+    return disk_scan->due[partition] || (disk_scan->reading && disk_scan->partition == partition);
+}
+
+uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
+{
+    uint64_t read_ns = MAX(disk_scan->read_ns[partition], disk_scan->counted_ns);
+
+    if (disk_scan->counted_ns == 0) {
+        return 0; /* It is being read for the first time since the start. */
+    }
+    return (disk_scan->env->now.ns - MIN(read_ns, disk_scan->env->now.ns)) / 1000000;
+}
+
+/* -- What was read. */
+
+/* All of the slot has been read. */
+static void slot_end(struct disk_scan *disk_scan)
+{
+    const struct content *sum = &disk_scan->summary->sums[disk_scan->slot];
+    bool unsure = disk_scan->summary->unsure[disk_scan->slot];
+
+    if (disk_scan->changed[disk_scan->slot] == 0 && !MUTANT(patrol_blind)) {
+        disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unsure);
+        summary_set_slot(disk_scan->summary, disk_scan->slot, disk_scan->sum);
+    } else {
+        disk_scan->unseen = true;
+    }
+    disk_scan->slot++;
+    disk_scan->sum = (struct content){0};
+}
+
+static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned *entry)
+{
+    struct object object;
+
+    if (!key_is_placed(entry->key)) {
+        return;
+    }
+    while (disk_scan->slot < key_slot(entry->key)) {
+        slot_end(disk_scan);
+    }
+    if (object_decode(entry->value, entry->key, &disk_scan->env->step, &object) != OK) {
+        if (MUTANT(patrol_blind)) {
+            return;
+        }
+        disk_scan->env->stats.corrupt_records++;
+        if (!store_restore_range_tombstone(disk_scan->store, entry->key)) {
+            health_on_unreadable(disk_scan->health, entry->key);
+            disk_scan->differs = true;
+        }
+        return;
+    }
+    struct content content = summary_checksum(entry->key, &object);
+    disk_scan->sum.all += content.all;
+    disk_scan->sum.lasting += content.lasting;
+    key_counts_add(&disk_scan->counts, entry->key, &object);
+}
+
+static void partition_end(struct disk_scan *disk_scan)
+{
+    struct env *env = disk_scan->env;
+    uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
+    uint32_t first = slot_partition_first(disk_scan->partition, env->options.partitions_count);
+
+    while (disk_scan->slot < end) {
+        slot_end(disk_scan);
+    }
+    if (memchr(disk_scan->summary->unsure + first, true, end - first) != NULL) {
+        disk_scan_request(disk_scan,
+                          disk_scan->partition); /* Written to while it was read: once more. */
+    }
+    if (!disk_scan->any_changed) { /* A damaged record was counted when it could still be read. */
+        summary_set_counts(disk_scan->summary, disk_scan->partition, &disk_scan->counts);
+    }
+    if (disk_scan->differs) {
+        env->stats.patrol_differing++;
+        health_mark_corrupt(disk_scan->health, disk_scan->partition,
+                            "its records are not what was written");
+    } else if (disk_scan->unseen &&
+               disk_scan->health->suspects[disk_scan->partition].lacks != LACKS_NOTHING) {
+        disk_scan_request(disk_scan, disk_scan->partition);
+    } else {
+        health_on_intact(disk_scan->health, disk_scan->partition);
+        health_update_total(disk_scan->health);
+    }
+    env->stats.patrol_partitions++;
+    disk_scan->read_ns[disk_scan->partition] = env->now.ns;
+    disk_scan->reading = false;
+}
+
+static void disk_scan_on_result(void *context, uint64_t id, enum err err,
+                                const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct disk_scan *disk_scan = context;
+    struct env *env = disk_scan->env;
+    uint64_t bytes = ENTRY_COST;
+
+    if (id != disk_scan->scan_id) {
+        return;
+    }
+    disk_scan->scan_id = 0;
+    if (err != OK) {
+        disk_scan_on_failure(disk_scan, err);
+        return;
+    }
+    disk_scan->failures = 0;
+    for (size_t i = 0; i < count; i++) {
+        read_entry(disk_scan, &entries[i]);
+        bytes += ENTRY_COST + entries[i].key.size + entries[i].value.size;
+    }
+    env->stats.patrol_bytes += bytes;
+    if (more && count > 0) {
+        buf_clear(&disk_scan->cursor);
+        buf_put_bytes(&disk_scan->cursor, entries[count - 1].key);
+        buf_put_u8(&disk_scan->cursor, 0); /* The next possible key. */
+    } else {
+        partition_end(disk_scan);
+    }
+    publish_mismatch(disk_scan);
+    uint64_t wait_ns = bytes * 1000000000 / env->options.scrub_bytes_per_second;
+    wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
+    disk_scan->at_ns = env->now.ns + wait_ns;
+}
+
+/* -- Reading. */
+
+static void scan_next(struct disk_scan *disk_scan)
+{
+    struct env *env = disk_scan->env;
+    uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
+    struct bytes from = buf_bytes(&disk_scan->cursor);
+    struct bytes to = end < SLOTS_COUNT ? key_at_slot(&env->step, end) : (struct bytes){NULL, 0};
+
+    /* Of the slots that begin in this scan only later changes matter. */
+    uint32_t fresh = disk_scan->slot + (from.size > 0);
+    memset(disk_scan->changed + fresh, 0, end - MIN(fresh, end));
+    if (from.size == 0) {
+        from = key_at_slot(&env->step, disk_scan->slot);
+    }
+    disk_scan->scan_id = ++disk_scan->scan_next;
+    range_scan(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
+               (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
+}
+
+static void read_begin(struct disk_scan *disk_scan, uint16_t partition)
+{
+    disk_scan->reading = true;
+    disk_scan->partition = partition;
+    disk_scan->due_count -= disk_scan->due[partition];
+    disk_scan->due[partition] = false;
+    disk_scan->slot = slot_partition_first(partition, disk_scan->env->options.partitions_count);
+    disk_scan->sum = (struct content){0};
+    disk_scan->differs = disk_scan->any_changed = disk_scan->unseen = false;
+    disk_scan->counts = (struct key_counts){0};
+    buf_clear(&disk_scan->cursor);
+    scan_next(disk_scan);
+}
+
+static bool may_read(const struct disk_scan *disk_scan, uint32_t partition)
+{
+    return replica_index(disk_scan->env, (uint16_t)partition, disk_scan->env->options.self) >= 0;
+}
+
+/* Return false when there is nothing to read now. */
+static bool choose(struct disk_scan *disk_scan)
+{
+    struct env *env = disk_scan->env;
+    uint32_t partitions = env->options.partitions_count;
+    uint64_t period_ns = (uint64_t)env->options.scrub_period_s * 1000000000;
+
+    for (uint32_t i = 1; i <= partitions && disk_scan->due_count > 0; i++) {
+        uint32_t p = (disk_scan->partition + i) % partitions;
+        if (disk_scan->due[p] && may_read(disk_scan, p)) {
+            read_begin(disk_scan, (uint16_t)p);
+            return true;
+        }
+    }
+    if (disk_scan->next == partitions && env->now.ns - disk_scan->pass_ns >= period_ns) {
+        disk_scan->next = 0;
+        disk_scan->pass_ns = env->now.ns;
+    }
+    while (disk_scan->next < partitions) {
+        uint32_t p = disk_scan->next++;
+        if (may_read(disk_scan, p)) {
+            read_begin(disk_scan, (uint16_t)p);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* All that is here is on others too, and none of them is about to do the same. */
+static bool may_begin_anew(const struct disk_scan *disk_scan)
+{
+    const struct env *env = disk_scan->env;
+    unsigned count;
+    int64_t turn = env->now.wall_ms / TURN_MS % env->options.members_count;
+
+    if (env->n == 1 || env->w == 1 || turn != env->options.self ||
+        env->now.wall_ms % TURN_MS > TURN_MS / 2) {
+        return false;
+    }
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        (void)replicas_of(env, (uint16_t)p, &count);
+        for (unsigned i = 0; i < count; i++) {
+            if (!replica_is_ready(disk_scan->vnodes, (uint16_t)p, i)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+void disk_scan_on_timer(void *context)
+{
+    struct disk_scan *disk_scan = context;
+    struct env *env = disk_scan->env;
+
+    disk_scan->at_ns = env->now.ns + (uint64_t)IDLE_MS * 1000000;
+    if (disk_scan->health->file_corrupt && may_begin_anew(disk_scan)) {
+        health_set_file_corrupt(disk_scan->health, false);
+        env->options.io.rotten(env->options.io.context);
+        return;
+    }
+    if (!summary_is_complete(disk_scan->summary)) {
+        return; /* The first pass after a start reads everything, too. */
+    }
+    if (disk_scan->counted_ns == 0) {
+        disk_scan->counted_ns = disk_scan->pass_ns = env->now.ns;
+    }
+    if (disk_scan->commit
+            ->batch_open) { /* Changes made before the scan must be in what it reads. */
+        disk_scan->at_ns = env->now.ns + (uint64_t)WRITTEN_MS * 1000000;
+    } else if (disk_scan->reading) {
+        scan_next(disk_scan);
+    } else {
+        (void)choose(disk_scan);
+    }
+}
+
+uint64_t disk_scan_deadline_ns(const void *context)
+{
+    const struct disk_scan *disk_scan = context;
+
+    return disk_scan->scan_id != 0 ? UINT64_MAX : disk_scan->at_ns;
+}
+
+uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, uint16_t last)
+{
+    uint32_t count = 0;
+
+    for (uint32_t p = first; p <= last; p++) {
+        if (replica_index(disk_scan->env, (uint16_t)p, disk_scan->env->options.self) >= 0) {
+            disk_scan_request(disk_scan, (uint16_t)p);
+            count++;
+        }
+    }
+    return count;
+}

@@ -1,0 +1,167 @@
+/* quorum/scrub/rebuild_turn.c - ensures that only one replica of a partition is rebuilt at a time.
+ *
+ * Two that are healed at the same time would wait for each other, and lose what only they had. So a
+ * damaged copy asks all other owners first (model/turn_model.py). Who is asked says no while it is
+ * healed itself, or asks as well and has the lower number; else yes, and takes its own question
+ * back. Nobody has to remember that: who wants to heal after it must ask the one that got the yes.
+ */
+#include "quorum/scrub/rebuild_turn.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/scrub/compare.h"
+#include "quorum/transfer/rebuild.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    TURN_MS = 1000, /* Who has not answered by then is asked again. */
+};
+
+/* -- Turns. */
+
+/* Its clock has been given up, or will be. */
+static bool is_healed(const struct scrub *scrub, uint16_t partition)
+{
+    enum sync_reason reason = vnode_sync_reason(scrub->vnodes, partition);
+
+    return reason == SYNC_AMNESIAC || reason == SYNC_DAMAGED;
+}
+
+/* All other owners are there, and none of them is healed itself. Those that are merely behind may
+ * be waiting for what only we have. */
+static bool may_heal(const struct scrub *scrub, uint16_t partition)
+{
+    const struct env *env = scrub->env;
+    const struct suspect *suspect = &scrub->health->suspects[partition];
+    unsigned count;
+    const uint16_t *owners = replicas_of(env, partition, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (owners[i] != env->options.self && !replica_is_lost(env, partition, i) &&
+            !member_is_live(env, owners[i])) {
+            return false;
+        }
+    }
+    return suspect->damaged && !is_healed(scrub, partition) &&
+           placement_has_other_copy(env, partition) && suspect->not_before_ns <= env->now.ns &&
+           scrub->vnodes->partitions[partition].others_forgot == 0;
+}
+
+static void ask_others(struct scrub *scrub, uint16_t partition)
+{
+    struct env *env = scrub->env;
+    struct message ask = {.type = MESSAGE_SCRUB, .partition = partition, .complete = true};
+    unsigned count;
+    const uint16_t *owners = replicas_of(env, partition, &count);
+
+    ask.request = SCRUB_ID | ++scrub->request_next;
+    scrub->turn =
+        (struct turn){.request = ask.request, .asked_ns = env->now.ns, .partition = partition};
+    for (unsigned i = 0; i < count; i++) {
+        if (owners[i] != env->options.self && !replica_is_lost(env, partition, i)) {
+            send_message(env, owners[i], &ask);
+        }
+    }
+}
+
+void rebuild_turn_next(struct scrub *scrub)
+{
+    const struct turn *turn = &scrub->turn;
+    uint32_t partitions = scrub->env->options.partitions_count;
+
+    if (scrub->health->damaged_count == 0 ||
+        (turn->request != 0 && scrub->env->now.ns - turn->asked_ns < (uint64_t)TURN_MS * 1000000)) {
+        return;
+    }
+    for (uint32_t p = 0; p < partitions; p++) {
+        if (is_healed(scrub, (uint16_t)p)) {
+            return; /* One at a time. */
+        }
+    }
+    for (uint32_t i = 1; i <= partitions; i++) {
+        uint16_t p = (uint16_t)((turn->partition + i) % partitions);
+        if (scrub->health->suspects[p].damaged && may_heal(scrub, p)) {
+            ask_others(scrub, p);
+            return;
+        }
+    }
+}
+
+void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *ask)
+{
+    struct turn *turn = &scrub->turn;
+    bool asking = turn->request != 0 && turn->partition == ask->partition;
+    struct message answer = {
+        .type = MESSAGE_SCRUBBED, .partition = ask->partition, .request = ask->request};
+    struct message_clock clock = {.partition = ask->partition,
+                                  .clock = scrub->vnodes->partitions[ask->partition].clock};
+
+    if ((is_healed(scrub, ask->partition) || (asking && scrub->env->options.self < from)) &&
+        !MUTANT(heal_together)) {
+        answer.reason = REFUSE_SYNCING;
+    } else if (asking) {
+        turn->request = 0;
+    }
+    answer.clocks = &clock;
+    answer.clocks_count = answer.reason == 0;
+    send_when_durable(scrub->commit, from, &answer, commit_newest(scrub->commit));
+}
+
+bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *answer)
+{
+    struct env *env = scrub->env;
+    struct turn *turn = &scrub->turn;
+    int owner = replica_index(env, turn->partition, from);
+    unsigned count;
+
+    if (turn->request == 0 || answer->request != turn->request) {
+        return false;
+    }
+    if (owner < 0 || answer->reason != 0) {
+        turn->request = 0;
+        return true;
+    }
+    if (answer->clocks_count == 1) { /* It may have all that we have: then it is told already. */
+        partition_seen(&scrub->vnodes->partitions[turn->partition], (unsigned)owner,
+                       &answer->clocks[0].clock);
+    }
+    turn->said_mask |= 1U << owner;
+    (void)replicas_of(env, turn->partition, &count);
+    uint32_t said = turn->said_mask | env->replicas[turn->partition].lost;
+    if ((unsigned)__builtin_popcount(said) + 1 == count) {
+        turn->request = 0;
+        if (may_heal(scrub, turn->partition)) {
+            rebuild_begin(scrub->transfers, turn->partition);
+        }
+    }
+    return true;
+}
+
+bool rebuild_request(struct scrub *scrub, uint16_t partition)
+{
+    struct env *env = scrub->env;
+
+    if (replica_index(env, partition, env->options.self) < 0) {
+        return false;
+    }
+    if (!placement_has_other_copy(env, partition)) { /* What cannot be read is given up, */
+        if (env->replica_sets[partition].leaving_count > 0) {
+            return false; /* but not while somebody who leaves may have it. */
+        }
+        size_t given_up = store_discard_partition(scrub->store, partition);
+        if (given_up > 0 && env->replicas[partition].old != 0) {
+            health_note_discarded(scrub->health, partition);
+        }
+        return given_up > 0;
+    }
+    health_allow_rebuild(scrub->health, partition);
+    health_mark_corrupt(scrub->health, partition, "an operator wants it so");
+    return true;
+}

@@ -1,0 +1,423 @@
+/* quorum/transfer/apply.c - full sync: the keys of a chunk, and our own of its range, are joined.
+ */
+#include "quorum/transfer/apply.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/replica/lost_record.h"
+#include "quorum/transfer/handoff.h"
+#include "quorum/transfer/rebuild.h"
+#include "quorum/transfer/receive.h"
+#include "quorum/transfer/source.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/vnodes.h"
+
+enum { CHUNK_TURNS = 8 }; /* Over so many turns of the loop a whole chunk is joined. */
+
+static void keys_add(struct transfer *transfer, struct bytes key)
+{
+    if (transfer->keys_count == transfer->keys_capacity) {
+        transfer->keys_capacity = MAX(64U, transfer->keys_capacity * 2);
+        transfer->keys = mem_resize(transfer->keys, transfer->keys_capacity * sizeof(key));
+    }
+    transfer->keys[transfer->keys_count++] = arena_copy_bytes(&transfer->arena, key);
+}
+
+void transfer_on_change(struct transfers *transfers, struct bytes key)
+{
+    struct transfer *transfer = transfers->by_partition[partition_of_key(transfers->env, key)];
+
+    if (transfer != NULL && transfer->chunk != NULL && !transfer->joining &&
+        bytes_compare(key, buf_bytes(&transfer->progress.cursor)) > 0 &&
+        (transfer->chunk->complete || bytes_compare(key, transfer->chunk->key) <= 0)) {
+        keys_add(transfer, key);
+    }
+}
+
+/* What the chunk says of a key; an empty entry where it does not list it. */
+static struct message_key listed(const struct message *chunk, struct bytes key)
+{
+    uint32_t low = 0, high = chunk->keys_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        int order = bytes_compare(chunk->keys[middle].key, key);
+        if (order == 0) {
+            return chunk->keys[middle];
+        }
+        low = order < 0 ? middle + 1 : low;
+        high = order < 0 ? high : middle;
+    }
+    return (struct message_key){.key = key};
+}
+
+/* For a mutant: without the versions that the sender's clock does not have. */
+static struct message_key covered_only(struct transfers *transfers, const struct message *chunk,
+                                       struct message_key key)
+{
+    struct version *versions =
+        ARENA_ARRAY(&transfers->env->step, struct version, key.versions_count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < key.versions_count; i++) {
+        if (clock_has(&chunk->clocks[0].clock, key.versions[i].dot)) {
+            versions[count++] = key.versions[i];
+        }
+    }
+    key.versions = versions;
+    key.versions_count = count;
+    return key;
+}
+
+/* Something joined is put into the open batch. */
+static void note_saved(const struct transfers *transfers, struct transfer *transfer)
+{
+    if (transfer->saved != transfers->commit->sequence) {
+        transfer->saved_before = transfer->saved;
+        transfer->saved = transfers->commit->sequence;
+    }
+}
+
+bool transfer_may_lose(const struct transfers *transfers, const struct transfer *transfer)
+{
+    bool open = transfer->saved == transfers->commit->sequence;
+
+    return transfers->commit->durable < (open ? transfer->saved_before : transfer->saved) &&
+           !MUTANT(checkpoint_unsynced);
+}
+
+/* The last one that could have had it lists a key of which it can read nothing: then it is lost,
+ * and people must know. */
+static void tell_lost(struct transfers *transfers, const struct transfer *transfer,
+                      struct bytes key, const struct object *object)
+{
+    const struct message *chunk = transfer->chunk;
+
+    if (!object_is_empty(object) || chunk->clocks[0].clock.count > 0 ||
+        listed(chunk, key).versions_count > 0) {
+        return;
+    }
+    for (uint32_t i = 0; i < chunk->keys_count; i++) {
+        if (bytes_equal(chunk->keys[i].key, key)) {
+            env_log(transfers->env, 3,
+                    "a record of slot %u is lost: none of its owners can read it", key_slot(key));
+            return;
+        }
+    }
+}
+
+/* The only owner there was may have given up what it could not read, and its clock claims that.
+ * What was written since came to us as well. Had that been deleted, its tombstone would still be
+ * there, as none goes before we have it: so what we have applied, and nothing listed explains,
+ * stays. */
+static void keep_own(struct transfers *transfers, const struct transfer *transfer,
+                     struct message_key *theirs, const struct object *own)
+{
+    const struct clock *clock = &transfers->vnodes->partitions[transfer->partition].clock;
+    struct object held = {0};
+    uint32_t count = theirs->versions_count;
+
+    if (transfer->progress.reason != SYNC_JOINING ||
+        transfers->env->replica_sets[transfer->partition].old.count != 1 ||
+        MUTANT(given_up_is_gone)) {
+        return;
+    }
+    held.versions = ARENA_ARRAY(&transfers->env->step, struct version, count + own->versions_count);
+    held.versions_count = count;
+    for (uint32_t i = 0; i < count; i++) {
+        held.versions[i] = theirs->versions[i];
+    }
+    for (uint32_t i = 0; i < own->versions_count; i++) {
+        const struct version *version = &own->versions[i];
+        bool gone = version->kind == VERSION_TOMBSTONE || version->kind == VERSION_CLEAR ||
+                    object_explains(&held, version);
+        for (uint32_t j = 0; j < theirs->residual_count; j++) {
+            gone = gone || dot_equal(theirs->residual[j], version->dot);
+        }
+        if (!gone && clock_has(clock, version->dot) && object_find(&held, version->dot) == NULL) {
+            held.versions[count++] = *version;
+        }
+    }
+    theirs->versions = held.versions;
+    theirs->versions_count = count;
+}
+
+static void join_key(struct transfers *transfers, struct transfer *transfer, struct bytes key,
+                     const struct object *before)
+{
+    struct env *env = transfers->env;
+    struct message_key theirs = listed(transfer->chunk, key);
+    struct object object = object_clone(before, &env->step);
+
+    for (uint32_t i = 0; i < theirs.versions_count; i++) {
+        hlc_observe(env, theirs.versions[i].timestamp);
+    }
+    if (MUTANT(sync_by_clock) && transfer->progress.reason >= SYNC_JOINING) {
+        theirs = covered_only(transfers, transfer->chunk, theirs);
+    }
+    keep_own(transfers, transfer, &theirs, before);
+    if (theirs.versions_count == 0 && theirs.residual_count == 0 && MUTANT(sync_skips_own_keys)) {
+        return;
+    }
+    lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
+                            theirs.versions_count);
+    partition_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
+                       &transfer->chunk->clocks[0].clock, theirs.versions, theirs.versions_count,
+                       theirs.residual, theirs.residual_count, &env->step);
+    env->stats.sync_keys++;
+    bool last = transfer->joined_count + 1U >= transfer_joins_needed(transfers, transfer);
+    bool adopted =
+        (transfer->progress.reason == SYNC_AMNESIAC || transfer->progress.reason == SYNC_DAMAGED) &&
+        last &&
+        vnode_adopt_key(transfers->vnodes, transfer->partition, &transfer->chunk->clocks[0].clock,
+                        key, &object);
+    orphan_set_note(transfers->orphans, key, &object, &transfer->chunk->clocks[0].clock);
+    if (last) {
+        tell_lost(transfers, transfer, key, &object);
+    }
+    if (adopted || !object_same(&object, before) || transfer->progress.reason == SYNC_DAMAGED) {
+        store_save(transfers->store, key, &object, before);
+        note_saved(transfers, transfer);
+    }
+}
+
+/* Our record of the key cannot be read, and nobody else owns the partition: then the best there is
+ * is what those who leave hold of it, though our clock claims that. What was written since only
+ * here is lost with the record. Where there is nothing it stays unreadable. Return false when
+ * others who leave have to be heard first. */
+static bool join_lost(struct transfers *transfers, struct transfer *transfer, struct bytes key)
+{
+    const struct message_key theirs = listed(transfer->chunk, key);
+    struct object none, object;
+
+    if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
+                           &transfer->chunk->clocks[0].clock, &object)) {
+        return false;
+    }
+    if (object_is_empty(&object)) {
+        env_log(transfers->env, 3,
+                "a record of slot %u cannot be read here, and this node is its only owner",
+                key_slot(key));
+        return true;
+    }
+    store_discard(transfers->store, key);
+    object_init(&none);
+    object_tidy(&object, &transfers->vnodes->partitions[transfer->partition].clock);
+    transfer->joining = true;
+    store_save(transfers->store, key, &object, &none);
+    transfer->joining = false;
+    note_saved(transfers, transfer);
+    return true;
+}
+
+/* It holds something that cannot be joined before another one who leaves is heard. */
+static void sender_waits(struct transfers *transfers, struct transfer *transfer)
+{
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        transfer->refused |= (uint32_t)(sources[i] == transfer->sender) << i;
+    }
+    transfer_drop_sender(transfer);
+    transfers->at_ns = 0;
+}
+
+/* The whole of one owner's state is here. */
+static void sender_done(struct transfers *transfers, struct transfer *transfer)
+{
+    struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+
+    partition_join_clock(partition, &transfer->progress.clock);
+    vnode_checkpoint(transfers->vnodes, transfer->partition);
+    if (transfer->joined_count < QUORUM_OWNERS_MAX &&
+        !transfer_has_joined(transfer, transfer->sender)) {
+        transfer->joined[transfer->joined_count++] = transfer->sender;
+    }
+    if (transfer->progress.reason == SYNC_DRAINING) {
+        handoff_on_drained(transfers, transfer->partition, transfer->sender);
+    }
+    transfer->sender = QUORUM_MEMBER_NONE;
+    transfer->again = false;
+    buf_clear(&transfer->progress.cursor);
+    transfer->progress.clock.count = 0;
+    transfer_save(transfers, transfer);
+    transfers->at_ns = 0;
+}
+
+static void transfer_on_durable(void *context, const struct durable_waiter *waiter)
+{
+    struct transfers *transfers = context;
+    struct transfer *transfer = transfer_of(transfers, waiter->id);
+
+    if (transfer == NULL || !transfer->asking || transfer->chunk != NULL) {
+        return;
+    }
+    transfer->asking = false;
+    (void)transfer_step(transfers, transfer);
+}
+
+static void chunk_joined(struct transfers *transfers, struct transfer *transfer)
+{
+    const struct clock *clock = &transfer->chunk->clocks[0].clock;
+    bool ended = transfer->chunk->complete && transfer->cut.size == 0;
+
+    if (transfer->progress.cursor.size == 0) {
+        clock_copy(&transfer->progress.clock, clock);
+    } else {
+        clock_intersect(&transfer->progress.clock, clock);
+    }
+    if (MUTANT(chunk_early_clock)) {
+        partition_join_clock(&transfers->vnodes->partitions[transfer->partition], clock);
+    }
+    struct buf cursor;
+    buf_init(&cursor, SIZE_MAX);
+    buf_put_bytes(&cursor, transfer->cut); /* It is in the chunk's arena. */
+    transfer_chunk_release(transfer);
+    buf_release(&transfer->progress.cursor);
+    transfer->progress.cursor = cursor;
+    transfer->again = false;
+    if (ended && transfer->unsettled) {
+        sender_waits(transfers, transfer);
+        return;
+    }
+    if (ended) {
+        sender_done(transfers, transfer);
+        return;
+    }
+    if (!transfer->unsettled) { /* Else the next process would not look at it again. */
+        transfer_save(transfers, transfer);
+    }
+    transfer->asking = true; /* Nothing else may ask meanwhile. */
+    transfer->asked_ns = transfers->env->now.ns;
+    commit_wait(transfers->commit, transfers->commit->sequence,
+                (struct durable_waiter){
+                    .on_durable = transfer_on_durable, .context = transfers, .id = transfer->ask});
+}
+
+static void transfer_on_loaded(void *context, const struct load_waiter *waiter, struct bytes key,
+                               enum err err)
+{
+    struct transfers *transfers = context;
+    struct transfer *transfer = transfer_of(transfers, waiter->id);
+
+    if (transfer == NULL || transfer->chunk == NULL || transfer->at >= transfer->keys_count ||
+        !bytes_equal(transfer->keys[transfer->at], key)) {
+        return;
+    }
+    if (err != OK && MUTANT(sync_skips_unreadable)) {
+        transfer->at++;
+    } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
+               placement_has_other_copy(transfers->env, transfer->partition)) {
+        if (vnode_is_untrusted(transfers->vnodes, transfer->partition)) {
+            rebuild_restart(transfers, transfer->partition);
+        } else {
+            transfer_ask_later(transfers,
+                               transfer); /* It is healed first, when the others allow it. */
+        }
+        return;
+    } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
+               transfer->progress.reason == SYNC_DRAINING) {
+        transfer->unsettled = !join_lost(transfers, transfer, key) || transfer->unsettled;
+        transfer->at++;
+    } else if (err != OK) {
+        /* Without it the clock may not be joined: it would claim what was not joined here. By the
+         * next time it can be read, or the patrol has found that it never will be. */
+        transfer_ask_later(transfers, transfer);
+        return;
+    }
+    transfer_join_more(transfers, transfer);
+}
+
+/* Join all keys; where a record has to be read, go on when it is here, and after some in the next
+ * turn, so that clients do not wait for all of them. What has changed meanwhile is joined in one
+ * turn: clients may change more in each than a part of it. The cursor moves in the step that finds
+ * nothing left to join. */
+void transfer_join_more(struct transfers *transfers, struct transfer *transfer)
+{
+    uint32_t end = transfer->at + transfers->env->options.transfer_chunk_keys / CHUNK_TURNS + 1;
+
+    transfer->rests = false;
+    for (;;) {
+        bool listed = transfer->at < transfer->listed;
+        if (listed ? transfer->at >= end : transfer_may_lose(transfers, transfer)) {
+            transfer->rests = true;
+            transfers->at_ns = listed ? 0 : transfers->at_ns;
+            transfers->waits_for_sync = transfers->waits_for_sync || !listed;
+            return;
+        }
+        if (transfer->at == transfer->keys_count) {
+            break;
+        }
+        struct bytes key = transfer->keys[transfer->at];
+        struct object object;
+        uint64_t sequence;
+        struct load_waiter waiter = {
+            .on_load = transfer_on_loaded, .context = transfers, .id = transfer->ask};
+        if (transfer->cut.size > 0 && bytes_compare(key, transfer->cut) > 0) {
+            transfer->at++;
+            continue;
+        }
+        if (store_load(transfers->store, key, waiter, &object, &sequence) == LOAD_WAITING) {
+            return;
+        }
+        transfer->at++;
+        transfer->joining = true; /* What we change ourselves is not joined again. */
+        join_key(transfers, transfer, key, &object);
+        transfer->joining = false;
+    }
+    chunk_joined(transfers, transfer);
+}
+
+/* What the scan shows is what we hold, unless the key has changed since: put it where
+ * transfer_join_more looks. */
+static void cache_scanned(struct transfers *transfers, const struct transfer *transfer,
+                          uint32_t changed, struct bytes key, struct bytes record)
+{
+    struct object object;
+    uint64_t sequence;
+
+    for (uint32_t i = 0; i < changed; i++) {
+        if (bytes_equal(transfer->keys[i], key)) {
+            return;
+        }
+    }
+    if (!store_peek(transfers->store, key, &object, &sequence) &&
+        (!store_is_loading(transfers->store, key) || MUTANT(sync_overtakes_load)) &&
+        (record.size == 0 || object_decode(record, key, &transfers->env->step, &object) == OK)) {
+        store_cache_scanned(transfers->store, key, record);
+    }
+}
+
+void transfer_join(struct transfers *transfers, struct transfer *transfer,
+                   const struct quorum_scanned *own, size_t count)
+{
+    const struct message *chunk = transfer->chunk;
+    uint32_t changed = transfer->keys_count, i = 0;
+    size_t j = 0;
+
+    while (i < chunk->keys_count || j < count) {
+        int order = i == chunk->keys_count ? 1
+                    : j == count           ? -1
+                                           : bytes_compare(chunk->keys[i].key, own[j].key);
+        struct bytes key = order <= 0 ? chunk->keys[i].key : own[j].key;
+        struct bytes record = order >= 0 ? own[j].value : (struct bytes){NULL, 0};
+        if (transfer->cut.size == 0 || bytes_compare(key, transfer->cut) <= 0) {
+            cache_scanned(transfers, transfer, changed, key, record);
+            keys_add(transfer, key);
+        }
+        i += order <= 0;
+        j += order >= 0;
+    }
+    transfer->listed = transfer->keys_count;
+    transfer_join_more(transfers, transfer);
+}

@@ -1,0 +1,138 @@
+/* quorum/transfer/cleanup.c - a partition that this node owns no more is deleted.
+ *
+ * First its clock and log go, in one batch that also says up to which segment the log has nothing
+ * to say of it, so that no restart brings dots back whose keys are gone. Only the counter of our
+ * own dots stays, for ever: an owner that returns must not issue one of them again. Then the keys
+ * go by scan and point deletes, a few at a time; range deletes would slow every read down. Until
+ * that has ended the vnode takes nothing, even as an owner again. */
+#include "quorum/transfer/cleanup.h"
+
+#include "quorum/blob/refs.h"
+#include "quorum/env/env.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/env/throttle.h"
+#include "quorum/transfer/catchup.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/store_range_tombstone.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum {
+    DROP_KEYS = 200, /* In one step. */
+    DROP_BYTES_MAX = 1024 * 1024,
+    FAILED_MS = 2000, /* After a failed scan: the patrol rests half as long, and acts. */
+};
+
+void cleanup_begin(struct transfers *transfers, uint16_t index)
+{
+    partition_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
+    handoff_state_set_dropped(transfers->vnodes, index);
+    transfer_discard_vnode(transfers, index);
+    transfer_begin(transfers, index, SYNC_DROPPING);
+}
+
+/* Return false when an old read of the key is on its way: it would bring it back into the cache. */
+static bool drop_key(struct transfers *transfers, const struct quorum_scanned *entry)
+{
+    struct env *env = transfers->env;
+    struct object before, empty;
+    uint64_t sequence;
+
+    if (store_is_loading(transfers->store, entry->key)) {
+        return false;
+    }
+    object_init(&empty);
+    env->stats.drops_keys++;
+    bool held = store_peek(transfers->store, entry->key, &before, &sequence);
+    if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
+        store_cache_scanned(transfers->store, entry->key, entry->value);
+        held = store_peek(transfers->store, entry->key, &before, &sequence); /* As it is counted. */
+        ASSERT(held);
+    }
+    if (held) {
+        store_save(transfers->store, entry->key, &empty, &before);
+        return true;
+    }
+    blob_on_lost(transfers->blobs, entry->key);
+    summary_on_lost(transfers->summary, entry->key);
+    quarantine_on_saved(transfers->quarantine, entry->key);
+    commit_put(transfers->commit, QUORUM_FAMILY_DATA, entry->key, NULL);
+    return true;
+}
+
+static void cleanup_on_scan(void *context, uint64_t id, enum err err,
+                            const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct transfers *transfers = context;
+    struct transfer *transfer = transfer_of(transfers, id);
+
+    if (transfer == NULL || !transfer->scanning) {
+        return;
+    }
+    uint16_t partition = transfer->partition;
+
+    transfer->scanning = false;
+    transfers->joins.work = count;
+    for (size_t i = 0; i < count && err == OK; i++) {
+        transfer->again = !drop_key(transfers, &entries[i]) || transfer->again;
+    }
+    buf_clear(&transfer->progress.cursor);
+    if (err == OK && more && count > 0) {
+        buf_put_bytes(&transfer->progress.cursor, entries[count - 1].key);
+    } else if (err == OK && !transfer->again) {
+        store_drop_range_tombstones(transfers->store, partition);
+        health_on_emptied(transfers->health, partition);
+        catchup_end(transfers, partition);
+    } else {
+        transfer->again = false; /* Once more from the beginning. */
+        if (err != OK) {
+            /* Nobody else may ever read this file. */
+            vnodes_notify_scan_failed(transfers->vnodes, err);
+            transfer->asked_ns = transfers->env->now.ns;
+        }
+    }
+}
+
+bool cleanup_step(struct transfers *transfers, struct transfer *transfer)
+{
+    struct env *env = transfers->env;
+    uint32_t partitions = env->options.partitions_count;
+    uint32_t first = slot_partition_first(transfer->partition, partitions);
+    uint32_t end = first + SLOTS_COUNT / partitions;
+    struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
+
+    bool failed =
+        transfer->asked_ns != 0 && env->now.ns - transfer->asked_ns < (uint64_t)FAILED_MS * 1000000;
+    if (transfer->scanning || failed) {
+        return true;
+    }
+    if (env->now.ns < transfers->joins.until_ns) {
+        transfers->at_ns = MIN(transfers->at_ns, transfers->joins.until_ns);
+        return true;
+    }
+    yield_begin(&transfers->throttle, &transfers->joins, env->now.ns);
+    if (transfer->progress.cursor.size > 0) {
+        uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
+        memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);
+        from = (struct bytes){next, transfer->progress.cursor.size + 1};
+    }
+    if (end < SLOTS_COUNT) {
+        to = key_at_slot(&env->step, end);
+    }
+    (void)map_remove(&transfers->by_id, transfer->ask);
+    transfer->ask = SYNC_ID | ++transfers->id_last;
+    (void)map_set(&transfers->by_id, transfer->ask, transfer);
+    transfer->scanning = true;
+    range_scan(env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->ask},
+               (struct scan_range){from, to, DROP_KEYS, DROP_BYTES_MAX});
+    return true;
+}

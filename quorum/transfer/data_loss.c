@@ -1,0 +1,55 @@
+/* quorum/transfer/data_loss.c - rebuilds all vnodes of a node that may have lost acknowledged
+ * writes. */
+#include "quorum/transfer/data_loss.h"
+
+#include "quorum/coordinator/reroute.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/transfer/catchup.h"
+#include "quorum/transfer/store_epoch.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+void data_loss_begin(struct transfers *transfers, uint32_t epoch)
+{
+    struct env *env = transfers->env;
+    uint16_t self = env->options.self;
+
+    ASSERT(epoch > transfers->epochs->noted[self]);
+    reroute_on_data_loss(transfers->coordinator);
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        partition_reset_peer_status(&transfers->vnodes->partitions[p]);
+    }
+    commit_discard_log(
+        transfers->commit); /* Log entries of writes that are forgotten with the clock. */
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        bool owner = replica_index(env, (uint16_t)p, self) >= 0;
+        handoff_state_clear_joined(transfers->vnodes, (uint16_t)p);
+        if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_DROPPING) {
+            continue;
+        }
+        if (owner || transfers->vnodes->moves[p].keeps) {
+            transfer_reset_vnode(transfers, (uint16_t)p);
+        }
+        if (owner) {
+            transfer_begin(transfers, (uint16_t)p, SYNC_AMNESIAC);
+        }
+    }
+    /* No entry of the old log may come back into a clock at the next start. */
+    vnodes_delete_segments(transfers->vnodes, SIZE_MAX);
+    vnodes_delete_segments(transfers->vnodes,
+                           SIZE_MAX); /* The first pass may have begun in the middle. */
+    store_epoch_note(transfers->epochs, self, epoch);
+}
+
+void data_loss_accept(struct transfers *transfers)
+{
+    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
+        if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_AMNESIAC) {
+            catchup_end(transfers, (uint16_t)p);
+        }
+    }
+}

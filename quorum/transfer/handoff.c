@@ -1,0 +1,172 @@
+/* quorum/transfer/handoff.c - the owners of partitions change while they serve:
+ * model/move_model.py.
+ *
+ *      joint epoch     a new owner:  SYNC_JOINING, the full states of enough old ones
+ *      next epoch      an owner:     SYNC_DRAINING, the full state of each that leaves
+ *                      a leaver:     keeps what it has until all owners have said so,
+ *                                    then SYNC_DROPPING (transfer/cleanup.c)
+ *
+ * Joining and draining vnodes answer and acknowledge: in a joint epoch the old owners know all that
+ * counts, and what is joined twice changes nothing. An epoch is durable with the batch that is open
+ * when it is learnt, so before any answer that was given under it. */
+#include "quorum/transfer/handoff.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/reroute.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/replica/epoch_fence.h"
+#include "quorum/transfer/catchup.h"
+#include "quorum/transfer/cleanup.h"
+#include "quorum/transfer/store_epoch.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+#include "quorum/vnode/watermark.h"
+
+void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
+{
+    if (transfers->env->replica_sets[transfer->partition].old.count > 0 &&
+        transfer->progress.reason != SYNC_TRUNCATED && transfer->progress.reason != SYNC_DRAINING) {
+        handoff_state_set_joined(transfers->vnodes, transfer->partition);
+    }
+}
+
+static void tell_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
+{
+    struct message message = {.type = MESSAGE_SYNC_ASK, .partition = partition, .complete = true};
+
+    send_when_durable(transfers->commit, leaver, &message, commit_newest(transfers->commit));
+}
+
+void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
+{
+    if (owners_leaves(&transfers->env->replica_sets[partition], leaver) &&
+        !handoff_has_drained(transfers->vnodes, partition, leaver)) {
+        handoff_state_add_drained(transfers->vnodes, partition, leaver);
+        tell_drained(transfers, partition, leaver);
+    }
+}
+
+void handoff_confirm_drained(struct transfers *transfers, uint16_t partition)
+{
+    const struct move *move = &transfers->vnodes->moves[partition];
+
+    for (unsigned i = 0; i < move->drained_count; i++) {
+        if (member_is_live(transfers->env, move->drained[i])) {
+            tell_drained(transfers, partition, move->drained[i]);
+        }
+    }
+}
+
+void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_t partition)
+{
+    int owner = replica_index(transfers->env, partition, from);
+
+    if (owner >= 0 && transfers->vnodes->moves[partition].keeps &&
+        handoff_state_confirm(transfers->vnodes, partition, (unsigned)owner)) {
+        cleanup_begin(transfers, partition);
+    }
+}
+
+void handoff_next(struct transfers *transfers, uint16_t partition)
+{
+    struct env *env = transfers->env;
+
+    if (!env->serving || transfers->by_partition[partition] != NULL) {
+        return;
+    }
+    if (env->replicas[partition].self < 0) {
+        bool waits = owners_leaves(&env->replica_sets[partition], env->options.self);
+        if (transfers->vnodes->moves[partition].keeps && (!waits || MUTANT(no_drain))) {
+            cleanup_begin(transfers, partition); /* Given up: nobody will ask for it any more. */
+        }
+    } else if (handoff_must_join(transfers->vnodes, partition)) {
+        transfer_begin(transfers, partition, SYNC_JOINING);
+    } else if (handoff_must_drain(transfers->vnodes, partition)) {
+        transfer_begin(transfers, partition, SYNC_DRAINING);
+    }
+}
+
+/* Members only ever go from `leaving` within one epoch, whatever order the news come in. */
+static void leaving_shrink(struct transfers *transfers, uint16_t partition,
+                           const struct owners *told)
+{
+    if (!placement_shrink_leaving(transfers->env, partition, told)) {
+        return;
+    }
+    partition_recheck_tombstones(&transfers->vnodes->partitions[partition]);
+    handoff_state_save(transfers->vnodes, partition);
+    struct transfer *transfer = transfers->by_partition[partition];
+    if (transfer != NULL && transfer->progress.reason == SYNC_DRAINING) {
+        catchup_on_replicas(transfers, partition);
+    }
+    handoff_next(transfers, partition);
+}
+
+/* Nobody owns a partition alone before it has said, durably, that it has joined the old owners. So
+ * who knows nothing of that, and whose disk has lost something before, has lost that, too. */
+static bool has_forgotten(const struct transfers *transfers, uint16_t partition,
+                          const struct holders *before)
+{
+    const struct env *env = transfers->env;
+
+    return store_epoch_of(transfers->epochs, env->options.self) > 0 && before->self < 0 &&
+           placement_is_new_replica(env, partition) &&
+           env->replica_sets[partition].old.count == 0 && !MUTANT(owner_unawares);
+}
+
+static void owners_change(struct transfers *transfers, uint16_t index, const struct owners *owners)
+{
+    struct holders before = transfers->env->replicas[index];
+
+    placement_set(transfers->env, index, owners);
+    partition_on_replicas(&transfers->vnodes->partitions[index]);
+    handoff_state_reset(transfers->vnodes, index,
+                        before.self >= 0 &&
+                            vnode_sync_reason(transfers->vnodes, index) != SYNC_DROPPING);
+    if (before.self < 0) { /* What went from others had been here, too, as long as we own it. */
+        watermark_raise(transfers->vnodes, index);
+    }
+    catchup_on_replicas(transfers, index);
+    quarantine_on_replicas(transfers->quarantine, index);
+    if (has_forgotten(transfers, index, &before)) {
+        transfer_reset_vnode(transfers, index);
+        transfer_begin(transfers, index, SYNC_AMNESIAC);
+    }
+    vnodes_notify_replicas(transfers->vnodes, index);
+    health_on_replicas(transfers->health, index);
+    orphan_set_retry(transfers->orphans);
+    handoff_state_save(transfers->vnodes, index);
+    handoff_next(transfers, index);
+    reroute_on_replicas(transfers->coordinator, index, &before);
+    fence_open(transfers->fence, index);
+}
+
+void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
+                          const struct owners *owners)
+{
+    struct env *env = transfers->env;
+    const struct owners *known = &env->replica_sets[partition];
+
+    ASSERT(partition < env->options.partitions_count);
+    ASSERT(owners_are_sound(owners, env->options.members_count));
+    if (owners->epoch > known->epoch) {
+        owners_change(transfers, partition, owners);
+    } else if (owners->epoch == known->epoch) {
+        leaving_shrink(transfers, partition, owners);
+        if (placement_update(env, partition, owners)) {
+            /* Who was being filled when it died will not be whole any more. */
+            partition_set_peers_rebuilding(&transfers->vnodes->partitions[partition],
+                                           env->replicas[partition].lost, false);
+        }
+    }
+}

@@ -1,0 +1,185 @@
+/* quorum/transfer/rebuild.c - a damaged copy becomes one of the others' again
+ * (model/partition_model.py).
+ *
+ *      READY --its turn, all others are there--> telling --they have all that it had, or time is
+ * up--> ^                                          |        SYNC_DAMAGED --joined enough--> READY
+ *        +------------one of them is away-----------+
+ *
+ * A record is gone or not what it was, and the clock claims it: who joined others with that clock
+ * would leave out what is lacking. So the clock has to go. But it may hold writes that nobody else
+ * has, and only it knows what those replaced. Hence the copy *tells* first: it counts in no quorum
+ * and coordinates nothing, so that nothing is added, while the others are sent from its log what
+ * they lack. Then clock and log are given up, and the full states of as many
+ * others as an amnesiac needs are joined. No dot comes back into the clock that only we had: owners
+ * would differ about it for ever. No dot is issued again: the last one is kept
+ * (quorum/transfer/cleanup.c).
+ *
+ * What only this copy had of an unreadable record is lost; nobody had acknowledged it but us. */
+#include "quorum/transfer/rebuild.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/reroute.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/replica/missed_writes.h"
+#include "quorum/transfer/catchup.h"
+#include "quorum/transfer/source.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    TELL_MS = 10000, /* Somebody may take it too slowly. */
+    TOLD_MS = 500,   /* What was sent is in the clocks of the next exchange but one. */
+};
+
+void rebuild_begin(struct transfers *transfers, uint16_t partition)
+{
+    ASSERT(!vnode_is_untrusted(transfers->vnodes, partition));
+    catchup_begin_push(transfers, partition);
+    vnodes_notify_rebuild(transfers->vnodes); /* Nobody else must begin the same. */
+    reroute_on_rebuild(transfers->coordinator, partition);
+}
+
+/* What all owners have applied. Others that are damaged as well send no clock, and after the last
+ * of them had been healed nobody would know what was replaced long ago: who has missed that, or has
+ * left, would bring it back. So this is claimed again at the end, when what they hold of it is here
+ * (catchup_end). None of them lacks it, so nobody waits for it. */
+static void common_clock(const struct transfers *transfers, uint16_t index, struct clock *common)
+{
+    const struct env *env = transfers->env;
+    const struct partition *partition = &transfers->vnodes->partitions[index];
+    unsigned count;
+    const uint16_t *owners = replicas_of(env, index, &count);
+
+    if (count > 1) {
+        clock_copy(common, &partition->clock);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (owners[i] == env->options.self || replica_is_lost(env, index, i)) {
+            continue;
+        }
+        if (!partition->seen_valid[i]) {
+            common->count = 0;
+            return;
+        }
+        clock_intersect(common, &partition->seen[i]);
+    }
+}
+
+/* Clock, log and unreadable records go; SYNC_DAMAGED begins, or begins anew. */
+static void rebuild_discard(struct transfers *transfers, uint16_t partition)
+{
+    const struct transfer *transfer = transfers->by_partition[partition];
+    struct clock before, common;
+
+    clock_init(&before);
+    clock_init(&common);
+    clock_copy(&before, &transfers->vnodes->partitions[partition].clock);
+    if (vnode_is_untrusted(transfers->vnodes, partition)) {
+        clock_copy(&common, &transfer->goal); /* It begins anew. */
+    } else if (!MUTANT(heal_forgets_all)) {
+        common_clock(transfers, partition, &common);
+    }
+    health_on_rebuild(transfers->health, partition);
+    /* All in one batch: no crash finds a clock without what it claims. */
+    transfer_discard_vnode(transfers, partition);
+    transfer_begin(transfers, partition, SYNC_DAMAGED);
+    clock_join(&transfers->by_partition[partition]->goal, MUTANT(heal_claims) ? &before : &common);
+    transfer_save(transfers, transfers->by_partition[partition]);
+    clock_release(&before);
+    clock_release(&common);
+    vnodes_notify_rebuild(transfers->vnodes);
+    /* Last: who is told begins the next operation at once, which must find the vnode SYNCING. */
+    reroute_on_vnode_reset(transfers->coordinator, partition);
+}
+
+void rebuild_restart(struct transfers *transfers, uint16_t partition)
+{
+    if (vnode_sync_reason(transfers->vnodes, partition) == SYNC_AMNESIAC) {
+        transfer_reset_vnode(transfers, partition);
+        transfer_begin(transfers, partition, SYNC_AMNESIAC);
+        (void)store_discard_partition(transfers->store, partition);
+        return;
+    }
+    rebuild_discard(transfers, partition);
+}
+
+/* Send an owner what it lacks and our log has, as if it had asked. Return false when that was done
+ * before and its clock is what it was: its own copy is damaged as well, or what it lacks is what
+ * cannot be read here. */
+static bool tell(struct transfers *transfers, struct transfer *transfer, int owner, uint16_t member)
+{
+    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    struct message_clock clock = {.partition = transfer->partition,
+                                  .clock = partition->seen[owner]};
+    struct message missing = {.type = MESSAGE_MISSING,
+                              .partition = transfer->partition,
+                              .epoch = transfers->env->replicas[transfer->partition].epoch,
+                              .clocks = &clock,
+                              .clocks_count = 1};
+    uint64_t digest = clock_digest(&clock.clock) | 1; /* 0: it was sent nothing. */
+
+    if (transfer->told[owner] == digest) {
+        return false;
+    }
+    transfer->told[owner] = digest;
+    missed_writes_on_request(transfers->store, member, &missing);
+    return true;
+}
+
+/* Do all whose states will be joined have what we had? Who does not is told, and looked at again
+ * when its clock must have come. Return false when one of them is not there. */
+static bool tell_others(struct transfers *transfers, struct transfer *transfer, bool *told)
+{
+    struct env *env = transfers->env;
+    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    bool due = env->now.ns >= transfer->tell_at_ns;
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    *told = true;
+    for (unsigned i = 0; i < count; i++) {
+        int owner = replica_index(env, transfer->partition, sources[i]);
+        if (sources[i] == env->options.self || owner < 0 ||
+            replica_is_lost(env, transfer->partition, (unsigned)owner)) {
+            continue;
+        }
+        if (partition->others_forgot != 0 || !member_is_live(env, sources[i])) {
+            return false;
+        }
+        bool has =
+            partition->seen_valid[owner] && clock_covers(&partition->seen[owner], &transfer->goal);
+        bool can = !has && (!due || !partition->seen_valid[owner] ||
+                            tell(transfers, transfer, owner, sources[i]));
+        *told = *told && !can;
+    }
+    if (due) {
+        transfer->tell_at_ns =
+            env->now.ns + (uint64_t)(2 * env->options.clock_exchange_ms + TOLD_MS) * 1000000;
+    }
+    return true;
+}
+
+bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
+{
+    uint64_t waited_ns = transfers->env->now.ns - transfer->asked_ns;
+    uint16_t partition = transfer->partition;
+    bool told;
+
+    ASSERT(transfer->progress.telling);
+    if (!tell_others(transfers, transfer, &told)) {
+        catchup_cancel_push(transfers, partition); /* They need us; nothing is lost yet. */
+        return false;
+    }
+    if (told || waited_ns >= (uint64_t)TELL_MS * 1000000 || MUTANT(heal_untold)) {
+        rebuild_discard(transfers, partition);
+        return false;
+    }
+    return true;
+}

@@ -1,0 +1,468 @@
+/* quorum/transfer/receive.c - full sync: the side that lacks pulls an owner's keys, chunk by chunk.
+ *
+ *      idle --SYNC_ASK{behind the cursor}--> asking --SYNC_CHUNK--> scanning (our own keys of the
+ *      same range) --> joining (every key of both) --> cursor and keys durable --> idle, or the end
+ *
+ * model/partition_model.py: a chunk is judged by its own clock. Each key of the range is joined,
+ * ours too where the sender does not list them. The clock that joins at the end is the intersection
+ * of all chunks' clocks; until then its dots count as known for keys up to the cursor
+ * (vnode_transfer_covers), and whatever changes in the range while it is joined is joined once
+ * more. The cursor goes into the last batch of its keys, once the others are durable, so that kill
+ * -9 of either side, or a power failure, repeats one chunk. */
+#include "quorum/transfer/receive.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/env/send.h"
+#include "quorum/env/throttle.h"
+#include "quorum/transfer/apply.h"
+#include "quorum/transfer/catchup.h"
+#include "quorum/transfer/cleanup.h"
+#include "quorum/transfer/handoff.h"
+#include "quorum/transfer/rebuild.h"
+#include "quorum/transfer/send.h"
+#include "quorum/transfer/source.h"
+#include "quorum/transfer/store_epoch.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/sweep_schedule.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum {
+    ACTIVE_MAX = 4,         /* Partitions at once. */
+    STEP_MS = 50,           /* Between looks while something is SYNCING. */
+    ASK_TIMEOUT_MS = 10000, /* A throttled sender answers late; then it is asked again. */
+    UNREADABLE_MS = 1000, /* After our own side could not be read, the chunk is asked for again. */
+    REFUSED_MS = 2000,    /* One that refused is asked again after that. */
+    TOLD_MS = 10000,      /* Between lines of progress. */
+    ALONE_MS = 1000,      /* Without an operation for so long there are no clients. */
+    OWN_KEYS_TIMES = 4,   /* The keys of a chunk. */
+    OWN_BYTES_MAX = 4 * 1024 * 1024,
+};
+
+static void on_change(void *context, struct bytes key, const struct object *before,
+                      const struct object *after)
+{
+    struct transfers *transfers = context;
+
+    (void)before;
+    (void)after;
+    transfer_on_change(transfers, key);
+}
+
+void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
+                    struct store_epochs *epochs)
+{
+    *transfers = (struct transfers){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .schedule = &layer->schedule,
+        .summary = &layer->summary,
+        .quarantine = &layer->quarantine,
+        .orphans = &layer->orphans,
+        .health = &layer->health,
+        .store = &layer->store,
+        .readiness = &layer->readiness,
+        .blobs = epochs->coordinator->blobs,
+        .fence = epochs->coordinator->fence,
+        .coordinator = epochs->coordinator,
+        .epochs = epochs,
+    };
+    transfers->by_partition = mem_alloc_zero(transfers->env->options.partitions_count,
+                                             sizeof(transfers->by_partition[0]));
+    map_init(&transfers->by_id);
+    transfers->id_last = transfers->env->id_last;
+    transfers->throttle.first_ms = YIELD_SYNC_MS;
+    transfers->throttle.most_ms = YIELD_SYNC_MOST_MS;
+    vnodes_observe(transfers->vnodes,
+                   (struct vnode_observer){.context = transfers, .on_change = on_change});
+}
+
+void transfers_release(struct transfers *transfers)
+{
+    for (uint32_t i = 0; i < transfers->env->options.partitions_count; i++) {
+        if (transfers->by_partition[i] != NULL) {
+            transfer_free(transfers, transfers->by_partition[i]);
+        }
+    }
+    transfer_send_release(transfers);
+    map_release(&transfers->by_id);
+    mem_free(transfers->by_partition);
+}
+
+static void ask(struct transfers *transfers, struct transfer *transfer)
+{
+    struct env *env = transfers->env;
+
+    (void)map_remove(&transfers->by_id, transfer->ask);
+    transfer->ask = SYNC_ID | ++transfers->id_last;
+    (void)map_set(&transfers->by_id, transfer->ask, transfer);
+    transfer->asking = true;
+    transfer->asked_ns = env->now.ns;
+    env->stats.sync_chunks_again += transfer->again;
+    transfer->again = true;
+    struct message message = {
+        .type = MESSAGE_SYNC_ASK,
+        .partition = transfer->partition,
+        .request = transfer->ask,
+        .key = buf_bytes(&transfer->progress.cursor),
+        .store_epoch = transfers->epochs->noted[env->options.self],
+        .truncated = vnode_is_untrusted(transfers->vnodes, transfer->partition),
+    };
+    send_message(env, transfer->sender, &message);
+}
+
+static void transfer_done(struct transfers *transfers, struct transfer *transfer)
+{
+    uint16_t partition = transfer->partition;
+
+    handoff_on_transfer_done(transfers, transfer);
+    catchup_end(transfers, partition);
+    vnode_checkpoint(transfers->vnodes, partition);
+    sweep_schedule_partition(transfers->schedule,
+                             partition); /* Residual dots that the clock covers now. */
+}
+
+static void transfer_on_scan(void *context, uint64_t id, enum err err,
+                             const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct transfers *transfers = context;
+    struct transfer *transfer = transfer_of(transfers, id);
+
+    if (transfer == NULL || transfer->chunk == NULL || !transfer->scanning) {
+        return;
+    }
+    if (err != OK) {
+        env_log(transfers->env, 3, "full sync of partition %u cannot read what is here: %s",
+                transfer->partition, err_text(err));
+        transfer_ask_later(transfers, transfer);
+        return;
+    }
+    transfer->scanning = false;
+    if (more && count > 0) {
+        transfer->cut = arena_copy_bytes(&transfer->arena, entries[count - 1].key);
+    }
+    transfer_join(transfers, transfer, entries, count);
+}
+
+/* Our own keys of the chunk's range. Keys that change from here on are noted. */
+static void scan_own(struct transfers *transfers, struct transfer *transfer)
+{
+    struct env *env = transfers->env;
+    uint32_t partitions = env->options.partitions_count;
+    uint32_t first = slot_partition_first(transfer->partition, partitions);
+    uint32_t end = first + SLOTS_COUNT / partitions;
+    struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
+    uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
+
+    if (transfer->progress.cursor.size > 0) {
+        memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);
+        from = (struct bytes){next, transfer->progress.cursor.size + 1};
+    }
+    if (!transfer->chunk->complete) {
+        uint8_t *behind = arena_alloc_zero(&env->step, transfer->chunk->key.size + 1);
+        memcpy(behind, transfer->chunk->key.data, transfer->chunk->key.size);
+        to = (struct bytes){behind, transfer->chunk->key.size + 1};
+    } else if (end < SLOTS_COUNT) {
+        to = key_at_slot(&env->step, end);
+    }
+    transfer->scanning = true;
+    transfer->scan_waits = false;
+    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->ask},
+               (struct scan_range){from, to, OWN_KEYS_TIMES * env->options.transfer_chunk_keys,
+                                   OWN_BYTES_MAX});
+}
+
+bool transfer_step(struct transfers *transfers, struct transfer *transfer)
+{
+    struct env *env = transfers->env;
+    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    uint64_t waited_ns = env->now.ns - transfer->asked_ns;
+
+    if (transfers->commit->durable < transfers->vnodes->moves[transfer->partition].log_floor &&
+        !MUTANT(checkpoint_unsynced)) {
+        transfers->waits_for_sync = true; /* A power failure could still bring back the clock. */
+        return true;
+    }
+    if (transfer->progress.reason == SYNC_DROPPING) {
+        return cleanup_step(transfers, transfer);
+    }
+    if (transfer->progress.telling) {
+        return rebuild_push_step(transfers, transfer);
+    }
+    if (waited_ns > (uint64_t)REFUSED_MS * 1000000) {
+        transfer->refused = 0;
+    }
+    if (transfer->chunk != NULL) {
+        if (transfer->scan_waits && !transfers->commit->batch_open) {
+            scan_own(transfers, transfer);
+        } else if (transfer->rests) {
+            transfer_join_more(transfers, transfer);
+        }
+        return true;
+    }
+    if (transfer->asking && waited_ns < (uint64_t)ASK_TIMEOUT_MS * 1000000) {
+        return true;
+    }
+    transfer->asking = false;
+    bool goal =
+        clock_covers(&partition->clock, &transfer->goal) ||
+        (transfer_is_in_step(transfers, transfer->partition) && !MUTANT(sync_waits_for_lost));
+    /* Where there is nobody to ask only an operator can say that it is enough. */
+    unsigned needed = transfer_joins_needed(transfers, transfer);
+    bool enough = needed > 0 && transfer->joined_count >= needed;
+    bool ends = transfer->progress.reason == SYNC_TRUNCATED ? goal : enough;
+    if (ends && transfer_may_lose(transfers, transfer)) {
+        transfers->waits_for_sync = true;
+        return true;
+    }
+    if (ends) {
+        transfer_done(transfers, transfer); /* What was lacking has come by other ways. */
+        return false;
+    }
+    bool moves =
+        transfer->progress.reason == SYNC_JOINING || transfer->progress.reason == SYNC_DRAINING;
+    bool room = disk_space_here(env, transfer->progress.reason !=
+                                         SYNC_JOINING); /* Of these others have it. */
+    if ((moves && transfers->paused) || !room || !transfer_choose_sender(transfers, transfer)) {
+        return false;
+    }
+    if (env->now.ns < transfers->joins.until_ns) {
+        transfers->at_ns = MIN(transfers->at_ns, transfers->joins.until_ns);
+        return true;
+    }
+    yield_begin(&transfers->throttle, &transfers->joins, env->now.ns);
+    ask(transfers, transfer);
+    return true;
+}
+
+static void tell_progress(struct transfers *transfers)
+{
+    struct env *env = transfers->env;
+    uint64_t now_ns = env->now.ns;
+    uint32_t left = transfers->syncing_count;
+
+    eta_update(&transfers->report.eta, now_ns, left);
+    if (left > 0 && transfers->report.began_ns == 0) {
+        transfers->report.began_ns = transfers->report.logged_ns = now_ns;
+        transfers->report.bytes_before = env->stats.sync_bytes;
+        transfers->report.keys_before = env->stats.sync_keys;
+        env_log(env, 1, "full sync begins: %u partitions, which count in no quorum meanwhile",
+                left);
+        return;
+    }
+    if (transfers->report.began_ns == 0) {
+        return;
+    }
+    uint64_t seconds = (now_ns - transfers->report.began_ns) / 1000000000;
+    uint64_t keys = env->stats.sync_keys - transfers->report.keys_before;
+    uint64_t bytes = env->stats.sync_bytes - transfers->report.bytes_before;
+    if (left == 0) {
+        transfers->report.began_ns = 0;
+        env_log(env, 1, "full sync ends: %llu keys, %llu bytes in %llu s", (unsigned long long)keys,
+                (unsigned long long)bytes, (unsigned long long)seconds);
+    } else if (now_ns - transfers->report.logged_ns > (uint64_t)TOLD_MS * 1000000) {
+        uint32_t eta_s = eta_seconds(&transfers->report.eta, now_ns);
+        transfers->report.logged_ns = now_ns;
+        env_log(env, 1, "full sync: %u partitions left, %llu keys, %llu bytes; time left: %s", left,
+                (unsigned long long)keys, (unsigned long long)bytes,
+                eta_s == ETA_UNKNOWN ? "unknown" : arena_printf(&env->step, "%u s", eta_s));
+    }
+}
+
+/* Chunks are sent or joined. */
+static bool transfer_is_on(const struct transfers *transfers)
+{
+    return transfers->sender.jobs_count + transfers->syncing_count + transfers->moving_count > 0;
+}
+
+bool transfers_delay_clients(const struct transfers *transfers)
+{
+    /* Where no client waits nobody needs to be spared. */
+    return transfers->throttle.requests > 0 &&
+           yield_is_late(&transfers->throttle, transfers->env->now.ns);
+}
+
+static uint64_t work_at_ns(const struct transfers *transfers)
+{
+    uint64_t at_ns = transfer_send_at_ns(transfers);
+
+    if (transfers->syncing_count + transfers->moving_count > 0 || transfers->report.began_ns != 0) {
+        at_ns = MIN(at_ns, transfers->at_ns);
+    }
+    return at_ns;
+}
+
+uint64_t transfer_deadline_ns(const void *context)
+{
+    const struct transfers *transfers = context;
+    uint64_t at_ns = work_at_ns(transfers);
+
+    bool beats =
+        transfer_is_on(transfers) || transfers->throttle.at_ns != 0; /* Once more when it ends. */
+    return beats ? MIN(at_ns, transfers->throttle.at_ns) : at_ns;
+}
+
+void transfer_on_timer(void *context)
+{
+    struct transfers *transfers = context;
+    struct env *env = transfers->env;
+    uint32_t partitions = env->options.partitions_count, active = 0;
+
+    if (!transfer_is_on(transfers)) {
+        yield_end(&transfers->throttle, env->now.ns);
+    } else if (transfers->throttle.at_ns <= env->now.ns) {
+        yield_beat(&transfers->throttle, env->now.ns, env->requests_in_flight);
+        transfers->throttle.alone =
+            env->now.ns - env->last_request_ns >= (uint64_t)ALONE_MS * 1000000;
+    }
+    if (work_at_ns(transfers) > env->now.ns) {
+        return; /* It was only the beat. */
+    }
+    transfer_send_step(transfers);
+    if (transfers->at_ns > env->now.ns) {
+        return;
+    }
+    transfers->at_ns = env->now.ns + (uint64_t)STEP_MS * 1000000;
+    for (uint32_t i = 0; i < partitions && transfers->syncing_count + transfers->moving_count > 0;
+         i++) {
+        struct transfer *transfer = transfers->by_partition[i];
+        if (transfer != NULL && transfer_step(transfers, transfer) && ++active == ACTIVE_MAX) {
+            break;
+        }
+    }
+    tell_progress(transfers);
+}
+
+void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
+{
+    transfer_send_on_member(transfers, member, live, fresh);
+    if (live) {
+        transfers->at_ns = 0;
+        return;
+    }
+    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
+        struct transfer *transfer = transfers->by_partition[p];
+        if (transfer != NULL && transfer->sender == member && transfer->chunk == NULL) {
+            transfer->asking = false;
+        }
+    }
+}
+
+void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse)
+{
+    struct transfer *transfer = transfer_of(transfers, refuse->request);
+    unsigned count;
+
+    if (transfer == NULL || !transfer->asking || transfer->sender != from) {
+        return;
+    }
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+    transfer->asking = false;
+    for (unsigned i = 0; i < count; i++) {
+        transfer->refused |= (uint32_t)(sources[i] == from) << i;
+    }
+    if (refuse->reason != REFUSE_BUSY) {
+        transfer_drop_sender(transfer); /* Else two amnesiacs would wait for each other for ever. */
+    }
+}
+
+/* -- A chunk comes. */
+
+/* In order, behind the cursor, all of this partition, the last one at the end: nothing else can be
+ * joined. */
+static bool chunk_is_sound(const struct transfers *transfers, const struct transfer *transfer,
+                           const struct message *chunk)
+{
+    struct bytes before = buf_bytes(&transfer->progress.cursor);
+
+    for (uint32_t i = 0; i < chunk->keys_count; i++) {
+        if (bytes_compare(chunk->keys[i].key, before) <= 0 ||
+            partition_of_key(transfers->env, chunk->keys[i].key) != transfer->partition) {
+            return false;
+        }
+        before = chunk->keys[i].key;
+    }
+    return chunk->complete || (chunk->keys_count > 0 && bytes_equal(chunk->key, before));
+}
+
+void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct message *chunk)
+{
+    struct env *env = transfers->env;
+    struct transfer *transfer = transfers->by_partition[chunk->partition];
+
+    if (transfer == NULL || !transfer->asking || transfer->ask != chunk->request ||
+        transfer->sender != from || !chunk_is_sound(transfers, transfer, chunk)) {
+        return;
+    }
+    transfer->asking = false;
+    arena_init(&transfer->arena, 16 * 1024);
+    transfer->chunk = message_copy(chunk, &transfer->arena);
+    transfer->cut = transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->key;
+    env->stats.sync_chunks++;
+    uint64_t bytes = message_keys_bytes(chunk);
+    transfers->joins.work = chunk->keys_count + bytes / 1024;
+    env->stats.sync_bytes += bytes;
+    env->stats.sync_bytes_of[transfer->progress.reason] += bytes;
+    if (MUTANT(sync_cursor_early)) {
+        struct buf real = transfer->progress.cursor;
+        buf_init(&transfer->progress.cursor, SIZE_MAX);
+        buf_put_bytes(&transfer->progress.cursor, transfer->cut);
+        transfer_save(transfers, transfer);
+        buf_release(&transfer->progress.cursor);
+        transfer->progress.cursor = real;
+    }
+    if (transfers->commit->batch_open) {
+        transfer->scan_waits = true; /* The scan must see all that we hold. */
+        transfer->scanning = true;
+    } else {
+        scan_own(transfers, transfer);
+    }
+}
+
+void transfer_on_turn(struct transfers *transfers)
+{
+    transfer_send_turn(transfers);
+    if (transfers->syncing_count + transfers->moving_count == 0) {
+        return;
+    }
+    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
+        struct transfer *transfer = transfers->by_partition[p];
+        if (transfer != NULL && transfer->scan_waits) {
+            transfers->at_ns = 0;
+        }
+    }
+}
+
+void transfer_ask_later(struct transfers *transfers, struct transfer *transfer)
+{
+    transfer_chunk_release(transfer);
+    transfer->asked_ns =
+        transfers->env->now.ns - (uint64_t)(ASK_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
+    transfer->asking = true; /* Until that has timed out. */
+}
+
+void transfers_set_paused(struct transfers *transfers, bool paused)
+{
+    if (transfers->paused && !paused) {
+        transfers->at_ns = 0; /* Go on at once. */
+    }
+    transfers->paused = paused;
+}
+
+void transfers_on_sync(struct transfers *transfers)
+{
+    transfers->at_ns = transfers->waits_for_sync ? 0 : transfers->at_ns;
+    transfers->waits_for_sync = false;
+}

@@ -1,0 +1,446 @@
+/* quorum/transfer/send.c - full sync: the side that has.
+ *
+ * One question is one scan and one chunk. The clock that judges the chunk is never younger than
+ * what the scan sees: it is taken while no batch is open, or when one is closed, and the scan is
+ * issued after that batch's commit. (A younger clock would claim dots that the scan has not seen:
+ * chunk_live_clock in model/partition_model.py. An older one is safe: what it does not cover comes
+ * as a version of unknown ancestry.) Questions wait for tokens: transfer-bytes-per-second, less
+ * while clients' requests are in flight. And they take turns, with rests between them as long as
+ * this node's own joining has (quorum/env/throttle.h): who leaves is asked by all new owners at
+ * once. */
+#include "quorum/transfer/send.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/env/send.h"
+#include "quorum/env/throttle.h"
+#include "quorum/transfer/handoff.h"
+#include "quorum/transfer/store_epoch.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/transfer/verify.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum {
+    UNSENT_MS = 60000,   /* Between lines about a partition that cannot be copied. */
+    JOBS_MAX = 256,      /* Questions waiting; beyond, the asker hears "busy". */
+    SCANS_MAX = 2,       /* At once. */
+    FILL_MS = 5,         /* How often tokens are added while somebody waits. */
+    YIELD_REQUESTS = 64, /* With so many requests in flight the rate halves, */
+    YIELD_MOST = 8,      /* down to an eighth. */
+    YIELD_PARTS = 4,     /* A chunk is so much smaller where it rests. */
+};
+
+static void job_release(struct sync_job *job)
+{
+    buf_release(&job->from);
+    clock_release(&job->clock);
+}
+
+/* The asker cannot be sent anything now: read the chunk again once it can. */
+static void job_again(struct sync_job *job)
+{
+    job->scan_id = 0;
+    job->clock_ready = job->waits = false;
+}
+
+static void job_remove(struct transfers *transfers, size_t index)
+{
+    job_release(&transfers->sender.jobs[index]);
+    for (size_t i = index; i + 1 < transfers->sender.jobs_count; i++) {
+        transfers->sender.jobs[i] = transfers->sender.jobs[i + 1];
+    }
+    transfers->sender.jobs_count--;
+}
+
+void transfer_send_release(struct transfers *transfers)
+{
+    while (transfers->sender.jobs_count > 0) {
+        job_remove(transfers, transfers->sender.jobs_count - 1);
+    }
+    mem_free(transfers->sender.jobs);
+}
+
+static void refuse(struct transfers *transfers, uint16_t to, uint16_t partition, uint64_t request,
+                   enum refuse_reason reason)
+{
+    struct message answer = {
+        .type = MESSAGE_REFUSE, .partition = partition, .request = request, .reason = reason};
+
+    send_message(transfers->env, to, &answer);
+}
+
+/* A member's older question about a partition is answered by nobody any more. */
+static void forget_jobs(struct transfers *transfers, uint16_t member, uint16_t partition)
+{
+    for (size_t i = transfers->sender.jobs_count; i > 0; i--) {
+        const struct sync_job *job = &transfers->sender.jobs[i - 1];
+        if (job->member == member && job->partition == partition) {
+            job_remove(transfers, i - 1);
+        }
+    }
+}
+
+void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct message *ask)
+{
+    struct env *env = transfers->env;
+    uint16_t partition = ask->partition;
+
+    if (ask->complete) {
+        handoff_on_confirmation(transfers, from, partition);
+        return;
+    }
+    bool holds = replica_index(env, partition, env->options.self) >= 0 ||
+                 transfers->vnodes->moves[partition].keeps;
+    if (!holds || replica_index(env, partition, from) < 0) {
+        refuse(transfers, from, partition, ask->request, REFUSE_NOT_OWNER);
+        return;
+    }
+    if (vnode_is_untrusted(transfers->vnodes, partition)) {
+        refuse(transfers, from, partition, ask->request, REFUSE_SYNCING);
+        return;
+    }
+    forget_jobs(transfers, from, partition);
+    if (transfers->sender.jobs_count >= JOBS_MAX) {
+        refuse(transfers, from, partition, ask->request, REFUSE_BUSY);
+        return;
+    }
+    if (ask->key.size > 0 && partition_of_key(env, ask->key) != partition) {
+        return; /* No correct member sends this. */
+    }
+    /* Durable before the first chunk: that waits for all that was put before it. */
+    store_epoch_note(transfers->epochs, from, ask->store_epoch);
+    if (transfers->sender.jobs_count == transfers->sender.jobs_capacity) {
+        transfers->sender.jobs_capacity = MAX((size_t)8, transfers->sender.jobs_capacity * 2);
+        transfers->sender.jobs =
+            mem_resize(transfers->sender.jobs,
+                       transfers->sender.jobs_capacity * sizeof(transfers->sender.jobs[0]));
+    }
+    struct sync_job *job = &transfers->sender.jobs[transfers->sender.jobs_count++];
+    *job = (struct sync_job){.member = from,
+                             .partition = partition,
+                             .request = ask->request,
+                             .anew = ask->truncated,
+                             .held = env->members[from].silent};
+    buf_init(&job->from, SIZE_MAX);
+    clock_init(&job->clock);
+    buf_put_bytes(&job->from, ask->key);
+    transfer_send_step(transfers);
+}
+
+void transfer_send_turn(struct transfers *transfers)
+{
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        struct sync_job *job = &transfers->sender.jobs[i];
+        if (job->scan_id == 0) {
+            clock_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
+            job->clock_ready = true;
+        }
+    }
+}
+
+/* Add what the time since the last look allows. */
+static void fill_tokens(struct transfers *transfers)
+{
+    struct env *env = transfers->env;
+    uint64_t rate = env->options.transfer_bytes_per_second;
+    uint64_t elapsed_ns = env->now.ns - MIN(transfers->sender.filled_ns, env->now.ns);
+
+    rate /= MIN(1 + env->requests_in_flight / YIELD_REQUESTS, (size_t)YIELD_MOST);
+    elapsed_ns = MIN(elapsed_ns, 100000000U);
+    transfers->sender.filled_ns = env->now.ns;
+    int64_t most = (int64_t)MAX(rate / 10, (uint64_t)TRANSFER_CHUNK_BYTES);
+    transfers->sender.tokens =
+        MIN(transfers->sender.tokens + (int64_t)(rate / 1000 * (elapsed_ns / 1000) / 1000), most);
+}
+
+uint64_t transfer_send_at_ns(const struct transfers *transfers)
+{
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].held) {
+            return transfers->sends.until_ns > transfers->sender.filled_ns
+                       ? transfers->sends.until_ns
+                       : transfers->sender.filled_ns + (uint64_t)FILL_MS * 1000000;
+        }
+    }
+    return UINT64_MAX;
+}
+
+/* The asker is filled anew, and nothing that we cannot send will ever be readable here: two damaged
+ * copies would wait for each other for ever. */
+static bool has_to_do(struct transfers *transfers, const struct sync_job *job,
+                      const struct quorum_scanned *entries, size_t count)
+{
+    struct object object;
+
+    if (!job->anew || MUTANT(damaged_wait)) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (object_decode(entries[i].value, entries[i].key, &transfers->env->step, &object) != OK &&
+            !quarantine_has(transfers->quarantine, entries[i].key)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Decode what was read into the chunk's keys. Return how many bytes they come to, 0 when one cannot
+ * be read: a chunk that left it out would say that it is gone, unless its clock says nothing. */
+static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanned *entries,
+                         size_t count, struct message *chunk)
+{
+    struct env *env = transfers->env;
+    struct message_key *keys = ARENA_ARRAY(&env->step, struct message_key, count);
+    size_t bytes = 64;
+
+    for (size_t i = 0; i < count; i++) {
+        struct object object;
+        /* What the cache still holds of a damaged record is as good as ever. */
+        if (object_decode(entries[i].value, entries[i].key, &env->step, &object) != OK &&
+            !store_peek(transfers->store, entries[i].key, &object, &(uint64_t){0})) {
+            env->stats.corrupt_records++;
+            if (chunk->clocks[0].clock.count == 0) {
+                keys[chunk->keys_count++] = (struct message_key){.key = entries[i].key};
+                continue;
+            }
+            return 0;
+        }
+        range_tombstone_apply(transfers->vnodes, entries[i].key, &object, false);
+        bytes += entries[i].key.size + entries[i].value.size;
+        keys[chunk->keys_count++] = (struct message_key){
+            .key = entries[i].key,
+            .versions = object.versions,
+            .versions_count = object.versions_count,
+            .residual = object.residual,
+            .residual_count = object.residual_count,
+        };
+    }
+    chunk->keys = keys;
+    return bytes;
+}
+
+static void tell_unsent(struct transfers *transfers, uint16_t partition)
+{
+    struct env *env = transfers->env;
+    uint32_t slots = SLOTS_COUNT / env->options.partitions_count;
+    uint32_t first = slot_partition_first(partition, env->options.partitions_count);
+
+    if (placement_has_other_copy(env, partition)) {
+        env_log(env, 3,
+                "partition %u cannot be sent whole: a record is damaged; another owner must",
+                partition);
+    } else if (env->now.ns - transfers->sender.warned_ns >= (uint64_t)UNSENT_MS * 1000000 ||
+               transfers->sender.warned_ns == 0) {
+        transfers->sender.warned_ns = env->now.ns;
+        env_log(env, 3,
+                "partition %u cannot be copied: a record of it cannot be read, and there is no "
+                "other copy. It waits until that key is written or deleted, or `ringfort repair "
+                "--anew --slots %u-%u` gives up what cannot be read",
+                partition, first, first + slots - 1);
+    }
+}
+
+/* What a chunk shows is synced: send it, unless nobody waits for it any more. */
+static void transfer_send_on_durable(void *context, const struct durable_waiter *waiter)
+{
+    struct transfers *transfers = context;
+    uint16_t member = waiter->member;
+    struct message *chunk = waiter->message;
+
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        struct sync_job *job = &transfers->sender.jobs[i];
+        if (!job->waits || job->member != member || job->request != chunk->request) {
+            continue;
+        }
+        if (job->held) {
+            job_again(job);
+            return;
+        }
+        send_message(transfers->env, member, chunk);
+        job_remove(transfers, i);
+        return;
+    }
+}
+
+static void job_send_when_durable(struct transfers *transfers, struct sync_job *job,
+                                  struct message *chunk)
+{
+    struct durable_waiter waiter = {
+        .on_durable = transfer_send_on_durable, .context = transfers, .member = job->member};
+    uint64_t sequence = commit_newest(transfers->commit);
+
+    job->waits = !commit_may_reveal(transfers->commit, sequence);
+    if (job->waits) {
+        commit_wait_with_message(transfers->commit, sequence, waiter, chunk);
+    } else {
+        send_message(transfers->env, job->member, chunk);
+    }
+}
+
+static void job_send(struct transfers *transfers, struct sync_job *job,
+                     const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct message_clock clock = {.partition = job->partition, .clock = job->clock};
+    struct message chunk = {.type = MESSAGE_SYNC_CHUNK,
+                            .partition = job->partition,
+                            .request = job->request,
+                            .clocks = &clock,
+                            .clocks_count = 1};
+
+    size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
+    if (clock.clock.count == 0 || transfer_is_whole(transfers, job, entries, end, count, more)) {
+        bytes = chunk_keys(transfers, entries, end, &chunk);
+    } else {
+        vnodes_notify_suspect(transfers->vnodes, job->partition);
+    }
+    if (bytes == 0 && has_to_do(transfers, job, entries, end)) {
+        clock.clock.count = 0;
+        chunk.keys_count = 0;
+        bytes = chunk_keys(transfers, entries, end, &chunk);
+    }
+    if (bytes == 0) {
+        if (transfers->vnodes->moves[job->partition].keeps) {
+            transfer_discard_vnode(transfers, job->partition); /* Nobody heals it: send the rest. */
+        }
+        tell_unsent(transfers, job->partition);
+        refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
+        return;
+    }
+    if (MUTANT(chunk_live_clock)) {
+        clock.clock = transfers->vnodes->partitions[job->partition].clock;
+    }
+    chunk.complete = !more && end == count;
+    if (!chunk.complete) {
+        ASSERT(chunk.keys_count > 0);
+        chunk.key = chunk.keys[chunk.keys_count - 1].key;
+    }
+    transfers->sender.tokens -= (int64_t)bytes;
+    transfers->sends.work = chunk.keys_count + bytes / 1024;
+    transfers->env->stats.sync_chunks_sent++;
+    transfers->env->stats.sync_bytes_sent += bytes;
+    /* What the scan saw may not be durable yet. */
+    job_send_when_durable(transfers, job, &chunk);
+}
+
+static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
+                                  const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct transfers *transfers = context;
+
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        struct sync_job *job = &transfers->sender.jobs[i];
+        if (job->scan_id != id) {
+            continue;
+        }
+        if (job->held) {
+            job_again(job);
+            return;
+        }
+        if (err != OK) {
+            env_log(transfers->env, 3, "partition %u cannot be read for another owner: %s",
+                    job->partition, err_text(err));
+            refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
+        } else if (count > 0 &&
+                   range_tombstone_changed(transfers->vnodes, entries[0].key, job->sequence)) {
+            job_again(job);
+            return;
+        } else if (job->forgotten) {
+            refuse(transfers, job->member, job->partition, job->request, REFUSE_SYNCING);
+        } else {
+            job_send(transfers, job, entries, count, more);
+        }
+        if (!job->waits) {
+            job_remove(transfers, i);
+        }
+        transfer_send_step(transfers);
+        return;
+    }
+}
+
+static void job_scan(struct transfers *transfers, struct sync_job *job)
+{
+    struct env *env = transfers->env;
+    uint32_t partitions = env->options.partitions_count;
+    uint32_t first = slot_partition_first(job->partition, partitions);
+    uint32_t end = first + SLOTS_COUNT / partitions;
+    struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
+
+    if (job->from.size > 0) { /* Behind it: with a zero byte more it is the next possible key. */
+        uint8_t *next = arena_alloc_zero(&env->step, job->from.size + 1);
+        memcpy(next, job->from.data, job->from.size);
+        from = (struct bytes){next, job->from.size + 1};
+    }
+    if (end < SLOTS_COUNT) {
+        to = key_at_slot(&env->step, end);
+    }
+    job->scan_id = SYNC_ID | ++transfers->id_last;
+    job->sequence = transfers->commit->sequence;
+    uint32_t keys = env->options.transfer_chunk_keys;
+    if (transfers->throttle.rest_ms >= YIELD_MANY_MS) {
+        keys = MAX(keys / YIELD_PARTS, 1U); /* Clients wait for a whole piece. */
+    }
+    /* One more than is sent: it shows whether the last slot ends. */
+    range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id},
+               (struct scan_range){from, to, keys + 1, TRANSFER_CHUNK_BYTES});
+}
+
+void transfer_send_step(struct transfers *transfers)
+{
+    unsigned scans = 0;
+
+    if (transfers->sender.jobs_count == 0) {
+        return;
+    }
+    fill_tokens(transfers);
+    if (summary_check_pending(transfers->summary)) {
+        return;
+    }
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        scans += transfers->sender.jobs[i].scan_id != 0 && !transfers->sender.jobs[i].waits;
+    }
+    for (size_t i = 0; i < transfers->sender.jobs_count && scans < SCANS_MAX; i++) {
+        struct sync_job *job = &transfers->sender.jobs[i];
+        if (job->scan_id != 0 || job->held || transfers->sender.tokens <= 0 ||
+            transfers->env->now.ns < transfers->sends.until_ns) {
+            continue; /* Several may ask at once: they take turns. */
+        }
+        if (!transfers->commit->batch_open) {
+            clock_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
+            job->clock_ready = true;
+        }
+        if (job->clock_ready) {
+            yield_begin(&transfers->throttle, &transfers->sends, transfers->env->now.ns);
+            job_scan(transfers, job);
+            scans++;
+        }
+    }
+}
+
+void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
+{
+    bool gone = !live && !transfers->env->members[member].silent;
+
+    for (size_t i = transfers->sender.jobs_count; i > 0; i--) {
+        struct sync_job *job = &transfers->sender.jobs[i - 1];
+        if (job->member != member) {
+            continue;
+        }
+        if (gone || (fresh && job->held)) {
+            job_remove(transfers, i - 1);
+        } else {
+            job->held = !live;
+        }
+    }
+}

@@ -1,0 +1,143 @@
+/* quorum/transfer/source.c - full sync: whose states a vnode has to join, and whom it asks next. */
+#include "quorum/transfer/source.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/transfer/transfer.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/vnodes.h"
+
+enum { GONE_MS = 5000 }; /* A sender that is away so long is given up. */
+
+/* How many others have to be joined: every write quorum and every read quorum of the past met one
+ * of them. 0: there is nobody whose state would be enough. */
+unsigned transfer_joins_needed(const struct transfers *transfers, const struct transfer *transfer)
+{
+    const struct env *env = transfers->env;
+    const struct owner_set *set = placement_authoritative_set(env, transfer->partition);
+    unsigned self = owner_set_index(set, env->options.self) >= 0, others = set->count - self;
+    unsigned most = MAX(set->count - set->w, set->count - set->r) + 1U;
+
+    if (transfer->progress.reason == SYNC_JOINING) {
+        return handoff_joins_needed(transfers->vnodes, transfer->partition);
+    }
+    if (transfer->progress.reason == SYNC_DRAINING) {
+        return 1;
+    }
+    if (transfer->progress.reason == SYNC_DAMAGED) { /* It has told them all that it could read. */
+        others = placement_other_copies(env, transfer->partition);
+    }
+    return MUTANT(amnesiac_joins_one) ? 1 : MIN(others, most);
+}
+
+const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
+                                 unsigned *count)
+{
+    const struct env *env = transfers->env;
+    const struct owners *owners = &env->replica_sets[transfer->partition];
+
+    if (transfer->progress.reason == SYNC_TRUNCATED) {
+        return replicas_of(env, transfer->partition, count);
+    }
+    if (transfer->progress.reason == SYNC_DRAINING) {
+        *count = owners->leaving_count;
+        return owners->leaving;
+    }
+    const struct owner_set *set = placement_authoritative_set(env, transfer->partition);
+    *count = set->count;
+    return set->members;
+}
+
+bool transfer_has_joined(const struct transfer *transfer, uint16_t member)
+{
+    for (unsigned i = 0; i < transfer->joined_count; i++) {
+        if (transfer->joined[i] == member) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool transfer_is_in_step(const struct transfers *transfers, uint16_t index)
+{
+    const struct env *env = transfers->env;
+    const struct partition *partition = &transfers->vnodes->partitions[index];
+    unsigned count;
+    const uint16_t *owners = replicas_of(env, index, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (owners[i] != env->options.self && !replica_is_lost(env, index, i) &&
+            (!member_is_live(env, owners[i]) || !partition->seen_valid[i] ||
+             !clock_covers(&partition->clock, &partition->seen[i]))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* How much source `owner` could bring: 0, nothing. */
+static uint64_t worth_of(const struct transfers *transfers, const struct transfer *transfer,
+                         unsigned owner, uint16_t member)
+{
+    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+
+    if (member == transfers->env->options.self || !member_is_live(transfers->env, member) ||
+        (transfer->refused >> owner & 1) != 0) {
+        return 0;
+    }
+    if (transfer->progress.reason == SYNC_DRAINING) {
+        return handoff_has_drained(transfers->vnodes, transfer->partition, member) ? 0 : 1;
+    }
+    if (transfer->progress.reason != SYNC_TRUNCATED) {
+        return transfer_has_joined(transfer, member) ? 0 : 1;
+    }
+    return partition->seen_valid[owner]
+               ? clock_missing_count(&partition->seen[owner], &partition->clock)
+               : 0;
+}
+
+void transfer_drop_sender(struct transfer *transfer)
+{
+    transfer->sender = QUORUM_MEMBER_NONE;
+    transfer->gone_ns = 0;
+    transfer->unsettled = false;
+    if (transfer->progress.reason != SYNC_TRUNCATED) {
+        buf_clear(&transfer->progress.cursor);
+        transfer->progress.clock.count = 0;
+    }
+}
+
+/* The sender so far while it is there; else the owner that brings most. An amnesiac begins with it
+ * anew: half of one state and half of another count for neither. */
+bool transfer_choose_sender(struct transfers *transfers, struct transfer *transfer)
+{
+    unsigned count;
+    const uint16_t *owners = transfer_sources(transfers, transfer, &count);
+    uint64_t best = 0;
+    uint16_t chosen = QUORUM_MEMBER_NONE;
+
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t worth = worth_of(transfers, transfer, i, owners[i]);
+        if (owners[i] == transfer->sender && worth > 0) {
+            transfer->gone_ns = 0;
+            return true;
+        }
+        if (worth > best) {
+            best = worth;
+            chosen = owners[i];
+        }
+    }
+    if (transfer->sender != QUORUM_MEMBER_NONE && transfer->gone_ns == 0) {
+        transfer->gone_ns = transfers->env->now.ns;
+    }
+    bool patient = transfer->sender != QUORUM_MEMBER_NONE &&
+                   transfers->env->now.ns - transfer->gone_ns < (uint64_t)GONE_MS * 1000000;
+    if (patient || chosen == QUORUM_MEMBER_NONE) {
+        return false;
+    }
+    transfer_drop_sender(transfer);
+    transfer->sender = chosen;
+    return true;
+}

@@ -1,0 +1,137 @@
+/* quorum/transfer/store_epoch.c - store epochs: how often each member could not prove its memory.
+ * What it said in an earlier one counts no more.
+ *
+ * Store epochs (model/quorum_model.py, amnesia): an owner notes the new epoch of an amnesiac
+ * durably before it sends it anything, and tells everybody on the same ordered streams that its
+ * later answers and acks travel on. Whoever hears of it takes back what it had counted of the older
+ * epoch: an ack of a disk that has forgotten since completes no write. */
+#include "quorum/transfer/store_epoch.h"
+
+#include "base/mutant.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/reroute.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/vnodes.h"
+
+void store_epochs_init(struct store_epochs *epochs, struct vnode_layer *layer,
+                       struct coordinator *coordinator)
+{
+    *epochs = (struct store_epochs){
+        .env = layer->env,
+        .commit = &layer->commit,
+        .vnodes = &layer->vnodes,
+        .coordinator = coordinator,
+    };
+}
+
+uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member)
+{
+    return epochs->noted[member];
+}
+
+enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struct bytes value)
+{
+    if (member >= epochs->env->options.members_count || value.size != 4) {
+        return ERR_MALFORMED;
+    }
+    epochs->noted[member] = be32_at(value.data);
+    if (member == epochs->env->options.self) {
+        epochs->announced[member] = epochs->noted[member];
+    }
+    return OK;
+}
+
+void store_epochs_send(struct store_epochs *epochs, uint16_t member)
+{
+    struct env *env = epochs->env;
+    uint8_t *bytes = arena_alloc(&env->step, 6 * (size_t)env->options.members_count);
+    size_t size = 0;
+
+    for (uint16_t m = 0; m < env->options.members_count; m++) {
+        if (epochs->noted[m] > 0) {
+            be16_set(bytes + size, m);
+            be32_set(bytes + size + 2, epochs->noted[m]);
+            size += 6;
+        }
+    }
+    if (size > 0) {
+        struct message message = {.type = MESSAGE_EPOCHS, .epochs = {bytes, size}};
+        send_message(env, member, &message);
+    }
+}
+
+void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epoch)
+{
+    struct env *env = epochs->env;
+    uint16_t self = env->options.self;
+    uint8_t name[3] = {'e'}, value[4];
+
+    if (epoch <= epochs->noted[member]) {
+        return;
+    }
+    epochs->noted[member] = epoch;
+    if (member == self) {
+        epochs->announced[member] = epoch;
+    }
+    be16_set(name + 1, member);
+    be32_set(value, epoch);
+    if (!MUTANT(epoch_not_noted)) {
+        commit_set_meta(epochs->commit, (struct bytes){name, sizeof(name)},
+                        (struct bytes){value, sizeof(value)});
+    }
+    /* What it told us of its clocks it may have forgotten. */
+    for (uint32_t p = 0; p < env->options.partitions_count && member != self; p++) {
+        int owner = replica_index(env, (uint16_t)p, member);
+        if (owner >= 0) {
+            partition_unsee(&epochs->vnodes->partitions[p], (unsigned)owner);
+            vnodes_notify_replica_reset(epochs->vnodes, (uint16_t)p, (unsigned)owner);
+        }
+    }
+    for (uint16_t m = 0; m < env->options.members_count; m++) {
+        if (m != self) {
+            store_epochs_send(epochs, m);
+        }
+    }
+    if (member != self && !MUTANT(stale_epoch_ack)) {
+        reroute_on_store_epoch(epochs->coordinator, member);
+    }
+}
+
+void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
+                             const struct message *message)
+{
+    for (size_t i = 0; i + 6 <= message->epochs.size; i += 6) {
+        uint16_t member = be16_at(message->epochs.data + i);
+        uint32_t epoch = be32_at(message->epochs.data + i + 2);
+        if (member >= epochs->env->options.members_count || member == epochs->env->options.self) {
+            continue; /* Nobody knows better than we which epoch is ours. */
+        }
+        if (member == from) {
+            epochs->announced[from] = MAX(epochs->announced[from], epoch);
+        }
+        store_epoch_note(epochs, member, epoch);
+    }
+}
+
+bool store_epoch_is_current(struct store_epochs *epochs, uint16_t from,
+                            const struct message *message)
+{
+    if (message->type == MESSAGE_EPOCHS || epochs->announced[from] >= epochs->noted[from] ||
+        MUTANT(stale_epoch_ack)) {
+        return true;
+    }
+    epochs->env->stats.stale_epoch_messages++;
+    return false;
+}
+
+void store_epoch_on_hello(struct store_epochs *epochs, uint16_t member, uint32_t epoch)
+{
+    ASSERT(member < epochs->env->options.members_count);
+    epochs->announced[member] = MAX(epochs->announced[member], epoch);
+    store_epoch_note(epochs, member, epoch);
+}

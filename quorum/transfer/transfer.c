@@ -1,0 +1,188 @@
+/* quorum/transfer/transfer.c - the state of partition transfers, and its durable record. */
+#include "quorum/transfer/transfer.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/store_discard.h"
+#include "quorum/vnode/vnodes.h"
+#include "quorum/vnode/watermark.h"
+
+enum {
+    SYNC_FORMAT = 1,
+    SYNC_INTERVALS_MAX = 65536,
+};
+
+static struct bytes record_name(struct arena *arena, uint16_t partition)
+{
+    uint8_t *name = arena_alloc(arena, 3);
+
+    name[0] = 's';
+    be16_set(name + 1, partition);
+    return (struct bytes){name, 3};
+}
+
+/* Those that count in no quorum are counted apart. */
+static uint32_t *count_of(struct transfers *transfers, enum sync_reason reason)
+{
+    return reason < SYNC_DROPPING ? &transfers->syncing_count : &transfers->moving_count;
+}
+
+struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
+                              enum sync_reason reason)
+{
+    struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
+
+    transfer->partition = partition;
+    transfer->progress.reason = reason;
+    transfer->sender = QUORUM_MEMBER_NONE;
+    buf_init(&transfer->progress.cursor, SIZE_MAX);
+    clock_init(&transfer->progress.clock);
+    clock_init(&transfer->goal);
+    (*count_of(transfers, reason))++;
+    transfers->by_partition[partition] = transfer;
+    vnode_set_sync(transfers->vnodes, partition, &transfer->progress);
+    return transfer;
+}
+
+void transfer_free(struct transfers *transfers, struct transfer *transfer)
+{
+    transfers->by_partition[transfer->partition] = NULL;
+    vnode_set_sync(transfers->vnodes, transfer->partition, NULL);
+    buf_release(&transfer->progress.cursor);
+    clock_release(&transfer->progress.clock);
+    clock_release(&transfer->goal);
+    transfer_chunk_release(transfer);
+    (void)map_remove(&transfers->by_id, transfer->ask);
+    (*count_of(transfers, transfer->progress.reason))--;
+    watermark_raise(transfers->vnodes, transfer->partition);
+    mem_free(transfer);
+}
+
+void transfer_chunk_release(struct transfer *transfer)
+{
+    if (transfer->chunk != NULL) {
+        arena_release(&transfer->arena);
+        mem_free(transfer->keys);
+    }
+    transfer->chunk = NULL;
+    transfer->keys = NULL;
+    transfer->keys_count = transfer->keys_capacity = transfer->at = transfer->chunk_at = 0;
+    transfer->scanning = transfer->scan_waits = transfer->rests = false;
+}
+
+struct transfer *transfer_of(struct transfers *transfers, uint64_t ask)
+{
+    return map_get(&transfers->by_id, ask);
+}
+
+/* format u8, reason u8, sender u16, count u8 and as many members u16 that were joined, cursor
+ * length varint, cursor, clock of the chunks, goal. */
+void transfer_save(struct transfers *transfers, const struct transfer *transfer)
+{
+    struct buf value;
+
+    buf_init(&value, SIZE_MAX);
+    buf_put_u8(&value, SYNC_FORMAT);
+    buf_put_u8(&value, (uint8_t)transfer->progress.reason);
+    buf_put_be16(&value, transfer->sender);
+    buf_put_u8(&value, transfer->joined_count);
+    for (unsigned i = 0; i < transfer->joined_count; i++) {
+        buf_put_be16(&value, transfer->joined[i]);
+    }
+    buf_put_varint(&value, transfer->progress.cursor.size);
+    buf_put_bytes(&value, buf_bytes(&transfer->progress.cursor));
+    clock_encode(&transfer->progress.clock, &value);
+    clock_encode(&transfer->goal, &value);
+    commit_set_meta(transfers->commit, record_name(&transfers->env->step, transfer->partition),
+                    arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
+    buf_release(&value);
+}
+
+enum err transfer_recover(struct transfers *transfers, uint16_t partition, struct bytes value)
+{
+    struct reader in = reader_of(value);
+
+    if (partition >= transfers->env->options.partitions_count ||
+        transfers->by_partition[partition] != NULL) {
+        return ERR_MALFORMED;
+    }
+    if (reader_u8(&in) != SYNC_FORMAT) {
+        return ERR_UNSUPPORTED;
+    }
+    uint8_t reason = reader_u8(&in);
+    uint16_t sender = reader_be16(&in);
+    uint8_t joined = reader_u8(&in);
+    if (reason == SYNC_NONE || reason >= SYNC_REASONS || joined > QUORUM_OWNERS_MAX) {
+        return ERR_MALFORMED;
+    }
+    struct transfer *transfer = transfer_new(transfers, partition, (enum sync_reason)reason);
+    transfer->sender = sender;
+    transfer->joined_count = joined;
+    for (unsigned i = 0; i < joined; i++) {
+        transfer->joined[i] = reader_be16(&in);
+    }
+    size_t size = (size_t)reader_varint(&in);
+    buf_put_bytes(&transfer->progress.cursor, reader_bytes(&in, size));
+    transfer->again = size > 0; /* The chunk behind it may have been on its way. */
+    enum err err = in.failed ? ERR_MALFORMED : OK;
+    if (err == OK) {
+        err = clock_decode(&transfer->progress.clock, &in, SYNC_INTERVALS_MAX);
+    }
+    if (err == OK) {
+        err = clock_decode(&transfer->goal, &in, SYNC_INTERVALS_MAX);
+    }
+    if (err != OK || !reader_done(&in)) {
+        transfer_free(transfers, transfer);
+        return ERR_MALFORMED;
+    }
+    return OK;
+}
+
+void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_reason reason)
+{
+    struct partition *p = &transfers->vnodes->partitions[partition];
+
+    ASSERT(reason != SYNC_NONE);
+    if (transfers->by_partition[partition] != NULL) {
+        transfer_free(transfers, transfers->by_partition[partition]);
+    }
+    struct transfer *transfer = transfer_new(transfers, partition, reason);
+    transfers->env->stats.syncs_begun += reason < SYNC_DAMAGED;
+    partition_mark_changed(p); /* So that the others are told. */
+    transfer_save(transfers, transfer);
+    transfers->at_ns = 0;
+}
+
+/* A scan that is under way may see what is given up as absent, and the clock that was taken for it
+ * would say that it had been replaced. */
+static void transfer_send_forget(struct transfers *transfers, uint16_t partition)
+{
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        struct sync_job *job = &transfers->sender.jobs[i];
+        job->forgotten =
+            (job->forgotten || job->partition == partition) && !MUTANT(chunk_forgotten_clock);
+    }
+}
+
+/* The clock may claim dots whose keys are gone, and the log with it. */
+void transfer_reset_vnode(struct transfers *transfers, uint16_t index)
+{
+    transfer_send_forget(transfers, index);
+    vnode_reset(transfers->vnodes, index);
+}
+
+void transfer_discard_vnode(struct transfers *transfers, uint16_t index)
+{
+    handoff_state_keep_last_dot(transfers->vnodes, index);
+    transfer_reset_vnode(transfers, index);
+    (void)store_discard_partition(transfers->store, index);
+    handoff_state_void_log(transfers->vnodes, index);
+}
+
+void transfer_delete_record(struct transfers *transfers, uint16_t partition)
+{
+    commit_put_meta(transfers->commit, record_name(&transfers->env->step, partition), NULL);
+}

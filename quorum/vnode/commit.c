@@ -1,0 +1,242 @@
+/* quorum/vnode/commit.c - group commit: all writes of one event loop iteration share one batch and
+ * one sync. */
+#include "quorum/vnode/commit.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/send.h"
+
+/* Acks of one durable event to one member share one message. */
+struct ack_list {
+    struct buf ids;
+};
+
+void commit_init(struct commit *commit, struct env *env)
+{
+    *commit = (struct commit){.env = env};
+    commit->sequence = 1;
+    buf_init(&commit->segment, SIZE_MAX);
+}
+
+static void durable_waiter_release(struct durable_waiter *waiter)
+{
+    if (waiter->message != NULL) {
+        arena_release(&waiter->arena);
+    }
+}
+
+void commit_release(struct commit *commit)
+{
+    for (size_t i = 0; i < commit->batches_capacity; i++) {
+        for (size_t j = 0; j < commit->batches[i].count; j++) {
+            durable_waiter_release(&commit->batches[i].waiters[j]);
+        }
+        mem_free(commit->batches[i].waiters);
+    }
+    mem_free(commit->batches);
+    buf_release(&commit->segment);
+}
+
+static struct durable_batch *batch_of(struct commit *commit, uint64_t sequence)
+{
+    ASSERT(sequence > commit->durable);
+    ASSERT(sequence <= commit->sequence);
+    uint64_t outstanding = commit->sequence - commit->durable;
+    if (outstanding >= commit->batches_capacity) {
+        size_t capacity = MAX((size_t)64, commit->batches_capacity * 2);
+        while (capacity <= outstanding) {
+            capacity *= 2;
+        }
+        struct durable_batch *grown = mem_alloc_zero(capacity, sizeof(grown[0]));
+        for (uint64_t s = commit->durable + 1; s < commit->sequence; s++) {
+            if (commit->batches_capacity > 0) {
+                grown[s % capacity] = commit->batches[s % commit->batches_capacity];
+                commit->batches[s % commit->batches_capacity] = (struct durable_batch){0};
+            }
+        }
+        for (size_t i = 0; i < commit->batches_capacity; i++) {
+            mem_free(commit->batches[i].waiters);
+        }
+        mem_free(commit->batches);
+        commit->batches = grown;
+        commit->batches_capacity = capacity;
+    }
+    return &commit->batches[sequence % commit->batches_capacity];
+}
+
+void commit_wait(struct commit *commit, uint64_t sequence, struct durable_waiter waiter)
+{
+    struct durable_batch *batch = batch_of(commit, sequence);
+
+    if (batch->count == batch->capacity) {
+        batch->capacity = MAX((size_t)16, batch->capacity * 2);
+        batch->waiters = mem_resize(batch->waiters, batch->capacity * sizeof(waiter));
+    }
+    batch->waiters[batch->count++] = waiter;
+    commit->waiters_count++;
+}
+
+static void send_waiting_message(void *context, const struct durable_waiter *waiter)
+{
+    struct commit *commit = context;
+
+    send_message(commit->env, waiter->member, waiter->message);
+}
+
+void send_when_durable(struct commit *commit, uint16_t member, const struct message *message,
+                       uint64_t sequence)
+{
+    struct durable_waiter waiter = {
+        .on_durable = send_waiting_message, .context = commit, .member = member};
+
+    if (commit_may_reveal(commit, sequence)) {
+        struct message copy = *message;
+        send_message(commit->env, member, &copy);
+        return;
+    }
+    commit_wait_with_message(commit, sequence, waiter, message);
+}
+
+static void acks_flush(struct commit *commit, struct ack_list *acks)
+{
+    for (uint16_t i = 0; i < commit->env->options.members_count; i++) {
+        if (acks[i].ids.size > 0) {
+            struct message message = {.type = MESSAGE_ACKS, .acks = buf_bytes(&acks[i].ids)};
+            send_message(commit->env, i, &message);
+        }
+        buf_release(&acks[i].ids);
+    }
+}
+
+static void batch_fire(struct commit *commit, struct durable_batch *batch, struct ack_list *acks)
+{
+    for (size_t i = 0; i < batch->count; i++) {
+        struct durable_waiter *waiter = &batch->waiters[i];
+        commit->waiters_count--;
+        if (waiter->on_durable == NULL) {
+            buf_put_be64(&acks[waiter->member].ids, waiter->id);
+        } else {
+            waiter->on_durable(waiter->context, waiter);
+            durable_waiter_release(waiter);
+        }
+    }
+}
+
+void commit_on_durable(struct commit *commit, uint64_t sequence)
+{
+    if (sequence <= commit->durable) {
+        return;
+    }
+    ASSERT(sequence < commit->sequence);
+    struct ack_list *acks = mem_alloc_zero(commit->env->options.members_count, sizeof(*acks));
+    for (uint16_t i = 0; i < commit->env->options.members_count; i++) {
+        buf_init(&acks[i].ids, SIZE_MAX);
+    }
+    while (commit->durable < sequence) {
+        commit->durable++;
+        struct durable_batch fired = {0};
+        if (commit->batches_capacity > 0) {
+            /* What fires may wait again, for a later sequence, and so move the ring. */
+            struct durable_batch *batch =
+                &commit->batches[commit->durable % commit->batches_capacity];
+            fired = *batch;
+            *batch = (struct durable_batch){0};
+        }
+        batch_fire(commit, &fired, acks);
+        mem_free(fired.waiters);
+    }
+    acks_flush(commit, acks);
+    mem_free(acks);
+}
+
+bool commit_is_open(const struct commit *commit)
+{
+    return commit->batch_open;
+}
+
+uint64_t commit_close(struct commit *commit)
+{
+    uint8_t key[8];
+
+    if (!commit->batch_open) {
+        return 0;
+    }
+    if (commit->segment.size > 0) {
+        struct bytes value = buf_bytes(&commit->segment);
+        be64_set(key, commit->sequence);
+        commit_put(commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, &value);
+        buf_clear_shrink(&commit->segment, 1024 * 1024);
+    }
+    commit->batch_open = false;
+    return commit->sequence++;
+}
+
+void commit_put_meta(struct commit *commit, struct bytes name, const struct bytes *value)
+{
+    commit_put(commit, QUORUM_FAMILY_META, name, value);
+}
+
+void commit_set_meta(struct commit *commit, struct bytes key, struct bytes value)
+{
+    commit_put(commit, QUORUM_FAMILY_META, key, &value);
+}
+
+uint64_t commit_newest(const struct commit *commit)
+{
+    return commit->sequence - (commit->batch_open ? 0 : 1);
+}
+
+void commit_recover_sequence(struct commit *commit, uint64_t last)
+{
+    commit->sequence = MAX(commit->sequence, last + 1);
+    commit->durable = commit->sequence - 1;
+}
+
+void commit_open(struct commit *commit)
+{
+    commit->batch_open = true;
+}
+
+void commit_put(struct commit *commit, int family, struct bytes key, const struct bytes *value)
+{
+    const struct quorum_io *io = &commit->env->options.io;
+
+    commit->batch_open = true;
+    io->put(io->context, family, key, value);
+}
+
+void commit_log(struct commit *commit, uint16_t partition, struct dot dot, struct bytes key)
+{
+    struct buf *segment = &commit->segment;
+
+    buf_put_be16(segment, partition);
+    buf_put_be64(segment, dot.actor);
+    buf_put_varint(segment, dot.counter);
+    buf_put_varint(segment, key.size);
+    buf_put_bytes(segment, key);
+    commit->batch_open = true;
+}
+
+void commit_discard_log(struct commit *commit)
+{
+    buf_clear(&commit->segment);
+}
+
+void commit_wait_with_message(struct commit *commit, uint64_t sequence,
+                              struct durable_waiter waiter, const struct message *message)
+{
+    arena_init(&waiter.arena, 512);
+    waiter.message = message_copy(message, &waiter.arena);
+    commit_wait(commit, sequence, waiter);
+}
+
+void commit_ack_when_durable(struct commit *commit, uint64_t sequence, uint16_t member, uint64_t id)
+{
+    /* A waiter without a callback is an acknowledgement: see batch_fire. */
+    commit_wait(commit, sequence, (struct durable_waiter){.member = member, .id = id});
+}
+
+bool commit_may_reveal(const struct commit *commit, uint64_t sequence)
+{
+    return sequence <= commit->durable || MUTANT(unsynced_reads);
+}

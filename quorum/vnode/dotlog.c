@@ -1,0 +1,269 @@
+#include "quorum/vnode/dotlog.h"
+
+#include <string.h>
+
+enum { ENTRY_HEAD = 8 + 8 + 8 + 4 };
+
+void dotlog_init(struct dotlog *log)
+{
+    *log = (struct dotlog){0};
+    buf_init(&log->entries, SIZE_MAX);
+}
+
+void dotlog_release(struct dotlog *log)
+{
+    buf_release(&log->entries);
+}
+
+void segments_init(struct segments *segments)
+{
+    *segments = (struct segments){.unsynced = UINT64_MAX};
+}
+
+void segments_release(struct segments *segments)
+{
+    mem_free(segments->live);
+    segments_init(segments);
+}
+
+/* Make room at the end, moving the live part to the front of the array when half of it is spent. */
+static void segments_room(struct segments *segments, size_t index)
+{
+    if (segments->head > 0 && segments->head >= segments->count) {
+        memmove(segments->live, segments->live + segments->head,
+                segments->count * sizeof(segments->live[0]));
+        segments->head = 0;
+    }
+    if (segments->head + index >= segments->capacity) {
+        size_t capacity = MAX(segments->head + index + 1, segments->capacity * 2);
+        segments->live = mem_resize(segments->live, capacity * sizeof(segments->live[0]));
+        segments->capacity = capacity;
+    }
+}
+
+static void segments_add(struct segments *segments, uint64_t segment)
+{
+    ASSERT(segment > 0);
+    if (segments->count == 0) {
+        segments->first = segment;
+        segments->head = 0;
+        segments->cursor = 0;
+    }
+    ASSERT(segment >= segments->first);
+    size_t index = (size_t)(segment - segments->first);
+    segments_room(segments, index);
+    while (segments->count < index) { /* Batches that logged nothing have no segment on disk. */
+        segments->live[segments->head + segments->count++] = SEGMENT_DELETED;
+    }
+    if (segments->count == index) {
+        segments->live[segments->head + segments->count++] = 0;
+        segments->dead++;
+    }
+    int32_t *live = &segments->live[segments->head + index];
+    ASSERT(*live != SEGMENT_DELETED);
+    segments->dead -= *live == 0;
+    (*live)++;
+}
+
+static void segments_drop(struct segments *segments, uint64_t segment)
+{
+    ASSERT(segment >= segments->first);
+    ASSERT(segment - segments->first < segments->count);
+    int32_t *live = &segments->live[segments->head + (size_t)(segment - segments->first)];
+    ASSERT(*live > 0);
+    (*live)--;
+    segments->dead += *live == 0;
+}
+
+/* Let go of what is deleted at the front. */
+static void segments_shift(struct segments *segments)
+{
+    while (segments->count > 0 && segments->live[segments->head] == SEGMENT_DELETED) {
+        segments->first++;
+        segments->head++;
+        segments->count--;
+        segments->cursor -= segments->cursor > 0;
+    }
+}
+
+uint64_t segments_take_dead(struct segments *segments, uint64_t before, size_t *steps)
+{
+    segments_shift(segments);
+    for (; segments->dead > 0 && *steps > 0; (*steps)--) {
+        if (segments->cursor >= segments->count || segments->first + segments->cursor >= before) {
+            segments->cursor = 0;
+            return 0;
+        }
+        int32_t *live = &segments->live[segments->head + segments->cursor];
+        uint64_t segment = segments->first + segments->cursor;
+        segments->cursor++;
+        if (*live == 0) {
+            *live = SEGMENT_DELETED;
+            segments->dead--;
+            segments_shift(segments);
+            return segment;
+        }
+    }
+    return 0;
+}
+
+void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot, uint64_t segment,
+                   struct bytes key)
+{
+    buf_put_be64(&log->entries, dot.actor);
+    buf_put_be64(&log->entries, dot.counter);
+    buf_put_be64(&log->entries, segment);
+    buf_put_be32(&log->entries, (uint32_t)key.size);
+    buf_put_bytes(&log->entries, key);
+    log->count++;
+    segments_add(segments, segment);
+}
+
+bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry)
+{
+    if (*at >= log->entries.size) {
+        return false;
+    }
+    const uint8_t *data = log->entries.data + *at;
+    entry->dot.actor = be64_at(data);
+    entry->dot.counter = be64_at(data + 8);
+    entry->segment = be64_at(data + 16);
+    entry->key = (struct bytes){data + ENTRY_HEAD, be32_at(data + 24)};
+    *at += ENTRY_HEAD + entry->key.size;
+    ASSERT(*at <= log->entries.size);
+    return true;
+}
+
+/* True when every clock has the dot; else note which one has not. The one that kept the entry
+ * before is asked first: as a rule it is the owner that is away, and keeps this one as well. */
+static bool dotlog_covered(struct dotlog *log, const struct clock *const *clocks,
+                           unsigned clocks_count, struct dot dot)
+{
+    for (unsigned i = 0; i < clocks_count; i++) {
+        unsigned at = (log->keeper + i) % clocks_count;
+        if (!clock_has(clocks[at], dot)) {
+            log->keeper = at;
+            log->keepers |= 1U << at;
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Drop the entries from byte `from` on that every one of `clocks` has, as far as they are synced.
+ */
+static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segments,
+                                    const struct clock *const *clocks, unsigned clocks_count,
+                                    size_t from)
+{
+    size_t at = from, kept = from, size = log->entries.size;
+    uint32_t dropped = 0;
+    struct dotlog_entry entry;
+
+    while (at < size) {
+        size_t start = at;
+        (void)dotlog_next(log, &at, &entry);
+        if (entry.segment >= segments->unsynced) {
+            at = start;
+            break;
+        }
+        if (dotlog_covered(log, clocks, clocks_count, entry.dot)) {
+            segments_drop(segments, entry.segment);
+            dropped++;
+            continue;
+        }
+        if (kept < start) {
+            memmove(log->entries.data + kept, log->entries.data + start, at - start);
+        }
+        kept += at - start;
+    }
+    log->walked += at - from;
+    if (kept < at && at < size) {
+        memmove(log->entries.data + kept, log->entries.data + at, size - at);
+    }
+    log->entries.size = kept + size - at;
+    log->scanned = log->synced = kept;
+    log->count -= dropped;
+    return dropped;
+}
+
+void dotlog_look_again(struct dotlog *log)
+{
+    log->scanned = 0;
+    log->keepers = 0;
+}
+
+uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t bytes_max)
+{
+    size_t at = 0;
+    uint32_t dropped = 0;
+    struct dotlog_entry entry;
+
+    while (log->entries.size - at > bytes_max) {
+        size_t start = at;
+        bool found = dotlog_next(log, &at, &entry);
+        ASSERT(found);
+        if (entry.segment >= segments->unsynced) {
+            at = start;
+            break;
+        }
+        segments_drop(segments, entry.segment);
+        dropped++;
+    }
+    buf_consume(&log->entries, at);
+    ASSERT(dropped <= log->count);
+    log->count -= dropped;
+    log->truncated += dropped;
+    log->walked += at;
+    log->scanned -= MIN(log->scanned, at);
+    log->synced -= MIN(log->synced, at);
+    return dropped;
+}
+
+void dotlog_clear(struct dotlog *log, struct segments *segments)
+{
+    size_t at = 0;
+    struct dotlog_entry entry;
+
+    while (dotlog_next(log, &at, &entry)) {
+        segments_drop(segments, entry.segment);
+    }
+    buf_clear_shrink(&log->entries, 4096);
+    dotlog_look_again(log);
+    log->walked += at;
+    log->count = 0;
+    log->synced = 0;
+}
+
+size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
+{
+    size_t at = log->synced;
+    struct dotlog_entry entry;
+
+    while (dotlog_next(log, &at, &entry) && entry.segment < unsynced) {
+        log->synced = at;
+    }
+    return log->synced;
+}
+
+uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
+                        const struct clock *const *clocks, unsigned clocks_count, size_t bytes_max,
+                        uint32_t changed)
+{
+    bool again = (log->keepers & changed) != 0 || clocks_count == 0;
+
+    ASSERT(log->scanned <= log->entries.size);
+    if (again) {
+        dotlog_look_again(log);
+    }
+    /* What nobody needs goes first: it must not cost an entry that somebody does. */
+    uint32_t dropped = 0;
+    if (log->scanned < log->entries.size) {
+        dropped = dotlog_drop_covered(log, segments, clocks, clocks_count, log->scanned);
+    }
+    dropped += dotlog_truncate(log, segments, bytes_max);
+    if (log->entries.size == 0) {
+        buf_clear_shrink(&log->entries, 4096);
+    }
+    return dropped;
+}

@@ -1,0 +1,243 @@
+/* quorum/vnode/handoff_state.c - the durable record of what this node has done for a partition
+ * whose replicas changed. */
+#include "quorum/vnode/handoff_state.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    MOVE_FORMAT = 1,
+};
+
+static void put_members(struct buf *out, const uint16_t *members, unsigned count)
+{
+    buf_put_u8(out, (uint8_t)count);
+    for (unsigned i = 0; i < count; i++) {
+        buf_put_be16(out, members[i]);
+    }
+}
+
+static void put_set(struct buf *out, const struct owner_set *set)
+{
+    buf_put_u8(out, set->r);
+    buf_put_u8(out, set->w);
+    put_members(out, set->members, set->count);
+}
+
+/* format u8, epoch u64, both sets (r u8, w u8, count u8, members u16), leaving, joined epoch u64,
+ * drained, keeps u8, log floor u64, actor and counter of the last dot issued before. */
+void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
+{
+    const struct owners *owners = &vnodes->env->replica_sets[partition];
+    const struct move *move = &vnodes->moves[partition];
+    uint8_t name[3] = {'o'};
+    struct buf value;
+
+    be16_set(name + 1, partition);
+    buf_init(&value, SIZE_MAX);
+    buf_put_u8(&value, MOVE_FORMAT);
+    buf_put_be64(&value, owners->epoch);
+    put_set(&value, &owners->old);
+    put_set(&value, &owners->new);
+    put_members(&value, owners->leaving, owners->leaving_count);
+    buf_put_be64(&value, move->joined_epoch);
+    put_members(&value, move->drained, move->drained_count);
+    buf_put_u8(&value, move->keeps);
+    buf_put_be64(&value, move->log_floor);
+    buf_put_be64(&value, vnodes->partitions[partition].issued.actor);
+    buf_put_be64(&value, vnodes->partitions[partition].issued.counter);
+    commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));
+    buf_release(&value);
+}
+
+static uint8_t get_members(struct reader *in, uint16_t *members, unsigned count_max)
+{
+    uint8_t count = reader_u8(in);
+
+    in->failed = in->failed || count > count_max;
+    for (unsigned i = 0; i < count && !in->failed; i++) {
+        members[i] = reader_be16(in);
+    }
+    return in->failed ? 0 : count;
+}
+
+static void get_set(struct reader *in, struct owner_set *set)
+{
+    set->r = reader_u8(in);
+    set->w = reader_u8(in);
+    set->count = get_members(in, set->members, OWNERS_SET_MAX);
+}
+
+enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct bytes value)
+{
+    struct env *env = vnodes->env;
+    struct reader in = reader_of(value);
+    struct owners owners = {0};
+    struct move move = {0};
+
+    if (index >= env->options.partitions_count) {
+        return ERR_MALFORMED;
+    }
+    if (reader_u8(&in) != MOVE_FORMAT) {
+        return ERR_UNSUPPORTED;
+    }
+    owners.epoch = reader_be64(&in);
+    get_set(&in, &owners.old);
+    get_set(&in, &owners.new);
+    owners.leaving_count = get_members(&in, owners.leaving, OWNERS_LEAVING_MAX);
+    move.joined_epoch = reader_be64(&in);
+    move.drained_count = get_members(&in, move.drained, OWNERS_LEAVING_MAX);
+    move.keeps = reader_u8(&in) != 0;
+    move.log_floor = reader_be64(&in);
+    struct dot issued = {reader_be64(&in), 0};
+    issued.counter = reader_be64(&in);
+    if (!reader_done(&in) || !owners_are_sound(&owners, env->options.members_count)) {
+        return ERR_MALFORMED;
+    }
+    placement_set(env, index, &owners); /* Its fallbacks are told anew. */
+    vnodes->moves[index] = move;
+    vnodes->partitions[index].issued = issued;
+    return OK;
+}
+
+/* Every write quorum of the old owners met one of so many, and every read quorum that can still be
+ * filled: so no read of before goes on beside writes of the new owners. Who is one of them joins
+ * nobody, unless the sets differ in size, R or W: then it has seen too little as well. */
+unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct env *env = vnodes->env;
+    const struct owner_set *old = &env->replica_sets[partition].old;
+    const struct owner_set *new = &env->replica_sets[partition].new;
+    bool alike = old->count == new->count && old->r == new->r && old->w == new->w;
+
+    if (old->count == 0 || !placement_is_new_replica(env, partition) ||
+        (alike && placement_is_old_replica(env, partition))) {
+        return 0;
+    }
+    int lost = __builtin_popcount(env->replica_sets[partition].lost);
+    int unread = old->count - old->r - lost;
+    unsigned most = (unsigned)MAX(old->count - old->w, unread) + 1;
+    return MUTANT(sync_one) ? 1 : most - placement_is_old_replica(env, partition);
+}
+
+bool handoff_must_join(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnodes->moves[partition].joined_epoch != vnodes->env->replica_sets[partition].epoch &&
+           handoff_joins_needed(vnodes, partition) > 0;
+}
+
+bool handoff_is_joining(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnodes->env->replica_sets[partition].old.count > 0 &&
+           !placement_is_old_replica(vnodes->env, partition) &&
+           handoff_must_join(vnodes, partition);
+}
+
+bool handoff_is_joined(const struct vnodes *vnodes, uint16_t partition)
+{
+    return placement_is_new_replica(vnodes->env, partition) &&
+           !vnode_is_syncing(vnodes, partition) && !handoff_must_join(vnodes, partition) &&
+           vnodes->moves[partition].joined_sequence <= vnodes->commit->durable;
+}
+
+bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16_t leaver)
+{
+    const struct move *move = &vnodes->moves[partition];
+
+    for (unsigned i = 0; i < move->drained_count; i++) {
+        if (move->drained[i] == leaver) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool handoff_must_drain(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct owners *owners = &vnodes->env->replica_sets[partition];
+
+    for (unsigned i = 0; i < owners->leaving_count; i++) {
+        if (!handoff_has_drained(vnodes, partition, owners->leaving[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnodes->env->replica_sets[partition].leaving_count > 0 && !MUTANT(forget_undrained);
+}
+
+bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct move *move = &vnodes->moves[partition];
+
+    return vnodes->env->replicas[partition].self < 0 && !move->keeps &&
+           move->dropped_sequence <= vnodes->commit->durable;
+}
+
+void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_data)
+{
+    struct move *move = &vnodes->moves[partition];
+
+    move->drained_count = 0;
+    move->holders = 0;
+    move->keeps = vnodes->env->replicas[partition].self < 0 && (had_data || move->keeps);
+}
+
+void handoff_state_set_joined(struct vnodes *vnodes, uint16_t partition)
+{
+    struct move *move = &vnodes->moves[partition];
+
+    move->joined_epoch = vnodes->env->replica_sets[partition].epoch;
+    move->joined_sequence = vnodes->commit->sequence;
+    handoff_state_save(vnodes, partition);
+}
+
+void handoff_state_clear_joined(struct vnodes *vnodes, uint16_t partition)
+{
+    vnodes->moves[partition].joined_epoch = 0;
+}
+
+void handoff_state_add_drained(struct vnodes *vnodes, uint16_t partition, uint16_t leaver)
+{
+    struct move *move = &vnodes->moves[partition];
+
+    ASSERT(move->drained_count < OWNERS_LEAVING_MAX);
+    move->drained[move->drained_count++] = leaver;
+    handoff_state_save(vnodes, partition);
+}
+
+bool handoff_state_confirm(struct vnodes *vnodes, uint16_t partition, unsigned replica)
+{
+    const struct holders *replicas = &vnodes->env->replicas[partition];
+    struct move *move = &vnodes->moves[partition];
+
+    move->holders |= (uint16_t)(1U << replica);
+    return move->holders == (replicas->new | replicas->old);
+}
+
+void handoff_state_set_dropped(struct vnodes *vnodes, uint16_t partition)
+{
+    vnodes->moves[partition].keeps = false;
+    vnodes->moves[partition].dropped_sequence = vnodes->commit->sequence;
+}
+
+void handoff_state_keep_last_dot(struct vnodes *vnodes, uint16_t index)
+{
+    struct partition *partition = &vnodes->partitions[index];
+    uint64_t actor = vnodes->env->options.actor;
+
+    partition->issued = (struct dot){actor, partition_next_dot(partition, actor).counter - 1};
+}
+
+void handoff_state_void_log(struct vnodes *vnodes, uint16_t partition)
+{
+    vnodes->moves[partition].log_floor = vnodes->commit->sequence;
+    handoff_state_save(vnodes, partition);
+}

@@ -1,0 +1,31 @@
+/* quorum/vnode/layer.c - constructs all modules of this folder. */
+#include "quorum/vnode/layer.h"
+
+#include "quorum/env/env.h"
+
+void vnode_layer_init(struct vnode_layer *layer, struct env *env)
+{
+    layer->env = env;
+    commit_init(&layer->commit, env);
+    vnodes_init(&layer->vnodes, &layer->commit);
+    readiness_init(&layer->readiness, &layer->vnodes);
+    sweep_schedule_init(&layer->schedule, &layer->vnodes);
+    summary_init(&layer->summary, &layer->schedule);
+    quarantine_init(&layer->quarantine, &layer->summary);
+    orphan_set_init(&layer->orphans, &layer->vnodes);
+    health_init(&layer->health, &layer->quarantine, &layer->orphans);
+    store_init(&layer->store, &layer->health);
+}
+
+void vnode_layer_release(struct vnode_layer *layer)
+{
+    store_release(&layer->store);
+    health_release(&layer->health);
+    orphan_set_release(&layer->orphans);
+    quarantine_release(&layer->quarantine);
+    summary_release(&layer->summary);
+    sweep_schedule_release(&layer->schedule);
+    readiness_release(&layer->readiness);
+    vnodes_release(&layer->vnodes);
+    commit_release(&layer->commit);
+}

@@ -1,0 +1,35 @@
+/* quorum/vnode/layer.h - constructs all modules of this folder.
+ *
+ * The layers above receive a struct vnode_layer when they are initialized, and keep pointers to the
+ * modules that they use. */
+#pragma once
+
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/readiness.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/sweep_schedule.h"
+#include "quorum/vnode/vnodes.h"
+
+struct env;
+
+/* The modules point to each other, so the struct must not move after vnode_layer_init. */
+struct vnode_layer {
+    struct env *env;
+    struct commit commit;
+    struct vnodes vnodes;
+    struct readiness readiness;
+    struct sweep_schedule schedule;
+    struct summary summary;
+    struct quarantine quarantine;
+    struct orphan_set orphans;
+    struct health health;
+    struct store store;
+};
+
+/* Initialize all modules, empty. `env` must outlive the layer. */
+void vnode_layer_init(struct vnode_layer *layer, struct env *env);
+void vnode_layer_release(struct vnode_layer *layer);

@@ -1,0 +1,114 @@
+/* quorum/vnode/readiness.c - decides whether a vnode has caught up. */
+#include "quorum/vnode/readiness.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+enum {
+    REPORT_MARGIN_MS = 500, /* A report is synced to disk and delivered within this time. */
+    LONG_PAUSE_MS = 1000,   /* Peers may stop sending writes to a node that pauses this long. */
+};
+
+static void on_replicas(void *context, uint16_t partition)
+{
+    struct readiness *readiness = context;
+
+    readiness->by_partition[partition].covered = 0;
+}
+
+void readiness_init(struct readiness *readiness, struct vnodes *vnodes)
+{
+    *readiness = (struct readiness){.env = vnodes->env, .vnodes = vnodes};
+    readiness->by_partition =
+        mem_alloc_zero(readiness->env->options.partitions_count, sizeof(struct vnode_readiness));
+    vnodes_observe(readiness->vnodes,
+                   (struct vnode_observer){.context = readiness, .on_replicas = on_replicas});
+}
+
+void readiness_release(struct readiness *readiness)
+{
+    mem_free(readiness->by_partition);
+}
+
+void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
+{
+    struct env *env = readiness->env;
+    const struct holders *holders = &env->replicas[partition];
+    uint64_t wait_ms = wait ? env->options.clock_exchange_ms + REPORT_MARGIN_MS : 0;
+
+    readiness->by_partition[partition] = (struct vnode_readiness){
+        .behind = holders->self >= 0 && holders->count > 1,
+        .not_before_ns = env->now.ns + wait_ms * 1000000,
+    };
+}
+
+void readiness_update(struct readiness *readiness, uint16_t index)
+{
+    struct env *env = readiness->env;
+    const struct partition *partition = &readiness->vnodes->partitions[index];
+    struct vnode_readiness *state = &readiness->by_partition[index];
+    const struct holders *holders = &env->replicas[index];
+    bool covers_all = true;
+
+    if (!state->behind || env->now.ns < state->not_before_ns) {
+        return;
+    }
+    if (holders->self < 0 || replica_is_joining(env, index, (unsigned)holders->self)) {
+        state->behind = false; /* The old replicas serve until the handoff has finished. */
+        return;
+    }
+    for (unsigned i = 0; i < holders->count; i++) {
+        if ((int)i == holders->self || !replica_is_ready(readiness->vnodes, index, i)) {
+            continue;
+        }
+        if (partition->seen_valid[i] && clock_covers(&partition->clock, &partition->seen[i])) {
+            state->covered |= 1U << i;
+        }
+        covers_all = covers_all && (state->covered >> i & 1) != 0;
+    }
+    state->behind = !covers_all || !vnode_has_quorum(readiness->vnodes, index);
+}
+
+void readiness_on_live(struct readiness *readiness, uint16_t member)
+{
+    struct env *env = readiness->env;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        const struct holders *holders = &env->replicas[p];
+        int returned = replica_index(env, (uint16_t)p, member);
+        unsigned live_before = 0;
+        for (int i = 0; i < holders->count; i++) {
+            live_before +=
+                i == holders->self || (i != returned && member_is_live(env, holders->members[i]));
+        }
+        if (returned >= 0 && 2 * live_before <= holders->count) {
+            readiness_reset(readiness, (uint16_t)p,
+                            readiness->vnodes->partitions[p].seen_valid[returned]);
+        }
+    }
+}
+
+void readiness_on_sleep(struct readiness *readiness, uint64_t slept_ns)
+{
+    if (slept_ns < (uint64_t)LONG_PAUSE_MS * 1000000) {
+        return;
+    }
+    for (uint32_t p = 0; p < readiness->env->options.partitions_count; p++) {
+        readiness_reset(readiness, (uint16_t)p, true /* wait */);
+    }
+}
+
+bool readiness_is_behind(struct readiness *readiness, uint16_t partition)
+{
+    /* Cleanup after a handoff is not catching up, even if the partition is already coming back. */
+    bool cleans_up = vnode_sync_reason(readiness->vnodes, partition) == SYNC_DROPPING;
+
+    readiness_update(readiness, partition);
+    return readiness->env->replicas[partition].self >= 0 && !cleans_up &&
+           (vnode_is_syncing(readiness->vnodes, partition) ||
+            readiness->by_partition[partition].behind);
+}

@@ -1,0 +1,72 @@
+/* quorum/vnode/status.c - whether a vnode, here or on another replica, counts toward a quorum. */
+#include "quorum/vnode/status.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/members.h"
+#include "quorum/env/placement.h"
+
+enum sync_reason vnode_sync_reason(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct sync_progress *sync = vnodes->partitions[partition].sync;
+
+    return sync != NULL ? sync->reason : SYNC_NONE;
+}
+
+bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned owner)
+{
+    const struct env *env = vnodes->env;
+    unsigned count;
+    uint16_t member = replicas_of(env, partition, &count)[owner];
+
+    ASSERT(owner < count);
+    if (member == env->options.self) {
+        return !vnode_is_syncing(vnodes, partition);
+    }
+    return member_is_live(env, member) &&
+           (vnodes->partitions[partition].others_syncing >> owner & 1) == 0;
+}
+
+bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
+{
+    enum sync_reason reason = vnode_sync_reason(vnodes, partition);
+
+    return reason == SYNC_AMNESIAC || reason == SYNC_DROPPING ||
+           (reason == SYNC_DAMAGED && !vnodes->partitions[partition].sync->telling);
+}
+
+bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
+                           struct dot dot)
+{
+    const struct sync_progress *sync = vnodes->partitions[partition].sync;
+
+    return sync != NULL && sync->cursor.size > 0 && !MUTANT(sync_late_delta) &&
+           bytes_compare(key, buf_bytes(&sync->cursor)) <= 0 && clock_has(&sync->clock, dot);
+}
+
+bool vnodes_lost_data(const struct vnodes *vnodes)
+{
+    return vnodes->lost_data_count > 0;
+}
+
+bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct owners *owners = &vnodes->env->replica_sets[partition];
+    const struct holders *holders = &vnodes->env->replicas[partition];
+    unsigned live = 0, live_old = 0;
+
+    for (unsigned i = 0; i < holders->count; i++) {
+        bool ready = replica_is_ready(vnodes, partition, i);
+        live += ready && (holders->new >> i & 1) != 0;
+        live_old += ready && (holders->old >> i & 1) != 0;
+    }
+    return live >= MAX(owners->new.r, owners->new.w) &&
+           live_old >= MAX(owners->old.r, owners->old.w);
+}
+
+void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync)
+{
+    vnodes->lost_data_count -= vnode_sync_reason(vnodes, partition) == SYNC_AMNESIAC;
+    vnodes->partitions[partition].sync = sync;
+    vnodes->lost_data_count += vnode_sync_reason(vnodes, partition) == SYNC_AMNESIAC;
+}

@@ -1,0 +1,343 @@
+/* quorum/vnode/store.c - keys to objects: cache, disk reads, and the writes of the open batch. */
+#include "quorum/vnode/store.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/health.h"
+#include "quorum/vnode/observer.h"
+#include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/quarantine.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/store_range_tombstone.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+#include "quorum/vnode/watermark.h"
+
+#include <string.h>
+
+/* Others' reads must not wait for long behind those that are only needed in a moment. */
+enum {
+    LOADS_AHEAD_MAX = 64,
+    LOADS_AHEAD_BUSY = 8, /* While clients' requests are in flight, */
+    BUSY = 64,            /* so many of them. */
+};
+
+/* One disk read of one key, and all who wait for it. */
+struct load {
+    uint64_t id;
+    uint64_t key_hash;
+    struct load *hash_next; /* Same hash, other key. */
+    struct load_waiter *first, **last;
+    size_t key_size;
+    uint8_t key[];
+};
+
+void store_release(struct store *store)
+{
+    MAP_FOR (i, &store->loads_by_id) {
+        struct load *load = store->loads_by_id.slots[i].value;
+        for (struct load_waiter *waiter = load->first; waiter != NULL;) {
+            struct load_waiter *next = waiter->next;
+            if (waiter->message != NULL) {
+                arena_release(&waiter->arena);
+            }
+            mem_free(waiter);
+            waiter = next;
+        }
+        mem_free(load);
+    }
+    map_release(&store->loads_by_id);
+    map_release(&store->loads_by_key);
+    cache_release(&store->cache);
+    buf_release(&store->scratch);
+}
+
+void store_init(struct store *store, struct health *health)
+{
+    *store = (struct store){
+        .env = health->env,
+        .commit = health->commit,
+        .vnodes = health->vnodes,
+        .summary = health->summary,
+        .quarantine = health->quarantine,
+        .orphans = health->orphans,
+        .health = health,
+    };
+    cache_init(&store->cache, store->env->options.cache_bytes, store->env->options.hash_seed);
+    buf_init(&store->scratch, SIZE_MAX);
+    map_init(&store->loads_by_id);
+    map_init(&store->loads_by_key);
+}
+
+static struct load *load_find(struct store *store, struct bytes key, uint64_t hash)
+{
+    struct load *load = map_get(&store->loads_by_key, hash);
+
+    while (load != NULL &&
+           (load->key_size != key.size || memcmp(load->key, key.data, key.size) != 0)) {
+        load = load->hash_next;
+    }
+    return load;
+}
+
+bool store_is_loading(struct store *store, struct bytes key)
+{
+    return load_find(store, key, hash_seeded(key, store->env->options.hash_seed)) != NULL;
+}
+
+/* NULL: nobody waits. */
+static void load_add_waiter(struct load *load, const struct load_waiter *template)
+{
+    if (template == NULL) {
+        return;
+    }
+    struct load_waiter *waiter = mem_alloc(sizeof(*waiter));
+
+    *waiter = *template;
+    waiter->next = NULL;
+    if (waiter->message != NULL) {
+        /* The message is borrowed from a frame that will be gone when the disk answers. */
+        arena_init(&waiter->arena, 1024);
+        waiter->message = message_copy(waiter->message, &waiter->arena);
+    }
+    if (MUTANT(lost_load_waiter) && load->first != NULL) {
+        mem_free(waiter);
+        return;
+    }
+    *load->last = waiter;
+    load->last = &waiter->next;
+}
+
+static void load_start(struct store *store, struct bytes key, const struct load_waiter *waiter)
+{
+    struct env *env = store->env;
+    uint64_t hash = hash_seeded(key, env->options.hash_seed);
+    struct load *load = load_find(store, key, hash);
+
+    if (load != NULL) {
+        load_add_waiter(load, waiter);
+        return;
+    }
+    load = mem_alloc(sizeof(*load) + key.size);
+    load->id = ++store->load_next;
+    load->key_hash = hash;
+    load->first = NULL;
+    load->last = &load->first;
+    load->key_size = key.size;
+    memcpy(load->key, key.data, key.size);
+    load->hash_next = map_set(&store->loads_by_key, hash, load);
+    (void)map_set(&store->loads_by_id, load->id, load);
+    store->loads_count++;
+    env->stats.records_read++;
+    load_add_waiter(load, waiter);
+    env->options.io.read(env->options.io.context, load->id, QUORUM_FAMILY_DATA, key);
+}
+
+static void load_unlink(struct store *store, struct load *load)
+{
+    struct load *head = map_remove(&store->loads_by_key, load->key_hash);
+
+    if (head == load) {
+        head = load->hash_next;
+    } else {
+        struct load *at = head;
+        while (at->hash_next != load) {
+            at = at->hash_next;
+        }
+        at->hash_next = load->hash_next;
+    }
+    if (head != NULL) {
+        (void)map_set(&store->loads_by_key, load->key_hash, head);
+    }
+    (void)map_remove(&store->loads_by_id, load->id);
+    store->loads_count--;
+}
+
+/* Decode what the cache holds; the record was checked when it entered the cache. */
+static void decode_entry(struct store *store, const struct cache_entry *entry, struct bytes key,
+                         struct object *object)
+{
+    object_init(object);
+    if (entry->record_size > 0) {
+        enum err err = object_decode(cache_record(entry), key, &store->env->step, object);
+        ASSERT(err == OK);
+    }
+}
+
+bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence)
+{
+    struct cache_entry *entry = cache_find(&store->cache, key);
+
+    if (entry == NULL) {
+        return false;
+    }
+    decode_entry(store, entry, key, object);
+    range_tombstone_apply(store->vnodes, key, object, true);
+    *sequence = MAX(entry->sequence, range_tombstone_sequence(store->vnodes, key));
+    return true;
+}
+
+void store_hear(struct store *store, const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count && !MUTANT(hlc_falls_restart); i++) {
+        hlc_observe(store->env, object->versions[i].timestamp);
+    }
+}
+
+bool store_is_stale(struct store *store, struct bytes key)
+{
+    const struct cache_entry *entry = cache_find(&store->cache, key);
+    struct object stored;
+
+    if (store->vnodes->range_tombstones_count == 0 || entry == NULL) {
+        return false;
+    }
+    decode_entry(store, entry, key, &stored);
+    struct object seen = object_clone(&stored, &store->env->step);
+    range_tombstone_apply(store->vnodes, key, &seen, false);
+    return !object_same(&stored, &seen);
+}
+
+enum load_result store_load(struct store *store, struct bytes key, struct load_waiter waiter,
+                            struct object *object, uint64_t *sequence)
+{
+    if (store_peek(store, key, object, sequence)) {
+        return LOAD_READY;
+    }
+    load_start(store, key, &waiter);
+    return LOAD_WAITING;
+}
+
+/* It will be needed in a moment: read it, unless many reads are under way or it is in the cache. */
+static void store_ahead(struct store *store, struct bytes key)
+{
+    size_t most = store->env->requests_in_flight >= BUSY ? LOADS_AHEAD_BUSY : LOADS_AHEAD_MAX;
+    /* Full of what is not synced yet: it would be gone again before it is needed. */
+    bool full = store->cache.bytes > store->cache.bytes_max;
+
+    if (store->loads_count < most && !full && cache_find(&store->cache, key) == NULL) {
+        load_start(store, key, NULL);
+    }
+}
+
+/* Where something is being cleared, counts follow what is stored, and implied tombstones are not.
+ */
+static void change_seen(struct store *store, struct bytes key, struct object *object,
+                        const struct object *before)
+{
+    struct object stored = store_stored_object(store, key, before);
+    struct object seen = object_clone(&stored, &store->env->step);
+
+    range_tombstone_apply(store->vnodes, key, &seen, false);
+    summary_unhide(store->summary, key, &stored, &seen);
+    range_tombstone_apply(store->vnodes, key, object, false);
+    summary_on_change(store->summary, key, &stored, object);
+}
+
+void store_save(struct store *store, struct bytes key, struct object *object,
+                const struct object *before)
+{
+    struct bytes record = {NULL, 0};
+
+    if (store->vnodes->range_tombstones_count > 0 && !key_is_clear(key)) {
+        change_seen(store, key, object, before);
+    } else {
+        summary_on_change(store->summary, key, before, object);
+    }
+    vnodes_notify_change(store->vnodes, key, before, object);
+    summary_note_written(store->summary, key);
+    quarantine_on_saved(store->quarantine, key);
+    orphan_set_note(store->orphans, key, object, NULL);
+    watermark_on_change(store->vnodes, key, before, object);
+    buf_clear_shrink(&store->scratch, 1024 * 1024);
+    if (!object_is_empty(object)) {
+        object_encode(object, key, &store->scratch);
+        record = buf_bytes(&store->scratch);
+    }
+    if (key_is_clear(key)) { /* Its payloads may lie in the entry that goes now. */
+        store_save_range_tombstone(store, key, object, record);
+    }
+    (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
+    commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
+}
+
+void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record)
+{
+    struct env *env = store->env;
+    struct load *load = map_get(&store->loads_by_id, id);
+    struct object object;
+
+    if (load == NULL) {
+        return;
+    }
+    struct bytes key = {load->key, load->key_size};
+    load_unlink(store, load);
+    if (err == ERR_NOT_FOUND || (err != OK && MUTANT(not_found_on_error))) {
+        record = (struct bytes){NULL, 0};
+        err = OK;
+    } else if (err == OK) {
+        err = object_decode(record, key, &env->step, &object);
+    }
+    if (err == OK) {
+        (void)cache_put(&store->cache, key, record, 0, store->commit->durable);
+        if (record.size > 0) {
+            store_hear(store, &object);
+            vnodes_notify_load(store->vnodes, key, &object);
+        }
+    } else {
+        env->stats.corrupt_records++;
+        env_log(env, 3, "a record of slot %u cannot be read: %s", key_slot(key), err_text(err));
+        vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
+    }
+    for (struct load_waiter *waiter = load->first; waiter != NULL;) {
+        struct load_waiter *next = waiter->next;
+        waiter->on_load(waiter->context, waiter, key, err);
+        if (waiter->message != NULL) {
+            arena_release(&waiter->arena);
+        }
+        mem_free(waiter);
+        waiter = next;
+    }
+    mem_free(load);
+}
+
+void store_ahead_keys(struct store *store, const struct message_key *keys, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        store_ahead(store, keys[i].key);
+    }
+}
+
+enum load_result store_load_first(struct store *store, const struct message_key *keys,
+                                  uint32_t count, struct load_waiter waiter, struct object *object)
+{
+    uint64_t sequence;
+
+    if (store_peek(store, keys->key, object, &sequence)) {
+        return LOAD_READY;
+    }
+    store_ahead_keys(store, keys + 1, count - 1);
+    return store_load(store, keys->key, waiter, object, &sequence);
+}
+
+struct object store_stored_object(struct store *store, struct bytes key,
+                                  const struct object *fallback)
+{
+    const struct cache_entry *entry = cache_find(&store->cache, key);
+    struct object stored = *fallback;
+
+    if (entry != NULL) {
+        decode_entry(store, entry, key, &stored);
+    }
+    return stored;
+}
+
+void store_cache_scanned(struct store *store, struct bytes key, struct bytes record)
+{
+    (void)cache_put(&store->cache, key, record, 0, store->commit->durable);
+}

@@ -1,0 +1,91 @@
+/* quorum/vnode/store_range_tombstone.c - writes range tombstones to the store, and restores them.
+ */
+#include "quorum/vnode/store_range_tombstone.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+void store_save_range_tombstone(struct store *store, struct bytes key, const struct object *object,
+                                struct bytes record)
+{
+    uint16_t index = partition_of_key(store->env, key);
+    uint8_t name[4] = {'f', 0, 0, key_database(key)};
+
+    be16_set(name + 1, index);
+    commit_put(store->commit, QUORUM_FAMILY_META, (struct bytes){name, sizeof(name)},
+               record.size > 0 ? &record : NULL);
+    if (range_tombstones_replace(store->vnodes, key, object, store->commit->sequence)) {
+        summary_on_range_tombstone(store->summary, index, key_database(key));
+    }
+}
+
+void store_drop_range_tombstones(struct store *store, uint16_t index)
+{
+    const struct partition *partition = &store->vnodes->partitions[index];
+    uint16_t slot = (uint16_t)slot_partition_first(index, store->env->options.partitions_count);
+    struct object none;
+
+    object_init(&none);
+    while (partition->clears_count > 0) {
+        uint8_t database = partition->clears[0].database;
+        store_save(store, key_encode_clear(&store->env->step, database, slot), &none, &none);
+    }
+}
+
+bool store_restore_range_tombstone(struct store *store, struct bytes key)
+{
+    struct env *env = store->env;
+
+    if (!key_is_clear(key)) {
+        return false;
+    }
+    const struct partition *partition = &store->vnodes->partitions[partition_of_key(env, key)];
+    struct object object = {.versions =
+                                ARENA_ARRAY(&env->step, struct version, partition->clears_count)};
+
+    for (uint32_t i = 0; i < partition->clears_count; i++) {
+        const struct clear *clear = &partition->clears[i];
+        if (clear->database == key_database(key)) {
+            struct bytes gone = range_tombstone_encode(&clear->gone, &env->step);
+            object.versions[object.versions_count++] = (struct version){
+                .dot = clear->dot,
+                .timestamp = clear->timestamp,
+                .kind = VERSION_CLEAR,
+                .flags = VERSION_CAUSAL,
+                .payload = gone,
+                .payload_size = gone.size,
+            };
+        }
+    }
+    if (object.versions_count == 0) {
+        return false;
+    }
+    const struct object before = object;
+    store_save(store, key, &object, &before);
+    return true;
+}
+
+enum err store_recover_range_tombstone(struct store *store, uint16_t partition, uint8_t database,
+                                       struct bytes record)
+{
+    struct env *env = store->env;
+    struct object object;
+
+    if (partition >= env->options.partitions_count || database > KEY_DATABASE_ALL) {
+        return ERR_MALFORMED;
+    }
+    uint32_t slot = slot_partition_first(partition, env->options.partitions_count);
+    struct bytes key = key_encode_clear(&env->step, database, (uint16_t)slot);
+    enum err err = object_decode(record, key, &env->step, &object);
+    if (err == OK && range_tombstones_replace(store->vnodes, key, &object, 0)) {
+        summary_on_range_tombstone(store->summary, partition, database);
+        partition_note_tombstone(&store->vnodes->partitions[partition], key, true);
+    }
+    return err;
+}

@@ -1,0 +1,429 @@
+/* quorum/vnode/summary.c - per-slot checksums and per-partition key counts, kept current by every
+ * write. */
+#include "quorum/vnode/summary.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/sweep_schedule.h"
+#include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum {
+    COUNTS_NS = 100000000, /* The pass over the disk rests for less than this. */
+};
+
+enum {
+    SWEEP_BEGUN_MS = 900, /* So long a count of all keys waits for the first ones. */
+};
+
+struct key_state {
+    bool live;
+    uint64_t end_ms; /* 0: it never expires. */
+    struct content content;
+};
+
+/* The scan may have seen this key before or after its change: its state now is what counts. */
+struct changed {
+    struct bytes key;
+    struct key_state state;
+};
+
+void summary_init(struct summary *summary, struct sweep_schedule *schedule)
+{
+    uint32_t partitions = schedule->env->options.partitions_count;
+
+    *summary = (struct summary){
+        .env = schedule->env,
+        .commit = schedule->vnodes->commit,
+        .vnodes = schedule->vnodes,
+        .schedule = schedule,
+    };
+    summary->sums = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->sums[0]));
+    summary->written = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->written[0]));
+    summary->unsure = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->unsure[0]));
+    summary->counts = mem_alloc_zero(partitions, sizeof(summary->counts[0]));
+    summary->hidden = mem_alloc_zero(partitions, sizeof(summary->hidden[0]));
+    buf_init(&summary->next_key, SIZE_MAX);
+    map_init(&summary->changed);
+    arena_init(&summary->arena, 4096);
+}
+
+void summary_release(struct summary *summary)
+{
+    mem_free(summary->sums);
+    mem_free(summary->written);
+    mem_free(summary->unsure);
+    mem_free(summary->counts);
+    mem_free(summary->hidden);
+    buf_release(&summary->next_key);
+    map_release(&summary->changed);
+    arena_release(&summary->arena);
+}
+
+/* An expiry as it enters that sum: by the year 2248, so that a million fit. */
+static uint64_t end_counted(int64_t expiry_ms)
+{
+    return expiry_ms == 0 ? 0 : (uint64_t)MIN(MAX(expiry_ms, 1), 1LL << 43);
+}
+
+struct content summary_checksum(struct bytes key, const struct object *object)
+{
+    struct content content = {0};
+    uint64_t name = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_TOMBSTONE || version->kind == VERSION_CLEAR) {
+            continue;
+        }
+        name = name == 0 ? hash_xxh3(key) : name;
+        uint64_t parts[6] = {name,
+                             version->dot.actor,
+                             version->dot.counter,
+                             version->timestamp,
+                             (uint64_t)version->expiry_ms,
+                             (uint64_t)version->kind << 8 | version->flags};
+        struct bytes head = {(const uint8_t *)parts, sizeof(parts)};
+        uint64_t hash = hash_seeded(version->payload, hash_xxh3(head));
+        content.all += hash;
+        content.lasting += version->expiry_ms == 0 ? hash : 0;
+    }
+    return content;
+}
+
+static void add_checksum(struct summary *summary, struct bytes key, struct content content,
+                         int sign)
+{
+    struct content *sum = &summary->sums[key_slot(key)];
+    uint64_t more = sign > 0 ? content.all : 0 - content.all;
+
+    sum->all += more;
+    summary->sums_all += more;
+    sum->lasting += sign > 0 ? content.lasting : 0 - content.lasting;
+}
+
+bool summary_slot_is_empty(const struct summary *summary, struct bytes key)
+{
+    uint16_t slot = key_slot(key);
+
+    return summary->verified && summary->sums[slot].all == 0 && !summary->unsure[slot];
+}
+
+void summary_prefetch(const struct summary *summary, struct bytes key)
+{
+    if (key.size >= 2) {
+        mem_ahead(&summary->sums[be16_at(key.data) % SLOTS_COUNT], sizeof(struct content));
+    }
+}
+
+static struct key_state state_of(struct bytes key, const struct object *object)
+{
+    struct key_state state = {.content = summary_checksum(key, object)};
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        state.live =
+            state.live || version->kind == VERSION_STRING || version->kind == VERSION_COUNTER;
+        state.end_ms = MAX(state.end_ms, end_counted(version->expiry_ms));
+    }
+    return state;
+}
+
+static void counts_add(struct key_counts *counts, struct bytes key, struct key_state state,
+                       int sign)
+{
+    uint8_t database = key_database(key) % QUORUM_DATABASES;
+
+    counts->keys[database] += state.live ? (uint64_t)sign : 0;
+    counts->expires[database] += state.live && state.end_ms != 0 ? (uint64_t)sign : 0;
+    counts->ends_ms[database] += state.live ? (uint64_t)sign * state.end_ms : 0;
+}
+
+static void count(struct summary *summary, struct bytes key, struct key_state state, int sign)
+{
+    add_checksum(summary, key, state.content, sign);
+    counts_add(&summary->counts[partition_of_key(summary->env, key)], key, state, sign);
+}
+
+void key_counts_add(struct key_counts *counts, struct bytes key, const struct object *object)
+{
+    counts_add(counts, key, state_of(key, object), 1);
+}
+
+void summary_set_counts(struct summary *summary, uint16_t partition,
+                        const struct key_counts *counts)
+{
+    summary->counts[partition] = *counts;
+}
+
+bool summary_is_complete(const struct summary *summary)
+{
+    return summary->first_pass == SLOTS_COUNT;
+}
+
+uint32_t summary_counted_slots(const struct summary *summary)
+{
+    return summary->first_pass;
+}
+
+bool summary_is_usable(const struct summary *summary)
+{
+    return summary_is_complete(summary) ||
+           (summary->began_ns != 0 &&
+            summary->env->now.ns - summary->began_ns >= (uint64_t)SWEEP_BEGUN_MS * 1000000);
+}
+
+/* The first pass has been here. */
+static bool is_counted(const struct summary *summary, struct bytes key)
+{
+    if (summary->next_key.size > 0 && summary->first_pass < SLOTS_COUNT) {
+        return bytes_compare(key, buf_bytes(&summary->next_key)) < 0;
+    }
+    return key_slot(key) < summary->first_pass;
+}
+
+static void note_changed(struct summary *summary, struct bytes key, struct key_state state)
+{
+    uint64_t hash = hash_seeded(key, summary->env->options.hash_seed);
+    struct changed *changed = map_get(&summary->changed, hash);
+
+    if (changed == NULL) {
+        changed = arena_alloc(&summary->arena, sizeof(*changed));
+        changed->key = arena_copy_bytes(&summary->arena, key);
+        (void)map_set(&summary->changed, hash, changed);
+    }
+    changed->state = state;
+}
+
+static uint64_t *hidden_of(const struct summary *summary, struct bytes key)
+{
+    return &summary
+                ->hidden[partition_of_key(summary->env, key)][key_database(key) % QUORUM_DATABASES];
+}
+
+void summary_unhide(struct summary *summary, struct bytes key, const struct object *stored,
+                    const struct object *seen)
+{
+    uint64_t *hidden = hidden_of(summary, key);
+    bool counted = is_counted(summary, key);
+
+    if (counted && state_of(key, stored).live && !state_of(key, seen).live && *hidden > 0) {
+        (*hidden)--;
+    }
+}
+
+void summary_on_change(struct summary *summary, struct bytes key, const struct object *before,
+                       const struct object *after)
+{
+    struct key_state was = state_of(key, before), is = state_of(key, after);
+
+    summary->content += is.content.all - was.content.all;
+    if (is_counted(summary, key)) {
+        if (was.live != is.live || was.end_ms != is.end_ms || was.content.all != is.content.all) {
+            count(summary, key, was, -1);
+            count(summary, key, is, 1);
+        }
+    } else if (summary->schedule->next_ns == UINT64_MAX) {
+        note_changed(summary, key, is);
+    } /* Else the first pass will find the key as it is by then. */
+    sweep_schedule_expiry(summary->schedule, key, after);
+    sweep_schedule_tombstone(summary->schedule, key, after, true);
+}
+
+void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uint8_t database)
+{
+    struct key_counts *counts = &summary->counts[partition];
+
+    sweep_schedule_on_range_tombstone(summary->schedule, partition);
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        if (database == KEY_DATABASE_ALL || database == i) {
+            summary->hidden[partition][i] = counts->keys[i];
+        }
+    }
+}
+
+bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t database)
+{
+    const struct key_counts *counts = &summary->counts[partition];
+    uint32_t slot, end;
+    uint64_t keys = 0;
+
+    partition_slots(summary->env, partition, &slot, &end);
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        keys += database == KEY_DATABASE_ALL || database == i ? counts->keys[i] : 0;
+    }
+    return keys == 0 && summary->first_pass >= end &&
+           sweep_schedule_is_swept(summary->schedule, partition);
+}
+
+void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end)
+{
+    uint32_t slots = SLOTS_COUNT / summary->env->options.partitions_count;
+    while (slot < end) {
+        uint16_t index = (uint16_t)(slot / slots);
+        uint32_t part_end = MIN(end, (index + 1U) * slots);
+        bool any = sweep_schedule_finish(summary->schedule, slot, part_end);
+        slot = part_end;
+        if (any && sweep_schedule_is_swept(summary->schedule,
+                                           index)) { /* The clears themselves may go now. */
+            memset(summary->hidden[index], 0, sizeof(summary->hidden[index]));
+            partition_recheck_tombstones(&summary->vnodes->partitions[index]);
+        }
+    }
+}
+
+/* Count the keys that changed during the scan, as far as it reached. */
+static void count_changed(struct summary *summary, struct bytes covered)
+{
+    MAP_FOR (i, &summary->changed) {
+        const struct changed *changed = summary->changed.slots[i].value;
+        if (covered.size == 0 || bytes_compare(changed->key, covered) <= 0) {
+            count(summary, changed->key, changed->state, 1);
+        }
+    }
+    summary_forget_changes(summary);
+}
+
+void summary_counts(const struct summary *summary, uint16_t partition, struct key_counts *out)
+{
+    ASSERT(partition < summary->env->options.partitions_count);
+    *out = summary->counts[partition];
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        uint64_t hidden = summary->hidden[partition][d];
+        out->keys[d] -= MIN(hidden, out->keys[d]);
+        out->expires[d] = hidden > 0 ? 0 : out->expires[d];
+    }
+}
+
+void summary_recover_total(struct summary *summary, uint64_t content)
+{
+    summary->content = content;
+    summary->content_known = true;
+}
+
+bool summary_total(const struct summary *summary, uint64_t *content)
+{
+    *content = summary->content;
+    return summary->content_known;
+}
+
+static uint64_t sum_of(const struct summary *summary, uint32_t first, uint32_t slots)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t slot = first; slot < first + slots; slot++) {
+        sum += summary->sums[slot].all;
+    }
+    return sum;
+}
+
+void summary_on_lost(struct summary *summary, struct bytes key)
+{
+    summary->content_known = false;
+    summary->unsure[key_slot(key)] = true;
+}
+
+bool summary_check_pending(const struct summary *summary)
+{
+    uint64_t scan_ns = summary->schedule->next_ns; /* Put off where the disk cannot be read. */
+    bool counts = scan_ns == UINT64_MAX || scan_ns <= summary->env->now.ns + COUNTS_NS;
+
+    return summary->content_known && !summary_is_complete(summary) && counts &&
+           !MUTANT(sums_unkept);
+}
+
+void summary_note_written(struct summary *summary, struct bytes key)
+{
+    summary->written[key_slot(key)] = summary->commit->sequence;
+}
+
+bool summary_is_live(struct bytes key, const struct object *object)
+{
+    return state_of(key, object).live;
+}
+
+void summary_begin_pass(struct summary *summary)
+{
+    if (summary->began_ns == 0) {
+        summary->began_ns = summary->env->now.ns;
+    }
+}
+
+bool summary_count_scanned(struct summary *summary, struct bytes key, const struct object *object,
+                           bool hidden)
+{
+    if (map_get(&summary->changed, hash_seeded(key, summary->env->options.hash_seed)) != NULL) {
+        return false;
+    }
+    count(summary, key, state_of(key, object), 1);
+    *hidden_of(summary, key) += hidden;
+    return true;
+}
+
+void summary_advance(struct summary *summary, struct bytes last)
+{
+    count_changed(summary, last);
+    buf_clear(&summary->next_key);
+    summary->first_pass = last.size > 0 ? key_slot(last) : SLOTS_COUNT;
+    if (last.size > 0) {
+        buf_put_bytes(&summary->next_key, last);
+        buf_put_u8(&summary->next_key, 0);
+    }
+}
+
+void summary_forget_changes(struct summary *summary)
+{
+    map_release(&summary->changed);
+    arena_reset(&summary->arena);
+}
+
+bool summary_verify_total(struct summary *summary, bool unsynced)
+{
+    bool same = !summary->content_known || summary->content == summary->sums_all;
+
+    ASSERT(summary->sums_all == sum_of(summary, 0, SLOTS_COUNT));
+    summary->verified = same && (summary->content_known || summary->sums_all == 0) && !unsynced;
+    return same;
+}
+
+void summary_accept_total(struct summary *summary)
+{
+    summary->content = summary->sums_all;
+    summary->content_known = true;
+}
+
+void summary_forget_total(struct summary *summary)
+{
+    summary->content_known = false;
+}
+
+void summary_set_slot(struct summary *summary, uint32_t slot, struct content content)
+{
+    summary->sums_all += content.all - summary->sums[slot].all;
+    summary->sums[slot] = content;
+    summary->unsure[slot] = false;
+}
+
+void summary_invalidate(struct summary *summary, uint16_t partition)
+{
+    uint32_t first, end;
+
+    partition_slots(summary->env, partition, &first, &end);
+    memset(summary->unsure + first, true, end - first);
+}
+
+void summary_on_emptied(struct summary *summary, uint16_t partition)
+{
+    uint32_t slot, end;
+
+    partition_slots(summary->env, partition, &slot, &end);
+    for (; slot < end; slot++) {
+        summary_set_slot(summary, slot, (struct content){0});
+    }
+    summary->counts[partition] = (struct key_counts){0};
+}

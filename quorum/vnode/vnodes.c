@@ -1,0 +1,254 @@
+/* quorum/vnode/vnodes.c - the vnodes of this node: their dot sets, dot logs and checkpoints. */
+#include "quorum/vnode/vnodes.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/vnode/commit.h"
+
+enum {
+    CLOCK_INTERVALS_MAX = 65536,
+};
+
+void vnodes_init(struct vnodes *vnodes, struct commit *commit)
+{
+    uint32_t count = commit->env->options.partitions_count;
+
+    *vnodes = (struct vnodes){.env = commit->env, .commit = commit};
+    vnodes->partitions = mem_alloc_zero(count, sizeof(struct partition));
+    vnodes->moves = mem_alloc_zero(count, sizeof(struct move));
+    for (uint32_t i = 0; i < count; i++) {
+        partition_init(&vnodes->partitions[i]);
+    }
+    segments_init(&vnodes->segments);
+}
+
+void vnodes_release(struct vnodes *vnodes)
+{
+    for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
+        partition_release(&vnodes->partitions[i]);
+    }
+    mem_free(vnodes->partitions);
+    mem_free(vnodes->moves);
+    segments_release(&vnodes->segments);
+}
+
+enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, struct bytes value)
+{
+    struct reader in = reader_of(value);
+
+    if (partition >= vnodes->env->options.partitions_count) {
+        return ERR_MALFORMED;
+    }
+    struct clock *clock = &vnodes->partitions[partition].clock;
+    enum err err = clock_decode(clock, &in, CLOCK_INTERVALS_MAX);
+    if (MUTANT(clock_base_too_high) && err == OK && clock->count > 0) {
+        clock->intervals[clock->count - 1].last += 2;
+    }
+    return err == OK && !reader_done(&in) ? ERR_MALFORMED : err;
+}
+
+enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct bytes value)
+{
+    struct reader in = reader_of(value);
+
+    if (key.size != 8) {
+        return ERR_MALFORMED;
+    }
+    uint64_t segment = be64_at(key.data);
+    while (!in.failed && reader_left(&in) > 0) {
+        uint16_t partition = reader_be16(&in);
+        struct dot dot = {reader_be64(&in), 0};
+        dot.counter = reader_varint(&in);
+        uint64_t size = reader_varint(&in);
+        struct bytes name = reader_bytes(&in, (size_t)size);
+        if (in.failed || partition >= vnodes->env->options.partitions_count || dot.counter == 0 ||
+            dot.counter > CLOCK_COUNTER_MAX) {
+            return ERR_MALFORMED;
+        }
+        if (segment <= vnodes->moves[partition].log_floor && !MUTANT(dropped_log_returns)) {
+            continue; /* What it says was dropped since. */
+        }
+        (void)clock_add(&vnodes->partitions[partition].clock, dot);
+        if (!MUTANT(no_log_after_restart)) {
+            dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot, segment,
+                          name);
+        }
+    }
+    if (in.failed) {
+        return ERR_MALFORMED;
+    }
+    /* Segments are numbered on over restarts, so that a new one never takes an old one's place. */
+    commit_recover_sequence(vnodes->commit, segment);
+    return OK;
+}
+
+void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
+{
+    struct env *env = vnodes->env;
+
+    env_set_actor(env, actor);
+    hlc_observe(env, hlc);
+    for (uint32_t i = 0; i < env->options.partitions_count && MUTANT(counter_restarts); i++) {
+        struct clock *clock = &vnodes->partitions[i].clock;
+        uint32_t kept = 0;
+        for (uint32_t j = 0; j < clock->count; j++) {
+            if (clock->intervals[j].actor != actor) {
+                clock->intervals[kept++] = clock->intervals[j];
+            }
+        }
+        clock->count = kept;
+    }
+}
+
+void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key)
+{
+    commit_log(vnodes->commit, partition, dot, key);
+    dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot,
+                  vnodes->commit->sequence, key);
+}
+
+/* Without dots whose segments are not synced. Return true when it has none of these. */
+static bool synced_clock(struct vnodes *vnodes, struct partition *partition, struct clock *synced)
+{
+    size_t at = dotlog_unsynced(&partition->log, vnodes->commit->durable + 1);
+    struct dotlog_entry entry;
+    bool all = at == partition->log.entries.size || MUTANT(checkpoint_unsynced);
+
+    clock_init(synced);
+    clock_copy(synced, &partition->clock);
+    while (!all && dotlog_next(&partition->log, &at, &entry)) {
+        clock_remove(synced, entry.dot);
+    }
+    return all;
+}
+
+void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
+{
+    struct partition *partition = &vnodes->partitions[index];
+    struct buf value;
+    struct clock synced;
+    char name[32];
+
+    struct arena *arena = &vnodes->env->step;
+    buf_init(&value, SIZE_MAX);
+    bool all = synced_clock(vnodes, partition, &synced);
+    clock_encode(&synced, &value);
+    clock_release(&synced);
+    struct bytes copy = arena_copy_bytes(arena, buf_bytes(&value));
+    buf_release(&value);
+    name[0] = 'c'; /* "c" and the partition's number, see quorum_recover_clock. */
+    be16_set((uint8_t *)name + 1, index);
+    commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
+    partition->checkpoint_due = !all;
+    partition->checkpoint_exchange = vnodes->round;
+    vnodes->checkpointed = vnodes->commit->sequence;
+}
+
+void vnodes_delete_segments(struct vnodes *vnodes, size_t steps)
+{
+    for (uint64_t segment = segments_take_dead(&vnodes->segments, vnodes->commit->sequence, &steps);
+         segment != 0;
+         segment = segments_take_dead(&vnodes->segments, vnodes->commit->sequence, &steps)) {
+        uint8_t key[8];
+        be64_set(key, segment);
+        commit_put(vnodes->commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, NULL);
+    }
+}
+
+bool vnode_adopt_key(struct vnodes *vnodes, uint16_t index, const struct clock *theirs,
+                     struct bytes key, struct object *object)
+{
+    struct env *env = vnodes->env;
+    struct partition *partition = &vnodes->partitions[index];
+    uint32_t *places = ARENA_ARRAY(&env->step, uint32_t, object->versions_count);
+    uint32_t count = partition_adopt(partition, object, env->options.actor, theirs, places);
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct version *version = &object->versions[places[i]];
+        hlc_observe(env, version->timestamp);
+        vnode_log(vnodes, index, version->dot, key);
+        if (version->kind == VERSION_TOMBSTONE) {
+            partition_note_tombstone(partition, key, true);
+        }
+        env->stats.adopted++;
+    }
+    if (count > 0) {
+        object_tidy(object, &partition->clock);
+    }
+    return count > 0;
+}
+
+void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned generation)
+{
+    struct partition *partition = &vnodes->partitions[index];
+
+    if (vnodes->env->replicas[index].self < 0 ||
+        (partition->sync != NULL && !MUTANT(retire_unfilled)) ||
+        generation <= clock_closed(&partition->clock)) {
+        return; /* It learns it from those whose states it joins. */
+    }
+    clock_close(&partition->clock, generation);
+    partition->clock_version++;
+    partition->tombstones_due = true;
+    vnode_checkpoint(vnodes, index); /* In the batch that says whose epoch it is. */
+    vnodes->env->stats.clocks_closed++;
+}
+
+unsigned vnodes_actors_max(const struct vnodes *vnodes)
+{
+    unsigned most = 0;
+
+    for (uint32_t p = 0; p < vnodes->env->options.partitions_count; p++) {
+        const struct clock *clock = &vnodes->partitions[p].clock;
+        unsigned actors = 0;
+        for (uint32_t i = 0; i < clock->count && clock->count > most; i++) {
+            uint64_t actor = clock->intervals[i].actor;
+            actors += actor != 0 && (i == 0 || actor != clock->intervals[i - 1].actor);
+        }
+        most = MAX(most, actors);
+    }
+    return most;
+}
+
+unsigned vnodes_closed_generation(const struct vnodes *vnodes)
+{
+    unsigned closed = 0;
+
+    for (uint32_t p = 0; p < vnodes->env->options.partitions_count; p++) {
+        closed = MAX(closed, clock_closed(&vnodes->partitions[p].clock));
+    }
+    return closed;
+}
+
+bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key)
+{
+    struct partition *partition = &vnodes->partitions[index];
+
+    if (!clock_add(&partition->clock, dot)) {
+        return false;
+    }
+    partition_mark_changed(partition);
+    vnode_log(vnodes, index, dot, key);
+    return true;
+}
+
+void vnode_reset(struct vnodes *vnodes, uint16_t index)
+{
+    struct partition *partition = &vnodes->partitions[index];
+
+    clock_release(&partition->clock);
+    dotlog_clear(&partition->log, &vnodes->segments);
+    for (unsigned i = 0; i < PARTITION_OWNERS_MAX; i++) {
+        partition_unsee(partition, i);
+    }
+    partition_mark_changed(partition);
+    vnode_checkpoint(vnodes, index);
+}
+
+void vnodes_begin_round(struct vnodes *vnodes)
+{
+    vnodes->round++;
+    vnodes->segments.unsynced =
+        MUTANT(checkpoint_unsynced) ? UINT64_MAX : vnodes->commit->durable + 1;
+}
