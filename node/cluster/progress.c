@@ -7,6 +7,7 @@
 #include "node/env/state.h"
 
 #include "base/pack.h"
+#include "quorum/membership.h"
 
 enum {
     PING_STORED = 2,
@@ -44,7 +45,7 @@ static void see_force(struct node *node)
     if (topology->obeyed < known->number) {
         topology_obey(node);
     }
-    if (known->members[node->self].standing == STANDING_GONE) {
+    if (known->members[node->self].status == MEMBER_GONE) {
         gone_in_order(node);
     }
 }

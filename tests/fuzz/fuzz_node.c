@@ -1,6 +1,6 @@
 #include "tests/fuzz/fuzz_node.h"
 
-#include "base/share.h"
+#include "base/refbuf.h"
 #include "storage/memory.h"
 
 #include <string.h>
@@ -68,7 +68,7 @@ static void carry_out(struct fuzz_node *node, const struct effect *effect)
     switch (effect->type) {
     case EFFECT_CLIENT_SEND:
         ASSERT(effect->client_send.share == NULL ||
-               share_holds(effect->client_send.share, effect->client_send.bytes));
+               refbuf_contains(effect->client_send.share, effect->client_send.bytes));
         buf_put_bytes(&stream_of(node->clients, effect->client_send.id)->out,
                       effect->client_send.bytes);
         return;

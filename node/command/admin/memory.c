@@ -5,7 +5,10 @@
 /* MEMORY: what this node's process holds. Values lie on disk, so that "dataset" is caches and
  * tables, and the memory of a key is what it would take in the cache. */
 
-enum { KEY_OVERHEAD = 96 /* Record, version, cache entry and their places in tables. */ };
+enum {
+    KEY_OVERHEAD =
+        96 /* Bytes for the record, the version, the cache entry and their index slots. */
+};
 
 static void on_usage(struct call *call, uint32_t part, const struct op_result *result)
 {
@@ -28,7 +31,7 @@ enum run run_memory_usage(struct invocation *in)
 {
     for (uint32_t i = 3; i < in->argc; i += 2) {
         int64_t samples;
-        if (!bytes_word_is(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
+        if (!bytes_match_option(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
             return command_syntax_error(in);
         }
         if (!command_i64(in, in->argv[i + 1], &samples)) {

@@ -29,7 +29,7 @@ enum run run_save(struct invocation *in)
     enum { SAVE, BGSAVE, BGREWRITEAOF };
 
     if (in->command->variant == BGSAVE && in->argc > 1 &&
-        (in->argc > 2 || !bytes_word_is(in->argv[1], "schedule"))) {
+        (in->argc > 2 || !bytes_match_option(in->argv[1], "schedule"))) {
         return command_syntax_error(in);
     }
     reply_error(&in->reply,
@@ -56,7 +56,7 @@ enum run run_module_refused(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ---- SCRIPT, FUNCTION: there are none ---- */
+/* ---- SCRIPT, FUNCTION ---- */
 
 /* SCRIPT KILL, FUNCTION KILL */
 enum run run_script_kill(struct invocation *in)
@@ -74,8 +74,8 @@ enum run run_function_delete(struct invocation *in)
 /* SCRIPT FLUSH [ASYNC|SYNC], FUNCTION FLUSH [ASYNC|SYNC] */
 enum run run_script_flush(struct invocation *in)
 {
-    bool known = in->argc == 2 || (in->argc == 3 && (bytes_word_is(in->argv[2], "SYNC") ||
-                                                     bytes_word_is(in->argv[2], "ASYNC")));
+    bool known = in->argc == 2 || (in->argc == 3 && (bytes_match_option(in->argv[2], "SYNC") ||
+                                                     bytes_match_option(in->argv[2], "ASYNC")));
 
     if (in->command->variant == 1 && in->argc > 3) {
         return command_subcommand_error(in);
@@ -99,7 +99,8 @@ enum run run_script_exists(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Errors leave line ends out at their end, but for this one of Redis: there they are spaces too. */
+/* Replace CR and LF by spaces. Other errors drop trailing line ends, but Redis keeps them as spaces
+ * in the error of FUNCTION LIST. */
 static struct bytes line_ends_as_spaces(struct invocation *in, struct bytes word)
 {
     uint8_t *out = arena_alloc(&in->clients->arena, word.size + 1);
@@ -118,9 +119,9 @@ enum run run_function_list(struct invocation *in)
 
     for (uint32_t i = 2; i < in->argc; i++) {
         struct bytes word = in->argv[i];
-        if (!with_code && bytes_word_is(word, "withcode")) {
+        if (!with_code && bytes_match_option(word, "withcode")) {
             with_code = true;
-        } else if (!named && bytes_word_is(word, "libraryname")) {
+        } else if (!named && bytes_match_option(word, "libraryname")) {
             if (++i == in->argc) {
                 reply_error(&in->reply, "ERR library name argument was not given");
                 return RUN_REPLIED;
@@ -152,7 +153,7 @@ enum run run_lolwut(struct invocation *in)
     char text[64];
     int64_t version;
 
-    if (in->argc >= 3 && bytes_word_is(in->argv[1], "version") &&
+    if (in->argc >= 3 && bytes_match_option(in->argv[1], "version") &&
         !command_i64(in, in->argv[2], &version)) {
         return RUN_REPLIED;
     }

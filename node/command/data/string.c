@@ -66,7 +66,7 @@ enum expiry_unit expiry_unit_of(struct bytes word)
         {"EX", EXPIRY_EX}, {"PX", EXPIRY_PX}, {"EXAT", EXPIRY_EXAT}, {"PXAT", EXPIRY_PXAT}};
 
     for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
-        if (bytes_word_is(word, UNITS[i].word)) {
+        if (bytes_match_option(word, UNITS[i].word)) {
             return UNITS[i].unit;
         }
     }
@@ -83,16 +83,16 @@ enum expiry_fault expiry_read(const struct clients *clients, enum expiry_unit un
     if (!bytes_to_i64(number, &ms)) {
         return EXPIRY_NOT_INTEGER;
     }
-    bool good = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
-    if (good && seconds) {
+    bool valid = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
+    if (valid && seconds) {
         ms *= 1000;
     }
-    if (good && relative) {
-        good = ms <= INT64_MAX - clients->now.wall_ms;
-        ms = good ? ms + clients->now.wall_ms : 0;
+    if (valid && relative) {
+        valid = ms <= INT64_MAX - clients->now.wall_ms;
+        ms = valid ? ms + clients->now.wall_ms : 0;
     }
-    *out = good ? ms : *out;
-    return good ? EXPIRY_GOOD : EXPIRY_INVALID;
+    *out = valid ? ms : *out;
+    return valid ? EXPIRY_GOOD : EXPIRY_INVALID;
 }
 
 void expiry_refuse(struct reply *reply, enum expiry_fault fault, const char *command)
@@ -124,21 +124,21 @@ struct set_options {
     struct bytes expiry;
 };
 
-/* In any order, as Redis 7.0.15 takes them: a repeated option is allowed, a second way to expire is
- * not. */
+/* Parse SET's options, in any order. As in Redis, an option may repeat, but two kinds of expiry
+ * conflict. Return false for a syntax error. */
 static bool set_options_parse(const struct invocation *in, struct set_options *out)
 {
     for (uint32_t i = 3; i < in->argc; i++) {
         struct bytes word = in->argv[i];
         enum expiry_unit unit = expiry_unit_of(word);
 
-        if (bytes_word_is(word, "NX") && !out->xx) {
+        if (bytes_match_option(word, "NX") && !out->xx) {
             out->nx = true;
-        } else if (bytes_word_is(word, "XX") && !out->nx) {
+        } else if (bytes_match_option(word, "XX") && !out->nx) {
             out->xx = true;
-        } else if (bytes_word_is(word, "GET")) {
+        } else if (bytes_match_option(word, "GET")) {
             out->get = true;
-        } else if (bytes_word_is(word, "KEEPTTL") && out->unit == EXPIRY_NONE) {
+        } else if (bytes_match_option(word, "KEEPTTL") && out->unit == EXPIRY_NONE) {
             out->keep_expiry = true;
         } else if (unit != EXPIRY_NONE && !out->keep_expiry && i + 1 < in->argc &&
                    (out->unit == EXPIRY_NONE || out->unit == unit)) {

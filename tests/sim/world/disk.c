@@ -3,7 +3,7 @@
 
 #include "base/mutant.h"
 #include "node/env/state.h"
-#include "quorum/blob.h"
+#include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/check/tombstones.h"
@@ -317,7 +317,7 @@ enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struc
     be16_set(epoch + 1, (uint16_t)index);
     if (kind == FORGET_TAIL || kind == FORGET_COPY) {
         struct memory_loss loss =
-            memory_crash(storage, MEMORY_CRASH_AMNESIA, prng_next(&sim->prng));
+            memory_crash(storage, MEMORY_CRASH_LOST_SYNC, prng_next(&sim->prng));
         memory_reopen(storage);
         copy->commit = meta_number(storage, BYTES_LITERAL("commit"));
         copy->boot = meta_number(storage, BYTES_LITERAL("boot")) + 1;

@@ -1,12 +1,12 @@
-/* tests/unit/ring/test_change_capacity.c - a disk that is too small for what its node is to get. */
+/* tests/unit/ring/test_change_capacity.c - rebalancing onto a member whose disk is too small. */
 #include "ring/change.h"
 
 #include "base/prng.h"
 #include "tests/lib/change_fake.h"
 #include "tests/lib/unit.h"
 
-/* The fifth member joins, and has at once what it is given: return how many partitions. */
-static unsigned join_with_room(struct configuration *now, struct change_wish wish,
+/* Join a fifth member that catches up at once. Return the number of partitions that it receives. */
+static unsigned join_with_room(struct configuration *now, struct change_request wish,
                                const uint32_t *takes, unsigned coming_max)
 {
     struct members members = {.live = {true, true, true, true, true}};
@@ -41,7 +41,7 @@ static unsigned join_with_room(struct configuration *now, struct change_wish wis
     return has;
 }
 
-TEST(who_has_no_room_is_given_nothing_more_until_it_has)
+TEST(a_full_member_gets_no_partition_until_it_has_space)
 {
     uint32_t takes[CONFIGURATION_MEMBERS_MAX], incoming[CONFIGURATION_MEMBERS_MAX];
     struct configuration now;
@@ -50,20 +50,20 @@ TEST(who_has_no_room_is_given_nothing_more_until_it_has)
     takes[4] = 0;
     first(&now, 4, 3);
     ck_assert_uint_eq(join_with_room(&now, wish_of(CHANGE_JOIN, 5), takes, 0), 0);
-    ck_assert_int_eq((int)now.members[4].standing, STANDING_ACTIVE);
+    ck_assert_int_eq((int)now.members[4].status, MEMBER_ACTIVE);
     change_incoming(&now, incoming);
     ck_assert_uint_eq(incoming[4], now.copies);
     ck_assert_uint_ge(incoming[4], PARTITIONS * 3 / 5);
     ck_assert_uint_eq(incoming[0], 0);
-    takes[4] = 2; /* At a time: what it has got is no more in the way here. */
+    takes[4] = 2; /* The limit applies to concurrent moves; completed ones do not count here. */
     unsigned has = join_with_room(&now, wish_of(CHANGE_NONE, 5), takes, 2);
     ck_assert_uint_ge(has, PARTITIONS * 3 / 5);
-    ck_assert_uint_eq(change_left(&now), 0);
+    ck_assert_uint_eq(change_copies_left(&now), 0);
     configuration_release(&now);
 }
 
-/* What is on its way to it waits, and may for days. */
-TEST(who_has_no_room_does_not_hold_up_the_others)
+/* Moves to the full member may wait for days. */
+TEST(a_full_member_does_not_block_other_moves)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -77,8 +77,8 @@ TEST(who_has_no_room_does_not_hold_up_the_others)
                                  2,
                                  takes,
                                  {0}};
-    const struct change_wish join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
-    const struct change_wish leave = wish_of(CHANGE_LEAVE, 1);
+    const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
+    const struct change_request leave = wish_of(CHANGE_LEAVE, 1);
     struct configuration now, next, more;
 
     memset(takes, 0xff, sizeof(takes));
@@ -88,14 +88,14 @@ TEST(who_has_no_room_does_not_hold_up_the_others)
     takes[4] = 0;
     ck_assert(!change_next(&next, &facts, &none, &more));
     ck_assert(change_next(&next, &facts, &leave, &more));
-    /* Most that the first one has is to go there, too. */
+    /* Most of the first member's partitions must move there too. */
     ck_assert_uint_gt(change_moving(&more), 2);
     configuration_release(&now);
     configuration_release(&next);
     configuration_release(&more);
 }
 
-/* How many partitions the member that has most of them to hand over does. */
+/* Return the largest number of handoffs in progress at any member. */
 static unsigned handed_over_at_most(const struct configuration *now)
 {
     unsigned counts[CONFIGURATION_MEMBERS_MAX] = {0}, most = 0;
@@ -111,13 +111,13 @@ static unsigned handed_over_at_most(const struct configuration *now)
     return most;
 }
 
-TEST(all_members_share_the_work_of_handing_over)
+TEST(handoffs_are_spread_over_all_members)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 8, NULL, {0}};
-    struct change_wish wish = wish_of(CHANGE_JOIN, 5);
+    struct change_request wish = wish_of(CHANGE_JOIN, 5);
     struct configuration now, next;
     struct prng prng;
 
@@ -138,5 +138,5 @@ TEST(all_members_share_the_work_of_handing_over)
     configuration_release(&now);
 }
 
-UNIT_MAIN(who_has_no_room_is_given_nothing_more_until_it_has,
-          all_members_share_the_work_of_handing_over, who_has_no_room_does_not_hold_up_the_others)
+UNIT_MAIN(a_full_member_gets_no_partition_until_it_has_space, handoffs_are_spread_over_all_members,
+          a_full_member_does_not_block_other_moves)

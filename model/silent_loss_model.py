@@ -1,0 +1,390 @@
+#!/usr/bin/env python3
+"""Model of a record that a disk silently loses while clients keep using its key.
+
+The replica's version vector still covers the lost versions, so the replica reports them as deleted. A real delete
+looks the same after tombstone GC. The coordinator classifies such a denial as follows:
+  - Explained: the denying replica holds a version that replaces the denied one, either of higher rank or a later sum
+    of the same counter. Otherwise the replacing tombstone was collected, so every replica must have applied it.
+  - Refuted: a replica that holds the version has applied everything that the denier has, so nothing replaced it.
+  - Doubtful: neither, and no second replica confirms it. The denier does not count towards this request's quorum,
+    since R other replicas know every acknowledged write. A doubtful coordinator forwards the request.
+
+Likewise, anti-entropy keeps a plain version whose absence at the sender is unexplained.
+
+In half of the runs, the startup integrity check reveals that something was lost, but not what. Until the replica has
+been compared with another at equal version vectors, and rebuilt if necessary:
+  - It counts in no quorum for a key that it does not hold, and forwards such requests.
+  - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
+    no dot from it for an unexplained empty key, or for siblings or counters, which may be incomplete.
+
+Clients set, delete, increment, expire and read one key through any coordinator, and write a second key so that
+version vectors differ. Messages are late or lost. One record is lost: at any time if the check detects it, otherwise
+once all replicas have it. The history must be linearizable, and the intact replicas must converge.
+
+Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
+denial), later_proves (refuted without comparing vectors), state_believed; with the integrity check: unnoticed,
+lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
+
+Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
+"""
+import os
+import random
+import sys
+
+CHECK_MUTANTS = "--mutants" in sys.argv
+argv, sys.argv = sys.argv, sys.argv[:1]
+from partition_model import Replica, counts, hidden, is_span, origin, tag  # noqa: E402
+
+MUTANTS = set(argv[3].split(",")) if len(argv) > 3 else set()
+N, R, W = map(int, os.environ.get("NRW", "3,2,2").split(","))
+KEY, OTHER = "k", "x"
+
+
+def explained(store, d, v):
+    """Return whether `store` holds a version that could have replaced version (d, v)."""
+    if "held_explains" in MUTANTS:
+        return bool(store)
+    for x, w in store.items():
+        if counts(v):
+            if w[0][0] > v[1] if is_span(w) else (x[0][0] == d[0][0] if counts(w) else
+                                                  w[1] > v[1] or w[0] is None and w[1] == v[1]):
+                return True
+        elif not counts(w) and not is_span(w) and (not v[2] or tag(x, w) > tag(d, v)):
+            return True
+    return False
+
+
+class Response:
+    """A replica's read response."""
+
+    def __init__(self, r):
+        self.store, self.clock, self.residual = dict(r.store.get(KEY, {})), set(r.clock), set(r.residual.get(KEY, ()))
+        alone = len(self.store) == 1 and not any(counts(v) or is_span(v) for v in self.store.values())
+        self.unsure = r.lost and not alone and "lost_counts" not in MUTANTS
+
+    def denies(self, d):
+        return d not in self.store and (d in self.clock or d in self.residual)
+
+
+def merge_responses(answers, out):
+    """Return (kept versions, dropped dots, doubtful replicas) for `answers`, {node: Response}. `out` is already
+    excluded."""
+    merged = {d: v for a in answers.values() for d, v in a.store.items()}
+    kept, doubted = {}, set()
+    for d, v in merged.items():
+        gone, alone = False, []
+        for n, a in answers.items():
+            if not a.denies(d):
+                continue
+            if d not in a.clock or explained(a.store, d, v) or "gone" in MUTANTS:
+                gone = True
+            elif not any(d in b.store and (a.clock <= b.clock or "later_proves" in MUTANTS) for b in answers.values()):
+                alone.append(n)
+        if len(alone) > 1 or v[0] is None or "asked_once" in MUTANTS:
+            gone = gone or bool(alone)
+        elif not gone:
+            doubted |= set(alone) - out
+        if not gone:
+            kept[d] = v
+    return kept, set(merged) - set(kept), doubted
+
+
+def ranked(versions):
+    r = Replica("z", 0)
+    for d, v in versions.items():
+        r.insert(KEY, d, v)
+    return r.store.get(KEY, {})
+
+
+def show(vs):
+    """Return the key's integer value, or None."""
+    values = [(tag(d, v), v) for d, v in vs.items() if not counts(v) and not is_span(v)]
+    top = max(values, default=None)
+    mine = [v[0] for v in vs.values() if counts(v) and not hidden(vs, v)]
+    if top is None or top[1][0] is None:
+        return sum(mine) if mine else None
+    return int(top[1][0]) + sum(mine)
+
+
+def live(r):
+    """Return the versions to compare. Tombstones are excluded, because replicas collect them at different times."""
+    return {d: v for d, v in r.store.get(KEY, {}).items() if v[0] is not None}
+
+
+class Sim:
+    def __init__(self, seed, noticed=None):
+        self.rnd = random.Random(seed)
+        self.noticed = random.Random(-seed - 1).random() < 0.5 if noticed is None else noticed
+        self.names = list("abcdefg"[:N])
+        self.reps = {n: Replica(n, self.rnd.randint(0, 20)) for n in self.names}
+        for r in self.reps.values():
+            r.lost = False                                   # the integrity check found a loss
+        self.net, self.hist, self.t, self.lost_at = [], [], 0, None
+        self.loss = self.rnd.choice([0, 0.1, 0.3, 0.3] if self.noticed else [0, 0, 0.1, 0.3])
+
+    def send(self, fn, key=KEY):
+        if self.rnd.random() >= self.loss:
+            self.net.append((key, fn))
+
+    def done(self, o, res):
+        if o["ret"] is None:
+            o["ret"], o["res"] = self.t, res
+            self.t += 1
+
+    def op(self, kind, val):
+        o = dict(kind=kind, val=val, inv=self.t, ret=None, res=None)
+        self.t += 1
+        self.hist.append(o)
+        self.ask(o, self.rnd.choice(self.names), set())
+
+    def ask(self, o, c, tried):
+        """Run the query phase: wait for R responses, excluding doubtful replicas."""
+        answers, state = {}, dict(over=False, out=set())
+
+        def look():
+            if state["over"] or len(set(answers) - state["out"]) + 1 < R:
+                return
+            every = {**answers, c: Response(self.reps[c])}
+            kept, lost, doubted = merge_responses(every, state["out"])
+            doubted |= {n for n, a in every.items() if a.unsure} - state["out"]
+            if c in doubted:
+                state["over"] = True
+                left = [n for n in self.names if n not in tried and n != c]
+                if left:                                     # forward to another replica
+                    other = self.rnd.choice(left)
+                    self.send(lambda: self.ask(o, other, tried | {c}))
+                return
+            if doubted:
+                state["out"] |= doubted
+                return look()
+            state["over"] = True
+            self.decide(o, c, {n: a for n, a in every.items() if n not in state["out"]}, kept, lost)
+
+        def on_response(n, a):
+            answers[n] = a
+            look()
+
+        for n in self.names:
+            if n != c:
+                def deliver(n=n):
+                    a = Response(self.reps[n])
+                    self.send(lambda: on_response(n, a))
+                self.send(deliver)
+        look()
+
+    def decide(self, o, c, answers, kept, lost):
+        r = self.reps[c]
+        merged = ranked(kept)
+        lost = lost | (set(kept) - set(merged))
+        same = all(a.store == answers[c].store for a in answers.values())
+        res = show(merged)
+        if o["kind"] == "get" or o["kind"] in ("touch",) and res is None:
+            if same and len(answers) >= W:
+                return self.done(o, res if o["kind"] == "get" else None)
+            r.repair(KEY, merged, lost)
+            return self.write_phase(o, c, lambda q: q.repair(KEY, merged, lost), res if o["kind"] == "get" else None)
+        held = {d for a in answers.values() for d in a.store}
+        dot = r.next_dot()
+        along = {}
+        if o["kind"] in ("set", "del"):
+            r.hlc = 1 + max([r.hlc] + [v[1] for a in answers.values() for v in a.store.values()])
+            delta = (KEY, dot, (None if o["kind"] == "del" else str(o["val"]), r.hlc, True), frozenset(held))
+            res = "ok"
+        elif o["kind"] == "incr":
+            shown = {d: v for d, v in merged.items() if counts(v) and not hidden(merged, v)}
+            own = {d: v for d, v in shown.items() if d[0] == r.actor}
+            top = max([(tag(d, v), v) for d, v in merged.items() if not counts(v)], default=None)
+            r.hlc = 1 + max([r.hlc] + [v[1] for v in merged.values()])
+            rank = max([v[1] for v in own.values()], default=0) or (top[1][1] if top and top[1][0] is not None else
+                                                                  max([v[1] for v in shown.values()], default=r.hlc))
+            delta = (KEY, dot, (o["val"] + sum(v[0] for v in own.values()), rank, True), frozenset(own))
+            along = {} if same and len(answers) >= W else {d: v for d, v in merged.items() if d not in own}
+            res = (res or 0) + o["val"]
+        else:
+            values = [d for d, v in merged.items() if v[0] is not None and not counts(v)]
+            if not values:                                   # counter TTLs are modelled in partition_model.py
+                return self.done(o, "ok")
+            seen = max(values, key=lambda d: tag(d, merged[d]))
+            first, times = origin(seen, merged[seen])
+            delta = (KEY, dot, (*merged[seen][:3], (first, times + 1)),
+                     frozenset(d for d in held if d not in merged or not counts(merged[d])))
+            res = "ok"
+
+        def effect(q):
+            q.apply(delta)
+            if along:
+                q.repair(KEY, along, set())
+        effect(r)
+        self.write_phase(o, c, effect, res)
+
+    def write_phase(self, o, c, effect, res):
+        acks = {c}
+        if W == 1:
+            self.done(o, res)
+
+        def on_ack(n):
+            acks.add(n)
+            if len(acks) >= W:
+                self.done(o, res)
+
+        for n in self.names:
+            if n != c:
+                def deliver(n=n):
+                    effect(self.reps[n])
+                    self.send(lambda: on_ack(n))
+                self.send(deliver)
+
+    def exchange(self, a, b):
+        """Run anti-entropy: a requests from b the keys for which it lacks dots."""
+        ans = b.answer(a.clock)
+        if self.noticed and (ans is None or self.rnd.random() < 0.2):    # log truncated: transfer
+            if not b.lost or "lost_is_joined" in MUTANTS:
+                a.join(b.full())
+            return
+        if not ans or ans[0] <= a.clock:
+            return
+        mine, known = dict(a.store.get(KEY, {})), set(a.clock)
+        gone = set(a.residual.get(KEY, ()))
+        a.join(ans)
+        held = ans[3].get(KEY, ({}, ()))[0]
+        lacks = b.lost and not (len(held) == 1 and not any(counts(v) or is_span(v) for v in held.values()))
+        if self.noticed and (lacks or not any(ans[3].get(KEY, ())) and not any(v[0] is None for v in mine.values())):
+            for d in [d for d, k in ans[1].items() if k == KEY and d not in known | gone]:
+                if "dots_believed" not in MUTANTS:
+                    a.clock.discard(d)
+                    a.log.pop(d)
+        if KEY in ans[3] and "state_believed" not in MUTANTS:
+            theirs = ans[3][KEY][0]
+            for d, v in mine.items():
+                if d not in theirs and d in ans[0] and d not in ans[3][KEY][1] and v[2] and v[0] is not None \
+                        and not explained(theirs, d, v):
+                    a.store.setdefault(KEY, {})[d] = v
+                    a.rank(KEY)
+
+    def lose_record(self):
+        """Make one disk lose the record. The caller ensures that no message about the key is in flight."""
+        r = self.reps[self.rnd.choice(self.names)]
+        held = r.store.get(KEY, {})
+        everywhere = all(q.store.get(KEY, {}) == held for q in self.reps.values())
+        if held and (everywhere != self.noticed or self.noticed and self.rnd.random() < 0.1):
+            self.lost_at = r.node
+            r.lost = self.noticed and "unnoticed" not in MUTANTS
+            r.store.pop(KEY)
+            r.residual.pop(KEY, None)
+
+    def compare(self):
+        """Compare replicas with equal version vectors, and rebuild the one that differs."""
+        others = [q for q in self.reps.values() if q.node != self.lost_at]
+        for r in self.reps.values():
+            if r.lost and all(q.clock == r.clock and q.store.get(KEY, {}) == others[0].store.get(KEY, {}) for q in others):
+                r.store[KEY], r.lost = dict(others[0].store.get(KEY, {})), False
+                r.tidy(KEY)
+            elif r.lost:                                     # one matching replica proves that nothing is missing
+                r.lost = not any((q.clock == r.clock or "content_alone" in MUTANTS) and live(q) == live(r) for q in others)
+
+    def elsewhere(self):
+        r = self.reps[self.rnd.choice(self.names)]
+        delta = r.write(OTHER, "1", True)
+        for n in self.names:
+            if n != r.node:
+                self.send(lambda n=n: self.reps[n].apply(delta), OTHER)
+
+    def run(self):
+        todo = self.rnd.randint(3, 9)
+        writes = self.rnd.randint(0, 12)                     # writes to the other key
+        kinds = ["set", "get", "get", "get"] + self.rnd.choice([["del"], ["incr"], ["del", "incr", "touch"], ["touch", "del"]])
+        self.loss = 0 if "incr" in kinds else self.loss
+        while todo or self.net:
+            x = self.rnd.random()
+            # Increments concurrent with SET or DEL are not linearizable, so such runs issue one operation at a time.
+            waits = "incr" in kinds and any(o["ret"] is None for o in self.hist)
+            if self.lost_at is None and all(key == OTHER for key, _ in self.net) and self.rnd.random() < 0.3:
+                self.lose_record()
+            elif todo and (x < 0.15 and not waits or not self.net):
+                todo -= 1
+                self.op(self.rnd.choice(kinds), 1 << todo)
+            elif x < 0.35 and writes:
+                writes -= 1
+                self.elsewhere()
+            elif x < 0.42:
+                a, b = self.rnd.sample(self.names, 2)
+                self.exchange(self.reps[a], self.reps[b])
+            elif x < 0.45 and self.noticed:
+                self.compare()
+            elif x < 0.55:
+                a, b = self.rnd.sample(self.names, 2)
+                self.reps[a].seen[b] = set(self.reps[b].clock)
+                self.reps[a].collect(self.names)
+            elif self.net:
+                self.net.pop(self.rnd.randrange(len(self.net)))[1]()
+        intact = [self.reps[n] for n in self.names if n != self.lost_at]
+        for _ in range(3):                                   # converge the intact replicas
+            for a in intact:
+                for b in intact:
+                    if a is not b:
+                        self.exchange(a, b)
+        shown = [show(r.store.get(KEY, {})) for r in intact]
+        if any(x != shown[0] for x in shown):
+            return "not converged: %r" % [r.store.get(KEY) for r in intact]
+        self.hist.append(dict(kind="get", val=None, inv=self.t, ret=self.t + 1, res=shown[0]))
+        return None if linearizable(self.hist) else "not linearizable: " + " ".join(
+            "%s(%s)[%s,%s]=%s" % (o["kind"], o["val"], o["inv"], o["ret"], o["res"]) for o in self.hist)
+
+
+def linearizable(hist):
+    """Check the history with Wing and Gong's search, as in quorum_model.py, extended to increments."""
+    inf = 10 ** 9
+    ops = [(o["inv"], o["ret"] if o["ret"] is not None else inf, o["kind"], o["val"], o["res"]) for o in hist
+           if not (o["ret"] is None and o["kind"] in ("get", "touch"))]
+    seen = set()
+
+    def go(left, state):
+        if all(ops[i][1] == inf for i in left):
+            return True
+        if (left, state) in seen:
+            return False
+        seen.add((left, state))
+        first_ret = min(ops[i][1] for i in left)
+        for i in left:
+            inv, ret, kind, val, res = ops[i]
+            if inv > first_ret:
+                continue
+            after = {"get": state, "touch": state, "set": val, "del": None, "incr": (state or 0) + (val or 0)}[kind]
+            fits = ret == inf or {"get": res == state, "touch": res == (state is not None and "ok" or None),
+                                  }.get(kind, True)          # INCR's reply may omit a concurrent increment
+            if fits and go(left - {i}, after):
+                return True
+        return False
+
+    return go(frozenset(range(len(ops))), None)
+
+
+def first_failure(runs, base, noticed=None):
+    for s in range(base, base + runs):
+        failure = Sim(s, noticed).run()
+        if failure:
+            return s, failure
+    return None
+
+
+# Mutant -> whether the integrity check detects the loss.
+DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
+          "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
+          "content_alone": True}
+# The first seed to try, for mutants that are rarely caught.
+FIRST_SEEDS = {"asked_once": 270, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
+       "content_alone": 9930}
+
+if __name__ == "__main__":
+    if CHECK_MUTANTS:
+        for mutant, noticed in DETECTED.items():
+            MUTANTS = {mutant}
+            found = first_failure(20000, FIRST_SEEDS.get(mutant, 1), noticed)
+            print("%s: %s" % (mutant, "seed %d" % found[0] if found else "NOT CAUGHT"))
+            if not found:
+                sys.exit(1)
+        sys.exit(0)
+    runs, base = int(argv[1]) if len(argv) > 1 else 5000, int(argv[2]) if len(argv) > 2 else 1
+    failure = first_failure(runs, base)
+    print("seed %d: %s" % failure if failure else "%d passed" % runs)
+    sys.exit(1 if failure else 0)

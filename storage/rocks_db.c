@@ -1,0 +1,363 @@
+#include "storage/rocks_db.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <rocksdb/c.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "storage/directory.h"
+
+enum {
+    MEGABYTE = 1 << 20,
+    RECOVERY_POINT_IN_TIME = 2, /* rocksdb::WALRecoveryMode. */
+    CHECKSUM_XXH3 = 4,          /* rocksdb::ChecksumType. */
+    INFO_LOG_WARN = 2,          /* rocksdb::InfoLogLevel. */
+    TABLE_FORMAT = 5,
+    BLOOM_BITS_PER_KEY = 10,
+    FILES_OPEN_MAX = 512,
+    WAL_BUFFERS_MAX = 8, /* Bounds the size of the WAL and its replay time. */
+    CACHE_SIZE_MIN = MEGABYTE,
+    MANIFEST_PREALLOCATION = 64 * 1024,
+    WRITE_BUFFER_MIN = 64 * 1024,
+    CACHE_SHARD_SIZE_MIN = 16 * MEGABYTE,
+    CACHE_SHARD_BITS_MAX = 4,
+    DIRECTORY_MODE = 0700,
+    ARENA_BLOCK_MIN = 4096,
+    MESSAGE_PART_MAX = 1000, /* Maximum length of a path or status in a message. */
+};
+
+/* Per-family tuning. Data uses small memtables that are flushed eight at a time: keys are hashed,
+ * so inserts touch the whole skip list, and a small one stays in the CPU cache (4 MB instead of 32
+ * MB saves 3 to 4 us of CPU per SET on three nodes). Log keys ascend, so their inserts use a
+ * position hint, which the C API can set only through an option string.
+ *
+ * Writes stall when 2.5 times the flushed number of memtables are full. That bounds memory, and
+ * keeps the table files created by WAL replay below the slowdown trigger. */
+static const struct rocks_family {
+    const char *name;
+    const char *hint;
+    unsigned write_buffer_part; /* One memtable is write_buffer_bytes divided by this. */
+    /* Memtables flushed together; fewer if they would be too small. */
+    unsigned write_buffers_flushed;
+    double bloom_part; /* Fraction of a memtable used for its Bloom filter. */
+} families[STORAGE_FAMILIES_COUNT] = {
+    [STORAGE_DATA] = {"default", "", 8, 8, 0.02},
+    [STORAGE_LOG] = {"log", "memtable_insert_with_hint_prefix_extractor=fixed:4", 2, 1, 0},
+    [STORAGE_HINT] = {"hint", "", 4, 1, 0},
+    [STORAGE_META] = {"meta", "", 8, 1, 0},
+    [STORAGE_BLOB] = {"blob", "", 2, 1, 0},
+};
+
+static void message_add(struct buf *message, const char *directory, const char *what,
+                        const char *detail)
+{
+    buf_printf(message, "store %.*s: %s%s%.*s", MESSAGE_PART_MAX, directory, what,
+               detail[0] == '\0' ? "" : ": ", MESSAGE_PART_MAX, detail);
+}
+
+static int make_directory(const char *directory)
+{
+    if (mkdir(directory, DIRECTORY_MODE) != 0) {
+        return errno;
+    }
+    /* The umask may have cleared permission bits. */
+    return chmod(directory, DIRECTORY_MODE) != 0 ? errno : 0;
+}
+
+static enum err directory_failed(const char *directory, int error, struct buf *message)
+{
+    switch (error) {
+    case ENOENT:
+        message_add(message, directory, "the directory or its parent does not exist; create it",
+                    "");
+        return ERR_NOT_FOUND;
+    case ENOTDIR:
+        message_add(message, directory, "not a directory; choose another path", "");
+        return ERR_INVALID;
+    case EACCES:
+    case EPERM:
+        message_add(message, directory,
+                    "permission denied; give the user that runs ringfort read and write access",
+                    strerror(error));
+        return ERR_DENIED;
+    default:
+        message_add(message, directory, "the directory cannot be used", strerror(error));
+        buf_printf(message, "; %s", storage_advice(strerror(error)));
+        return ERR_IO;
+    }
+}
+
+/* Return whether `directory` has table or WAL files but no CURRENT, and write one such file to
+ * `name`. RocksDB would treat the directory as new and delete those files. */
+static bool has_lost_current(const char *directory, char name[NAME_MAX + 1])
+{
+    bool has_current = false;
+    DIR *dir = opendir(directory);
+
+    name[0] = '\0';
+    if (dir == NULL) {
+        return false;
+    }
+    for (struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
+        const char *dot = strrchr(entry->d_name, '.');
+        if (strcmp(entry->d_name, "CURRENT") == 0) {
+            has_current = true;
+        } else if (dot != NULL && (strcmp(dot, ".sst") == 0 || strcmp(dot, ".log") == 0)) {
+            snprintf(name, NAME_MAX + 1, "%s", entry->d_name);
+        }
+    }
+    closedir(dir);
+    return !has_current && name[0] != '\0';
+}
+
+static enum err prepare_directory(const struct rocks_options *options, struct buf *message)
+{
+    const char *directory = options->directory;
+    char name[NAME_MAX + 1];
+    struct stat status;
+
+    int error = stat(directory, &status) != 0 ? errno : 0;
+    if (error == ENOENT && options->create) {
+        error = make_directory(directory);
+    } else if (error == 0 && !S_ISDIR(status.st_mode)) {
+        error = ENOTDIR;
+    }
+    if (error == 0 && access(directory, R_OK | W_OK | X_OK) != 0) {
+        error = errno;
+    }
+    if (error == 0 && options->create) {
+        /* Sync an existing directory too: its creator may have crashed before syncing. */
+        error = directory_sync_parent(directory);
+    }
+    if (error != 0) {
+        return directory_failed(directory, error, message);
+    }
+    if (has_lost_current(directory, name)) {
+        message_add(message, directory,
+                    "corrupt: store files exist but CURRENT is missing; restore a backup, "
+                    "or empty the directory to rebuild this node from the other replicas",
+                    name);
+        return ERR_CORRUPT;
+    }
+    return OK;
+}
+
+/* Return the pid that holds the store's lock, or 0. The lock holder must not call this, because
+ * closing any descriptor of the file releases a POSIX lock. */
+static int lock_holder(const char *directory)
+{
+    char path[PATH_MAX];
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    int pid = 0;
+
+    if (snprintf(path, sizeof(path), "%s/LOCK", directory) >= (int)sizeof(path)) {
+        return 0;
+    }
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        return 0;
+    }
+    if (fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK) {
+        pid = (int)lock.l_pid;
+    }
+    close(fd);
+    return pid;
+}
+
+static enum err open_failed(const char *directory, const char *status, struct buf *message)
+{
+    if (strstr(status, "lock hold by current process") != NULL) {
+        message_add(message, directory, "already open in this process", "");
+        return ERR_EXISTS;
+    }
+    if (strstr(status, "While lock file") != NULL) {
+        int pid = lock_holder(directory);
+        message_add(message, directory,
+                    "another process holds its lock; stop that process or choose another directory",
+                    "");
+        if (pid != 0) {
+            buf_printf(message, " (pid %d)", pid);
+        }
+        return ERR_EXISTS;
+    }
+    if (strstr(status, "create_if_missing is false") != NULL) {
+        message_add(message, directory, "there is no store in this directory", "");
+        return ERR_NOT_FOUND;
+    }
+    if (strstr(status, "Permission denied") != NULL) {
+        message_add(message, directory,
+                    "permission denied; give the user that runs ringfort read and write access",
+                    status);
+        return ERR_DENIED;
+    }
+    /* The directory is accessible, so a missing file must be one of the store's own. */
+    if (strncmp(status, "Corruption", 10) == 0 || strstr(status, "No such file") != NULL) {
+        message_add(message, directory,
+                    "corrupt; restore a backup, or empty the directory to rebuild this node from "
+                    "the other replicas",
+                    status);
+        return ERR_CORRUPT;
+    }
+    message_add(message, directory, "cannot be opened", status);
+    buf_printf(message, "; %s", storage_advice(status));
+    return ERR_IO;
+}
+
+static void set_process_wide(rocksdb_options_t *db, bool create, size_t write_buffer_bytes)
+{
+    rocksdb_options_set_create_if_missing(db, create);
+    rocksdb_options_set_create_missing_column_families(db, create);
+    rocksdb_options_set_wal_recovery_mode(db, RECOVERY_POINT_IN_TIME);
+    rocksdb_options_set_max_total_wal_size(db, WAL_BUFFERS_MAX * write_buffer_bytes);
+    rocksdb_options_set_max_background_jobs(db, 2);
+    rocksdb_options_set_bytes_per_sync(db, MEGABYTE);
+    rocksdb_options_set_is_fd_close_on_exec(db, 1);
+    /* Only one thread writes, and the insert hint requires this setting. */
+    rocksdb_options_set_allow_concurrent_memtable_write(db, 0);
+    rocksdb_options_set_skip_stats_update_on_db_open(db, 1);
+    rocksdb_options_set_info_log_level(db, INFO_LOG_WARN);
+    rocksdb_options_set_keep_log_file_num(db, 2);
+    rocksdb_options_set_max_log_file_size(db, MEGABYTE);
+    rocksdb_options_set_max_manifest_file_size(db, 16 * MEGABYTE);
+    /* Every start creates a MANIFEST. The default of 4 MB would use up most of a small ballast
+     * file. */
+    rocksdb_options_set_manifest_preallocation_size(db, MANIFEST_PREALLOCATION);
+    rocksdb_options_set_stats_dump_period_sec(db, 0);
+    rocksdb_options_set_stats_persist_period_sec(db, 0);
+}
+
+/* Create the block cache with shards large enough for index and filter blocks, which are 0.5 MB
+ * each. RocksDB's default of 64 shards makes those blocks evict each other in a 32 MB cache (42 us
+ * of CPU per get instead of 5). */
+static rocksdb_cache_t *make_cache(size_t size)
+{
+    int bits = 0;
+    while (bits < CACHE_SHARD_BITS_MAX && (size >> (bits + 1)) >= CACHE_SHARD_SIZE_MIN) {
+        bits++;
+    }
+    rocksdb_lru_cache_options_t *options = rocksdb_lru_cache_options_create();
+    rocksdb_lru_cache_options_set_capacity(options, MAX(size, (size_t)CACHE_SIZE_MIN));
+    rocksdb_lru_cache_options_set_num_shard_bits(options, bits);
+    rocksdb_cache_t *cache = rocksdb_cache_create_lru_opts(options);
+    rocksdb_lru_cache_options_destroy(options);
+    return cache;
+}
+
+/* Bloom filters cover whole keys only. No read seeks by prefix, and a prefix extractor would double
+ * the size of the filters. */
+static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache)
+{
+    rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
+    rocksdb_block_based_options_set_block_cache(table, cache);
+    rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
+    rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
+    rocksdb_block_based_options_set_filter_policy(
+        table, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS_PER_KEY));
+    rocksdb_block_based_options_set_whole_key_filtering(table, 1);
+    rocksdb_block_based_options_set_format_version(table, TABLE_FORMAT);
+    rocksdb_block_based_options_set_checksum(table, CHECKSUM_XXH3);
+    return table;
+}
+
+static rocksdb_options_t *family_options(const struct rocks_family *family,
+                                         size_t write_buffer_bytes,
+                                         rocksdb_block_based_table_options_t *table)
+{
+    /* RocksDB enforces a minimum buffer size. */
+    size_t buffer_size =
+        MAX(write_buffer_bytes / family->write_buffer_part, (size_t)WRITE_BUFFER_MIN);
+    size_t fitting = MAX(write_buffer_bytes / buffer_size, (size_t)1);
+    size_t flushed = MIN((size_t)family->write_buffers_flushed, fitting);
+    rocksdb_options_t *plain = rocksdb_options_create();
+    rocksdb_options_t *options = rocksdb_options_create();
+    char *status = NULL;
+
+    rocksdb_get_options_from_string(plain, family->hint, options, &status);
+    ASSERT(status == NULL); /* The option string is a constant that RocksDB accepts. */
+    rocksdb_options_destroy(plain);
+    rocksdb_options_set_block_based_table_factory(options, table);
+    rocksdb_options_set_compression(options, rocksdb_lz4_compression);
+    rocksdb_options_set_write_buffer_size(options, buffer_size);
+    rocksdb_options_set_max_write_buffer_number(options, (int)(flushed * 5 / 2 + 1));
+    rocksdb_options_set_min_write_buffer_number_to_merge(options, (int)flushed);
+    if (family->bloom_part > 0) {
+        rocksdb_options_set_memtable_prefix_bloom_size_ratio(options, family->bloom_part);
+        rocksdb_options_set_memtable_whole_key_filtering(options, 1);
+    }
+    /* Memtables grow in blocks of this size. The default is 1 MB. */
+    rocksdb_options_set_arena_block_size(options, MAX(buffer_size / 64, (size_t)ARENA_BLOCK_MIN));
+    rocksdb_options_set_target_file_size_base(options, write_buffer_bytes);
+    /* Prefer fewer, larger compactions: with 128 MB and four files they took a fifth of a write's
+     * CPU. The top levels are rewritten soon, so they are not compressed. */
+    rocksdb_options_set_max_bytes_for_level_base(options, 16 * write_buffer_bytes);
+    rocksdb_options_set_level0_file_num_compaction_trigger(options, ROCKS_LEVEL0_TRIGGER);
+    rocksdb_options_set_level0_slowdown_writes_trigger(options, 24);
+    rocksdb_options_set_level0_stop_writes_trigger(options, 40);
+    rocksdb_options_set_min_level_to_compress(options, 2);
+    rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
+    return options;
+}
+
+/* Open db->handle and db->families. Return NULL, or a RocksDB status that the caller frees. */
+static char *open_database(struct rocks_db *db, const struct rocks_options *from)
+{
+    const char *names[STORAGE_FAMILIES_COUNT];
+    rocksdb_options_t *options[STORAGE_FAMILIES_COUNT];
+    size_t write_buffer_bytes =
+        from->write_buffer_bytes == 0 ? ROCKS_WRITE_BUFFER_BYTES : from->write_buffer_bytes;
+    char *status = NULL;
+
+    rocksdb_options_t *global = rocksdb_options_create();
+    rocksdb_block_based_table_options_t *table = table_options(db->cache);
+    set_process_wide(global, from->create, write_buffer_bytes);
+    rocksdb_options_set_max_open_files(global, from->files_open_max > 0 ? (int)from->files_open_max
+                                                                        : FILES_OPEN_MAX);
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        names[i] = families[i].name;
+        options[i] = family_options(&families[i], write_buffer_bytes, table);
+        rocksdb_options_set_disable_auto_compactions(options[i], from->low_space);
+    }
+    db->handle = rocksdb_open_column_families(global, from->directory, STORAGE_FAMILIES_COUNT,
+                                              names, (const rocksdb_options_t *const *)options,
+                                              db->families, &status);
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        rocksdb_options_destroy(options[i]);
+    }
+    rocksdb_block_based_options_destroy(table);
+    rocksdb_options_destroy(global);
+    ASSERT((db->handle == NULL) == (status != NULL));
+    return status;
+}
+
+enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
+                       struct buf *message)
+{
+    enum err err = prepare_directory(options, message);
+    if (err != OK) {
+        return err;
+    }
+    db->cache = make_cache(options->cache_bytes);
+    char *status = open_database(db, options);
+    if (status != NULL) {
+        err = open_failed(options->directory, status, message);
+        rocksdb_free(status);
+        rocksdb_cache_destroy(db->cache);
+    }
+    return err;
+}
+
+void rocks_db_close(struct rocks_db *db)
+{
+    rocksdb_cancel_all_background_work(db->handle, 1 /* wait */);
+    /* rocksdb_close aborts if a column family handle is still open. */
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        rocksdb_column_family_handle_destroy(db->families[i]);
+    }
+    rocksdb_close(db->handle);
+    rocksdb_cache_destroy(db->cache);
+}
