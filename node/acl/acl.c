@@ -32,7 +32,7 @@ static struct acl_user *user_new(struct bytes name)
     memcpy(copy, name.data, name.size);
     user->name = (struct bytes){copy, name.size};
     user->sanitize = "";
-    buf_init(&user->passwords, ACL_RULES_MAX);
+    buf_init(&user->passwords, ACL_LIST_SIZE_MAX);
     buf_init(&user->text, SIZE_MAX);
     list_init(&user->selectors);
     list_push_back(&user->selectors, &acl_selector_new()->link);
@@ -101,7 +101,7 @@ static void user_become(struct acl_user *to, struct acl_user *from)
 /* The SHA-256 of >password and <password, or what #hash and !hash say. */
 static bool read_hash(struct bytes rule, uint8_t out[HASH_SIZE])
 {
-    struct bytes text = acl_behind(rule, 1);
+    struct bytes text = acl_skip(rule, 1);
 
     if (rule.data[0] == '>' || rule.data[0] == '<') {
         hash_sha256(text, out);
@@ -131,39 +131,39 @@ static size_t find_hash(const struct acl_user *user, const uint8_t hash[HASH_SIZ
     return found;
 }
 
-static enum acl_fault set_password(struct acl_user *user, struct bytes rule)
+static enum acl_error set_password(struct acl_user *user, struct bytes rule)
 {
     uint8_t hash[HASH_SIZE];
 
     if (!read_hash(rule, hash)) {
-        return ACL_NO_HASH;
+        return ACL_ERROR_BAD_HASH;
     }
     size_t at = find_hash(user, hash);
     bool is_there = at < user->passwords.size;
     if (rule.data[0] == '<' || rule.data[0] == '!') {
         if (!is_there) {
-            return ACL_NO_PASSWORD;
+            return ACL_ERROR_NO_SUCH_PASSWORD;
         }
         memmove(user->passwords.data + at, user->passwords.data + at + HASH_SIZE,
                 user->passwords.size - at - HASH_SIZE);
         user->passwords.size -= HASH_SIZE;
-        return ACL_GOOD;
+        return ACL_OK;
     }
-    if (!is_there && user->passwords.size + HASH_SIZE > ACL_RULES_MAX) {
-        return ACL_FULL;
+    if (!is_there && user->passwords.size + HASH_SIZE > ACL_LIST_SIZE_MAX) {
+        return ACL_ERROR_LIMIT;
     }
     if (!is_there) {
         buf_put(&user->passwords, hash, HASH_SIZE);
     }
     user->nopass = false;
-    return ACL_GOOD;
+    return ACL_OK;
 }
 
 /* (rules with spaces between) */
-static enum acl_fault add_selector(struct acl_user *user, struct bytes rules)
+static enum acl_error add_selector(struct acl_user *user, struct bytes rules)
 {
     struct acl_selector *selector;
-    enum acl_fault fault = ACL_GOOD;
+    enum acl_error fault = ACL_OK;
     unsigned count = 0;
     size_t at = 0;
 
@@ -171,29 +171,29 @@ static enum acl_fault add_selector(struct acl_user *user, struct bytes rules)
         count++;
     }
     if (count > ACL_SELECTORS_MAX) {
-        return ACL_FULL;
+        return ACL_ERROR_LIMIT;
     }
     selector = acl_selector_new();
     list_push_back(&user->selectors, &selector->link);
-    while (fault == ACL_GOOD && at < rules.size) {
+    while (fault == ACL_OK && at < rules.size) {
         size_t end = at;
         while (end < rules.size && !isspace(rules.data[end])) {
             end++;
         }
         if (end > at) {
-            fault = acl_selector_set(selector, (struct bytes){rules.data + at, end - at});
+            fault = acl_selector_apply(selector, (struct bytes){rules.data + at, end - at});
         }
         at = end + 1;
     }
     return fault;
 }
 
-static enum acl_fault user_set(struct acl_user *user, struct bytes rule)
+static enum acl_error user_set(struct acl_user *user, struct bytes rule)
 {
-    struct bytes word = acl_word(rule);
+    struct bytes word = acl_until_nul(rule);
 
     if (rule.size == 0) {
-        return ACL_GOOD;
+        return ACL_OK;
     }
     if (bytes_equal_nocase(word, "on") || bytes_equal_nocase(word, "off")) {
         user->on = word.size == 2;
@@ -217,9 +217,9 @@ static enum acl_fault user_set(struct acl_user *user, struct bytes rule)
         user->on = user->nopass = false;
         user->sanitize = "sanitize-payload";
     } else {
-        return acl_selector_set(own_rules(user), rule);
+        return acl_selector_apply(own_rules(user), rule);
     }
-    return ACL_GOOD;
+    return ACL_OK;
 }
 
 /* ---- All users ---- */
@@ -234,7 +234,7 @@ struct acl *acl_new(const char *password)
     list_push_back(&acl->users, &everybody->link);
     acl->count = 1;
     acl->everybody = everybody;
-    acl_put_all(own, true);
+    acl_selector_set_all(own, true);
     own->any_key = own->any_channel = true;
     everybody->free = everybody->on = true;
     acl_set_password(acl, password);
@@ -289,7 +289,7 @@ bool acl_is_open(const struct acl *acl)
     return acl->everybody->nopass && acl->everybody->on;
 }
 
-struct acl_user *acl_login(const struct acl *acl, struct bytes name, struct bytes password)
+struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password)
 {
     struct acl_user *user = acl_find(acl, name);
     uint8_t hash[HASH_SIZE];
@@ -346,7 +346,7 @@ static int join_words(const struct bytes *rules, uint32_t count, struct buf *out
 
 static void put_text(struct buf *words, struct bytes text)
 {
-    text = acl_word(text);
+    text = acl_until_nul(text);
     buf_printf(words, "%.*s", (int)MIN(text.size, (size_t)1024), (const char *)text.data);
 }
 
@@ -354,7 +354,7 @@ static size_t count_words(const struct bytes *rules, uint32_t count)
 {
     size_t words = count;
 
-    for (uint32_t i = 0; i < count && words <= ACL_WORDS_MAX; i++) {
+    for (uint32_t i = 0; i < count && words <= ACL_RULES_PER_CHANGE_MAX; i++) {
         for (size_t at = 0; at < rules[i].size; at++) {
             words += isspace(rules[i].data[at]) != 0;
         }
@@ -366,7 +366,7 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
                   struct buf *words)
 {
     struct acl_user *user = acl_find(acl, name);
-    enum acl_fault fault = ACL_GOOD;
+    enum acl_error fault = ACL_OK;
     struct buf joined;
 
     if (acl_has_spaces(name)) {
@@ -381,8 +381,8 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         buf_printf(words, "there are %d users, and may be no more", ACL_USERS_MAX);
         return false;
     }
-    if (count_words(rules, count) > ACL_WORDS_MAX) {
-        buf_printf(words, "at most %d rules can be applied at a time", ACL_WORDS_MAX);
+    if (count_words(rules, count) > ACL_RULES_PER_CHANGE_MAX) {
+        buf_printf(words, "at most %d rules can be applied at a time", ACL_RULES_PER_CHANGE_MAX);
         return false;
     }
     buf_init(&joined, SIZE_MAX);
@@ -396,17 +396,17 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
     }
     struct acl_user *changed = user == NULL ? user_new(name) : user_copy(user);
     struct reader reader = reader_of(buf_bytes(&joined));
-    while (fault == ACL_GOOD && reader_left(&reader) > 0) {
+    while (fault == ACL_OK && reader_left(&reader) > 0) {
         struct bytes rule = reader_bytes(&reader, reader_be32(&reader));
         fault = user_set(changed, rule);
-        if (fault != ACL_GOOD) {
+        if (fault != ACL_OK) {
             buf_printf(words, "Error in ACL SETUSER modifier '");
             put_text(words, rule);
-            buf_printf(words, "': %s", ACL_FAULTS[fault]);
+            buf_printf(words, "': %s", ACL_ERROR_TEXTS[fault]);
         }
     }
     buf_release(&joined);
-    if (fault != ACL_GOOD) {
+    if (fault != ACL_OK) {
         user_free(changed);
         return false;
     }
@@ -472,7 +472,7 @@ static bool read_line(struct acl *acl, struct bytes *line, uint32_t count, struc
     struct bytes name = line[1];
     struct acl_user *user = acl_find(acl, name);
 
-    if (user != NULL && user->is_of_file) {
+    if (user != NULL && user->loaded_from_file) {
         buf_printf(words, "there is another line for the same user");
         return false;
     }
@@ -481,11 +481,11 @@ static bool read_line(struct acl *acl, struct bytes *line, uint32_t count, struc
         hide_rule(words);
         return false;
     }
-    acl_find(acl, name)->is_of_file = true;
+    acl_find(acl, name)->loaded_from_file = true;
     return true;
 }
 
-bool acl_read(struct acl *acl, struct bytes text, struct buf *words)
+bool acl_load(struct acl *acl, struct bytes text, struct buf *words)
 {
     enum { WORDS_MAX = 1024 };
     struct bytes line[WORDS_MAX];
@@ -496,7 +496,7 @@ bool acl_read(struct acl *acl, struct bytes text, struct buf *words)
         size_t size = end == NULL ? text.size : (size_t)(end - text.data);
         uint32_t count = split((struct bytes){text.data, size}, line, WORDS_MAX);
         number++;
-        text = acl_behind(text, size + (end != NULL));
+        text = acl_skip(text, size + (end != NULL));
         if (count == 0 || line[0].data[0] == '#') {
             continue;
         }
@@ -541,12 +541,12 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     return denial;
 }
 
-bool acl_may_listen(const struct acl_user *user, struct bytes channel, bool is_pattern,
-                    uint64_t *budget)
+bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
+                       uint64_t *budget)
 {
     LIST_FOR (item, &user->selectors) {
-        if (acl_selector_listens(CONTAINER_OF(item, struct acl_selector, link), channel, is_pattern,
-                                 budget)) {
+        if (acl_selector_allows_channel(CONTAINER_OF(item, struct acl_selector, link), channel,
+                                        is_pattern, budget)) {
             return true;
         }
     }

@@ -5,7 +5,7 @@
  * allowed when one of the sets allows all of it. Commands of Redis that are not here have their
  * places in the rules, so that users can be taken over as they are.
  *
- * Pure. What a user holds in memory is bounded by ACL_USERS_MAX and ACL_RULES_MAX. */
+ * Pure. What a user holds in memory is bounded by ACL_USERS_MAX and ACL_LIST_SIZE_MAX. */
 #pragma once
 
 #include "base/bytes.h"
@@ -17,10 +17,11 @@ struct command;
 enum {
     ACL_USERS_MAX = 1000,
     ACL_NAME_MAX = 1024,
-    ACL_RULES_MAX = 64 * 1024, /* Bytes of a user's passwords, keys, or channels. */
-    ACL_SELECTORS_MAX = 32,    /* Of a user. */
-    ACL_WORDS_MAX = 1024,      /* Rules of one change, including those inside selectors. */
-    ACL_FIRSTS_MAX = 1024,     /* Bytes of a selector's first-argument rules, such as +select|0. */
+    ACL_LIST_SIZE_MAX = 64 * 1024,   /* Bytes of a user's passwords, keys, or channels. */
+    ACL_SELECTORS_MAX = 32,          /* Of a user. */
+    ACL_RULES_PER_CHANGE_MAX = 1024, /* Rules of one change, including those inside selectors. */
+    ACL_FIRST_ARGS_SIZE_MAX =
+        1024, /* Bytes of a selector's first-argument rules, such as +select|0. */
 };
 
 struct acl_user {
@@ -28,7 +29,7 @@ struct acl_user {
     struct bytes name; /* Owned. */
     bool on, nopass;
     bool free;             /* May do everything. */
-    bool is_of_file;       /* acl_read has made it. */
+    bool loaded_from_file; /* acl_load has made it. */
     const char *sanitize;  /* "", or a word that changes nothing here and is shown. */
     struct buf passwords;  /* SHA-256 of each, 32 bytes. */
     struct list selectors; /* The first is the user's own set of rules. */
@@ -56,7 +57,7 @@ void acl_set_password(struct acl *acl, const char *password);
 /* Who connects is the user "default", and needs no password. */
 bool acl_is_open(const struct acl *acl);
 /* The user of that name, if it may log in with this password; else NULL. */
-struct acl_user *acl_login(const struct acl *acl, struct bytes name, struct bytes password);
+struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password);
 
 /* Make or change a user by these rules, all or none. Return false, with Redis's words in `words`,
  * when one of them is none. */
@@ -66,15 +67,15 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
 void acl_remove(struct acl *acl, struct acl_user *user);
 /* Take in the lines of a file, one for each user: `user NAME rules ...`. Empty ones and comments
  * are passed over. */
-bool acl_read(struct acl *acl, struct bytes text, struct buf *words);
+bool acl_load(struct acl *acl, struct bytes text, struct buf *words);
 
 /* Whether a request is allowed; `*at` is the argument that is not. */
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at);
 /* Whether a user may listen to a channel, or to exactly this pattern. The steps are taken from
  * `*budget` (node/resp/glob.h); the result is false if they do not suffice. */
-bool acl_may_listen(const struct acl_user *user, struct bytes channel, bool is_pattern,
-                    uint64_t *budget);
+bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
+                       uint64_t *budget);
 
 /* Write user->text anew (node/acl/describe.c). */
 void acl_describe(struct acl_user *user);

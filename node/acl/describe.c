@@ -15,9 +15,9 @@ static void count_category(const struct acl_selector *selector, unsigned categor
 {
     *on = *off = 0;
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
-        if (acl_is_in(i, category)) {
-            *on += acl_has(selector, i);
-            *off += !acl_has(selector, i);
+        if (acl_command_in_category(i, category)) {
+            *on += acl_selector_has_command(selector, i);
+            *off += !acl_selector_has_command(selector, i);
         }
     }
 }
@@ -48,9 +48,10 @@ static void put_firsts(const struct acl_selector *selector, unsigned number, str
 {
     struct acl_entry entry = {0};
 
-    while (!acl_has(selector, number) && acl_next(&selector->firsts, &entry)) {
+    while (!acl_selector_has_command(selector, number) &&
+           acl_next_entry(&selector->firsts, &entry)) {
         if (entry.tag == number) {
-            buf_printf(out, " +%s|%.*s", acl_name(number), (int)entry.text.size,
+            buf_printf(out, " +%s|%.*s", acl_command_name(number), (int)entry.text.size,
                        (const char *)entry.text.data);
         }
     }
@@ -68,21 +69,22 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
     uint32_t categories = 0;
     int best;
 
-    acl_put_all(told, !adds);
+    acl_selector_set_all(told, !adds);
     buf_printf(out, "%c@all", adds ? '-' : '+');
     while ((best = best_category(left, categories, adds)) >= 0) {
         buf_printf(out, " %c@%s", adds ? '+' : '-', ACL_CATEGORY_NAMES[best]);
-        acl_put_category(told, (unsigned)best, adds);
-        acl_put_category(left, (unsigned)best, !adds);
+        acl_selector_set_category(told, (unsigned)best, adds);
+        acl_selector_set_category(left, (unsigned)best, !adds);
         categories |= (uint32_t)1 << best;
     }
-    for (unsigned i = 0; i < acl_numbers_count(); i++) {
-        if (acl_name(i) == NULL) {
+    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
+        if (acl_command_name(i) == NULL) {
             continue;
         }
-        if (acl_has(told, i) != acl_has(selector, i)) {
-            buf_printf(out, " %c%s", acl_has(selector, i) ? '+' : '-', acl_name(i));
-            acl_put(told, i, acl_has(selector, i));
+        if (acl_selector_has_command(told, i) != acl_selector_has_command(selector, i)) {
+            buf_printf(out, " %c%s", acl_selector_has_command(selector, i) ? '+' : '-',
+                       acl_command_name(i));
+            acl_selector_set_command(told, i, acl_selector_has_command(selector, i));
         }
         put_firsts(selector, i, out);
     }
@@ -99,7 +101,7 @@ void acl_describe_keys(const struct acl_selector *selector, struct buf *out)
     if (selector->any_key) {
         buf_printf(out, "~*");
     }
-    while (acl_next(&selector->keys, &entry)) {
+    while (acl_next_entry(&selector->keys, &entry)) {
         buf_printf(out, "%s%s~", between, MARKS[entry.tag]);
         buf_put_bytes(out, entry.text);
         between = " ";
@@ -114,7 +116,7 @@ void acl_describe_channels(const struct acl_selector *selector, struct buf *out)
     if (selector->any_channel) {
         buf_printf(out, "&*");
     }
-    while (acl_next(&selector->channels, &entry)) {
+    while (acl_next_entry(&selector->channels, &entry)) {
         buf_printf(out, "%s&", between);
         buf_put_bytes(out, entry.text);
         between = " ";

@@ -28,22 +28,22 @@ static int redis_number(const char *name)
     return found == NULL ? -1 : (int)(found - REDIS_COMMANDS);
 }
 
-unsigned acl_number(const struct command *command)
+unsigned acl_command_id(const struct command *command)
 {
     int number = redis_number(command->name);
 
     return number >= 0 ? (unsigned)number : REDIS_COMMANDS_COUNT + command_number(command);
 }
 
-unsigned acl_numbers_count(void)
+unsigned acl_command_ids_count(void)
 {
     unsigned count = REDIS_COMMANDS_COUNT + COMMANDS_COUNT;
 
-    ASSERT(count <= ACL_NUMBERS_MAX);
+    ASSERT(count <= ACL_COMMAND_IDS_MAX);
     return count;
 }
 
-const char *acl_name(unsigned number)
+const char *acl_command_name(unsigned number)
 {
     if (number < REDIS_COMMANDS_COUNT) {
         return REDIS_COMMANDS[number];
@@ -52,7 +52,7 @@ const char *acl_name(unsigned number)
     return redis_number(name) >= 0 ? NULL : name;
 }
 
-bool acl_is_in(unsigned number, unsigned category)
+bool acl_command_in_category(unsigned number, unsigned category)
 {
     return number < REDIS_COMMANDS_COUNT
                ? (ACL_REDIS_CATEGORIES[number] >> category & 1) != 0
@@ -70,8 +70,8 @@ static bool is_sub_of(const char *name, const char *container)
 /* By the name as rules have it, "config|get", in any mixture of case. -1: there is none. */
 static int find_number(struct bytes name)
 {
-    for (unsigned i = 0; i < acl_numbers_count(); i++) {
-        if (acl_name(i) != NULL && bytes_equal_nocase(name, acl_name(i))) {
+    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
+        if (acl_command_name(i) != NULL && bytes_equal_nocase(name, acl_command_name(i))) {
             return (int)i;
         }
     }
@@ -80,8 +80,9 @@ static int find_number(struct bytes name)
 
 static bool is_container(unsigned number)
 {
-    for (unsigned i = 0; i < acl_numbers_count(); i++) {
-        if (acl_name(i) != NULL && is_sub_of(acl_name(i), acl_name(number))) {
+    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
+        if (acl_command_name(i) != NULL &&
+            is_sub_of(acl_command_name(i), acl_command_name(number))) {
             return true;
         }
     }
@@ -91,7 +92,7 @@ static bool is_container(unsigned number)
 /* ---- Lists of texts ---- */
 
 /* The next one behind `*entry`, which begins as {0}. */
-bool acl_next(const struct buf *list, struct acl_entry *entry)
+bool acl_next_entry(const struct buf *list, struct acl_entry *entry)
 {
     size_t at = entry->text.data == NULL ? 0 : entry->at + 8 + entry->text.size;
 
@@ -105,7 +106,7 @@ bool acl_next(const struct buf *list, struct acl_entry *entry)
 
 static bool add_entry(struct buf *list, uint32_t tag, struct bytes text)
 {
-    if (list->size + 8 + text.size > ACL_RULES_MAX) {
+    if (list->size + 8 + text.size > ACL_LIST_SIZE_MAX) {
         return false;
     }
     buf_put_be32(list, tag);
@@ -121,9 +122,9 @@ struct acl_selector *acl_selector_new(void)
     struct acl_selector *selector = mem_alloc_zero(1, sizeof(*selector));
 
     list_init(&selector->link);
-    buf_init(&selector->keys, ACL_RULES_MAX);
-    buf_init(&selector->channels, ACL_RULES_MAX);
-    buf_init(&selector->firsts, ACL_RULES_MAX);
+    buf_init(&selector->keys, ACL_LIST_SIZE_MAX);
+    buf_init(&selector->channels, ACL_LIST_SIZE_MAX);
+    buf_init(&selector->firsts, ACL_LIST_SIZE_MAX);
     return selector;
 }
 
@@ -164,10 +165,10 @@ static void put_bit(struct acl_selector *selector, unsigned number, bool allow)
 /* Names are sorted, so subcommands follow; and some of them are only here. */
 static void put_subs(struct acl_selector *selector, unsigned number, bool allow)
 {
-    const char *name = acl_name(number);
+    const char *name = acl_command_name(number);
     unsigned next = number + 1;
 
-    for (; next < REDIS_COMMANDS_COUNT && is_sub_of(acl_name(next), name); next++) {
+    for (; next < REDIS_COMMANDS_COUNT && is_sub_of(acl_command_name(next), name); next++) {
         put_bit(selector, next, allow);
     }
     if (number < REDIS_COMMANDS_COUNT && next == number + 1) {
@@ -175,34 +176,34 @@ static void put_subs(struct acl_selector *selector, unsigned number, bool allow)
     }
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
         if (is_sub_of(COMMANDS[i].name, name)) {
-            put_bit(selector, acl_number(COMMANDS + i), allow);
+            put_bit(selector, acl_command_id(COMMANDS + i), allow);
         }
     }
 }
 
-void acl_put(struct acl_selector *selector, unsigned number, bool allow)
+void acl_selector_set_command(struct acl_selector *selector, unsigned number, bool allow)
 {
     struct acl_entry entry = {0};
 
     put_bit(selector, number, allow);
     put_subs(selector, number, allow);
-    while (acl_next(&selector->firsts, &entry)) {
+    while (acl_next_entry(&selector->firsts, &entry)) {
         if (entry.tag == number) {
             be32_set(selector->firsts.data + entry.at, UINT32_MAX); /* Of no command. */
         }
     }
 }
 
-void acl_put_category(struct acl_selector *selector, unsigned category, bool allow)
+void acl_selector_set_category(struct acl_selector *selector, unsigned category, bool allow)
 {
-    for (unsigned i = 0; i < acl_numbers_count(); i++) {
-        if (acl_is_in(i, category) && acl_name(i) != NULL) {
-            acl_put(selector, i, allow);
+    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
+        if (acl_command_in_category(i, category) && acl_command_name(i) != NULL) {
+            acl_selector_set_command(selector, i, allow);
         }
     }
 }
 
-void acl_put_all(struct acl_selector *selector, bool allow)
+void acl_selector_set_all(struct acl_selector *selector, bool allow)
 {
     memset(selector->commands, allow ? 255 : 0, sizeof(selector->commands));
     selector->any_command = selector->later = allow;
@@ -211,21 +212,23 @@ void acl_put_all(struct acl_selector *selector, bool allow)
 
 /* ---- Rules ---- */
 
-const char *const ACL_FAULTS[] = {
-    [ACL_UNKNOWN] = "Unknown command or category name in ACL",
-    [ACL_SYNTAX] = "Syntax error",
-    [ACL_ANY_KEY] =
+const char *const ACL_ERROR_TEXTS[] = {
+    [ACL_ERROR_UNKNOWN_NAME] = "Unknown command or category name in ACL",
+    [ACL_ERROR_SYNTAX] = "Syntax error",
+    [ACL_ERROR_AFTER_ALL_KEYS] =
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and "
         "does not have any effect. Try 'resetkeys' to start with an empty list of patterns",
-    [ACL_ANY_CHANNEL] =
+    [ACL_ERROR_AFTER_ALL_CHANNELS] =
         "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid "
         "and does not have any effect. Try 'resetchannels' to start with an empty list "
         "of channels",
-    [ACL_NO_PASSWORD] = "The password you are trying to remove from the user does not exist",
-    [ACL_NO_HASH] = "The password hash must be exactly 64 characters and contain only lowercase "
-                    "hexadecimal characters",
-    [ACL_FIRST_OF_SUB] = "Allowing first-arg of a subcommand is not supported",
-    [ACL_FULL] =
+    [ACL_ERROR_NO_SUCH_PASSWORD] =
+        "The password you are trying to remove from the user does not exist",
+    [ACL_ERROR_BAD_HASH] =
+        "The password hash must be exactly 64 characters and contain only lowercase "
+        "hexadecimal characters",
+    [ACL_ERROR_SUBCOMMAND_FIRST_ARG] = "Allowing first-arg of a subcommand is not supported",
+    [ACL_ERROR_LIMIT] =
         "a user's passwords, keys and channels take 64 KB each at most, its first-argument "
         "rules 1 KB, and it has 32 selectors",
 };
@@ -241,86 +244,86 @@ bool acl_has_spaces(struct bytes text)
 }
 
 /* Words of rules end before a zero byte, as in Redis. */
-struct bytes acl_word(struct bytes text)
+struct bytes acl_until_nul(struct bytes text)
 {
     const uint8_t *end = text.size == 0 ? NULL : memchr(text.data, '\0', text.size);
 
     return end == NULL ? text : (struct bytes){text.data, (size_t)(end - text.data)};
 }
 
-struct bytes acl_behind(struct bytes text, size_t size)
+struct bytes acl_skip(struct bytes text, size_t size)
 {
     return (struct bytes){text.data + size, text.size - size};
 }
 
 /* ~pattern, %R~pattern, %W~pattern */
-static enum acl_fault add_key(struct acl_selector *selector, struct bytes rule)
+static enum acl_error add_key(struct acl_selector *selector, struct bytes rule)
 {
     struct acl_entry entry = {0};
     uint32_t access = rule.data[0] == '~' ? ACL_READ | ACL_WRITE : 0;
     size_t at = 1;
 
     if (selector->any_key) {
-        return ACL_ANY_KEY;
+        return ACL_ERROR_AFTER_ALL_KEYS;
     }
     for (; rule.data[0] == '%' && at < rule.size && rule.data[at] != '~'; at++) {
         uint32_t more = toupper(rule.data[at]) == 'R'   ? ACL_READ
                         : toupper(rule.data[at]) == 'W' ? ACL_WRITE
                                                         : 0;
         if (more == 0 || (access & more) != 0) {
-            return ACL_SYNTAX;
+            return ACL_ERROR_SYNTAX;
         }
         access |= more;
     }
     at += rule.data[0] == '%' && at < rule.size;
-    struct bytes pattern = acl_behind(rule, at);
+    struct bytes pattern = acl_skip(rule, at);
     if (access == 0 || acl_has_spaces(pattern)) {
-        return ACL_SYNTAX;
+        return ACL_ERROR_SYNTAX;
     }
-    while (acl_next(&selector->keys, &entry)) {
+    while (acl_next_entry(&selector->keys, &entry)) {
         if (bytes_equal(entry.text, pattern)) {
             be32_set(selector->keys.data + entry.at, entry.tag | access);
-            return ACL_GOOD;
+            return ACL_OK;
         }
     }
-    return add_entry(&selector->keys, access, pattern) ? ACL_GOOD : ACL_FULL;
+    return add_entry(&selector->keys, access, pattern) ? ACL_OK : ACL_ERROR_LIMIT;
 }
 
-static enum acl_fault add_channel(struct acl_selector *selector, struct bytes pattern)
+static enum acl_error add_channel(struct acl_selector *selector, struct bytes pattern)
 {
     struct acl_entry entry = {0};
 
     if (selector->any_channel) {
-        return ACL_ANY_CHANNEL;
+        return ACL_ERROR_AFTER_ALL_CHANNELS;
     }
     if (acl_has_spaces(pattern)) {
-        return ACL_SYNTAX;
+        return ACL_ERROR_SYNTAX;
     }
-    while (acl_next(&selector->channels, &entry)) {
+    while (acl_next_entry(&selector->channels, &entry)) {
         if (bytes_equal(entry.text, pattern)) {
-            return ACL_GOOD;
+            return ACL_OK;
         }
     }
-    return add_entry(&selector->channels, 0, pattern) ? ACL_GOOD : ACL_FULL;
+    return add_entry(&selector->channels, 0, pattern) ? ACL_OK : ACL_ERROR_LIMIT;
 }
 
 /* +select|0 allows a command with this first argument only. */
-static enum acl_fault add_first(struct acl_selector *selector, unsigned number, struct bytes first)
+static enum acl_error add_first(struct acl_selector *selector, unsigned number, struct bytes first)
 {
     struct acl_entry entry = {0};
 
-    while (acl_next(&selector->firsts, &entry)) {
+    while (acl_next_entry(&selector->firsts, &entry)) {
         if (entry.tag == number && entry.text.size == first.size &&
             strncasecmp((const char *)entry.text.data, (const char *)first.data, first.size) == 0) {
-            return ACL_GOOD;
+            return ACL_OK;
         }
     }
-    bool fits = selector->firsts.size + first.size <= ACL_FIRSTS_MAX;
-    return fits && add_entry(&selector->firsts, number, first) ? ACL_GOOD : ACL_FULL;
+    bool fits = selector->firsts.size + first.size <= ACL_FIRST_ARGS_SIZE_MAX;
+    return fits && add_entry(&selector->firsts, number, first) ? ACL_OK : ACL_ERROR_LIMIT;
 }
 
 /* +command, +command|sub, -command, -command|sub */
-static enum acl_fault put_command(struct acl_selector *selector, struct bytes name, bool allow)
+static enum acl_error put_command(struct acl_selector *selector, struct bytes name, bool allow)
 {
     const uint8_t *bar = name.size == 0 ? NULL : memrchr(name.data, '|', name.size);
     int number = find_number(name);
@@ -329,40 +332,40 @@ static enum acl_fault put_command(struct acl_selector *selector, struct bytes na
         struct bytes head = {name.data, (size_t)(bar - name.data)};
         int container = find_number(head);
         if (container < 0) {
-            return ACL_UNKNOWN;
+            return ACL_ERROR_UNKNOWN_NAME;
         }
         if (memchr(head.data, '|', head.size) != NULL) {
-            return ACL_FIRST_OF_SUB;
+            return ACL_ERROR_SUBCOMMAND_FIRST_ARG;
         }
         if (head.size + 1 == name.size) {
-            return ACL_SYNTAX;
+            return ACL_ERROR_SYNTAX;
         }
         if (!is_container((unsigned)container)) {
-            return add_first(selector, (unsigned)container, acl_behind(name, head.size + 1));
+            return add_first(selector, (unsigned)container, acl_skip(name, head.size + 1));
         }
     }
     if (number < 0) {
-        return ACL_UNKNOWN;
+        return ACL_ERROR_UNKNOWN_NAME;
     }
-    acl_put(selector, (unsigned)number, allow);
-    return ACL_GOOD;
+    acl_selector_set_command(selector, (unsigned)number, allow);
+    return ACL_OK;
 }
 
-static enum acl_fault put_category(struct acl_selector *selector, struct bytes name, bool allow)
+static enum acl_error put_category(struct acl_selector *selector, struct bytes name, bool allow)
 {
     for (unsigned i = 0; i < ACL_CATEGORIES; i++) {
         if (bytes_equal_nocase(name, ACL_CATEGORY_NAMES[i])) {
-            acl_put_category(selector, i, allow);
-            return ACL_GOOD;
+            acl_selector_set_category(selector, i, allow);
+            return ACL_OK;
         }
     }
-    return ACL_UNKNOWN;
+    return ACL_ERROR_UNKNOWN_NAME;
 }
 
 /* A rule about commands, keys or channels. */
-enum acl_fault acl_selector_set(struct acl_selector *selector, struct bytes rule)
+enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes rule)
 {
-    struct bytes word = acl_word(rule);
+    struct bytes word = acl_until_nul(rule);
     uint8_t first = word.size == 0 ? 0 : word.data[0];
 
     if (bytes_equal_nocase(word, "allkeys") || bytes_equal_nocase(word, "~*") ||
@@ -374,21 +377,21 @@ enum acl_fault acl_selector_set(struct acl_selector *selector, struct bytes rule
         selector->any_channel = first != 'r' && first != 'R';
         buf_clear(&selector->channels);
     } else if (bytes_equal_nocase(word, "allcommands") || bytes_equal_nocase(word, "+@all")) {
-        acl_put_all(selector, true);
+        acl_selector_set_all(selector, true);
     } else if (bytes_equal_nocase(word, "nocommands") || bytes_equal_nocase(word, "-@all")) {
-        acl_put_all(selector, false);
+        acl_selector_set_all(selector, false);
     } else if (first == '~' || first == '%') {
         return add_key(selector, rule);
     } else if (first == '&') {
-        return add_channel(selector, acl_behind(rule, 1));
+        return add_channel(selector, acl_skip(rule, 1));
     } else if ((first == '+' || first == '-') && word.size > 1 && word.data[1] == '@') {
-        return put_category(selector, acl_behind(word, 2), first == '+');
+        return put_category(selector, acl_skip(word, 2), first == '+');
     } else if (first == '+' || first == '-') {
-        return put_command(selector, acl_behind(word, 1), first == '+');
+        return put_command(selector, acl_skip(word, 1), first == '+');
     } else {
-        return ACL_SYNTAX;
+        return ACL_ERROR_SYNTAX;
     }
-    return ACL_GOOD;
+    return ACL_OK;
 }
 
 /* ---- May it be done? ---- */
@@ -401,8 +404,9 @@ static bool allows_first(const struct acl_selector *selector, unsigned number,
     uint32_t at = strchr(command->name, '|') == NULL ? 1 : 2;
     struct bytes given = at < argc ? argv[at] : (struct bytes){NULL, 0};
 
-    given = acl_word((struct bytes){given.data, MIN(given.size, (size_t)ACL_FIRSTS_MAX + 1)});
-    while (acl_next(&selector->firsts, &entry)) {
+    given = acl_until_nul(
+        (struct bytes){given.data, MIN(given.size, (size_t)ACL_FIRST_ARGS_SIZE_MAX + 1)});
+    while (acl_next_entry(&selector->firsts, &entry)) {
         if (entry.tag == number && at < argc && given.size == entry.text.size &&
             strncasecmp((const char *)given.data, (const char *)entry.text.data, given.size) == 0) {
             return true;
@@ -425,7 +429,7 @@ static bool allows_key(const struct acl_selector *selector, struct bytes key, ui
 {
     struct acl_entry entry = {0};
 
-    while (spend_on_entry(budget) && acl_next(&selector->keys, &entry)) {
+    while (spend_on_entry(budget) && acl_next_entry(&selector->keys, &entry)) {
         if ((entry.tag & access) == access && glob_match(entry.text, key, budget) == GLOB_MATCH) {
             return true;
         }
@@ -442,13 +446,13 @@ static uint32_t access_of(const char *flags)
     return (strstr(flags, "access") != NULL ? ACL_READ : 0U) | (writes ? ACL_WRITE : 0U);
 }
 
-bool acl_selector_listens(const struct acl_selector *selector, struct bytes channel,
-                          bool is_pattern, uint64_t *budget)
+bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
+                                 bool is_pattern, uint64_t *budget)
 {
     struct acl_entry entry = {0};
 
     while (!selector->any_channel && spend_on_entry(budget) &&
-           acl_next(&selector->channels, &entry)) {
+           acl_next_entry(&selector->channels, &entry)) {
         if (is_pattern ? bytes_equal(entry.text, channel)
                        : glob_match(entry.text, channel, budget) == GLOB_MATCH) {
             return true;
@@ -482,8 +486,9 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
     uint32_t last;
 
     if (!selector->any_command && !always) {
-        unsigned number = acl_number(command);
-        if (!acl_has(selector, number) && !allows_first(selector, number, command, argv, argc)) {
+        unsigned number = acl_command_id(command);
+        if (!acl_selector_has_command(selector, number) &&
+            !allows_first(selector, number, command, argv, argc)) {
             return ACL_DENIED_COMMAND;
         }
     }
@@ -498,8 +503,8 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
     uint32_t channel = selector->any_channel ? 0 : channels_of(command, argc, &last);
     for (uint32_t i = channel; channel > 0 && i <= last; i++) {
         *at = i;
-        if (!acl_selector_listens(selector, argv[i], strcmp(command->name, "psubscribe") == 0,
-                                  budget)) {
+        if (!acl_selector_allows_channel(selector, argv[i],
+                                         strcmp(command->name, "psubscribe") == 0, budget)) {
             return ACL_DENIED_CHANNEL;
         }
     }

@@ -118,7 +118,7 @@ static bool tell_status(redisContext *redis, const char *word, const char *other
         end = end == NULL ? NULL : end + 1;
         if (strncmp(line, word, strlen(word)) == 0 || strncmp(line, other, strlen(other)) == 0) {
             const char *text = strchr(line, ':') + 1;
-            printf("%.*s %.*s\n", (int)(text - 1 - line), line, (int)strcspn(text, "\n"), text);
+            printf("%.*s\n", (int)strcspn(text, "\n"), text);
             found = true;
         }
     }
@@ -134,7 +134,7 @@ static void tell_left(const struct request *request, struct pace *pace, long lon
         if (now - pace->told_at >= STILL_S) {
             pace->told_at = now;
             printf("%lld %s; nothing has moved for %d s\n", left, request->verb->left, STILL_S);
-            if (!tell_status(pace->redis, "waits:", "stuck:")) {
+            if (!tell_status(pace->redis, "blocked:", "stuck:")) {
                 printf("`ringfort status` may say why\n");
             }
             fflush(stdout);
@@ -159,7 +159,7 @@ static void tell_left(const struct request *request, struct pace *pace, long lon
     }
     printf("\n");
     if (is_first) {
-        (void)tell_status(pace->redis, "waits:", "lacks:");
+        (void)tell_status(pace->redis, "blocked:", "space:");
     }
     fflush(stdout);
 }
@@ -217,7 +217,7 @@ static int take_reply(const struct request *request, const redisReply *reply, st
         const char *about = request->verb->words_max == 1 ? request->words[1] : "";
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->verb->done);
         if (request->verb->left == COPIES || request->forces) {
-            (void)tell_status(pace->redis, "wanted:", "wanted:");
+            (void)tell_status(pace->redis, "replicas:", "replicas:");
         }
         return 0;
     }

@@ -18,7 +18,8 @@ struct outlook {
     struct configuration then;
     struct place target;
     uint32_t owned[CONFIGURATION_MEMBERS_MAX], wanted[CONFIGURATION_MEMBERS_MAX];
-    uint32_t fair[CONFIGURATION_MEMBERS_MAX]; /* Rounded up; 0: it is to have none. */
+    uint32_t fair[CONFIGURATION_MEMBERS_MAX];     /* Rounded up; 0: it is to have none. */
+    uint32_t fair_now[CONFIGURATION_MEMBERS_MAX]; /* The fair shares before the change. */
     unsigned active;
 };
 
@@ -34,30 +35,29 @@ static uint16_t rack_of(const struct configuration *configuration, unsigned memb
 }
 
 /* The shares that ring/place.h keeps to. */
-static void fair_shares(struct outlook *outlook)
+static unsigned fair_shares(const struct configuration *configuration, uint32_t *fair)
 {
-    const struct configuration *then = &outlook->then;
     uint32_t weights[CONFIGURATION_MEMBERS_MAX], low[CONFIGURATION_MEMBERS_MAX];
     uint32_t high[CONFIGURATION_MEMBERS_MAX];
     uint16_t racks[CONFIGURATION_MEMBERS_MAX];
     struct fair_share_input input = {.weights = weights,
                                      .racks = racks,
-                                     .racks_count = then->members_count,
-                                     .partitions_count = then->partitions_count,
-                                     .replicas_count = place_owners_count(&outlook->target)};
+                                     .racks_count = configuration->members_count,
+                                     .partitions_count = configuration->partitions_count};
 
-    for (unsigned i = 0; i < then->members_count; i++) {
-        if (then->members[i].status == MEMBER_ACTIVE) {
-            weights[input.members_count] = then->members[i].ring.weight;
-            racks[input.members_count++] = rack_of(then, i);
+    for (unsigned i = 0; i < configuration->members_count; i++) {
+        if (configuration->members[i].status == MEMBER_ACTIVE) {
+            weights[input.members_count] = configuration->members[i].ring.weight;
+            racks[input.members_count++] = rack_of(configuration, i);
         }
     }
-    outlook->active = input.members_count;
+    input.replicas_count = MIN(configuration->n, input.members_count);
     input.rack_limit = fair_share_rack_limit(&input);
     fair_share_bounds(&input, low, high);
-    for (unsigned i = 0, m = 0; i < then->members_count; i++) {
-        outlook->fair[i] = then->members[i].status == MEMBER_ACTIVE ? high[m++] : 0;
+    for (unsigned i = 0, m = 0; i < configuration->members_count; i++) {
+        fair[i] = configuration->members[i].status == MEMBER_ACTIVE ? high[m++] : 0;
     }
+    return input.members_count;
 }
 
 static void look_ahead(const struct configuration *now, const struct change_request *wish,
@@ -75,7 +75,8 @@ static void look_ahead(const struct configuration *now, const struct change_requ
             outlook->wanted[place_owners(&outlook->target, p)[i]]++;
         }
     }
-    fair_shares(outlook);
+    fair_shares(now, outlook->fair_now);
+    outlook->active = fair_shares(&outlook->then, outlook->fair);
 }
 
 /* -- What it costs. */
@@ -95,14 +96,14 @@ static void put_copies(const struct node *node, const struct outlook *outlook, s
                copies, (ull)(copies * each / MEGABYTE), (ull)(copies * each * sources / rate));
 }
 
-static void put_spread(const struct outlook *outlook, const uint32_t *loads, const char *when,
+static void put_spread(const uint32_t *loads, const uint32_t *fair, const char *when,
                        struct buf *out)
 {
     double least = 1e9, most = 0;
 
-    for (unsigned i = 0; i < outlook->then.members_count; i++) {
-        if (outlook->fair[i] > 0) {
-            double share = (double)loads[i] / outlook->fair[i];
+    for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+        if (fair[i] > 0) {
+            double share = (double)loads[i] / fair[i];
             least = MIN(least, share);
             most = MAX(most, share);
         }
@@ -219,8 +220,8 @@ void plan_put(struct node *node, const struct change_request *wish, struct buf *
     look_ahead(&node->topology.known, wish, outlook);
     put_copies(node, outlook, out);
     buf_printf(out, "balance:members have ");
-    put_spread(outlook, outlook->owned, "of their fair share now, ", out);
-    put_spread(outlook, outlook->wanted, "then\n", out);
+    put_spread(outlook->owned, outlook->fair_now, "of their fair share now, ", out);
+    put_spread(outlook->wanted, outlook->fair, "then\n", out);
     put_violations(node, outlook, wish, out);
     buf_printf(out, "\n%-16s %10s %6s\n", "member", "partitions", "then");
     for (unsigned i = 0; i < outlook->then.members_count; i++) {

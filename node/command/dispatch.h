@@ -427,7 +427,7 @@ enum run run_rf_del(struct invocation *in);
 enum run run_rf_explain(struct invocation *in);
 enum run run_rf_fallbacks(struct invocation *in);
 /* Return what binds a token to this cluster and to the stored name `key`, which stays borrowed. */
-struct context_binding command_binding(struct clients *clients, struct bytes key);
+struct causal_token_binding command_binding(struct clients *clients, struct bytes key);
 enum run run_rf_get(struct invocation *in);
 enum run run_rf_repair(struct invocation *in);
 enum run run_rf_scrub(struct invocation *in);

@@ -10,17 +10,17 @@ static const struct {
     const char *name, *label;
 } KINDS[ALERT_KINDS_COUNT] = {
     [ALERT_NO_QUORUM] = {"no_quorum", "quorum"},
-    [ALERT_NEEDS_RECOVERY] = {"needs_recovery", "recover"},
+    [ALERT_NEEDS_RECOVERY] = {"needs_recovery", "recovery"},
     [ALERT_DUPLICATE_NODE] = {"duplicate_node", "duplicate"},
     [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
     [ALERT_MEMBER_DOWN] = {"member_down", "down"},
-    [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "wanted"},
+    [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
-    [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "waits"},
-    [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "lacks"},
+    [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
+    [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
     [ALERT_HANDOFF_STUCK] = {"handoff_stuck", "stuck"},
     [ALERT_DISK_FULL] = {"disk_full", "disk"},
-    [ALERT_CORRUPTION] = {"corruption", "corrupt"},
+    [ALERT_CORRUPTION] = {"corruption", "corruption"},
     [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
 };
 
@@ -57,8 +57,8 @@ static void check_quorum(struct collector *to)
         }
     }
     add(to, ALERT_NO_QUORUM,
-        arena_printf(to->arena, "missing for %u of the cluster's %u partitions:%s%s", view->lost,
-                     all, numbers, view->lost > named ? " ..." : ""));
+        arena_printf(to->arena, "%u of %u partitions have no quorum:%s%s", view->lost, all, numbers,
+                     view->lost > named ? " ..." : ""));
 }
 
 static void check_membership(struct collector *to)
@@ -77,19 +77,20 @@ static void check_membership(struct collector *to)
     if (agreed->n > view->n) {
         add(to, ALERT_TOO_FEW_MEMBERS,
             arena_printf(to->arena,
-                         "n %u, r %u, w %u: more members have to join, until then every key has "
-                         "%u copies; `ringfort set-n` changes it",
+                         "the cluster is configured for n %u, r %u, w %u, but each key has %u "
+                         "replicas until more nodes join: add nodes, or run `ringfort set-n`",
                          agreed->n, agreed->r, agreed->w, view->n));
     }
     if (agreed->paused) {
         add(to, ALERT_HANDOFF_PAUSED,
-            arena_printf(to->arena, "%u copies wait for `ringfort resume`", view->copies_left));
+            arena_printf(to->arena, "handoff is paused with %u copies left: run `ringfort resume`",
+                         view->copies_left));
     }
     if (view->stuck > 0) {
         add(to, ALERT_HANDOFF_STUCK,
             arena_printf(to->arena,
-                         "%u partitions have too few owners left to be copied from: start those "
-                         "that are down, or see `ringfort help recover`",
+                         "%u partitions have too few live replicas to copy from: start the "
+                         "members that are down, or see `ringfort help recover`",
                          view->stuck));
     }
 }
@@ -107,7 +108,7 @@ static void check_local_data(struct collector *to)
     if (stats.scrub_waiting + stats.records_quarantined > 0) {
         add(to, ALERT_CORRUPTION,
             arena_printf(to->arena,
-                         "%llu partitions of this node wait for a rebuild, and %llu records cannot "
+                         "%llu partitions on this node need a rebuild, and %llu records cannot "
                          "be read: check the disk, and see `ringfort help repair`",
                          (ull)stats.scrub_waiting, (ull)stats.records_quarantined));
     }
@@ -115,7 +116,7 @@ static void check_local_data(struct collector *to)
         add(to, ALERT_CORRUPTION,
             arena_printf(to->arena,
                          "the two replicas of %llu partitions differ: run `ringfort repair --anew` "
-                         "on the node that you distrust",
+                         "on the node that is corrupt",
                          (ull)stats.scrub_undecided));
     }
     if (stats.doubts > 0 && view->n == 1) {
@@ -127,11 +128,11 @@ static void check_local_data(struct collector *to)
 static void check_down(struct collector *to, uint16_t index, bool awaited)
 {
     const struct view_member *member = &to->view->members[index];
-    const char *advice = "start it, or if it is dead for good run";
+    const char *advice = "start it or, if it is permanently lost, run";
 
     if (member->duplicated || member->refuses) {
         add(to, ALERT_DUPLICATE_NODE,
-            arena_printf(to->arena, "two processes run as %s: stop the copy",
+            arena_printf(to->arena, "two processes run as %s: stop one of them",
                          to->view->members[member->duplicated ? index : to->view->self].name));
         return;
     }
@@ -140,8 +141,9 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
                      advice, member->name));
     if (awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
-            arena_printf(to->arena, "for %s, which is down: %s `ringfort remove %s`", member->name,
-                         advice, member->name));
+            arena_printf(to->arena,
+                         "handoff is waiting for %s, which is down: %s `ringfort remove %s`",
+                         member->name, advice, member->name));
     }
 }
 
@@ -154,31 +156,34 @@ static void check_space(struct collector *to, const struct view_member *member, 
     if (member->missing > 0 && member->at_capacity) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena,
-                         "for %s, whose disk has no room for the %u partitions that it is still to "
-                         "get: make room for about %llu MB on it, or `ringfort cancel`",
+                         "handoff is waiting for %s, which has no disk space for %u incoming "
+                         "partitions: free about %llu MB on it, or run `ringfort cancel`",
                          member->name, member->incoming, missing_mb));
     } else if (member->missing > 0) {
         add(to, ALERT_HANDOFF_LACKS_SPACE,
             arena_printf(to->arena,
-                         "%s has no room for all of the %u partitions that it is still to get: "
-                         "about %llu MB are missing",
+                         "%s has too little disk space for its %u incoming partitions: free about "
+                         "%llu MB on it",
                          member->name, member->incoming, missing_mb));
     } else if (member->room != ROOM_ENOUGH && awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
-            arena_printf(to->arena, "for %s, whose disk is nearly full: %s", member->name,
+            arena_printf(to->arena, "handoff is waiting for %s, whose disk is nearly full: %s",
+                         member->name,
                          member->status == MEMBER_ACTIVE
-                             ? "make room on it, or have it leave the cluster"
-                             : "it hands over what it has"));
+                             ? "free disk space on it, or run `ringfort leave` for it"
+                             : "the member is still handing off its partitions"));
     }
     if (member->room != ROOM_ENOUGH && member->self && shell != NULL) {
         add(to, ALERT_DISK_FULL,
-            arena_printf(to->arena, "%llu MB free, disk-reserve is %llu MB: %s written here",
+            arena_printf(to->arena,
+                         "this node has %llu MB free and disk-reserve is %llu MB, so it stores "
+                         "%s: free disk space",
                          (ull)shell->disk_free_bytes >> 20,
                          (ull)to->clients->options->disk_reserve_bytes >> 20,
-                         member->room == ROOM_SHORT ? "no values are" : "nothing is"));
+                         member->room == ROOM_SHORT ? "only deletes" : "nothing"));
     } else if (member->room != ROOM_ENOUGH) {
         add(to, ALERT_DISK_FULL,
-            arena_printf(to->arena, "%s has less than its disk-reserve free: make room on it",
+            arena_printf(to->arena, "%s has less than disk-reserve free: free disk space on it",
                          member->name));
     }
 }
@@ -200,8 +205,9 @@ static void check_member(struct collector *to, uint16_t index)
         char age[24];
         info_age_text((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);
         add(to, ALERT_CLOCK_SKEW,
-            arena_printf(to->arena, "that of %s is %s %s most others; set that clock", member->name,
-                         age, ahead ? "ahead of" : "behind"));
+            arena_printf(to->arena,
+                         "the clock of %s is %s %s the other members: correct that clock",
+                         member->name, age, ahead ? "ahead of" : "behind"));
     }
 }
 

@@ -26,16 +26,16 @@ void info_put_verdict(const struct verdict *verdict, struct buf *out)
     buf_printf(out, "%s", state_word(verdict));
     if (verdict->state != RUMOR_ALIVE) {
         info_age_text(verdict->since_ms, age);
-        buf_printf(out, " %s", age);
+        buf_printf(out, " for %s", age);
     }
     if (verdict->accusers[0] != '\0') {
-        buf_printf(out, ", says %s", verdict->accusers);
+        buf_printf(out, ", reported by %s", verdict->accusers);
     }
 }
 
 void info_put_verdict_json(const struct verdict *verdict, struct buf *out)
 {
-    buf_printf(out, "\"gossip\":\"%s\",\"gossip_since_ms\":%llu,\"accusers\":[",
+    buf_printf(out, "\"gossip\":\"%s\",\"gossip_since_ms\":%llu,\"reported_by\":[",
                state_word(verdict), (ull)verdict->since_ms);
     for (const char *at = verdict->accusers; *at != '\0';) {
         size_t size = strcspn(at, " ");
@@ -73,7 +73,7 @@ void info_put_gossip(struct clients *clients, enum listener_mode listener_mode, 
     }
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct verdict *verdict = &view->members[i].verdict;
-        buf_printf(out, "gossip_member%u:name=%s,state=%s,since_ms=%llu,accusers=", i,
+        buf_printf(out, "gossip_member%u:name=%s,state=%s,since_ms=%llu,reported_by=", i,
                    view->members[i].name, state_word(verdict), (ull)verdict->since_ms);
         for (const char *at = verdict->accusers; *at != '\0'; at++) {
             buf_put_u8(out, *at == ' ' ? '+' : (uint8_t)*at);

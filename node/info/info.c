@@ -186,7 +186,7 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"ops_forwarded", s.forwarded},
         {"reads_without_repair", s.fast_reads},
         {"read_repair_started", s.write_backs},
-        {"hedges", s.hedges},
+        {"hedges_sent", s.hedges},
         {"hedges_denied", s.hedges_denied},
         {"hedges_late", s.hedges_late},
         {"slow_replica_probes", s.probes},
@@ -200,7 +200,7 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"replica_writes_applied", s.deltas_applied},
         {"replica_writes_duplicate", s.deltas_duplicate},
         {"read_repair_applied", s.repairs_applied},
-        {"asks", s.asks},
+        {"replica_reads", s.asks},
         {"replica_reads_matching", s.answers_same},
         {"cache_hits", s.cache_hits},
         {"cache_misses", s.cache_misses},
@@ -237,12 +237,12 @@ static void put_shell(struct clients *clients, struct buf *out)
         return;
     }
     const struct storage_stats *storage = &shell->storage;
-    buf_printf(out, "syscalls_read:%llu\r\nsyscalls_write:%llu\r\nsyncs:%llu\r\n",
+    buf_printf(out, "syscalls_read:%llu\r\nsyscalls_write:%llu\r\nfsyncs:%llu\r\n",
                (ull)shell->syscalls_read, (ull)shell->syscalls_write, (ull)shell->syncs);
     buf_printf(out, "admission_limit:%u\r\nclients_queued:%u\r\n", clients->running,
                clients->queued_count);
     buf_printf(out, "event_loop_stall_ms_max:%llu\r\n", (ull)shell->slice_us_max / 1000);
-    static const char *const ROOM[] = {"enough", "short", "none"};
+    static const char *const ROOM[] = {"ok", "low", "full"};
     buf_printf(out, "disk_free_bytes:%llu\r\ndisk_bytes:%llu\r\n", (ull)shell->disk_free_bytes,
                (ull)storage->disk_bytes);
     const struct view *view = clients_view(clients);
@@ -280,7 +280,7 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
     buf_printf(out, "ringfort_version:%s\r\ncluster_name:%s\r\nnode_name:%s\r\nnode_id:%s\r\n",
                RINGFORT_VERSION, view->cluster_name, self == NULL ? "" : self->name,
                self == NULL ? "" : self->id);
-    buf_printf(out, "boot:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n", (ull)view->boot,
+    buf_printf(out, "boot_count:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n", (ull)view->boot,
                (ull)view->actor, (ull)view->configuration);
     buf_printf(out, "serving:%d\r\nn:%u\r\nr:%u\r\nw:%u\r\n", view->ready, view->n, view->r,
                view->w);
@@ -288,7 +288,7 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
                alerts_why_not_ready(clients) == NULL, view->partitions_behind,
                alerts_count(alerts_list(clients), ALERT_KINDS_COUNT));
     buf_printf(out, "waiting:%s\r\n", view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, "amnesiac:%d\r\nstore_epoch:%u\r\n", view->rebuilding, view->store_epoch);
+    buf_printf(out, "rebuilding:%d\r\nstore_epoch:%u\r\n", view->rebuilding, view->store_epoch);
     buf_printf(out, "members:%u\r\nmembers_live:%u\r\npartitions:%u\r\npartitions_reachable:%u\r\n",
                view->present_count, info_count_live(view), view->partitions_count,
                view->partitions_reachable);

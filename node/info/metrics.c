@@ -80,7 +80,7 @@ static void put_members(const struct view *view, struct buf *out)
                        view->members[i].live);
         }
     }
-    buf_printf(out, "# HELP ringfort_member_clock_ahead_seconds of most members' wall clocks\n"
+    buf_printf(out, "# HELP ringfort_member_clock_ahead_seconds Offset from the median clock.\n"
                     "# TYPE ringfort_member_clock_ahead_seconds gauge\n");
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
@@ -108,7 +108,7 @@ static void put_members(const struct view *view, struct buf *out)
 /* Every kind has a sample at all times, so that a rule can be tested before it fires. */
 static void put_alerts(const struct alert *alerts, struct buf *out)
 {
-    buf_printf(out, "# HELP ringfort_alert Current states of this kind that need an operator.\n"
+    buf_printf(out, "# HELP ringfort_alert Active alerts of this kind.\n"
                     "# TYPE ringfort_alert gauge\n");
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
         buf_printf(out, "ringfort_alert{kind=\"%s\"} %u\n", alert_name(kind),
@@ -145,6 +145,8 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
         put_members(clients_view(clients), out);
         return 200;
     }
-    buf_printf(out, "here are /, /healthz, /readyz, /metrics, /status.json and /ring.svg\n");
+    buf_printf(
+        out,
+        "not found; the paths are /, /healthz, /readyz, /metrics, /status.json and /ring.svg\n");
     return 404;
 }

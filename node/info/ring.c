@@ -8,7 +8,7 @@
 
 enum {
     RADIUS = 10, /* Rows from the middle to the first owners. */
-    BAR_SIZE = 32,
+    BAR_SIZE = 24,
 };
 
 static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
@@ -94,22 +94,24 @@ void info_put_ring(const struct view *view, struct buf *out)
     for (unsigned i = 0; i < agreed->members_count; i++) {
         most = MAX(most, loads[i].owned);
     }
-    buf_printf(out, "%s: %u partitions, clockwise from the top; outermost is the first owner\n\n",
+    buf_printf(out,
+               "%s: %u partitions, clockwise from the top.\n"
+               "Each circle shows one replica; the outermost is the primary.\n\n",
                view->cluster_name, agreed->partitions_count);
     put_circle(view, out);
-    buf_printf(out, "\n   %-16s %-8s %-*s %10s %8s\n", "member", "state", BAR_SIZE, "load",
-               "partitions", "first of");
+    buf_printf(out, "\n   %-16s %-13s %-*s %10s %8s\n", "member", "state", BAR_SIZE, "load",
+               "partitions", "primary");
     for (unsigned i = 0; i < agreed->members_count; i++) {
         if (info_ring_shows(view, i)) {
             char bar[BAR_SIZE + 1] = "";
             memset(bar, '#', (size_t)loads[i].owned * BAR_SIZE / most);
-            buf_printf(out, " %c %-16s %-8s %-*s %10u %8u\n", letter_of(view, i),
+            buf_printf(out, " %c %-16s %-13s %-*s %10u %8u\n", letter_of(view, i),
                        agreed->members[i].ring.name, info_member_state(&view->members[i]), BAR_SIZE,
                        bar, loads[i].owned, loads[i].first);
         }
     }
     if (moving > 0) {
-        buf_printf(out, "\n%u partitions are on their way to other owners\n", moving);
+        buf_printf(out, "\n%u partitions are moving to new replicas\n", moving);
     }
 }
 
@@ -133,9 +135,9 @@ static void put_json_partition(const struct view *view, uint32_t p, struct buf *
 
     buf_printf(out, "%s\n{\"slots\":[%u,%u]", p == 0 ? "" : ",", slot_partition_first(p, count),
                slot_partition_first(p + 1, count) - 1U);
-    put_names(view, "owners", owners->members, owners->count, out);
+    put_names(view, "replicas", owners->members, owners->count, out);
     if (partition->old.count > 0) {
-        put_names(view, "next", partition->new.members, partition->new.count, out);
+        put_names(view, "new_replicas", partition->new.members, partition->new.count, out);
     }
     if (partition->leaving_count > 0) {
         put_names(view, "leaving", partition->leaving, partition->leaving_count, out);

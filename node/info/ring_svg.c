@@ -139,10 +139,9 @@ void info_put_ring_svg(const struct view *view, struct buf *out)
                SIZE / 2, SIZE / 2 - 4, view->cluster_name, SIZE / 2, SIZE / 2 + 16,
                agreed->partitions_count, agreed->n);
     buf_printf(out,
-               "<text x=\"%u\" y=\"%u\">Partitions of each member. Outermost: first owner%s"
+               "<text x=\"%u\" y=\"%u\">Partitions per member. Outermost circle: primary%s"
                "</text>\n",
-               SIZE, 2 * MARGIN - 8,
-               change_moving(agreed) > 0 ? "; black outside: on its way" : "");
+               SIZE, 2 * MARGIN - 8, change_moving(agreed) > 0 ? "; black: moving" : "");
     for (unsigned i = 0; i < agreed->members_count; i++) {
         if (info_ring_shows(view, i)) {
             put_member(view, i, &loads[i], most, y, out);

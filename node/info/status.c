@@ -12,7 +12,7 @@ typedef unsigned long long ull;
 const char *info_member_state(const struct view_member *member)
 {
     if (member->rebuilding && (member->live || member->self)) {
-        return "amnesiac";
+        return "rebuilding";
     }
     if (member->status != MEMBER_ACTIVE) {
         return member->status == MEMBER_JOINING   ? "joining"
@@ -20,13 +20,13 @@ const char *info_member_state(const struct view_member *member)
                                                   : "removed";
     }
     if (member->duplicated || member->refuses) {
-        return member->duplicated ? "twins" : "refuses";
+        return member->duplicated ? "duplicate" : "rejects-us";
     }
     return member->self                                  ? "self"
-           : member->live && member->room != ROOM_ENOUGH ? "full"
+           : member->live && member->room != ROOM_ENOUGH ? "disk-full"
            : member->live                                ? "live"
-           : member->bootstrapping                       ? "forming"
-           : member->connected                           ? "silent"
+           : member->bootstrapping                       ? "bootstrapping"
+           : member->connected                           ? "unresponsive"
                                                          : "down";
 }
 
@@ -54,8 +54,8 @@ static const char *sync_of(const struct options *options)
 {
     static const char *const NAMES[] = {
         [SYNC_ALWAYS] = "always",
-        [SYNC_INTERVAL] = "interval (safe against kill -9, not against power loss)",
-        [SYNC_OS] = "os (safe against kill -9, not against power loss)",
+        [SYNC_INTERVAL] = "interval (writes survive a process crash but not a power loss)",
+        [SYNC_OS] = "os (writes survive a process crash but not a power loss)",
     };
 
     return NAMES[options->sync];
@@ -76,40 +76,18 @@ void info_age_text(uint64_t ms, char text[24])
     }
 }
 
-static void address_text(const char *host, unsigned port, char text[160])
+/* Return "host:port", "[host]:port" for IPv6, or "-" if the listener is off or unknown. */
+static const char *address_text(struct arena *arena, const char *host, unsigned port)
 {
     bool v6 = strchr(host, ':') != NULL;
 
-    if (port == 0) {
-        snprintf(text, 160, "-");
-    } else {
-        snprintf(text, 160, "%s%s%s:%u", v6 ? "[" : "", host, v6 ? "]" : "", port);
-    }
+    return port == 0 ? "-" : arena_printf(arena, v6 ? "[%s]:%u" : "%s:%u", host, port);
 }
 
 /* How long a member has been in its state; this node since its start. */
 static uint64_t since_ms(const struct clients *clients, const struct view_member *member)
 {
     return member->self ? (clients->now.ns - clients->started_ns) / 1000000 : member->since_ms;
-}
-
-static void put_member_row(struct clients *clients, struct buf *out,
-                           const struct view_member *member, uint32_t owned, uint32_t first)
-{
-    char age[24];
-    char client[160];
-    char cluster[160];
-    char peer[160];
-
-    info_age_text(since_ms(clients, member), age);
-    address_text(member->client_host, member->client_port, client);
-    address_text(member->cluster_host, member->cluster_port, cluster);
-    address_text(member->peer_host, member->peer_port, peer);
-    buf_printf(out, "%-16s %-8s %-5s %-21s %-21s %-21s %-10s %6u %9u %8u  ", member->name,
-               info_member_state(member), age, client, cluster, peer,
-               member->rack[0] == '\0' ? "-" : member->rack, member->weight, owned, first);
-    info_put_verdict(&member->verdict, out);
-    buf_put_u8(out, '\n');
 }
 
 /* Vnodes and first owners per member; zero before the cluster has formed. */
@@ -138,9 +116,9 @@ static uint32_t copies_eta_s(const struct view *view, const struct alert *alerts
 static void put_eta(uint32_t eta_s, struct buf *out)
 {
     if (eta_s == ETA_UNKNOWN) {
-        buf_printf(out, ", time left unknown\n");
+        buf_printf(out, ", remaining time unknown\n");
     } else {
-        buf_printf(out, ", about %u s\n", eta_s);
+        buf_printf(out, ", about %u s remaining\n", eta_s);
     }
 }
 
@@ -153,10 +131,11 @@ static void put_syncing(struct clients *clients, struct buf *out)
     uint64_t syncing =
         s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED];
     if (syncing > 0) {
-        buf_printf(out,
-                   "syncing:%llu partitions here (%llu amnesiac) count in no quorum; %llu keys "
-                   "joined",
-                   (ull)syncing, (ull)s.syncing[SYNC_AMNESIAC], (ull)s.sync_keys);
+        buf_printf(
+            out,
+            "syncing:%llu partitions on this node are catching up (%llu after data loss) and "
+            "do not count toward quorums; %llu keys received",
+            (ull)syncing, (ull)s.syncing[SYNC_AMNESIAC], (ull)s.sync_keys);
         put_eta(s.sync_eta_s, out);
     }
 }
@@ -170,26 +149,85 @@ static void put_health(struct clients *clients, const struct view *view, struct 
     buf_printf(out, "ready:%s%s\n", not_ready == NULL ? "yes" : "no, ",
                not_ready == NULL ? "" : not_ready);
     if (view->lost == 0) {
-        buf_printf(out, "quorum:every one of the cluster's %zu partitions has it\n",
-                   strlen(view->map));
+        buf_printf(out, "quorum:every partition in the cluster has a quorum\n");
     }
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
         buf_printf(out, "%s:%s\n", alert_label(alert->kind), alert->text);
     }
     if (view->moving + view->copies_left > 0) {
-        buf_printf(out, "moving:%u partitions are on their way to other owners; %u copies left",
+        buf_printf(out, "handoff:%u partitions are moving to new replicas; %u copies left",
                    view->moving, view->copies_left);
         put_eta(copies_eta_s(view, alerts), out);
     }
     put_syncing(clients, out);
 }
 
+enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
+
+/* One row of the member table, without the last column, whose width does not matter. */
+struct row {
+    const char *cells[COLUMNS_COUNT];
+    const struct verdict *verdict; /* NULL in the heading. */
+};
+
+static struct row member_row(struct clients *clients, const struct view_member *member,
+                             uint32_t partitions, uint32_t primaries)
+{
+    struct arena *arena = &clients->arena;
+    char *age = arena_alloc(arena, 24);
+
+    info_age_text(since_ms(clients, member), age);
+    return (struct row){
+        {member->name, info_member_state(member), age,
+         address_text(arena, member->client_host, member->client_port),
+         address_text(arena, member->cluster_host, member->cluster_port),
+         address_text(arena, member->peer_host, member->peer_port),
+         member->rack[0] == '\0' ? "-" : member->rack, arena_printf(arena, "%u", member->weight),
+         arena_printf(arena, "%u", partitions), arena_printf(arena, "%u", primaries)},
+        &member->verdict};
+}
+
+/* Append one row per member. Each column is as wide as its widest cell. */
+static void put_member_table(struct clients *clients, const struct view *view, struct buf *out)
+{
+    struct row *rows = arena_alloc(&clients->arena, sizeof(*rows) * (view->members_count + 1));
+    unsigned count = 0;
+    int widths[COLUMNS_COUNT] = {0};
+    uint32_t *partitions;
+    uint32_t *primaries;
+
+    member_loads(clients, view, &partitions, &primaries);
+    rows[count++] =
+        (struct row){.cells = {"member", "state", "since", "client address", "cluster mode",
+                               "peer address", "rack", "weight", "partitions", "primary"}};
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].status != MEMBER_GONE) {
+            rows[count++] = member_row(clients, view->members + i, partitions[i], primaries[i]);
+        }
+    }
+    for (unsigned r = 0; r < count; r++) {
+        for (unsigned c = 0; c < COLUMNS_COUNT; c++) {
+            widths[c] = MAX(widths[c], (int)strlen(rows[r].cells[c]));
+        }
+    }
+    for (unsigned r = 0; r < count; r++) {
+        for (unsigned c = 0; c < COLUMNS_COUNT; c++) {
+            int width = c < NUMERIC_COLUMNS_FIRST ? -widths[c] : widths[c];
+            buf_printf(out, "%*s  ", width, rows[r].cells[c]);
+        }
+        if (rows[r].verdict == NULL) {
+            buf_printf(out, "gossip");
+        } else {
+            info_put_verdict(rows[r].verdict, out);
+        }
+        buf_put_u8(out, '\n');
+    }
+}
+
 void info_put_status(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);
     const struct options *options = clients->options;
-    uint32_t *owned;
-    uint32_t *first;
     char age[24];
 
     info_age_text((clients->now.ns - clients->started_ns) / 1000000, age);
@@ -203,18 +241,11 @@ void info_put_status(struct clients *clients, struct buf *out)
                (ull)view->configuration, view->n, view->r, view->w, mode_of(options),
                sync_of(options));
     buf_printf(out, "members:%u, %u live\n", view->present_count, info_count_live(view));
-    buf_printf(out, "partitions:%u here, %u with a quorum\n", view->partitions_count,
+    buf_printf(out, "partitions:%u on this node, %u with a quorum\n", view->partitions_count,
                view->partitions_reachable);
     put_health(clients, view, out);
-    member_loads(clients, view, &owned, &first);
-    buf_printf(out, "\n%-16s %-8s %-5s %-21s %-21s %-21s %-10s %6s %9s %8s  %s\n", "member",
-               "state", "since", "clients", "cluster clients", "peers", "rack", "weight",
-               "partitions", "first of", "gossip");
-    for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].status != MEMBER_GONE) {
-            put_member_row(clients, out, view->members + i, owned[i], first[i]);
-        }
-    }
+    buf_put_u8(out, '\n');
+    put_member_table(clients, view, out);
 }
 
 /* ---- JSON ---- */
@@ -242,13 +273,11 @@ static const char *json_bool(bool value)
 static void put_json_member(struct clients *clients, struct buf *out,
                             const struct view_member *member, uint32_t owned, uint32_t first)
 {
-    char client[160];
-    char cluster[160];
-    char peer[160];
+    struct arena *arena = &clients->arena;
+    const char *client = address_text(arena, member->client_host, member->client_port);
+    const char *cluster = address_text(arena, member->cluster_host, member->cluster_port);
+    const char *peer = address_text(arena, member->peer_host, member->peer_port);
 
-    address_text(member->client_host, member->client_port, client);
-    address_text(member->cluster_host, member->cluster_port, cluster);
-    address_text(member->peer_host, member->peer_port, peer);
     buf_printf(out, "{");
     info_put_json_text(out, "name", member->name);
     buf_printf(out, ",");
@@ -309,7 +338,7 @@ void info_put_status_json(struct clients *clients, struct buf *out)
     buf_printf(out, ",\"uptime_ms\":%llu,\"serving\":%s,",
                (ull)((clients->now.ns - clients->started_ns) / 1000000), json_bool(view->ready));
     info_put_json_text(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, ",\"amnesiac\":%s,\"store_epoch\":%u", json_bool(view->rebuilding),
+    buf_printf(out, ",\"rebuilding\":%s,\"store_epoch\":%u", json_bool(view->rebuilding),
                view->store_epoch);
     buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
                view->n, view->r, view->w);

@@ -481,14 +481,14 @@ static enum err read_users(struct options *options, struct buf *words)
     struct acl *acl = acl_new(options->requirepass);
     struct buf problem;
     buf_init(&problem, 4096);
-    bool good = acl_read(acl, (struct bytes){(const uint8_t *)options->users, size}, &problem);
+    bool good = acl_load(acl, (struct bytes){(const uint8_t *)options->users, size}, &problem);
     if (!good) {
         buf_printf(words, "users-file %s, %.*s", path, (int)problem.size,
                    (const char *)problem.data);
     }
-    options->default_user = !acl_default(acl)->is_of_file ? DEFAULT_USER_AS_REQUIREPASS
-                            : acl_is_open(acl)            ? DEFAULT_USER_OPEN
-                                                          : DEFAULT_USER_CLOSED;
+    options->default_user = !acl_default(acl)->loaded_from_file ? DEFAULT_USER_AS_REQUIREPASS
+                            : acl_is_open(acl)                  ? DEFAULT_USER_OPEN
+                                                                : DEFAULT_USER_CLOSED;
     buf_release(&problem);
     acl_free(acl);
     return good ? OK : ERR_INVALID;

@@ -15,7 +15,7 @@ enum {
     GROUP_SIZE_MIN = 8 + 1 + 2, /* An actor with one dot. */
     COUNT_SIZE = 2,             /* Of actors. */
     AHEAD_MS = 3600 * 1000,
-    RAW_SIZE_MAX = CONTEXT_TOKEN_MAX / 4 * 3,
+    RAW_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX / 4 * 3,
 };
 
 /* ---- base64url (RFC 4648, section 5), without padding ---- */
@@ -175,8 +175,8 @@ static void put_dots(struct buf *out, const struct seen_dot *dots, uint32_t coun
     }
 }
 
-static void make_mac(const struct context_binding *binding, struct bytes body, struct arena *arena,
-                     uint8_t mac[MAC_SIZE])
+static void make_mac(const struct causal_token_binding *binding, struct bytes body,
+                     struct arena *arena, uint8_t mac[MAC_SIZE])
 {
     size_t size = body.size + CLUSTER_ID_SIZE + binding->key.size;
     uint8_t *all = arena_alloc(arena, size);
@@ -192,8 +192,8 @@ static uint32_t key_tag(struct bytes key)
     return (uint32_t)(hash_xxh3(key) >> 32);
 }
 
-void context_encode(const struct context_binding *binding, const struct seen_dot *dots,
-                    uint32_t count, struct arena *arena, struct buf *out)
+void causal_token_encode(const struct causal_token_binding *binding, const struct seen_dot *dots,
+                         uint32_t count, struct arena *arena, struct buf *out)
 {
     dots = newest_first(dots, count, arena);
     count = fitting(dots, count);
@@ -221,7 +221,7 @@ void context_encode(const struct context_binding *binding, const struct seen_dot
 
 /* ---- Reading ---- */
 
-uint64_t context_timestamp_max(uint64_t hlc, int64_t wall_ms)
+uint64_t causal_token_timestamp_max(uint64_t hlc, int64_t wall_ms)
 {
     uint64_t limit = timestamp_limit(wall_ms);
     uint64_t now_ms = MAX(hlc >> 16, (uint64_t)MAX(wall_ms, (int64_t)0));
@@ -281,53 +281,54 @@ static bool get_dots(struct bytes body, struct arena *arena, struct seen_dot **d
     return true;
 }
 
-enum context_result context_decode(const struct context_binding *binding, struct bytes token,
-                                   struct arena *arena, struct seen_dot **dots, uint32_t *count)
+enum causal_token_result causal_token_decode(const struct causal_token_binding *binding,
+                                             struct bytes token, struct arena *arena,
+                                             struct seen_dot **dots, uint32_t *count)
 {
     struct bytes raw;
     uint8_t mac[MAC_SIZE];
 
-    if (token.size > CONTEXT_TOKEN_MAX || !get_base64(token, arena, &raw) ||
+    if (token.size > CAUSAL_TOKEN_SIZE_MAX || !get_base64(token, arena, &raw) ||
         raw.size < HEADER_SIZE + 1 + MAC_SIZE + CHECK_SIZE) {
-        return CONTEXT_DAMAGED;
+        return CAUSAL_TOKEN_MALFORMED;
     }
     struct bytes checked = {raw.data, raw.size - CHECK_SIZE};
     struct bytes body = {raw.data, checked.size - MAC_SIZE};
     if (be32_at(raw.data + checked.size) != (uint32_t)hash_xxh3(checked) ||
         body.data[0] != FORMAT) {
-        return CONTEXT_DAMAGED;
+        return CAUSAL_TOKEN_MALFORMED;
     }
     if (be32_at(body.data + 1) != be32_at(binding->cluster_id)) {
-        return CONTEXT_FOREIGN;
+        return CAUSAL_TOKEN_OTHER_CLUSTER;
     }
     if (be32_at(body.data + 5) != key_tag(binding->key) && !MUTANT(context_not_bound)) {
-        return CONTEXT_OTHER_KEY;
+        return CAUSAL_TOKEN_OTHER_KEY;
     }
     make_mac(binding, body, arena, mac);
     if (!hash_equal(mac, raw.data + body.size, sizeof(mac)) && !MUTANT(context_not_bound) &&
         !MUTANT(context_unchecked)) {
-        return CONTEXT_FORGED;
+        return CAUSAL_TOKEN_FORGED;
     }
     if (be64_at(body.data + HEADER_SIZE - 8) > binding->timestamp_max) {
-        return CONTEXT_AHEAD;
+        return CAUSAL_TOKEN_IN_FUTURE;
     }
-    return get_dots(body, arena, dots, count) ? CONTEXT_OK : CONTEXT_DAMAGED;
+    return get_dots(body, arena, dots, count) ? CAUSAL_TOKEN_OK : CAUSAL_TOKEN_MALFORMED;
 }
 
-const char *context_text(enum context_result result)
+const char *causal_token_error_text(enum causal_token_result result)
 {
     switch (result) {
-    case CONTEXT_OK:
+    case CAUSAL_TOKEN_OK:
         return "ok";
-    case CONTEXT_DAMAGED:
+    case CAUSAL_TOKEN_MALFORMED:
         return "the context is damaged: hand back exactly what RF.GET gave";
-    case CONTEXT_FOREIGN:
+    case CAUSAL_TOKEN_OTHER_CLUSTER:
         return "the context is of another cluster: read the key here with RF.GET";
-    case CONTEXT_OTHER_KEY:
+    case CAUSAL_TOKEN_OTHER_KEY:
         return "the context is of another key: use the one that RF.GET of this key gave";
-    case CONTEXT_FORGED:
+    case CAUSAL_TOKEN_FORGED:
         return "the context was not made by this cluster: read the key with RF.GET";
-    case CONTEXT_AHEAD:
+    case CAUSAL_TOKEN_IN_FUTURE:
         return "the context is far ahead of this node's clock: read the key with RF.GET";
     }
     return "";

@@ -17,36 +17,36 @@
 #include "base/arena.h"
 #include "quorum/quorum.h"
 
-enum { CONTEXT_TOKEN_MAX = 1024 };
+enum { CAUSAL_TOKEN_SIZE_MAX = 1024 };
 
 /* What a token belongs to. All borrowed. */
-struct context_binding {
+struct causal_token_binding {
     const uint8_t *cluster_id;  /* 16 bytes */
     const uint8_t *context_key; /* 16 bytes */
     struct bytes key;           /* Its stored name. */
     uint64_t timestamp_max;     /* Decoding refuses a token with a higher timestamp. */
 };
 
-enum context_result {
-    CONTEXT_OK,
-    CONTEXT_DAMAGED,   /* Not what we gave out, by accident: cut off, mistyped. */
-    CONTEXT_FOREIGN,   /* Of another cluster. */
-    CONTEXT_OTHER_KEY, /* Of another key. */
-    CONTEXT_FORGED,    /* Well-formed, but nobody of this cluster made it. */
-    CONTEXT_AHEAD,     /* Signed, but with a timestamp above `timestamp_max`. */
+enum causal_token_result {
+    CAUSAL_TOKEN_OK,
+    CAUSAL_TOKEN_MALFORMED,     /* Not what we gave out, by accident: cut off, mistyped. */
+    CAUSAL_TOKEN_OTHER_CLUSTER, /* Of another cluster. */
+    CAUSAL_TOKEN_OTHER_KEY,     /* Of another key. */
+    CAUSAL_TOKEN_FORGED,        /* Well-formed, but nobody of this cluster made it. */
+    CAUSAL_TOKEN_IN_FUTURE,     /* Signed, but with a timestamp above `timestamp_max`. */
 };
 
 /* Return the highest timestamp that a token may carry at a node whose hybrid clock is `hlc` and
  * whose wall clock shows `wall_ms` (unix ms). Members exchange hybrid clocks every second, so a
  * genuine token is barely ahead of both; the limit allows an hour. */
-uint64_t context_timestamp_max(uint64_t hlc, int64_t wall_ms);
+uint64_t causal_token_timestamp_max(uint64_t hlc, int64_t wall_ms);
 /* Append the token of `dots`, in any order and possibly repeated, or of the newest of them, to
- * `out`: at most CONTEXT_TOKEN_MAX bytes. */
-void context_encode(const struct context_binding *binding, const struct seen_dot *dots,
-                    uint32_t count, struct arena *arena, struct buf *out);
+ * `out`: at most CAUSAL_TOKEN_SIZE_MAX bytes. */
+void causal_token_encode(const struct causal_token_binding *binding, const struct seen_dot *dots,
+                         uint32_t count, struct arena *arena, struct buf *out);
 /* Read a token back: dots by dot, from `arena`; both out-parameters are untouched on failure. */
-MUST_CHECK enum context_result context_decode(const struct context_binding *binding,
-                                              struct bytes token, struct arena *arena,
-                                              struct seen_dot **dots, uint32_t *count);
+MUST_CHECK enum causal_token_result causal_token_decode(const struct causal_token_binding *binding,
+                                                        struct bytes token, struct arena *arena,
+                                                        struct seen_dot **dots, uint32_t *count);
 /* Words for a client, without a prefix. */
-const char *context_text(enum context_result result);
+const char *causal_token_error_text(enum causal_token_result result);

@@ -242,7 +242,7 @@ static enum resp_result parse_count(struct resp_parser *parser, const struct res
     if (!length_of(digits, &count) || count > RESP_ARGS_MAX) {
         return fail(args, "invalid multibulk length");
     }
-    if (!limits->authenticated && count > RESP_STRANGER_ARGS_MAX) {
+    if (!limits->authenticated && count > RESP_UNAUTHENTICATED_ARGS_MAX) {
         return fail(args, "unauthenticated multibulk length");
     }
     parser->at = line.size + 2;
@@ -275,7 +275,7 @@ static enum resp_result parse_length(struct resp_parser *parser, const struct re
     if (!length_of(digits, &size) || size < 0 || size > RESP_BULK_MAX) {
         return fail(args, "invalid bulk length");
     }
-    if (!limits->authenticated && size > RESP_STRANGER_BULK_MAX) {
+    if (!limits->authenticated && size > RESP_UNAUTHENTICATED_BULK_MAX) {
         return fail(args, "unauthenticated bulk length");
     }
     if ((uint64_t)size > limits->bulk_max) {

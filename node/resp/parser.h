@@ -15,11 +15,11 @@
 #include "base/bytes.h"
 
 enum {
-    RESP_LINE_MAX = 64 * 1024,         /* Longest inline request, and longest line of a length. */
-    RESP_ARGS_MAX = 1024 * 1024,       /* Arguments of one request. */
-    RESP_STRANGER_ARGS_MAX = 10,       /* The same before AUTH, */
-    RESP_STRANGER_BULK_MAX = 16384,    /* and the longest argument before AUTH. */
-    RESP_BULK_MAX = 512 * 1024 * 1024, /* No Redis takes a longer one by default. */
+    RESP_LINE_MAX = 64 * 1024,          /* Longest inline request, and longest line of a length. */
+    RESP_ARGS_MAX = 1024 * 1024,        /* Arguments of one request. */
+    RESP_UNAUTHENTICATED_ARGS_MAX = 10, /* The same before AUTH, */
+    RESP_UNAUTHENTICATED_BULK_MAX = 16384, /* and the longest argument before AUTH. */
+    RESP_BULK_MAX = 512 * 1024 * 1024,     /* No Redis takes a longer one by default. */
     RESP_ERROR_SIZE = 96,
 };
 

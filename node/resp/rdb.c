@@ -97,7 +97,7 @@ static void put_string(struct buf *out, struct bytes value)
     }
 }
 
-void dump_encode(struct bytes value, struct buf *out)
+void rdb_encode(struct bytes value, struct buf *out)
 {
     size_t start = out->size;
 
@@ -159,23 +159,23 @@ static bool lzf_expand(struct bytes packed, size_t size, struct buf *out)
     return !in.failed && out->size == end;
 }
 
-static enum dump_result read_lzf(struct reader *in, size_t size_max, struct buf *text)
+static enum rdb_result read_lzf(struct reader *in, size_t size_max, struct buf *text)
 {
     uint64_t packed_size = read_length(in, reader_u8(in));
     uint64_t size = read_length(in, reader_u8(in));
 
     if (in->failed || packed_size > reader_left(in) || size == 0) {
-        return DUMP_MALFORMED;
+        return RDB_MALFORMED;
     }
     if (size > size_max) {
-        return DUMP_TOO_LARGE;
+        return RDB_TOO_LARGE;
     }
     struct bytes packed = reader_bytes(in, (size_t)packed_size);
-    return lzf_expand(packed, (size_t)size, text) ? DUMP_STRING : DUMP_MALFORMED;
+    return lzf_expand(packed, (size_t)size, text) ? RDB_OK : RDB_MALFORMED;
 }
 
-static enum dump_result read_string(struct reader *in, size_t size_max, struct buf *text,
-                                    struct bytes *value)
+static enum rdb_result read_string(struct reader *in, size_t size_max, struct buf *text,
+                                   struct bytes *value)
 {
     uint8_t first = reader_u8(in);
 
@@ -185,43 +185,43 @@ static enum dump_result read_string(struct reader *in, size_t size_max, struct b
         unsigned unused = 64 - 8 * size;
         buf_printf(text, "%lld", (long long)((int64_t)(number << unused) >> unused));
     } else if (first == SHORT_LZF) {
-        enum dump_result result = read_lzf(in, size_max, text);
-        if (result != DUMP_STRING) {
+        enum rdb_result result = read_lzf(in, size_max, text);
+        if (result != RDB_OK) {
             return result;
         }
     } else {
         uint64_t size = read_length(in, first);
         if (in->failed || size > reader_left(in)) {
-            return DUMP_MALFORMED;
+            return RDB_MALFORMED;
         }
         if (size > size_max) {
-            return DUMP_TOO_LARGE;
+            return RDB_TOO_LARGE;
         }
         *value = reader_bytes(in, (size_t)size);
-        return DUMP_STRING;
+        return RDB_OK;
     }
     if (in->failed) {
-        return DUMP_MALFORMED;
+        return RDB_MALFORMED;
     }
     *value = buf_bytes(text);
-    return DUMP_STRING;
+    return RDB_OK;
 }
 
-enum dump_result dump_decode(struct bytes dump, size_t size_max, struct buf *text,
-                             struct bytes *value)
+enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
+                           struct bytes *value)
 {
     if (dump.size < TAIL_SIZE) {
-        return DUMP_DAMAGED;
+        return RDB_BAD_CHECKSUM;
     }
     struct reader tail = reader_of((struct bytes){dump.data + dump.size - TAIL_SIZE, TAIL_SIZE});
     uint64_t version = read_le(&tail, 2);
     if (read_le(&tail, 8) != crc64((struct bytes){dump.data, dump.size - 8})) {
-        return DUMP_DAMAGED;
+        return RDB_BAD_CHECKSUM;
     }
     struct reader in = reader_of((struct bytes){dump.data, dump.size - TAIL_SIZE});
     uint8_t type = reader_u8(&in);
     if (in.failed || (type > RDB_TYPE_LAST && version <= RDB_VERSION)) {
-        return DUMP_MALFORMED;
+        return RDB_MALFORMED;
     }
-    return type == RDB_TYPE_STRING ? read_string(&in, size_max, text, value) : DUMP_OTHER;
+    return type == RDB_TYPE_STRING ? read_string(&in, size_max, text, value) : RDB_UNSUPPORTED_TYPE;
 }

@@ -14,18 +14,18 @@
 #include "base/bytes.h"
 
 /* What DUMP adds to a string at most: its type, a length of 9 bytes, version and checksum. */
-enum { DUMP_FRAME_MAX = 1 + 9 + 2 + 8 };
+enum { RDB_OVERHEAD_MAX = 1 + 9 + 2 + 8 };
 
-enum dump_result {
-    DUMP_STRING,
-    DUMP_DAMAGED,   /* Its checksum is wrong. */
-    DUMP_MALFORMED, /* Sound, but no value of Redis 7.0. */
-    DUMP_OTHER,     /* A list, set, hash, sorted set, stream or module's value. */
-    DUMP_TOO_LARGE, /* A string of more than `size_max` bytes. */
+enum rdb_result {
+    RDB_OK,
+    RDB_BAD_CHECKSUM,     /* Its checksum is wrong. */
+    RDB_MALFORMED,        /* Sound, but no value of Redis 7.0. */
+    RDB_UNSUPPORTED_TYPE, /* A list, set, hash, sorted set, stream or module's value. */
+    RDB_TOO_LARGE,        /* A string of more than `size_max` bytes. */
 };
 
-void dump_encode(struct bytes value, struct buf *out);
+void rdb_encode(struct bytes value, struct buf *out);
 /* `text` is an initialised buffer for what is not spelled out in `dump`; *value borrows from one of
- * them, and is left alone unless the result is DUMP_STRING. */
-enum dump_result dump_decode(struct bytes dump, size_t size_max, struct buf *text,
-                             struct bytes *value);
+ * them, and is left alone unless the result is RDB_OK. */
+enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
+                           struct bytes *value);

@@ -99,7 +99,8 @@ void reply_error_printf(struct reply *reply, const char *format, ...)
                       (struct bytes){(const uint8_t *)text, MIN((size_t)size, sizeof(text) - 1)});
 }
 
-void reply_error_word(struct reply *reply, const char *before, struct bytes word, const char *after)
+void reply_error_with_argument(struct reply *reply, const char *before, struct bytes word,
+                               const char *after)
 {
     const uint8_t *zero = word.size == 0 ? NULL : memchr(word.data, '\0', word.size);
     struct buf text;

@@ -35,8 +35,8 @@ void reply_error(struct reply *reply, const char *text);
 void reply_error_printf(struct reply *reply, const char *format, ...) PRINTF_LIKE(2, 3);
 void reply_error_bytes(struct reply *reply, struct bytes text);
 /* An error about a client's word, which stands in it up to its first zero byte, as in Redis. */
-void reply_error_word(struct reply *reply, const char *before, struct bytes word,
-                      const char *after);
+void reply_error_with_argument(struct reply *reply, const char *before, struct bytes word,
+                               const char *after);
 void reply_integer(struct reply *reply, int64_t value);
 void reply_bulk(struct reply *reply, struct bytes value);
 void reply_bulk_text(struct reply *reply, const char *text);

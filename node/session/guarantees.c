@@ -203,16 +203,16 @@ uint64_t seen_newest(const struct seen *seen)
 
 /* ---- Tokens ---- */
 
-static struct context_binding bind(struct context_binding cluster)
+static struct causal_token_binding bind(struct causal_token_binding cluster)
 {
     cluster.key = BYTES_LITERAL("session"); /* No stored key is that short. */
     return cluster;
 }
 
-void seen_encode(const struct seen *seen, struct context_binding cluster, struct arena *arena,
+void seen_encode(const struct seen *seen, struct causal_token_binding cluster, struct arena *arena,
                  struct buf *out)
 {
-    struct context_binding binding = bind(cluster);
+    struct causal_token_binding binding = bind(cluster);
     struct seen_dot dots[SEEN_KEYS_MAX + 4];
     uint64_t newest = MAX(seen_newest(seen), (uint64_t)1);
     uint32_t count = 0;
@@ -235,7 +235,7 @@ void seen_encode(const struct seen *seen, struct context_binding cluster, struct
         uint64_t what = key->flags | ((uint64_t)key->shown << SEEN_FLAG_BITS);
         dots[count++] = (struct seen_dot){{key->key, 1 + what}, key->timestamp};
     }
-    context_encode(&binding, dots, count, arena, out);
+    causal_token_encode(&binding, dots, count, arena, out);
 }
 
 /* Add one dot of a token to `seen`. Return false for a dot that seen_encode cannot have written. */
@@ -266,23 +266,23 @@ static bool take_dot(struct seen *seen, struct seen_dot item)
 }
 
 /* The order of keys comes back as that of their hashes, which is as good as any. */
-enum context_result seen_decode(struct context_binding cluster, struct bytes token,
-                                struct arena *arena, struct seen *seen)
+enum causal_token_result seen_decode(struct causal_token_binding cluster, struct bytes token,
+                                     struct arena *arena, struct seen *seen)
 {
-    struct context_binding binding = bind(cluster);
+    struct causal_token_binding binding = bind(cluster);
     struct seen found = {.count = 0};
     struct seen_dot *dots = NULL;
     uint32_t count = 0;
 
-    enum context_result result = context_decode(&binding, token, arena, &dots, &count);
-    if (result != CONTEXT_OK) {
+    enum causal_token_result result = causal_token_decode(&binding, token, arena, &dots, &count);
+    if (result != CAUSAL_TOKEN_OK) {
         return result;
     }
     for (uint32_t i = 0; i < count; i++) {
         if (!take_dot(&found, dots[i])) {
-            return CONTEXT_DAMAGED;
+            return CAUSAL_TOKEN_MALFORMED;
         }
     }
     *seen = found;
-    return CONTEXT_OK;
+    return CAUSAL_TOKEN_OK;
 }

@@ -81,8 +81,9 @@ enum seen_asks seen_asks(const struct seen *seen, uint64_t key, bool weak, uint6
 uint64_t seen_newest(const struct seen *seen);
 
 /* `cluster` names the cluster and its secret; its key is not used. */
-void seen_encode(const struct seen *seen, struct context_binding cluster, struct arena *arena,
+void seen_encode(const struct seen *seen, struct causal_token_binding cluster, struct arena *arena,
                  struct buf *out);
 /* `seen` is untouched on failure. */
-MUST_CHECK enum context_result seen_decode(struct context_binding cluster, struct bytes token,
-                                           struct arena *arena, struct seen *seen);
+MUST_CHECK enum causal_token_result seen_decode(struct causal_token_binding cluster,
+                                                struct bytes token, struct arena *arena,
+                                                struct seen *seen);

@@ -142,19 +142,19 @@ bool guard_end(struct guard *guard, struct call *call, uint32_t part,
     return good;
 }
 
-static const char *words_of(enum context_result result)
+static const char *words_of(enum causal_token_result result)
 {
     switch (result) {
-    case CONTEXT_FOREIGN:
+    case CAUSAL_TOKEN_OTHER_CLUSTER:
         return "the session is of another cluster";
-    case CONTEXT_OTHER_KEY:
+    case CAUSAL_TOKEN_OTHER_KEY:
         return "that is the context of a key, not a session";
-    case CONTEXT_FORGED:
+    case CAUSAL_TOKEN_FORGED:
         return "the session was not made by this cluster";
-    case CONTEXT_AHEAD:
+    case CAUSAL_TOKEN_IN_FUTURE:
         return "the session is far ahead of this node's clock";
-    case CONTEXT_OK:
-    case CONTEXT_DAMAGED:
+    case CAUSAL_TOKEN_OK:
+    case CAUSAL_TOKEN_MALFORMED:
         break;
     }
     return "the session is damaged: hand back exactly what RF.SESSION gave";
@@ -164,7 +164,7 @@ static const char *words_of(enum context_result result)
 enum run run_rf_session(struct invocation *in)
 {
     struct session *session = in->session;
-    struct context_binding cluster = command_binding(in->clients, (struct bytes){NULL, 0});
+    struct causal_token_binding cluster = command_binding(in->clients, (struct bytes){NULL, 0});
     struct seen seen = {.count = 0};
 
     if (in->argc > 2) {
@@ -172,8 +172,9 @@ enum run run_rf_session(struct invocation *in)
         return RUN_REPLIED;
     }
     if (in->argc == 2) {
-        enum context_result result = seen_decode(cluster, in->argv[1], &in->clients->arena, &seen);
-        if (result != CONTEXT_OK) {
+        enum causal_token_result result =
+            seen_decode(cluster, in->argv[1], &in->clients->arena, &seen);
+        if (result != CAUSAL_TOKEN_OK) {
             reply_error_printf(&in->reply, "ERR %s", words_of(result));
             return RUN_REPLIED;
         }
@@ -193,7 +194,7 @@ enum run run_rf_session(struct invocation *in)
         return RUN_REPLIED;
     }
     struct buf token;
-    buf_init(&token, CONTEXT_TOKEN_MAX);
+    buf_init(&token, CAUSAL_TOKEN_SIZE_MAX);
     seen_encode(session->seen, cluster, &in->clients->arena, &token);
     reply_bulk(&in->reply, buf_bytes(&token));
     buf_release(&token);

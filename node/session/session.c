@@ -363,7 +363,7 @@ static size_t session_parse(struct session *session, struct bytes input)
             .authenticated = session_is_known(session),
             /* Also what DUMP has made of the longest value: RESTORE takes it back. */
             .bulk_max =
-                MAX(clients->options->max_value_bytes, (uint64_t)KEY_USER_MAX) + DUMP_FRAME_MAX,
+                MAX(clients->options->max_value_bytes, (uint64_t)KEY_USER_MAX) + RDB_OVERHEAD_MAX,
             .request_max = clients->options->max_request_bytes,
         };
         size_t used = 0;

@@ -2,7 +2,7 @@
  *
  * Input: one byte of mode. 0: a token; 1: what a token says, to be signed as this cluster does; 2:
  * dots to make a token of. Properties:
- * - only what context_encode writes is taken, and it comes back as it was;
+ * - only what causal_token_encode writes is taken, and it comes back as it was;
  * - a token that is cut off, changed, or of another key, cluster or secret is refused with its
  * reason;
  * - a refusal leaves the out-parameters alone, and memory stays within a multiple of the token. */
@@ -35,24 +35,26 @@ static const uint8_t OTHER_16[] = "fifteen letters";
 _Static_assert(sizeof(CLUSTER_ID) == 16 && sizeof(CONTEXT_KEY) == 16 && sizeof(OTHER_16) == 16,
                "ids and keys have 16 bytes");
 
-static const struct context_binding BINDING = {
+static const struct causal_token_binding BINDING = {
     .cluster_id = CLUSTER_ID,
     .context_key = CONTEXT_KEY,
     .timestamp_max = UINT64_MAX,
     .key = {(const uint8_t *)"stored name", 11},
 };
 
-static enum context_result decode(const struct context_binding *binding, struct bytes token,
-                                  struct arena *arena, struct seen_dot **dots, uint32_t *count)
+static enum causal_token_result decode(const struct causal_token_binding *binding,
+                                       struct bytes token, struct arena *arena,
+                                       struct seen_dot **dots, uint32_t *count)
 {
     struct seen_dot nothing, *found = &nothing;
     uint32_t found_count = 12345;
     struct fuzz_memory memory = fuzz_memory_begin();
-    enum context_result result = context_decode(binding, token, arena, &found, &found_count);
+    enum causal_token_result result =
+        causal_token_decode(binding, token, arena, &found, &found_count);
 
     ASSERT(fuzz_memory_taken(&memory) <= MEMORY_FACTOR * token.size + MEMORY_SLACK);
-    ASSERT(strlen(context_text(result)) > 0);
-    if (result == CONTEXT_OK) {
+    ASSERT(strlen(causal_token_error_text(result)) > 0);
+    if (result == CAUSAL_TOKEN_OK) {
         ASSERT(found != &nothing);
         *dots = found;
         *count = found_count;
@@ -89,13 +91,13 @@ static void check_round(const struct seen_dot *dots, uint32_t count, struct aren
     struct seen_dot *again = NULL;
     uint32_t again_count = 0;
 
-    context_encode(&BINDING, dots, count, arena, token);
-    ASSERT(token->size <= CONTEXT_TOKEN_MAX);
+    causal_token_encode(&BINDING, dots, count, arena, token);
+    ASSERT(token->size <= CAUSAL_TOKEN_SIZE_MAX);
     for (size_t i = 0; i < token->size; i++) {
         ASSERT(token->data[i] > ' ');
         ASSERT(token->data[i] < 0x7f);
     }
-    ASSERT(decode(&BINDING, buf_bytes(token), arena, &again, &again_count) == CONTEXT_OK);
+    ASSERT(decode(&BINDING, buf_bytes(token), arena, &again, &again_count) == CAUSAL_TOKEN_OK);
     ASSERT(again_count == count || again_count >= DOTS_FIT);
     ASSERT(newest_dots(again, again_count, dots, count));
 }
@@ -116,12 +118,12 @@ static void check_token(struct bytes token, struct arena *arena)
     uint32_t count = 0;
     struct buf again;
 
-    if (decode(&BINDING, token, arena, &dots, &count) != CONTEXT_OK) {
+    if (decode(&BINDING, token, arena, &dots, &count) != CAUSAL_TOKEN_OK) {
         fuzz_mark(MARK_REFUSED);
         return;
     }
     buf_init(&again, SIZE_MAX);
-    context_encode(&BINDING, dots, count, arena, &again);
+    causal_token_encode(&BINDING, dots, count, arena, &again);
     ASSERT(bytes_equal(buf_bytes(&again), token));
     buf_release(&again);
 }
@@ -137,10 +139,10 @@ static void check_signed(struct bytes said, struct arena *arena)
     buf_init(&token, SIZE_MAX);
     buf_init(&again, SIZE_MAX);
     fuzz_sign_token(&BINDING, said, &token);
-    enum context_result result = decode(&BINDING, buf_bytes(&token), arena, &dots, &count);
-    ASSERT(result == CONTEXT_OK || result == CONTEXT_DAMAGED);
-    fuzz_mark(result == CONTEXT_OK ? MARK_SIGNED_TAKEN : MARK_SIGNED_REFUSED);
-    if (result == CONTEXT_OK) {
+    enum causal_token_result result = decode(&BINDING, buf_bytes(&token), arena, &dots, &count);
+    ASSERT(result == CAUSAL_TOKEN_OK || result == CAUSAL_TOKEN_MALFORMED);
+    fuzz_mark(result == CAUSAL_TOKEN_OK ? MARK_SIGNED_TAKEN : MARK_SIGNED_REFUSED);
+    if (result == CAUSAL_TOKEN_OK) {
         check_sorted(dots, count);
         check_round(dots, count, arena, &again);
         ASSERT(again.size <= token.size);
@@ -153,16 +155,17 @@ static void check_signed(struct bytes said, struct arena *arena)
 
 static void check_elsewhere(struct bytes token, struct arena *arena)
 {
-    struct context_binding other_key = BINDING, other_cluster = BINDING, other_secret = BINDING;
+    struct causal_token_binding other_key = BINDING, other_cluster = BINDING,
+                                other_secret = BINDING;
     struct seen_dot *dots;
     uint32_t count;
 
     other_key.key.size--;
     other_cluster.cluster_id = OTHER_16;
     other_secret.context_key = OTHER_16;
-    ASSERT(decode(&other_key, token, arena, &dots, &count) == CONTEXT_OTHER_KEY);
-    ASSERT(decode(&other_cluster, token, arena, &dots, &count) == CONTEXT_FOREIGN);
-    ASSERT(decode(&other_secret, token, arena, &dots, &count) == CONTEXT_FORGED);
+    ASSERT(decode(&other_key, token, arena, &dots, &count) == CAUSAL_TOKEN_OTHER_KEY);
+    ASSERT(decode(&other_cluster, token, arena, &dots, &count) == CAUSAL_TOKEN_OTHER_CLUSTER);
+    ASSERT(decode(&other_secret, token, arena, &dots, &count) == CAUSAL_TOKEN_FORGED);
 }
 
 static void check_changed(struct bytes token, struct prng *prng, struct arena *arena)
@@ -176,7 +179,7 @@ static void check_changed(struct bytes token, struct prng *prng, struct arena *a
         size_t size = prng_chance(prng, 3) ? at : token.size;
         changed[at] = (uint8_t)(changed[at] ^ (1U << prng_below(prng, 7)));
         struct bytes text = {changed, size};
-        ASSERT(decode(&BINDING, text, arena, &dots, &count) != CONTEXT_OK);
+        ASSERT(decode(&BINDING, text, arena, &dots, &count) != CAUSAL_TOKEN_OK);
         fuzz_mark(MARK_CHANGED);
         mem_free(changed);
     }
@@ -228,7 +231,7 @@ static void check_dots(struct bytes input, struct arena *arena)
         shuffled[i - 1] = shuffled[j];
         shuffled[j] = dot;
     }
-    context_encode(&BINDING, shuffled, count, arena, &again);
+    causal_token_encode(&BINDING, shuffled, count, arena, &again);
     ASSERT(bytes_equal(buf_bytes(&token), buf_bytes(&again)));
     check_elsewhere(buf_bytes(&token), arena);
     check_changed(buf_bytes(&token), &prng, arena);

@@ -84,7 +84,7 @@ static void put_base64(struct buf *out, struct bytes in)
     }
 }
 
-void fuzz_sign_token(const struct context_binding *binding, struct bytes said, struct buf *out)
+void fuzz_sign_token(const struct causal_token_binding *binding, struct bytes said, struct buf *out)
 {
     uint8_t mac[16];
     struct buf raw;

@@ -17,4 +17,5 @@ bool fuzz_is_ours(const struct object *object);
  * ee ee 00 ee ee ee ee gets them put right. Return the slot of the first, 0 when there is none. */
 uint16_t fuzz_put_keys(uint8_t *data, size_t size);
 /* Append a token with a valid MAC and checksum whose timestamp and dots are the bytes `said`. */
-void fuzz_sign_token(const struct context_binding *binding, struct bytes said, struct buf *out);
+void fuzz_sign_token(const struct causal_token_binding *binding, struct bytes said,
+                     struct buf *out);

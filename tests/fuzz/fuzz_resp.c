@@ -59,10 +59,10 @@ static void check_limits(const struct resp_args *args, const struct resp_limits 
     if (!array) {
         return;
     }
-    ASSERT(limits->authenticated || args->count <= RESP_STRANGER_ARGS_MAX);
+    ASSERT(limits->authenticated || args->count <= RESP_UNAUTHENTICATED_ARGS_MAX);
     for (uint32_t i = 0; i < args->count; i++) {
         ASSERT(args->items[i].size <= limits->bulk_max);
-        ASSERT(limits->authenticated || args->items[i].size <= RESP_STRANGER_BULK_MAX);
+        ASSERT(limits->authenticated || args->items[i].size <= RESP_UNAUTHENTICATED_BULK_MAX);
     }
 }
 

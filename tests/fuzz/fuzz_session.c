@@ -138,7 +138,7 @@ static uint32_t count_requests(struct bytes stream, bool *error)
     const struct options *options = options_of(false);
     struct resp_limits limits = {
         .authenticated = true,
-        .bulk_max = MAX(options->max_value_bytes, (uint64_t)KEY_USER_MAX) + DUMP_FRAME_MAX,
+        .bulk_max = MAX(options->max_value_bytes, (uint64_t)KEY_USER_MAX) + RDB_OVERHEAD_MAX,
         .request_max = options->max_request_bytes,
     };
     struct resp_parser parser;

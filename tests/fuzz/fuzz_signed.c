@@ -58,7 +58,7 @@ static void put_request(struct fuzz_node *node, unsigned mode, struct bytes said
     arena_init(&arena, 256);
     buf_init(&argument, SIZE_MAX);
     memory_for_each(node->storage, STORAGE_META, visit_meta, record);
-    struct context_binding binding = {
+    struct causal_token_binding binding = {
         .cluster_id = record,
         .context_key = record + RECORD_KEY_AT,
         .key = mode == MODE_SESSION ? BYTES_LITERAL("session")

@@ -73,9 +73,9 @@
     X(REPLY_USAGE, "bad command refused")                                                          \
     X(CONTEXT_STALE, "causal write with an old context")                                           \
     X(CONTEXT_BLIND, "causal write without a context")                                             \
-    X(CONTEXT_FORGED, "forged context refused")                                                    \
-    X(CONTEXT_DAMAGED, "damaged context refused")                                                  \
-    X(CONTEXT_FOREIGN, "context of another key refused")                                           \
+    X(CAUSAL_TOKEN_FORGED, "forged context refused")                                               \
+    X(CAUSAL_TOKEN_MALFORMED, "damaged context refused")                                           \
+    X(CAUSAL_TOKEN_OTHER_CLUSTER, "context of another key refused")                                \
     X(CONTEXT_FULL, "more siblings than a context can name")                                       \
     X(SIBLINGS, "a causal read showed siblings")                                                   \
     X(EXPIRED, "a value was read as expired")                                                      \

@@ -158,7 +158,7 @@ static bool has_forbidden_subscription(const struct session *session, uint64_t *
         LIST_FOR (item, &session->subscriptions[kind]) {
             const struct topic *topic = CONTAINER_OF(item, struct subscription, of_session)->topic;
             struct bytes name = {topic->name, topic->size};
-            if (!acl_may_listen(session->user, name, kind == CHANNEL_PATTERN, budget)) {
+            if (!acl_may_subscribe(session->user, name, kind == CHANNEL_PATTERN, budget)) {
                 return true;
             }
         }
@@ -209,7 +209,7 @@ enum run run_acl_deluser(struct invocation *in)
     unsigned count = 0;
 
     for (uint32_t i = 2; i < in->argc; i++) {
-        if (bytes_equal(acl_word(in->argv[i]), BYTES_LITERAL("default"))) {
+        if (bytes_equal(acl_until_nul(in->argv[i]), BYTES_LITERAL("default"))) {
             reply_error(&in->reply, "ERR The 'default' user cannot be removed");
             return RUN_REPLIED;
         }
@@ -298,7 +298,7 @@ enum run run_acl_cat(struct invocation *in)
     }
     if (category == NULL) {
         struct bytes shown = {in->argv[2].data, MIN(in->argv[2].size, (size_t)NAME_SHOWN_MAX)};
-        reply_error_word(&in->reply, "ERR Unknown category '", shown, "'");
+        reply_error_with_argument(&in->reply, "ERR Unknown category '", shown, "'");
         return RUN_REPLIED;
     }
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
@@ -320,7 +320,7 @@ static void reply_denied(struct invocation *in, const char *before, struct bytes
 
     buf_init(&text, what.size + 256);
     buf_printf(&text, "This user has no permissions to %s", before);
-    buf_put_bytes(&text, acl_word(what));
+    buf_put_bytes(&text, acl_until_nul(what));
     buf_printf(&text, "%s", after);
     reply_bulk(&in->reply, buf_bytes(&text));
     buf_release(&text);
@@ -336,7 +336,7 @@ static bool check_permissions(struct invocation *in, const struct acl_user *user
 
     *command = command_find_called(in->clients, argv, argc);
     if (*command == NULL) {
-        reply_error_word(&in->reply, "ERR Command '", argv[0], "' not found");
+        reply_error_with_argument(&in->reply, "ERR Command '", argv[0], "' not found");
         return false;
     }
     int arity = (*command)->arity;
@@ -375,7 +375,7 @@ enum run run_acl_dryrun(struct invocation *in)
     uint32_t at = 1;
 
     if (user == NULL) {
-        reply_error_word(&in->reply, "ERR User '", in->argv[2], "' not found");
+        reply_error_with_argument(&in->reply, "ERR User '", in->argv[2], "' not found");
         return RUN_REPLIED;
     }
     inner.argv += 3;

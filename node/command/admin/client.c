@@ -88,7 +88,7 @@ enum run run_client_setinfo(struct invocation *in)
     } else if (bytes_match_option(in->argv[2], "lib-ver")) {
         ok = set_name(in, in->session->lib_version, in->argv[3], "lib-ver");
     } else {
-        reply_error_word(&in->reply, "ERR Unrecognized option '", in->argv[2], "'");
+        reply_error_with_argument(&in->reply, "ERR Unrecognized option '", in->argv[2], "'");
         return RUN_REPLIED;
     }
     if (ok) {
@@ -232,7 +232,7 @@ static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
         bool known = bytes_match_option(value, "master") || bytes_match_option(value, "replica") ||
                      bytes_match_option(value, "slave") || bytes_match_option(value, "pubsub");
         if (!known && !bytes_match_option(value, "normal")) {
-            reply_error_word(&in->reply, "ERR Unknown client type '", value, "'");
+            reply_error_with_argument(&in->reply, "ERR Unknown client type '", value, "'");
             return false;
         }
         *type = value;

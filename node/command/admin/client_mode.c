@@ -126,7 +126,7 @@ static bool kill_option(struct invocation *in, struct kill *kill, struct bytes n
             known = known || bytes_match_option(value, TYPES[i]);
         }
         if (!known) {
-            reply_error_word(&in->reply, "ERR Unknown client type '", value, "'");
+            reply_error_with_argument(&in->reply, "ERR Unknown client type '", value, "'");
             return false;
         }
         kill->type = value;
@@ -137,7 +137,7 @@ static bool kill_option(struct invocation *in, struct kill *kill, struct bytes n
     } else if (bytes_match_option(name, "USER")) {
         kill->user = acl_find(in->clients->acl, value);
         if (kill->user == NULL) {
-            reply_error_word(&in->reply, "ERR No such user '", value, "'");
+            reply_error_with_argument(&in->reply, "ERR No such user '", value, "'");
             return false;
         }
     } else if (bytes_match_option(name, "SKIPME") &&

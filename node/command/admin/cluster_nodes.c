@@ -34,7 +34,7 @@ static bool require_member(struct invocation *in)
     struct bytes id = in->argv[2];
 
     if (!is_member(clients_view(in->clients), id)) {
-        reply_error_word(&in->reply, "ERR Unknown node ", id, "");
+        reply_error_with_argument(&in->reply, "ERR Unknown node ", id, "");
         return false;
     }
     return true;

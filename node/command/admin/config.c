@@ -402,9 +402,9 @@ static bool check_names(struct invocation *in)
     for (uint32_t i = 2; i < in->argc; i += 2) {
         const char *name = lower_text(arena, in->argv[i]);
         if (!is_known(in, in->argv[i], name)) {
-            reply_error_word(&in->reply,
-                             "ERR Unknown option or number of arguments for CONFIG SET - '",
-                             in->argv[i], "'");
+            reply_error_with_argument(
+                &in->reply, "ERR Unknown option or number of arguments for CONFIG SET - '",
+                in->argv[i], "'");
             return false;
         }
         for (uint32_t j = 2; j < i; j += 2) {

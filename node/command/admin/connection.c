@@ -104,7 +104,7 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
                     "ERR too many wrong passwords from this address; send AUTH by itself");
         return false;
     }
-    struct acl_user *user = acl_login(in->clients->acl, name, password);
+    struct acl_user *user = acl_authenticate(in->clients->acl, name, password);
     login_on_tried(session, user != NULL);
     if (user == NULL) {
         acl_log_add(in, ACL_ALLOWED, name, in->argv[0]);
@@ -156,7 +156,8 @@ static bool hello_options(struct invocation *in)
                 return false;
             }
         } else {
-            reply_error_word(&in->reply, "ERR Syntax error in HELLO option '", in->argv[i], "'");
+            reply_error_with_argument(&in->reply, "ERR Syntax error in HELLO option '", in->argv[i],
+                                      "'");
             return false;
         }
     }

@@ -188,7 +188,7 @@ enum run run_latency_graph(struct invocation *in)
     struct buf out;
 
     if (event == NULL) {
-        reply_error_word(&in->reply, "ERR No samples available for event '", name, "'");
+        reply_error_with_argument(&in->reply, "ERR No samples available for event '", name, "'");
         return RUN_REPLIED;
     }
     uint32_t count = MIN(event->count, (uint32_t)COLUMNS_MAX);

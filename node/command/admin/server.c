@@ -128,8 +128,8 @@ enum run run_function_list(struct invocation *in)
             }
             named = true;
         } else {
-            reply_error_word(&in->reply, "ERR Unknown argument ", line_ends_as_spaces(in, word),
-                             "");
+            reply_error_with_argument(&in->reply, "ERR Unknown argument ",
+                                      line_ends_as_spaces(in, word), "");
             return RUN_REPLIED;
         }
     }

@@ -5,19 +5,19 @@
 
 /* RF.GET, RF.SET, RF.DEL, RF.EXPLAIN: siblings and contexts as they are. */
 
-enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CONTEXT_TOKEN_MAX * 2 };
+enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
 
-struct context_binding command_binding(struct clients *clients, struct bytes key)
+struct causal_token_binding command_binding(struct clients *clients, struct bytes key)
 {
     const struct view *view = clients_view(clients);
     const struct clients_io *io = &clients->io;
     uint64_t hlc = io->quorum != NULL ? quorum_hlc(io->quorum(io->context)) : 0;
 
-    return (struct context_binding){
+    return (struct causal_token_binding){
         .cluster_id = view->cluster_id,
         .context_key = view->context_key,
         .key = key,
-        .timestamp_max = context_timestamp_max(hlc, clients->now.wall_ms),
+        .timestamp_max = causal_token_timestamp_max(hlc, clients->now.wall_ms),
     };
 }
 
@@ -62,10 +62,11 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
     ASSERT(part == 0);
     if (command_outcome(&reply, result, false)) {
         struct bytes key = {call->reply_key, call->reply_key_size};
-        struct context_binding binding = command_binding(clients, key);
+        struct causal_token_binding binding = command_binding(clients, key);
         struct buf token;
         buf_init(&token, TEXT_SIZE_MAX);
-        context_encode(&binding, result->context, result->context_count, &clients->arena, &token);
+        causal_token_encode(&binding, result->context, result->context_count, &clients->arena,
+                            &token);
         reply_map(&reply, 2);
         reply_bulk_text(&reply, "context");
         reply_bulk(&reply, buf_bytes(&token));
@@ -132,12 +133,13 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
     if (token.data == NULL) {
         return true;
     }
-    struct context_binding binding = command_binding(in->clients, in->key);
+    struct causal_token_binding binding = command_binding(in->clients, in->key);
     struct seen_dot *dots = NULL;
-    enum context_result result =
-        context_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);
-    if (result != CONTEXT_OK) {
-        reply_error_printf(&in->reply, "ERR %s; nothing was written", context_text(result));
+    enum causal_token_result result =
+        causal_token_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);
+    if (result != CAUSAL_TOKEN_OK) {
+        reply_error_printf(&in->reply, "ERR %s; nothing was written",
+                           causal_token_error_text(result));
         return false;
     }
     op->context = dots;

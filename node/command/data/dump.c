@@ -11,8 +11,8 @@ static void on_dump(struct call *call, uint32_t part, const struct op_result *re
     ASSERT(part == 0);
     if (command_outcome(&reply, result, false)) {
         if (result->found) {
-            buf_init(&dump, result->value.size + DUMP_FRAME_MAX);
-            dump_encode(result->value, &dump);
+            buf_init(&dump, result->value.size + RDB_OVERHEAD_MAX);
+            rdb_encode(result->value, &dump);
             reply_bulk(&reply, buf_bytes(&dump));
             buf_release(&dump);
         } else {
@@ -100,14 +100,16 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
     return true;
 }
 
-/* Parse the TTL and decode the payload. `text` is the buffer that dump_decode uses. */
+/* Parse the TTL and decode the payload. `text` is the buffer that rdb_decode uses. */
 static enum restore_error restore_read(const struct invocation *in, bool absolute, struct buf *text,
                                        int64_t *expiry_ms, struct bytes *value)
 {
     static const enum restore_error ERRORS[] = {
-        [DUMP_STRING] = RESTORE_OK,           [DUMP_DAMAGED] = RESTORE_DAMAGED,
-        [DUMP_MALFORMED] = RESTORE_MALFORMED, [DUMP_OTHER] = RESTORE_OTHER_TYPE,
-        [DUMP_TOO_LARGE] = RESTORE_TOO_LARGE,
+        [RDB_OK] = RESTORE_OK,
+        [RDB_BAD_CHECKSUM] = RESTORE_DAMAGED,
+        [RDB_MALFORMED] = RESTORE_MALFORMED,
+        [RDB_UNSUPPORTED_TYPE] = RESTORE_OTHER_TYPE,
+        [RDB_TOO_LARGE] = RESTORE_TOO_LARGE,
     };
     int64_t now_ms = in->clients->now.wall_ms;
     int64_t ttl;
@@ -123,7 +125,7 @@ static enum restore_error restore_read(const struct invocation *in, bool absolut
     } else { /* In Redis, a TTL that overflows has already expired. */
         *expiry_ms = ttl > INT64_MAX - now_ms ? 1 : ttl + now_ms;
     }
-    return ERRORS[dump_decode(in->argv[3], in->clients->options->max_value_bytes, text, value)];
+    return ERRORS[rdb_decode(in->argv[3], in->clients->options->max_value_bytes, text, value)];
 }
 
 /* Reply to RESTORE without REPLACE, which never writes. An existing key gives BUSYKEY, as in

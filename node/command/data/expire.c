@@ -20,7 +20,7 @@ static bool condition_parse(struct invocation *in, uint8_t *touch)
             }
         }
         if (found == 0) {
-            reply_error_word(&in->reply, "ERR Unsupported option ", in->argv[i], "");
+            reply_error_with_argument(&in->reply, "ERR Unsupported option ", in->argv[i], "");
             return false;
         }
         *touch |= found;

@@ -75,8 +75,8 @@ void reply_object_details(struct reply *reply, const struct call *call,
     struct buf dump;
     char text[200];
 
-    buf_init(&dump, result->value.size + DUMP_FRAME_MAX);
-    dump_encode(result->value, &dump);
+    buf_init(&dump, result->value.size + RDB_OVERHEAD_MAX);
+    rdb_encode(result->value, &dump);
     ASSERT(dump.size > (size_t)frame);
     snprintf(text, sizeof(text),
              "Value at:0x0 refcount:%lld encoding:%s serializedlength:%zu lru:%lld "

@@ -32,7 +32,7 @@ def shares(cluster):
 
 def copies(cluster):
     """How many owners partitions have."""
-    return {len(partition["owners"]) for partition in ring(cluster)["partitions"]}
+    return {len(partition["replicas"]) for partition in ring(cluster)["partitions"]}
 
 
 class Writer(threading.Thread):
@@ -75,7 +75,7 @@ class Writer(threading.Thread):
 
 def a_plan_says_what_would_be_violated(cluster):
     said = ringfort(cluster, "set-n", "--plan", "5")
-    check(f"copies:{4 * PARTITIONS} partitions" in said and "0.75 to 0.75 of their fair share now, 1.00 to 1.00" in said
+    check(f"copies:{4 * PARTITIONS} partitions" in said and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in said
           and "violates:n: there are 4 members" in said, f"the plan of n = 5 on four nodes: {said}")
     check("violates:nothing" in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
 
@@ -98,14 +98,14 @@ def another_n_keeps_every_acknowledged_write(cluster):
 
 
 def more_copies_than_members_are_wanted_until_these_join(cluster):
-    wanted = "n 5, r 3, w 3: more members have to join, until then every key has 4 copies"
+    wanted = "the cluster is configured for n 5, r 3, w 3, but each key has 4 replicas until more nodes join"
     check(wanted in ringfort(cluster, "set-n", "5"), "set-n says what there is instead")
     said = ringfort(cluster, "status")
-    check("\nn:4\n" in said and f"\nwanted:{wanted}" in said, f"status says both: {said}")
+    check("\nn:4\n" in said and f"\nreplicas:{wanted}" in said, f"status says both: {said}")
     said = ringfort(cluster, "cancel")
     check(wanted in said, f"cancel says that it stays so, as it was done: {said}")
-    check("wanted" not in ringfort(cluster, "set-n", "3"), "nothing more is wanted")
-    check("\nwanted:" not in ringfort(cluster, "status"), "nor does status say so")
+    check("until more nodes join" not in ringfort(cluster, "set-n", "3"), "nothing more is wanted")
+    check("\nreplicas:" not in ringfort(cluster, "status"), "nor does status say so")
 
 
 def ask(cluster, index, *words):

@@ -33,7 +33,7 @@ def start_skewed(cluster, node, skew, path):
 def named(node):
     """Who has a wrong clock, as this node says, and how."""
     with node.connect() as connection:
-        return re.findall(r"^clock:that of (\w+) is (\S+ \S+)", connection.call("RF.STATUS").decode(), re.M)
+        return re.findall(r"^clock:the clock of (\w+) is (\S+ \S+)", connection.call("RF.STATUS").decode(), re.M)
 
 
 def clock_ahead_ms(cluster):

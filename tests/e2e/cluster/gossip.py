@@ -20,7 +20,7 @@ def verdicts(node):
     """What a node says of each member: the state and its accusers."""
     with node.connect() as connection:
         status = json.loads(connection.call("RF.STATUS", "JSON"))
-    return {member["name"]: (member["gossip"], member["accusers"]) for member in status["members"]}
+    return {member["name"]: (member["gossip"], member["reported_by"]) for member in status["members"]}
 
 
 def all_say(observers, name, state):
@@ -47,7 +47,7 @@ def a_stopped_process_dies_on_more_than_one_word(cluster):
             with node.connect() as connection:
                 line = connection.info("gossip")["gossip_member2"]
                 check(line.startswith("name=n3,state=dead,"), line)
-                check(b", says n" in connection.call("RF.STATUS"), "RF.STATUS names the accusers")
+                check(b", reported by n" in connection.call("RF.STATUS"), "RF.STATUS names the accusers")
                 check_equal(connection.call("SET", f"by {node.name}", "1"), "OK", "a write")
         count("gossip_accusers", min(len(verdicts(node)["n3"][1]) for node in others))
     finally:

@@ -126,7 +126,7 @@ def check_both_are_refused(cluster, node, twin):
     for other in cluster.nodes:
         if other is not node:
             with other.connect() as connection:
-                wait_until(lambda connection=connection: re.search(rf"^{node.name} +twins ", connection.call(
+                wait_until(lambda connection=connection: re.search(rf"^{node.name} +duplicate ", connection.call(
                     "RF.STATUS").decode(), re.MULTILINE), f"{other.name} counts neither")
             check(serves(other.port, 1), "the others go on")
     for _ in range(20):

@@ -80,7 +80,7 @@ def waits_for_room(cluster):
     """Nothing is on its way, though something is left to be copied."""
     said = status(cluster[0])
     return (said["partitions_moving"] == 0 and said["copies_left"] > 0 and
-            "waits:for n4, whose disk has no room for the " in words(cluster))
+            "blocked:handoff is waiting for n4, which has no disk space for " in words(cluster))
 
 
 def the_plan_names_the_disk(cluster):
@@ -140,8 +140,8 @@ def who_waits_for_it_is_told_and_can_cancel(cluster):
     asks.join()
     code, text = said[0]
     check_equal(code, 1, "exit status of leave")
-    check(re.search(r"^waits for n4, whose disk has no room for the \d+ partitions that it is still to get: make room "
-                    r"for about \d+ MB on it, or `ringfort cancel`$", text, re.MULTILINE), f"words of leave:\n{text}")
+    check(re.search(r"^handoff is waiting for n4, which has no disk space for \d+ incoming partitions: free about "
+                    r"\d+ MB on it, or run `ringfort cancel`$", text, re.MULTILINE), f"words of leave:\n{text}")
     check_equal(owned_by_joiner(cluster), PARTITIONS * 3 // 4, "n4 has what it had")
     audit(cluster[2])
 

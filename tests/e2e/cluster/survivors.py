@@ -42,7 +42,7 @@ def two_of_five_go_on_when_an_operator_says_so(cluster):
             check_equal(connection.call("SET", f"k{key}", str(key)), "OK", f"SET k{key}")
         slots = {key: fields(connection.call("RF.EXPLAIN", f"k{key}"))["slot"] for key in range(KEYS)}
     left = {"n1", "n2"}
-    kept = [tuple(partition["slots"]) for partition in ring(cluster)["partitions"] if left & set(partition["owners"])]
+    kept = [tuple(partition["slots"]) for partition in ring(cluster)["partitions"] if left & set(partition["replicas"])]
     wait_until(lambda: sum(map(unlike, cluster.nodes)) == 0, "every copy is the same")
     for node in cluster.nodes[2:]:
         node.kill()
@@ -75,7 +75,7 @@ def unlike(node):
 
 def copies(cluster):
     said = ring(cluster)
-    return {len(partition["owners"]) for partition in said["partitions"]} if said["partitions_moving"] == 0 else None
+    return {len(partition["replicas"]) for partition in said["partitions"]} if said["partitions_moving"] == 0 else None
 
 
 def who_comes_back_is_turned_away(cluster):

@@ -169,8 +169,8 @@ def a_node_without_room_for_its_share_leaves_again(cluster):
 def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
     with Load(cluster, "join"):
         node = join(cluster, 4, more=["--disk-reserve", "1000gb"])
-        wait_until(lambda: f"waits:for n4, whose disk has no room for the {PARTITIONS * 3 // 4} partitions that it is "
-                   "still to get: make room for" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
+        wait_until(lambda: f"blocked:handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
+                   "incoming partitions: free about" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
                    "status says that n4 has no room for its share, and how much is needed")
         with node.connect() as connection:
             check_equal(connection.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
@@ -305,7 +305,7 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
         wait_until(lambda: cluster[0].live_count() == 2, "its end is noticed")
         cluster.nodes.append(join(cluster, 6))
         with cluster[0].connect() as connection:
-            wait_until(lambda: f"waits:for {dead.name}, which is down" in connection.call("RF.STATUS").decode(),
+            wait_until(lambda: f"blocked:handoff is waiting for {dead.name}, which is down" in connection.call("RF.STATUS").decode(),
                        "all that can move without it has moved")
             said = connection.call("RF.STATUS").decode()
             check("copies left, about" not in said, f"nobody knows how long it waits for {dead.name}: {said}")

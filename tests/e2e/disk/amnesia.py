@@ -197,7 +197,7 @@ def damage_one(cluster, load, node, damage):
     heal(cluster, load, node, words, log_from)
     with node.connect() as connection:
         info = connection.info()
-    check_equal(info["amnesiac"], "0", f"amnesiac of {node.name} after it has healed")
+    check_equal(info["rebuilding"], "0", f"amnesiac of {node.name} after it has healed")
     return int(info["store_epoch"])
 
 

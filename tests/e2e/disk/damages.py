@@ -181,7 +181,7 @@ def is_healed(cluster):
                 found = fields(connection.call("RF.VERIFY"))
         except (OSError, AttributeError, Failed):
             return False
-        if info["serving"] != "1" or info["amnesiac"] != "0" or info["members_live"] != str(len(cluster.nodes)) or \
+        if info["serving"] != "1" or info["rebuilding"] != "0" or info["members_live"] != str(len(cluster.nodes)) or \
                 any(value != "0" for name, value in repair.items() if name.startswith("vnodes_syncing")) or \
                 found["differing"] + found["unknown"] + found["damaged"] > 0:
             return False

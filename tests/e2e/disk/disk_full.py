@@ -143,7 +143,7 @@ def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
     before, started, replies = cluster.disk.free_mb(), starts(cluster[2]), []
     cluster.disk.put_ballast(before - RESERVE_MB - LARGE_MB // 4, "beside")
     with cluster[2].connect(60) as connection:
-        check_equal(connection.info()["disk_space_level"], "enough", "room when it begins")
+        check_equal(connection.info()["disk_space_level"], "ok", "room when it begins")
         sends = threading.Thread(target=lambda: replies.append(connection.call("SET", "large", bytes(LARGE_MB << 20))))
         sends.start()
         least = before
@@ -154,23 +154,23 @@ def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
         check(least > RESERVE_MB // 2, f"the reserve is kept: {least} MB were free at least")
         check_equal(connection.call("GET", "large"), None, "GET of what was refused")
     cluster.disk.drop_ballast("beside")
-    wait_until(lambda: room_of(cluster[2]) == "enough" and cluster.disk.free_mb() >= before - 4, "its pieces are gone")
+    wait_until(lambda: room_of(cluster[2]) == "ok" and cluster.disk.free_mb() >= before - 4, "its pieces are gone")
     check_equal(starts(cluster[2]), started, "starts of n3")
 
 
 def a_full_disk_has_the_others_write(cluster):
     """Its clients notice nothing: reads and writes through n3 go on while its disk takes no more."""
-    check_equal(room_of(cluster[2]), "enough", "room at the start")
+    check_equal(room_of(cluster[2]), "ok", "room at the start")
     with cluster[2].connect(30) as connection:
         beyond, number = 0, 0
         while beyond < BEYOND:
             check(number < KEYS_MAX, f"{KEYS_MAX} values of 64 KB find no end of the disk")
             check_equal(set_key(cluster, connection, f"fill:{number}"), "OK", f"SET number {number} through n3")
-            number, beyond = number + 1, beyond + 1 if connection.info()["disk_space_level"] == "short" else 0
+            number, beyond = number + 1, beyond + 1 if connection.info()["disk_space_level"] == "low" else 0
         print(f"   {len(cluster.acked)} values of 64 KB, {cluster.disk.free_mb()} MB left", flush=True)
         check(cluster.disk.free_mb() > RESERVE_MB // 2, "the reserve is kept")
         status = connection.call("RF.STATUS").decode()
-        check(f"disk-reserve is {RESERVE_MB} MB: no values are written here" in status, f"status:\n{status}")
+        check(f"disk-reserve is {RESERVE_MB} MB, so it stores only deletes" in status, f"status:\n{status}")
     count("values_until_full", len(cluster.acked))
     said = read_text(cluster[2].log)
     changes = said.count("no values are written here; reads and deletes go on")
@@ -181,7 +181,7 @@ def reads_go_on_and_others_write(cluster):
     audit(cluster, [cluster[2], cluster[0]])
     wait_until(lambda: "n3 takes no writes" in read_text(cluster[0].log), "n1 has heard of n3's disk")
     with cluster[0].connect(30) as connection:
-        wait_until(lambda: b" full " in connection.call("RF.STATUS"), "n1's status shows n3 as full")
+        wait_until(lambda: b" disk-full " in connection.call("RF.STATUS"), "n1's status shows n3 as full")
         for i in range(50):  # n1 and n2 are W = 2 owners.
             check_equal(set_key(cluster, connection, f"beside:{i}"), "OK", "SET through n1")
     free = cluster.disk.free_mb()
@@ -217,7 +217,7 @@ def deletes_go_on_when_only_a_rest_is_free(cluster):
             if cluster.disk.free_mb() > 5:
                 more.append(f"more{len(more)}")
                 cluster.disk.put_ballast(cluster.disk.free_mb() - 5, more[-1])
-            return room_of(cluster[2]) == "none"
+            return room_of(cluster[2]) == "full"
         wait_until(sees_the_rest, "n3 sees the last quarter of its reserve")
         for i in range(10, 20):
             check_equal(connection.call("DEL", f"fill:{i}"), 1, "DEL, which others carry out")
@@ -228,10 +228,10 @@ def deletes_go_on_when_only_a_rest_is_free(cluster):
         cluster.disk.drop_ballast(name)
 
     def is_short():  # It may have given back more by itself, or have written more: the ballast follows.
-        if room_of(cluster[2]) != "short":
+        if room_of(cluster[2]) != "low":
             size = os.path.getsize(os.path.join(cluster.disk.mount, "ballast")) >> 20
             cluster.disk.put_ballast(size + cluster.disk.free_mb() - RESERVE_MB * 3 // 4)
-        return room_of(cluster[2]) == "short"
+        return room_of(cluster[2]) == "low"
     wait_until(is_short, "n3 sees that some is free again")
 
 
@@ -239,7 +239,7 @@ def two_full_owners_refuse_through_the_third(cluster):
     """disk-reserve can be changed while the node runs: n2 is short of room now as well."""
     with cluster[1].connect() as second, cluster[0].connect(30) as first:
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "1000gb"), "OK", "CONFIG SET")
-        wait_until(lambda: room_of(cluster[1]) != "enough", "n2 is short of room")
+        wait_until(lambda: room_of(cluster[1]) != "ok", "n2 is short of room")
 
         def refused():
             reply = set_key(cluster, first, "nobody")
@@ -251,7 +251,7 @@ def two_full_owners_refuse_through_the_third(cluster):
 
 def with_space_writes_go_on_without_a_restart(cluster):
     cluster.disk.drop_ballast()
-    wait_until(lambda: room_of(cluster[2]) == "enough", "n3 sees the space")
+    wait_until(lambda: room_of(cluster[2]) == "ok", "n3 sees the space")
     with cluster[2].connect(30) as connection:
         for i in range(20):
             check_equal(set_key(cluster, connection, f"after:{i}"), "OK", "SET through n3")
@@ -269,7 +269,7 @@ def a_disk_without_inodes_is_full_too(cluster):
         while os.statvfs(cluster.disk.mount).f_favail > INODES_LEFT:
             files.append(f"file{len(files)}")
             cluster.disk.put_ballast(0, files[-1])
-        return room_of(cluster[2]) == "none"
+        return room_of(cluster[2]) == "full"
     wait_until(sees_it, "n3 sees that no file can be made")
     check("0 MB free (or no inodes)" in read_text(cluster[2].log), "n3's log says so")
     with cluster[2].connect() as connection:
@@ -277,7 +277,7 @@ def a_disk_without_inodes_is_full_too(cluster):
     audit(cluster, [cluster[2]])
     for name in files:
         cluster.disk.drop_ballast(name)
-    wait_until(lambda: room_of(cluster[2]) == "enough", "n3 sees that files can be made again")
+    wait_until(lambda: room_of(cluster[2]) == "ok", "n3 sees that files can be made again")
 
 
 def what_was_acknowledged_is_there_after_a_restart(cluster):

@@ -44,7 +44,7 @@ def identities(cluster):
     for node in cluster:
         with node.connect() as connection:
             info = connection.info()
-            found[node.name] = {name: info[name] for name in ("node_id", "actor", "boot")}
+            found[node.name] = {name: info[name] for name in ("node_id", "actor", "boot_count")}
     return found
 
 
@@ -58,7 +58,7 @@ def an_orderly_restart_keeps_data_and_actor(cluster):
         after = identities(cluster)
         for name, identity in before.items():
             check_equal(after[name]["node_id"], identity["node_id"], f"node id of {name}")
-            check_equal(int(after[name]["boot"]), int(identity["boot"]) + 1, f"boot of {name}")
+            check_equal(int(after[name]["boot_count"]), int(identity["boot_count"]) + 1, f"boot of {name}")
         check_keys(cluster)
         return all(after[name]["actor"] == before[name]["actor"] for name in before)
     # Who finds nobody listening yet, on a busy machine, draws a new actor: no other is there to vouch for it.

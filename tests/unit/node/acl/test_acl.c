@@ -97,18 +97,18 @@ TEST(who_is_known_logs_in_with_one_of_its_passwords)
     struct bytes x = BYTES_LITERAL("x");
 
     ck_assert(!acl_is_open(acl));
-    ck_assert_ptr_eq(acl_login(acl, BYTES_LITERAL("default"), BYTES_LITERAL("secret")),
+    ck_assert_ptr_eq(acl_authenticate(acl, BYTES_LITERAL("default"), BYTES_LITERAL("secret")),
                      acl_default(acl));
-    ck_assert_ptr_null(acl_login(acl, BYTES_LITERAL("default"), BYTES_LITERAL("Secret")));
-    ck_assert_ptr_null(acl_login(acl, x, BYTES_LITERAL("a")));
+    ck_assert_ptr_null(acl_authenticate(acl, BYTES_LITERAL("default"), BYTES_LITERAL("Secret")));
+    ck_assert_ptr_null(acl_authenticate(acl, x, BYTES_LITERAL("a")));
     ck_assert(set(acl, "x", ">a >b"));
-    ck_assert_ptr_null(acl_login(acl, x, BYTES_LITERAL("a"))); /* It is off. */
+    ck_assert_ptr_null(acl_authenticate(acl, x, BYTES_LITERAL("a"))); /* It is off. */
     ck_assert(set(acl, "x", "on"));
-    ck_assert_ptr_nonnull(acl_login(acl, x, BYTES_LITERAL("a")));
-    ck_assert_ptr_nonnull(acl_login(acl, x, BYTES_LITERAL("b")));
+    ck_assert_ptr_nonnull(acl_authenticate(acl, x, BYTES_LITERAL("a")));
+    ck_assert_ptr_nonnull(acl_authenticate(acl, x, BYTES_LITERAL("b")));
     ck_assert(set(acl, "x", "<a"));
-    ck_assert_ptr_null(acl_login(acl, x, BYTES_LITERAL("a")));
-    ck_assert_ptr_nonnull(acl_login(acl, x, BYTES_LITERAL("b")));
+    ck_assert_ptr_null(acl_authenticate(acl, x, BYTES_LITERAL("a")));
+    ck_assert_ptr_nonnull(acl_authenticate(acl, x, BYTES_LITERAL("b")));
     acl_set_password(acl, "");
     ck_assert(acl_is_open(acl));
     acl_remove(acl, acl_find(acl, x));
@@ -142,8 +142,9 @@ static bool is_same(const struct acl_user *a, const struct acl_user *b)
     LIST_FOR (item, &a->selectors) {
         const struct acl_selector *one = CONTAINER_OF(item, struct acl_selector, link);
         const struct acl_selector *other = CONTAINER_OF(at, struct acl_selector, link);
-        for (unsigned i = 0; i < acl_numbers_count(); i++) {
-            if (acl_name(i) != NULL && acl_has(one, i) != acl_has(other, i)) {
+        for (unsigned i = 0; i < acl_command_ids_count(); i++) {
+            if (acl_command_name(i) != NULL &&
+                acl_selector_has_command(one, i) != acl_selector_has_command(other, i)) {
                 return false;
             }
         }
@@ -176,7 +177,7 @@ TEST(who_is_made_by_its_description_is_the_same)
         int size = snprintf(file, sizeof(file), "# A user.\n\nuser x %s\n", described(acl, "x"));
         buf_clear(&words);
         struct bytes text = {(const uint8_t *)file, (size_t)size};
-        ck_assert_msg(acl_read(again, text, &words), "%s%.*s", file, (int)words.size,
+        ck_assert_msg(acl_load(again, text, &words), "%s%.*s", file, (int)words.size,
                       (const char *)words.data);
         ck_assert_msg(
             is_same(acl_find(acl, BYTES_LITERAL("x")), acl_find(again, BYTES_LITERAL("x"))), "%s",
@@ -192,12 +193,12 @@ TEST(a_file_has_one_line_for_each_user)
     struct acl *acl = acl_new("");
 
     buf_clear(&words);
-    ck_assert(!acl_read(acl, BYTES_LITERAL("user x on\n\nuser x off"), &words));
+    ck_assert(!acl_load(acl, BYTES_LITERAL("user x on\n\nuser x off"), &words));
     ck_assert_mem_eq(words.data, "line 3: there is another", 24);
     buf_clear(&words);
-    ck_assert(!acl_read(acl, BYTES_LITERAL("usr y on"), &words));
+    ck_assert(!acl_load(acl, BYTES_LITERAL("usr y on"), &words));
     buf_clear(&words);
-    ck_assert(acl_read(acl, BYTES_LITERAL("user default on >p +@read ~*"), &words));
+    ck_assert(acl_load(acl, BYTES_LITERAL("user default on >p +@read ~*"), &words));
     ck_assert_int_eq(denial(acl, "default", "set", "set a b"), ACL_DENIED_COMMAND);
     ck_assert(!acl_is_open(acl));
     acl_free(acl);

@@ -17,9 +17,9 @@ TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
     const char *text = fake_ask(fake, 1, "RF.RING");
-    ck_assert_ptr_nonnull(strstr(text, " a n1               self     ######"));
-    ck_assert_ptr_nonnull(strstr(text, " c n3               live     ######"));
-    ck_assert_ptr_null(strstr(text, "on their way"));
+    ck_assert_ptr_nonnull(strstr(text, " a n1               self          ######"));
+    ck_assert_ptr_nonnull(strstr(text, " c n3               live          ######"));
+    ck_assert_ptr_null(strstr(text, "are moving"));
     fake->agreed.members[1].status = MEMBER_GONE;
     for (uint32_t p = 0; p < 64; p++) {
         fake->agreed.partitions[p].new = (struct configured_set){.count = 2, .members = {2, 0}};
@@ -39,10 +39,10 @@ TEST(a_partition_that_moves_is_shown_where_it_is_served)
 
     moves->old = (struct configured_set){.count = 2, .members = {0, 1}};
     moves->new = (struct configured_set){.count = 2, .members = {2, 1}};
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.RING"), "\n1 partitions are on their way"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.RING"), "\n1 partitions are moving"));
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.RING JSON"),
-                                 "{\"slots\":[16128,16383],\"owners\":[\"n1\",\"n2\"],"
-                                 "\"next\":[\"n3\",\"n2\"]}]}"));
+                                 "{\"slots\":[16128,16383],\"replicas\":[\"n1\",\"n2\"],"
+                                 "\"new_replicas\":[\"n3\",\"n2\"]}]}"));
     ck_assert_uint_eq(count_of(fake_ask(fake, 1, "RF.RING JSON"), "\"slots\""), 64);
     fake_free(fake);
 }

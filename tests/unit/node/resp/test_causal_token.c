@@ -13,7 +13,7 @@ static const uint8_t SECRET[16] = "context-key-16-b";
 
 struct world {
     struct arena arena;
-    struct context_binding binding;
+    struct causal_token_binding binding;
     struct buf token;
     struct prng prng;
 };
@@ -21,13 +21,13 @@ struct world {
 static void world_init(struct world *world)
 {
     arena_init(&world->arena, 4096);
-    world->binding = (struct context_binding){
+    world->binding = (struct causal_token_binding){
         .cluster_id = CLUSTER,
         .context_key = SECRET,
         .timestamp_max = UINT64_MAX,
         .key = key_encode(&world->arena, 0, BYTES_LITERAL("k")),
     };
-    buf_init(&world->token, CONTEXT_TOKEN_MAX);
+    buf_init(&world->token, CAUSAL_TOKEN_SIZE_MAX);
     prng_init(&world->prng, 7);
 }
 
@@ -50,10 +50,10 @@ static void random_dots(struct prng *prng, struct seen_dot *dots, uint32_t count
     }
 }
 
-static enum context_result decode(struct world *world, struct bytes token, uint32_t *count)
+static enum causal_token_result decode(struct world *world, struct bytes token, uint32_t *count)
 {
     struct seen_dot *dots = NULL;
-    return context_decode(&world->binding, token, &world->arena, &dots, count);
+    return causal_token_decode(&world->binding, token, &world->arena, &dots, count);
 }
 
 TEST(every_context_comes_back)
@@ -65,12 +65,12 @@ TEST(every_context_comes_back)
         uint32_t count = (uint32_t)prng_below(&world.prng, 33);
         random_dots(&world.prng, dots, count);
         buf_clear(&world.token);
-        context_encode(&world.binding, dots, count, &world.arena, &world.token);
+        causal_token_encode(&world.binding, dots, count, &world.arena, &world.token);
         struct seen_dot *back = NULL;
         uint32_t back_count = 99;
-        ck_assert_int_eq(context_decode(&world.binding, buf_bytes(&world.token), &world.arena,
-                                        &back, &back_count),
-                         CONTEXT_OK);
+        ck_assert_int_eq(causal_token_decode(&world.binding, buf_bytes(&world.token), &world.arena,
+                                             &back, &back_count),
+                         CAUSAL_TOKEN_OK);
         ck_assert_uint_eq(back_count, count);
         for (uint32_t i = 0; i < count; i++) {
             bool found = false;
@@ -99,7 +99,7 @@ TEST(thirty_two_siblings_of_as_many_actors_fit_1_kb_of_printable_text)
             .timestamp = ((uint64_t)1700000000000 + (uint64_t)i * 86400000) << 16,
         };
     }
-    context_encode(&world.binding, dots, 32, &world.arena, &world.token);
+    causal_token_encode(&world.binding, dots, 32, &world.arena, &world.token);
     ck_assert_uint_le(world.token.size, 1024);
     for (size_t i = 0; i < world.token.size; i++) {
         uint8_t c = world.token.data[i];
@@ -125,11 +125,11 @@ TEST(of_more_dots_than_fit_the_newest_are_named)
         struct seen_dot *back = NULL;
         uint32_t back_count = 0, newer = 0;
         buf_clear(&world.token);
-        context_encode(&world.binding, dots, count, &world.arena, &world.token);
+        causal_token_encode(&world.binding, dots, count, &world.arena, &world.token);
         ck_assert_uint_le(world.token.size, 1024);
-        ck_assert_int_eq(context_decode(&world.binding, buf_bytes(&world.token), &world.arena,
-                                        &back, &back_count),
-                         CONTEXT_OK);
+        ck_assert_int_eq(causal_token_decode(&world.binding, buf_bytes(&world.token), &world.arena,
+                                             &back, &back_count),
+                         CAUSAL_TOKEN_OK);
         ck_assert_uint_ge(back_count, MIN(count, 32U));
         uint64_t oldest = UINT64_MAX;
         for (uint32_t i = 0; i < back_count; i++) {
@@ -155,17 +155,17 @@ TEST(every_changed_bit_is_noticed)
         uint32_t count = 0;
         random_dots(&world.prng, dots, size);
         buf_clear(&world.token);
-        context_encode(&world.binding, dots, size, &world.arena, &world.token);
+        causal_token_encode(&world.binding, dots, size, &world.arena, &world.token);
         for (size_t bit = 0; bit < world.token.size * 8; bit++) {
             world.token.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
-            ck_assert_int_ne(decode(&world, buf_bytes(&world.token), &count), CONTEXT_OK);
+            ck_assert_int_ne(decode(&world, buf_bytes(&world.token), &count), CAUSAL_TOKEN_OK);
             world.token.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
         }
         for (size_t cut = 0; cut < world.token.size; cut++) {
             ck_assert_int_eq(decode(&world, (struct bytes){world.token.data, cut}, &count),
-                             CONTEXT_DAMAGED);
+                             CAUSAL_TOKEN_MALFORMED);
         }
-        ck_assert_int_eq(decode(&world, buf_bytes(&world.token), &count), CONTEXT_OK);
+        ck_assert_int_eq(decode(&world, buf_bytes(&world.token), &count), CAUSAL_TOKEN_OK);
     }
     world_release(&world);
 }
@@ -179,24 +179,24 @@ TEST(another_key_cluster_or_secret_has_words_of_its_own)
     uint32_t count = 0;
     world_init(&world);
     random_dots(&world.prng, dots, 3);
-    context_encode(&world.binding, dots, 3, &world.arena, &world.token);
+    causal_token_encode(&world.binding, dots, 3, &world.arena, &world.token);
     struct bytes token = buf_bytes(&world.token);
 
     world.binding.key = key_encode(&world.arena, 0, BYTES_LITERAL("l"));
-    ck_assert_int_eq(decode(&world, token, &count), CONTEXT_OTHER_KEY);
+    ck_assert_int_eq(decode(&world, token, &count), CAUSAL_TOKEN_OTHER_KEY);
     world.binding.key = key_encode(&world.arena, 1, BYTES_LITERAL("k")); /* Another database. */
-    ck_assert_int_eq(decode(&world, token, &count), CONTEXT_OTHER_KEY);
+    ck_assert_int_eq(decode(&world, token, &count), CAUSAL_TOKEN_OTHER_KEY);
     world.binding.key = key_encode(&world.arena, 0, BYTES_LITERAL("k"));
     world.binding.cluster_id = OTHER;
-    ck_assert_int_eq(decode(&world, token, &count), CONTEXT_FOREIGN);
+    ck_assert_int_eq(decode(&world, token, &count), CAUSAL_TOKEN_OTHER_CLUSTER);
     world.binding.cluster_id = CLUSTER;
     world.binding.context_key = OTHER;
-    ck_assert_int_eq(decode(&world, token, &count), CONTEXT_FORGED);
-    ck_assert_int_eq(decode(&world, BYTES_LITERAL("hello"), &count), CONTEXT_DAMAGED);
-    for (int a = CONTEXT_OK; a <= CONTEXT_FORGED; a++) {
-        for (int b = CONTEXT_OK; b < a; b++) {
-            ck_assert_str_ne(context_text((enum context_result)a),
-                             context_text((enum context_result)b));
+    ck_assert_int_eq(decode(&world, token, &count), CAUSAL_TOKEN_FORGED);
+    ck_assert_int_eq(decode(&world, BYTES_LITERAL("hello"), &count), CAUSAL_TOKEN_MALFORMED);
+    for (int a = CAUSAL_TOKEN_OK; a <= CAUSAL_TOKEN_FORGED; a++) {
+        for (int b = CAUSAL_TOKEN_OK; b < a; b++) {
+            ck_assert_str_ne(causal_token_error_text((enum causal_token_result)a),
+                             causal_token_error_text((enum causal_token_result)b));
         }
     }
     world_release(&world);
@@ -211,9 +211,9 @@ TEST(a_dot_that_a_replica_reports_twice_is_encoded_once)
     struct world world;
 
     world_init(&world);
-    context_encode(&world.binding, twice, 3, &world.arena, &world.token);
-    ck_assert(context_decode(&world.binding, buf_bytes(&world.token), &world.arena, &dots,
-                             &count) == CONTEXT_OK);
+    causal_token_encode(&world.binding, twice, 3, &world.arena, &world.token);
+    ck_assert(causal_token_decode(&world.binding, buf_bytes(&world.token), &world.arena, &dots,
+                                  &count) == CAUSAL_TOKEN_OK);
     ck_assert_uint_eq(count, 2);
     ck_assert_uint_eq(dots[0].timestamp, 100);
     buf_release(&world.token);

@@ -265,11 +265,12 @@ TEST(arguments_requests_and_strangers_have_limits)
         buf_release(&in);
     }
     struct resp_limits limits = {.bulk_max = 1 << 20, .request_max = 1 << 20};
-    for (int size = RESP_STRANGER_BULK_MAX - 1; size <= RESP_STRANGER_BULK_MAX + 1; size++) {
+    for (int size = RESP_UNAUTHENTICATED_BULK_MAX - 1; size <= RESP_UNAUTHENTICATED_BULK_MAX + 1;
+         size++) {
         struct buf in;
         buf_init(&in, 1 << 20);
         buf_printf(&in, "*1\r\n$%d\r\n", size);
-        bool fits = size <= RESP_STRANGER_BULK_MAX;
+        bool fits = size <= RESP_UNAUTHENTICATED_BULK_MAX;
         check(&limits, &in, fits ? RESP_MORE : RESP_ERROR,
               fits ? NULL : "Protocol error: unauthenticated bulk length");
         buf_release(&in);

@@ -80,10 +80,10 @@ static struct bytes from_redis(size_t index)
     return (struct bytes){(const uint8_t *)FROM_REDIS[index].dump, FROM_REDIS[index].size};
 }
 
-static enum dump_result decode(struct bytes dump, struct buf *text, struct bytes *value)
+static enum rdb_result decode(struct bytes dump, struct buf *text, struct bytes *value)
 {
     buf_clear(text);
-    return dump_decode(dump, SIZE_MAX_HERE, text, value);
+    return rdb_decode(dump, SIZE_MAX_HERE, text, value);
 }
 
 /* The CRC-64 of a changed dump, so that the damage gets past it. */
@@ -107,7 +107,7 @@ TEST(dumps_of_redis_are_read)
     buf_init(&text, SIZE_MAX_HERE);
     for (size_t i = 0; i < ARRAY_COUNT(FROM_REDIS); i++) {
         struct bytes value = {NULL, 0};
-        ck_assert_int_eq(decode(from_redis(i), &text, &value), DUMP_STRING);
+        ck_assert_int_eq(decode(from_redis(i), &text, &value), RDB_OK);
         ck_assert(bytes_equal(value, bytes_of(FROM_REDIS[i].value)));
     }
     buf_release(&text);
@@ -126,12 +126,13 @@ TEST(strings_of_newer_servers_are_read)
     buf_init(&text, SIZE_MAX_HERE);
     for (size_t i = 0; i < ARRAY_COUNT(DUMPS); i++) {
         struct bytes value = {NULL, 0};
-        ck_assert_int_eq(decode(DUMPS[i], &text, &value), DUMP_STRING);
+        ck_assert_int_eq(decode(DUMPS[i], &text, &value), RDB_OK);
         ck_assert(bytes_equal(value, BYTES_LITERAL("from a newer one")));
     }
     struct bytes none;
     seal(other, sizeof(other) - 1);
-    ck_assert_int_eq(decode((struct bytes){other, sizeof(other) - 1}, &text, &none), DUMP_OTHER);
+    ck_assert_int_eq(decode((struct bytes){other, sizeof(other) - 1}, &text, &none),
+                     RDB_UNSUPPORTED_TYPE);
     buf_release(&text);
 }
 END_TEST
@@ -144,7 +145,7 @@ TEST(values_are_dumped_as_redis_dumps_them)
     buf_init(&dump, SIZE_MAX_HERE);
     for (size_t i = 0; i < ARRAY_COUNT(FROM_REDIS); i++) {
         buf_clear(&dump);
-        dump_encode(bytes_of(FROM_REDIS[i].value), &dump);
+        rdb_encode(bytes_of(FROM_REDIS[i].value), &dump);
         bool compressed = from_redis(i).data[1] == 0xc3;
         ck_assert(bytes_equal(buf_bytes(&dump), from_redis(i)) == !compressed);
         same += !compressed;
@@ -166,12 +167,12 @@ TEST(strings_of_all_lengths_survive)
     for (size_t i = 0; i < ARRAY_COUNT(SIZES); i++) {
         struct bytes value = {NULL, 0};
         buf_clear(&dump);
-        dump_encode((struct bytes){data, SIZES[i]}, &dump);
-        ck_assert_int_eq(decode(buf_bytes(&dump), &text, &value), DUMP_STRING);
+        rdb_encode((struct bytes){data, SIZES[i]}, &dump);
+        ck_assert_int_eq(decode(buf_bytes(&dump), &text, &value), RDB_OK);
         ck_assert(bytes_equal(value, (struct bytes){data, SIZES[i]}));
-        ck_assert_int_eq(dump_decode(buf_bytes(&dump), SIZES[i], &text, &value), DUMP_STRING);
+        ck_assert_int_eq(rdb_decode(buf_bytes(&dump), SIZES[i], &text, &value), RDB_OK);
         ck_assert(SIZES[i] < 12 ||
-                  dump_decode(buf_bytes(&dump), SIZES[i] - 1, &text, &value) == DUMP_TOO_LARGE);
+                  rdb_decode(buf_bytes(&dump), SIZES[i] - 1, &text, &value) == RDB_TOO_LARGE);
     }
     mem_free(data);
     buf_release(&text);
@@ -184,7 +185,7 @@ TEST(damaged_dumps_are_refused_or_read_within_bounds)
 {
     struct prng prng;
     struct buf text;
-    unsigned seen[DUMP_TOO_LARGE + 1] = {0};
+    unsigned seen[RDB_TOO_LARGE + 1] = {0};
     prng_init(&prng, 1);
     buf_init(&text, SIZE_MAX_HERE);
     for (unsigned round = 0; round < 40000; round++) {
@@ -201,8 +202,8 @@ TEST(damaged_dumps_are_refused_or_read_within_bounds)
             seal(copy, size);
         }
         buf_clear(&text);
-        enum dump_result result = dump_decode((struct bytes){copy, size}, 200, &text, &value);
-        ck_assert(result != DUMP_STRING || value.size <= 200);
+        enum rdb_result result = rdb_decode((struct bytes){copy, size}, 200, &text, &value);
+        ck_assert(result != RDB_OK || value.size <= 200);
         seen[result]++;
         mem_free(copy);
     }

@@ -8,9 +8,10 @@
 
 #include "tests/lib/unit.h"
 
-static const struct context_binding CLUSTER = {.cluster_id = (const uint8_t *)"0123456789abcdef",
-                                               .context_key = (const uint8_t *)"fedcba9876543210",
-                                               .timestamp_max = UINT64_MAX};
+static const struct causal_token_binding CLUSTER = {
+    .cluster_id = (const uint8_t *)"0123456789abcdef",
+    .context_key = (const uint8_t *)"fedcba9876543210",
+    .timestamp_max = UINT64_MAX};
 
 static struct seen_event event_of(uint64_t key, uint64_t timestamp, bool weak, unsigned flags)
 {
@@ -245,7 +246,7 @@ TEST(a_token_holds_all_of_it_and_has_at_most_1_kb)
     }
     seen_encode(&seen, CLUSTER, &arena, &token);
     ck_assert_uint_le(token.size, 1024);
-    ck_assert_int_eq(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CONTEXT_OK);
+    ck_assert_int_eq(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CAUSAL_TOKEN_OK);
     ck_assert_uint_eq(again.count, seen.count);
     ck_assert_uint_eq(again.floor, 12345);
     ck_assert_uint_eq(again.floor_weak, 1);
@@ -260,12 +261,12 @@ TEST(a_token_holds_all_of_it_and_has_at_most_1_kb)
     seen.unheld = false;
     buf_clear(&token);
     seen_encode(&seen, CLUSTER, &arena, &token);
-    ck_assert_int_eq(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CONTEXT_OK);
+    ck_assert_int_eq(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CAUSAL_TOKEN_OK);
     ck_assert_uint_eq(again.count, seen.count);
     ck_assert(again.unshown);
     ck_assert(!again.unheld);
     token.data[20] ^= 1;
-    ck_assert_int_ne(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CONTEXT_OK);
+    ck_assert_int_ne(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CAUSAL_TOKEN_OK);
     buf_release(&token);
     arena_release(&arena);
 }
@@ -346,17 +347,17 @@ TEST(what_is_no_session_is_refused_in_words)
 }
 
 /* Return a correctly signed session token of `dots`, valid until the next call. */
-static const char *signed_session(struct context_binding binding, const struct seen_dot *dots,
+static const char *signed_session(struct causal_token_binding binding, const struct seen_dot *dots,
                                   uint32_t count)
 {
-    static char line[2 * CONTEXT_TOKEN_MAX];
+    static char line[2 * CAUSAL_TOKEN_SIZE_MAX];
     struct arena arena;
     struct buf token;
 
     arena_init(&arena, 4096);
-    buf_init(&token, CONTEXT_TOKEN_MAX);
+    buf_init(&token, CAUSAL_TOKEN_SIZE_MAX);
     binding.key = BYTES_LITERAL("session");
-    context_encode(&binding, dots, count, &arena, &token);
+    causal_token_encode(&binding, dots, count, &arena, &token);
     snprintf(line, sizeof(line), "RF.SESSION %.*s", (int)token.size, (const char *)token.data);
     buf_release(&token);
     arena_release(&arena);
@@ -378,7 +379,7 @@ TEST(a_signed_token_that_no_session_can_produce_is_refused)
 
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
-    struct context_binding binding = command_binding(fake->clients, (struct bytes){NULL, 0});
+    struct causal_token_binding binding = command_binding(fake->clients, (struct bytes){NULL, 0});
     for (size_t i = 0; i < ARRAY_COUNT(IMPOSSIBLE); i++) {
         ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, IMPOSSIBLE[i], 2)), damaged);
     }

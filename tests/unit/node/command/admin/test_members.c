@@ -149,7 +149,7 @@ TEST(a_removed_member_is_not_shown)
     fake->view.present_count = 2;
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS"), "\nn2 "));
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "RF.STATUS JSON"), "\"n2\""));
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "n3               leaving"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "n3      leaving"));
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER NODES"), fake->members[1].id));
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "INFO ringfort"), "name=n2,"));
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.STATUS"), "members:2, 2 live\n"));
