@@ -49,7 +49,7 @@ unsigned timing_transmits(const struct gossip_timing *timing, unsigned n)
 
 uint64_t timing_suspicion_ms(const struct gossip_timing *timing, unsigned n, unsigned accusers)
 {
-    /* 1000 * log(words) / log(K + 1) */
+    /* 1000 * log(accusers) / log(K + 1) */
     static const uint16_t SHORTER[TIMING_CONFIRMATIONS + 1][TIMING_CONFIRMATIONS + 1] = {
         {1000, 1000, 1000, 1000},
         {0, 1000, 1000, 1000},

@@ -344,9 +344,9 @@ static bool awaits_disk_space(const struct change_facts *facts,
 
     for (unsigned i = 0; i < partition->new.count && partition->old.count > 0; i++) {
         uint16_t member = partition->new.members[i];
-        awaits =
-            awaits || (facts->takes != NULL && member < facts->members_count &&
-                       facts->takes[member] == 0 && !configured_set_has(&partition->old, member));
+        awaits = awaits || (facts->partitions_fit != NULL && member < facts->members_count &&
+                            facts->partitions_fit[member] == 0 &&
+                            !configured_set_has(&partition->old, member));
     }
     return awaits;
 }
@@ -408,9 +408,9 @@ static bool has_disk_space(const struct change_facts *facts, const struct config
     const uint16_t *wanted = place_owners(target, p);
     bool found = true;
 
-    for (unsigned i = 0; i < place_owners_count(target) && facts->takes != NULL; i++) {
+    for (unsigned i = 0; i < place_owners_count(target) && facts->partitions_fit != NULL; i++) {
         found = found && (wanted[i] >= facts->members_count || configured_set_has(now, wanted[i]) ||
-                          incoming[wanted[i]] < facts->takes[wanted[i]]);
+                          incoming[wanted[i]] < facts->partitions_fit[wanted[i]]);
     }
     return found || MUTANT(full_disk_joins);
 }

@@ -39,7 +39,7 @@ struct change_facts {
     uint32_t moves;   /* Limit on concurrent moves, not counting stalled ones. 0: the default. */
     /* Per member: how many more partitions fit on its disk, including those now moving to it. NULL:
      * unlimited. */
-    const uint32_t *takes;
+    const uint32_t *partitions_fit;
     struct generation_facts generation;
 };
 

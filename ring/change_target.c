@@ -8,27 +8,27 @@
  * short sets are padded with a nameless member that matches no real one. */
 static void table_of(const struct configuration *configuration, struct place *table)
 {
-    unsigned nobody = configuration->members_count, owners_count = 0;
+    unsigned padding = configuration->members_count, replicas_count = 0;
 
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
-        owners_count = MAX(owners_count, (unsigned)configuration->partitions[p].new.count);
+        replicas_count = MAX(replicas_count, (unsigned)configuration->partitions[p].new.count);
     }
     *table = (struct place){
-        .owners = mem_alloc_zero((size_t)configuration->partitions_count * owners_count,
-                                 sizeof(uint16_t)),
-        .names = mem_alloc_zero(nobody + 1, sizeof(table->names[0])),
+        .replicas = mem_alloc_zero((size_t)configuration->partitions_count * replicas_count,
+                                   sizeof(uint16_t)),
+        .names = mem_alloc_zero(padding + 1, sizeof(table->names[0])),
         .partitions_count = configuration->partitions_count,
-        .members_count = nobody + 1,
-        .owners_count = owners_count,
+        .members_count = padding + 1,
+        .replicas_count = replicas_count,
     };
-    for (unsigned m = 0; m < nobody; m++) {
+    for (unsigned m = 0; m < padding; m++) {
         memcpy(table->names[m], configuration->members[m].ring.name, sizeof(table->names[m]));
     }
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_set *set = &configuration->partitions[p].new;
-        for (unsigned i = 0; i < owners_count; i++) {
-            table->owners[(size_t)p * owners_count + i] =
-                i < set->count ? set->members[i] : (uint16_t)nobody;
+        for (unsigned i = 0; i < replicas_count; i++) {
+            table->replicas[(size_t)p * replicas_count + i] =
+                i < set->count ? set->members[i] : (uint16_t)padding;
         }
     }
 }
@@ -50,8 +50,8 @@ void change_target(const struct configuration *configuration, struct place *targ
     table_of(configuration, &table);
     place_init(target, ring, count, configuration->partitions_count, configuration->n, &table);
     place_release(&table);
-    for (size_t i = 0; i < (size_t)target->partitions_count * target->owners_count; i++) {
-        target->owners[i] = index[target->owners[i]];
+    for (size_t i = 0; i < (size_t)target->partitions_count * target->replicas_count; i++) {
+        target->replicas[i] = index[target->replicas[i]];
     }
     for (size_t i = 0; i < (size_t)target->partitions_count * target->fallbacks_count; i++) {
         target->fallbacks[i] = index[target->fallbacks[i]];

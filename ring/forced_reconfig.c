@@ -74,8 +74,9 @@ static struct configured_set surviving_holders(const struct configured_partition
     return left;
 }
 
-/* Reassign `partition` to its survivors, or to `anybody` if it has none, and update `loss`. */
-static void reassign(const struct configuration *now, const bool *lost, uint16_t anybody,
+/* Reassign `partition` to its survivors, or to `default_member` if it has none, and update `loss`.
+ */
+static void reassign(const struct configuration *now, const bool *lost, uint16_t default_member,
                      struct configured_partition *partition, struct forced_reconfig_loss *loss)
 {
     const struct configured_partition before = *partition;
@@ -84,7 +85,7 @@ static void reassign(const struct configuration *now, const bool *lost, uint16_t
     struct configured_set left = surviving_holders(&before, lost);
     unsigned surviving = 0;
 
-    ASSERT(!lost[anybody]);
+    ASSERT(!lost[default_member]);
     for (unsigned i = 0; i < replicas->count; i++) {
         surviving += !lost[replicas->members[i]];
     }
@@ -92,7 +93,7 @@ static void reassign(const struct configuration *now, const bool *lost, uint16_t
     bool empty = left.count == 0;
     loss->empty += empty;
     if (empty) {
-        left = (struct configured_set){.count = 1, .members = {anybody}};
+        left = (struct configured_set){.count = 1, .members = {default_member}};
     }
     if (surviving == replicas->count) { /* No replica was lost, so R and W remain valid. */
         left.r = replicas->r;
@@ -123,7 +124,7 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
                            struct forced_reconfig_loss *loss)
 {
     unsigned active = 0;
-    uint16_t anybody = CONFIGURATION_NO_MEMBER;
+    uint16_t default_member = CONFIGURATION_NO_MEMBER;
 
     ASSERT(next != now);
     *loss = (struct forced_reconfig_loss){0};
@@ -142,13 +143,13 @@ void forced_reconfig_build(const struct configuration *now, const bool *lost,
         if (active == 0 && member->status == MEMBER_LEAVING) {
             member->status = MEMBER_ACTIVE; /* No active member is left to take over. */
         }
-        if (member->status == MEMBER_ACTIVE && anybody == CONFIGURATION_NO_MEMBER) {
-            anybody = i;
+        if (member->status == MEMBER_ACTIVE && default_member == CONFIGURATION_NO_MEMBER) {
+            default_member = i;
         }
     }
-    ASSERT(anybody != CONFIGURATION_NO_MEMBER);
+    ASSERT(default_member != CONFIGURATION_NO_MEMBER);
     for (uint32_t p = 0; p < next->partitions_count; p++) {
-        reassign(now, lost, anybody, &next->partitions[p], loss);
+        reassign(now, lost, default_member, &next->partitions[p], loss);
         next->partitions[p].epoch = next->number;
     }
     next->copies = change_copies_left(next);

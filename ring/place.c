@@ -28,20 +28,20 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
     plan_balance(&plan);
     plan_balance_primaries(&plan);
 
-    unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, members_count - plan.owners_count);
-    size_t vnodes = (size_t)partitions_count * plan.owners_count;
+    unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, members_count - plan.replicas_count);
+    size_t vnodes = (size_t)partitions_count * plan.replicas_count;
     size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
-        .owners = mem_alloc_zero(vnodes, sizeof(uint16_t)),
+        .replicas = mem_alloc_zero(vnodes, sizeof(uint16_t)),
         .fallbacks = mem_alloc_zero(MAX(fallbacks_total, (size_t)1), sizeof(uint16_t)),
         .names = mem_alloc_zero(members_count, sizeof(place->names[0])),
         .partitions_count = partitions_count,
         .members_count = members_count,
-        .owners_count = plan.owners_count,
+        .replicas_count = plan.replicas_count,
         .fallbacks_count = fallbacks_count,
     };
     for (size_t i = 0; i < vnodes; i++) {
-        place->owners[i] = (uint16_t)(plan.members[plan.owners[i]] - members);
+        place->replicas[i] = (uint16_t)(plan.members[plan.replicas[i]] - members);
     }
     plan_fallbacks(&plan, place->fallbacks, fallbacks_count);
     for (size_t i = 0; i < fallbacks_total; i++) {
@@ -55,7 +55,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
 
 void place_release(struct place *place)
 {
-    mem_free(place->owners);
+    mem_free(place->replicas);
     mem_free(place->fallbacks);
     mem_free(place->names);
     *place = (struct place){0};
@@ -63,13 +63,13 @@ void place_release(struct place *place)
 
 unsigned place_owners_count(const struct place *place)
 {
-    return place->owners_count;
+    return place->replicas_count;
 }
 
 const uint16_t *place_owners(const struct place *place, uint32_t partition)
 {
     ASSERT(partition < place->partitions_count);
-    return &place->owners[(size_t)partition * place->owners_count];
+    return &place->replicas[(size_t)partition * place->replicas_count];
 }
 
 const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, unsigned *count)
@@ -81,10 +81,10 @@ const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, u
 
 int place_index_of(const struct place *place, uint32_t partition, unsigned member)
 {
-    const uint16_t *owners = place_owners(place, partition);
+    const uint16_t *replicas = place_owners(place, partition);
 
-    for (unsigned i = 0; i < place->owners_count; i++) {
-        if (owners[i] == member) {
+    for (unsigned i = 0; i < place->replicas_count; i++) {
+        if (replicas[i] == member) {
             return (int)i;
         }
     }
@@ -103,14 +103,14 @@ void place_loads(const struct place *place, uint32_t *loads, uint32_t *primaries
         memset(primaries, 0, place->members_count * sizeof(primaries[0]));
     }
     for (uint32_t p = 0; p < place->partitions_count; p++) {
-        const uint16_t *owners = place_owners(place, p);
-        ASSERT(place->owners_count > 0);
-        for (unsigned i = 0; i < place->owners_count; i++) {
-            ASSERT(owners[i] < place->members_count);
-            loads[owners[i]]++;
+        const uint16_t *replicas = place_owners(place, p);
+        ASSERT(place->replicas_count > 0);
+        for (unsigned i = 0; i < place->replicas_count; i++) {
+            ASSERT(replicas[i] < place->members_count);
+            loads[replicas[i]]++;
         }
         if (primaries != NULL) {
-            primaries[owners[0]]++;
+            primaries[replicas[0]]++;
         }
     }
 }
@@ -125,9 +125,9 @@ uint32_t place_moves(const struct place *old, const struct place *new)
         of[m] = place_find(old, new->names[m]);
     }
     for (uint32_t p = 0; p < new->partitions_count; p++) {
-        const uint16_t *owners = place_owners(new, p);
-        for (unsigned i = 0; i < new->owners_count; i++) {
-            int before = of[owners[i]];
+        const uint16_t *replicas = place_owners(new, p);
+        for (unsigned i = 0; i < new->replicas_count; i++) {
+            int before = of[replicas[i]];
             moves += before < 0 || !place_is_replica(old, p, (unsigned)before);
         }
     }

@@ -25,12 +25,12 @@ enum {
 };
 
 struct place {
-    uint16_t *owners;    /* [partition][replica] member indexes, in preference order. */
+    uint16_t *replicas;  /* [partition][replica] member indexes, in preference order. */
     uint16_t *fallbacks; /* [partition][fallback] member indexes; see place_fallbacks. */
     char (*names)[64];   /* Member names, for matching in a later place_init. */
     uint32_t partitions_count;
     unsigned members_count;
-    unsigned owners_count, fallbacks_count; /* Per partition. */
+    unsigned replicas_count, fallbacks_count; /* Per partition. */
 };
 
 /* Compute a table, which the caller releases. `members` has 1..RING_MEMBERS_MAX unique names and is

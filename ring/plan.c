@@ -37,7 +37,7 @@ static void plan_bounds(struct plan *plan)
         .members_count = plan->members_count,
         .racks_count = plan->racks_count,
         .partitions_count = plan->partitions_count,
-        .replicas_count = plan->owners_count,
+        .replicas_count = plan->replicas_count,
     };
 
     for (unsigned m = 0; m < plan->members_count; m++) {
@@ -61,7 +61,7 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
         .racks = mem_alloc_zero(members_count, sizeof(uint16_t)),
         .members_count = members_count,
         .partitions_count = partitions_count,
-        .owners_count = MIN(n, members_count),
+        .replicas_count = MIN(n, members_count),
         .loads = mem_alloc_zero(members_count, sizeof(uint32_t)),
         .low = mem_alloc_zero(members_count, sizeof(uint32_t)),
         .high = mem_alloc_zero(members_count, sizeof(uint32_t)),
@@ -78,10 +78,10 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
     ring_init(&plan->ring, plan->members, members_count);
     plan_number_racks(plan);
     plan_bounds(plan);
-    size_t vnodes = (size_t)partitions_count * plan->owners_count;
-    plan->owners = mem_alloc(vnodes * sizeof(uint16_t));
+    size_t vnodes = (size_t)partitions_count * plan->replicas_count;
+    plan->replicas = mem_alloc(vnodes * sizeof(uint16_t));
     for (size_t i = 0; i < vnodes; i++) {
-        plan->owners[i] = PLAN_VACANT;
+        plan->replicas[i] = PLAN_VACANT;
     }
     plan->owns = mem_alloc_zero((size_t)partitions_count * members_count, sizeof(bool));
     plan->owned = mem_alloc_zero((size_t)partitions_count * members_count, sizeof(bool));
@@ -94,7 +94,7 @@ void plan_release(struct plan *plan)
     ring_release(&plan->ring);
     mem_free(plan->members);
     mem_free(plan->racks);
-    mem_free(plan->owners);
+    mem_free(plan->replicas);
     mem_free(plan->owns);
     mem_free(plan->owned);
     mem_free(plan->rack_used);
@@ -107,7 +107,7 @@ void plan_release(struct plan *plan)
 static uint16_t *plan_replicas(const struct plan *plan, uint32_t partition)
 {
     ASSERT(partition < plan->partitions_count);
-    return &plan->owners[(size_t)partition * plan->owners_count];
+    return &plan->replicas[(size_t)partition * plan->replicas_count];
 }
 
 static uint16_t *plan_rack_used(const struct plan *plan, uint32_t partition, unsigned member)
@@ -143,15 +143,15 @@ void plan_keep(struct plan *plan, const struct place *current)
         of[c] = found != NULL ? (uint16_t)(found - plan->members) : PLAN_VACANT;
     }
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
-        const uint16_t *owners = place_owners(current, p);
+        const uint16_t *replicas = place_owners(current, p);
         unsigned kept = 0;
         for (unsigned i = 0; i < place_owners_count(current); i++) {
-            unsigned m = of[owners[i]];
+            unsigned m = of[replicas[i]];
             if (m == PLAN_VACANT) {
                 continue;
             }
             plan->owned[(size_t)p * plan->members_count + m] = true;
-            if (kept < plan->owners_count && *plan_rack_used(plan, p, m) < plan->rack_limit) {
+            if (kept < plan->replicas_count && *plan_rack_used(plan, p, m) < plan->rack_limit) {
                 plan_add(plan, p, kept++, m);
             }
         }
@@ -182,7 +182,7 @@ void plan_fill(struct plan *plan)
 
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
         uint32_t token = ring_first(&plan->ring, p * arc);
-        for (unsigned i = 0; i < plan->owners_count; i++) {
+        for (unsigned i = 0; i < plan->replicas_count; i++) {
             if (plan_replicas(plan, p)[i] != PLAN_VACANT) {
                 continue;
             }
@@ -221,13 +221,13 @@ static unsigned balance_cost(const struct plan *plan, uint32_t partition, unsign
 static void balance_count(const struct plan *plan, struct flow *flow, uint32_t partition,
                           uint32_t sign)
 {
-    const uint16_t *owners = plan_replicas(plan, partition);
+    const uint16_t *replicas = plan_replicas(plan, partition);
 
-    for (unsigned i = 0; i < plan->owners_count; i++) {
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
         for (unsigned to = 0; to < plan->members_count; to++) {
-            if (balance_may_move(plan, partition, owners[i], to)) {
-                unsigned cost = balance_cost(plan, partition, owners[i], to);
-                *flow_edges(flow, owners[i], to, cost) += sign;
+            if (balance_may_move(plan, partition, replicas[i], to)) {
+                unsigned cost = balance_cost(plan, partition, replicas[i], to);
+                *flow_edges(flow, replicas[i], to, cost) += sign;
             }
         }
     }
@@ -277,13 +277,13 @@ static void search_note(const struct plan *plan, struct search *search, unsigned
 /* Update the cursors for every step that the changed `partition` now allows. */
 static void balance_note(const struct plan *plan, struct search *searches, uint32_t partition)
 {
-    const uint16_t *owners = plan_replicas(plan, partition);
+    const uint16_t *replicas = plan_replicas(plan, partition);
 
-    for (unsigned i = 0; i < plan->owners_count; i++) {
+    for (unsigned i = 0; i < plan->replicas_count; i++) {
         for (unsigned to = 0; to < plan->members_count; to++) {
-            if (balance_may_move(plan, partition, owners[i], to)) {
-                search_note(plan, search_of(plan, searches, owners[i], to),
-                            balance_cost(plan, partition, owners[i], to), partition);
+            if (balance_may_move(plan, partition, replicas[i], to)) {
+                search_note(plan, search_of(plan, searches, replicas[i], to),
+                            balance_cost(plan, partition, replicas[i], to), partition);
             }
         }
     }
@@ -292,18 +292,18 @@ static void balance_note(const struct plan *plan, struct search *searches, uint3
 static void balance_move(struct plan *plan, struct flow *flow, uint32_t partition,
                          struct flow_step step)
 {
-    uint16_t *owners = plan_replicas(plan, partition);
+    uint16_t *replicas = plan_replicas(plan, partition);
     bool *owns = &plan->owns[(size_t)partition * plan->members_count];
     unsigned index = 0;
 
     ASSERT(owns[step.from]);
     ASSERT(!owns[step.to]);
     balance_count(plan, flow, partition, (uint32_t)-1);
-    while (owners[index] != step.from) {
+    while (replicas[index] != step.from) {
         index++;
     }
-    ASSERT(index < plan->owners_count);
-    owners[index] = step.to;
+    ASSERT(index < plan->replicas_count);
+    replicas[index] = step.to;
     owns[step.from] = false;
     owns[step.to] = true;
     --*plan_rack_used(plan, partition, step.from);
@@ -362,20 +362,20 @@ void plan_balance(struct plan *plan)
 static void primaries_count(const struct plan *plan, struct flow *flow, uint32_t partition,
                             uint32_t sign)
 {
-    const uint16_t *owners = plan_replicas(plan, partition);
+    const uint16_t *replicas = plan_replicas(plan, partition);
 
-    for (unsigned i = 1; i < plan->owners_count; i++) {
-        *flow_edges(flow, owners[0], owners[i], 1) += sign;
+    for (unsigned i = 1; i < plan->replicas_count; i++) {
+        *flow_edges(flow, replicas[0], replicas[i], 1) += sign;
     }
 }
 
 /* Return the position of `member` in the preference list, or 0 if it is the primary or absent. */
 static unsigned primaries_index(const struct plan *plan, uint32_t partition, unsigned member)
 {
-    const uint16_t *owners = plan_replicas(plan, partition);
+    const uint16_t *replicas = plan_replicas(plan, partition);
 
-    for (unsigned i = 1; i < plan->owners_count; i++) {
-        if (owners[i] == member) {
+    for (unsigned i = 1; i < plan->replicas_count; i++) {
+        if (replicas[i] == member) {
             return i;
         }
     }
@@ -390,18 +390,18 @@ static void primaries_step(struct plan *plan, struct flow *flow, struct search *
     for (uint32_t i = search->first[step.cost_index];; i++) {
         ASSERT(i < plan->partitions_count); /* The graph has this edge, so a partition matches. */
         uint32_t p = (search->start + i) % plan->partitions_count;
-        uint16_t *owners = plan_replicas(plan, p);
+        uint16_t *replicas = plan_replicas(plan, p);
         unsigned index = primaries_index(plan, p, step.to);
-        if (owners[0] == step.from && index > 0) {
+        if (replicas[0] == step.from && index > 0) {
             primaries_count(plan, flow, p, (uint32_t)-1);
-            owners[0] = step.to;
-            owners[index] = step.from;
+            replicas[0] = step.to;
+            replicas[index] = step.from;
             flow->loads[step.from]--;
             flow->loads[step.to]++;
             primaries_count(plan, flow, p, 1);
             search->first[step.cost_index] = i;
-            for (unsigned o = 1; o < plan->owners_count; o++) {
-                search_note(plan, search_of(plan, searches, owners[0], owners[o]), 1, p);
+            for (unsigned o = 1; o < plan->replicas_count; o++) {
+                search_note(plan, search_of(plan, searches, replicas[0], replicas[o]), 1, p);
             }
             return;
         }
@@ -419,8 +419,8 @@ void plan_balance_primaries(struct plan *plan)
     unsigned count;
 
     for (unsigned m = 0; m < plan->members_count; m++) {
-        low[m] = plan->low[m] / plan->owners_count;
-        high[m] = (plan->high[m] + plan->owners_count - 1) / plan->owners_count;
+        low[m] = plan->low[m] / plan->replicas_count;
+        high[m] = (plan->high[m] + plan->replicas_count - 1) / plan->replicas_count;
     }
     flow_init(&flow, plan->members_count, loads, low, high);
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
@@ -465,7 +465,7 @@ static void walk_candidates(struct walk *walk, const struct plan *plan, uint32_t
     const struct ring *ring = &plan->ring;
     uint64_t arc = UINT64_MAX / plan->partitions_count;
     uint32_t token = ring_first(ring, partition * arc);
-    unsigned others = MIN((unsigned)WALK_MAX, plan->members_count - plan->owners_count);
+    unsigned others = MIN((unsigned)WALK_MAX, plan->members_count - plan->replicas_count);
 
     walk->count = 0;
     for (uint32_t i = 0; i < ring->tokens_count && walk->count < others; i++) {
@@ -498,7 +498,7 @@ void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks, unsigned count
     struct walk walk;
 
     ASSERT(count <= PLACE_FALLBACKS_MAX);
-    ASSERT(count <= plan->members_count - plan->owners_count);
+    ASSERT(count <= plan->members_count - plan->replicas_count);
     for (uint32_t p = 0; p < plan->partitions_count && count > 0; p++) {
         uint16_t *chosen = &fallbacks[(size_t)p * count];
         bool taken[WALK_MAX] = {false};

@@ -17,9 +17,9 @@ struct plan {
     struct ring ring;
     unsigned members_count, racks_count;
     uint32_t partitions_count;
-    unsigned owners_count;        /* Replicas per partition: min(N, members). */
+    unsigned replicas_count;      /* Replicas per partition: min(N, members). */
     unsigned rack_limit;          /* Maximum replicas of a partition in one rack. */
-    uint16_t *owners;             /* [partition][replica]: member, or PLAN_VACANT. */
+    uint16_t *replicas;           /* [partition][replica]: member, or PLAN_VACANT. */
     bool *owns, *owned;           /* [partition][member]: in this plan; in the current table. */
     uint16_t *rack_used;          /* [partition][rack]: replicas assigned so far. */
     uint32_t *loads, *low, *high; /* Vnodes per member, and their bounds. */

@@ -53,7 +53,7 @@ static uint32_t le32_at(const uint8_t *at)
  * would make RocksDB report corruption. */
 static uint64_t complete_until(const uint8_t *data, uint64_t size, bool *torn)
 {
-    uint64_t at = 0, whole = 0;
+    uint64_t at = 0, complete = 0;
     bool inside = false; /* Between a FIRST fragment and its LAST. */
 
     *torn = false;
@@ -66,23 +66,23 @@ static uint64_t complete_until(const uint8_t *data, uint64_t size, bool *torn)
         size_t length = data[at + 4] | (size_t)data[at + 5] << 8;
         uint8_t type = data[at + 6];
         if (HEADER_SIZE + length > size - at) {
-            return whole; /* RocksDB tolerates a truncated record. */
+            return complete; /* RocksDB tolerates a truncated record. */
         }
         bool begins = type == TYPE_FULL || type == TYPE_FIRST;
         bool continues = type == TYPE_MIDDLE || type == TYPE_LAST;
         if (HEADER_SIZE + length > left || (!begins && !continues) || begins == inside ||
             le32_at(data + at) != masked_checksum(data + at, length)) {
             *torn = true;
-            return whole;
+            return complete;
         }
         at += HEADER_SIZE + length;
         inside = type == TYPE_FIRST || type == TYPE_MIDDLE;
-        whole = inside ? whole : at;
+        complete = inside ? complete : at;
     }
-    return whole;
+    return complete;
 }
 
-static bool read_whole(const char *path, struct buf *out)
+static bool read_file(const char *path, struct buf *out)
 {
     FILE *file = fopen(path, "rbe");
     uint8_t part[4096];
@@ -95,9 +95,9 @@ static bool read_whole(const char *path, struct buf *out)
         size = fread(part, 1, sizeof(part), file);
         buf_put(out, part, size);
     } while (size == sizeof(part) && out->size < FILE_SIZE_MAX);
-    bool whole = ferror(file) == 0 && out->size < FILE_SIZE_MAX;
+    bool complete = ferror(file) == 0 && out->size < FILE_SIZE_MAX;
     (void)fclose(file); /* Closing a read-only file cannot lose data. */
-    return whole;
+    return complete;
 }
 
 /* Build the path of the current MANIFEST. CURRENT contains its name and a newline. */
@@ -106,8 +106,8 @@ static bool manifest_path(const char *directory, char *path, size_t path_size)
     struct buf name;
     buf_init(&name, SIZE_MAX);
     int size = snprintf(path, path_size, "%s/CURRENT", directory);
-    bool found = size > 0 && (size_t)size < path_size && read_whole(path, &name) &&
-                 name.size > 10 && name.size < NAME_MAX && memcmp(name.data, "MANIFEST-", 9) == 0 &&
+    bool found = size > 0 && (size_t)size < path_size && read_file(path, &name) && name.size > 10 &&
+                 name.size < NAME_MAX && memcmp(name.data, "MANIFEST-", 9) == 0 &&
                  name.data[name.size - 1] == '\n' && memchr(name.data, '/', name.size) == NULL;
     if (found) {
         size = snprintf(path, path_size, "%s/%.*s", directory, (int)name.size - 1,
@@ -124,10 +124,10 @@ bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size,
     bool torn = false;
 
     buf_init(&data, SIZE_MAX);
-    if (manifest_path(directory, path, path_size) && read_whole(path, &data)) {
-        uint64_t whole = complete_until(data.data, data.size, &torn);
-        torn = torn && whole > 0;
-        *at = torn ? whole : *at;
+    if (manifest_path(directory, path, path_size) && read_file(path, &data)) {
+        uint64_t complete = complete_until(data.data, data.size, &torn);
+        torn = torn && complete > 0;
+        *at = torn ? complete : *at;
     }
     buf_release(&data);
     return torn;

@@ -85,7 +85,7 @@ static void fill_place(struct node *node)
         .owners_count = count,
     };
     for (uint32_t p = 0; p < known->partitions_count; p++) {
-        memcpy(&node->place.owners[(size_t)p * count], shown_of(known, p)->members,
+        memcpy(&node->place.replicas[(size_t)p * count], shown_of(known, p)->members,
                count * sizeof(uint16_t));
     }
     for (unsigned m = 0; m < known->members_count; m++) {

@@ -46,8 +46,9 @@ struct members {
 /* Return a request about member n`number`. */
 static inline struct change_request wish_of(enum change_kind kind, unsigned number)
 {
-    struct change_request wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
+    struct change_request request = {
+        .kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
 
-    snprintf(wish.member.ring.name, sizeof(wish.member.ring.name), "n%u", number);
-    return wish;
+    snprintf(request.member.ring.name, sizeof(request.member.ring.name), "n%u", number);
+    return request;
 }

@@ -13,9 +13,9 @@ enum { RUMORS_COUNT = 2 * 4 * 64 };
 static struct rumor rumor_number(unsigned number)
 {
     struct rumor rumor = {.incarnation = 1 + number / 256, .state = number / 64 % 4};
-    for (uint16_t word = 0; word < 6; word++) {
-        if ((number >> word & 1) != 0) {
-            rumor_add_accuser(&rumor, word);
+    for (uint16_t accuser = 0; accuser < 6; accuser++) {
+        if ((number >> accuser & 1) != 0) {
+            rumor_add_accuser(&rumor, accuser);
         }
     }
     return rumor;

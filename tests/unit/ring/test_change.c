@@ -10,7 +10,7 @@
 
 /* Step until nothing changes or the step limit is reached. Members catch up and hand off at random.
  * Return the number of copies started. */
-static unsigned go_on(struct configuration *now, struct change_request wish, struct prng *prng,
+static unsigned go_on(struct configuration *now, struct change_request request, struct prng *prng,
                       unsigned steps_max)
 {
     struct change_report reports[PARTITIONS] = {0};
@@ -28,12 +28,12 @@ static unsigned go_on(struct configuration *now, struct change_request wish, str
             reports[p].joined |= all ? 0xff : (uint8_t)prng_next(prng);
             reports[p].drained |= all ? 0xffff : (uint16_t)prng_next(prng);
         }
-        if (!change_next(now, &facts, &wish, &next)) {
+        if (!change_next(now, &facts, &request, &next)) {
             idle++;
             continue;
         }
         idle = 0;
-        wish.kind = CHANGE_NONE;
+        request.kind = CHANGE_NONE;
         memset(reports, 0, sizeof(reports));
         ck_assert_uint_eq(next.number, now->number + 1);
         ck_assert_uint_le(change_moving(&next), CHANGE_MOVES_MAX);
@@ -55,9 +55,9 @@ static unsigned go_on(struct configuration *now, struct change_request wish, str
     return copies;
 }
 
-static unsigned settle(struct configuration *now, struct change_request wish, struct prng *prng)
+static unsigned settle(struct configuration *now, struct change_request request, struct prng *prng)
 {
-    unsigned copies = go_on(now, wish, prng, STEPS_MAX);
+    unsigned copies = go_on(now, request, prng, STEPS_MAX);
 
     ck_assert_uint_eq(change_moving(now), 0);
     ck_assert_uint_eq(change_copies_left(now), 0);
@@ -180,23 +180,23 @@ TEST(of_two_concurrent_leaves_only_one_takes_the_spare_member)
 
 TEST(a_replacement_gets_the_replaced_members_partitions)
 {
-    struct change_request wish = wish_of(CHANGE_JOIN, 6);
+    struct change_request request = wish_of(CHANGE_JOIN, 6);
     struct configuration now;
     struct prng prng;
 
     prng_init(&prng, 6);
     first(&now, 5, 3);
-    snprintf(wish.replaces, sizeof(wish.replaces), "n9");
-    ck_assert_ptr_nonnull(change_request_error(&now, &wish));
-    snprintf(wish.replaces, sizeof(wish.replaces), "n2");
-    ck_assert_uint_le(settle(&now, wish, &prng), PARTITIONS * 3 / 5 + 1);
+    snprintf(request.replaces, sizeof(request.replaces), "n9");
+    ck_assert_ptr_nonnull(change_request_error(&now, &request));
+    snprintf(request.replaces, sizeof(request.replaces), "n2");
+    ck_assert_uint_le(settle(&now, request, &prng), PARTITIONS * 3 / 5 + 1);
     check_loads(&now, 5, 3);
     ck_assert_int_eq((int)now.members[1].status, MEMBER_GONE);
     configuration_release(&now);
 }
 
 /* All new replicas catch up, but no handoff completes. */
-static void go_on_without_drain(struct configuration *now, struct change_request wish,
+static void go_on_without_drain(struct configuration *now, struct change_request request,
                                 const bool *dead)
 {
     struct members members = {0};
@@ -209,9 +209,9 @@ static void go_on_without_drain(struct configuration *now, struct change_request
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         reports[p] = (struct change_report){.joined = 0xff};
     }
-    for (unsigned step = 0; change_next(now, &facts, &wish, &next); step++) {
+    for (unsigned step = 0; change_next(now, &facts, &request, &next); step++) {
         ck_assert_uint_lt(step, STEPS_MAX);
-        wish.kind = CHANGE_NONE;
+        request.kind = CHANGE_NONE;
         configuration_release(now);
         *now = next;
     }
@@ -220,13 +220,13 @@ static void go_on_without_drain(struct configuration *now, struct change_request
 TEST(a_replaced_member_hands_off_unless_it_is_dead)
 {
     const struct change_request none = {.kind = CHANGE_NONE};
-    struct change_request wish = wish_of(CHANGE_JOIN, 6);
+    struct change_request request = wish_of(CHANGE_JOIN, 6);
     bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true, true};
     struct configuration now;
 
     first(&now, 5, 3);
-    snprintf(wish.replaces, sizeof(wish.replaces), "n2");
-    go_on_without_drain(&now, wish, NULL);
+    snprintf(request.replaces, sizeof(request.replaces), "n2");
+    go_on_without_drain(&now, request, NULL);
     ck_assert_int_eq((int)now.members[1].status, MEMBER_LEAVING);
     ck_assert_uint_gt(change_moving(&now), 0);
     go_on_without_drain(&now, none, dead);
@@ -274,17 +274,17 @@ static enum member_status replaced_with(uint8_t r, uint8_t w)
     const bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, 0, NULL, {0}};
-    struct change_request wish = wish_of(CHANGE_JOIN, 6);
+    struct change_request request = wish_of(CHANGE_JOIN, 6);
     struct configuration now, next;
 
     memset(members.live, true, sizeof(members.live));
     first(&now, 5, 3);
     now.r = r;
     now.w = w;
-    snprintf(wish.replaces, sizeof(wish.replaces), "n2");
-    for (unsigned step = 0; change_next(&now, &facts, &wish, &next); step++) {
+    snprintf(request.replaces, sizeof(request.replaces), "n2");
+    for (unsigned step = 0; change_next(&now, &facts, &request, &next); step++) {
         ck_assert_uint_lt(step, STEPS_MAX);
-        wish.kind = CHANGE_NONE;
+        request.kind = CHANGE_NONE;
         configuration_release(&now);
         now = next;
     }
@@ -300,7 +300,7 @@ TEST(only_an_operator_removes_a_member_that_could_serve_reads)
 }
 
 /* Member `dead` is unreachable or full: it never catches up, and no handoff to it completes. */
-static void go_on_without(struct configuration *now, struct change_request wish, uint16_t dead)
+static void go_on_without(struct configuration *now, struct change_request request, uint16_t dead)
 {
     struct members members = {0};
     bool full[CONFIGURATION_MEMBERS_MAX] = {false};
@@ -314,17 +314,17 @@ static void go_on_without(struct configuration *now, struct change_request wish,
     for (unsigned step = 0;; step++) {
         ck_assert_uint_lt(step, STEPS_MAX);
         for (uint32_t p = 0; p < PARTITIONS; p++) {
-            const struct configured_set *owners = &now->partitions[p].new;
+            const struct configured_set *replicas = &now->partitions[p].new;
             reports[p] = (struct change_report){
-                .joined = 0xff, .drained = configured_set_has(owners, dead) ? 0 : 0xffff};
-            for (unsigned i = 0; i < owners->count; i++) {
-                reports[p].joined &= (uint8_t) ~((owners->members[i] == dead) << i);
+                .joined = 0xff, .drained = configured_set_has(replicas, dead) ? 0 : 0xffff};
+            for (unsigned i = 0; i < replicas->count; i++) {
+                reports[p].joined &= (uint8_t) ~((replicas->members[i] == dead) << i);
             }
         }
-        if (!change_next(now, &facts, &wish, &next)) {
+        if (!change_next(now, &facts, &request, &next)) {
             return;
         }
-        wish.kind = CHANGE_NONE;
+        request.kind = CHANGE_NONE;
         configuration_release(now);
         *now = next;
     }
@@ -338,9 +338,9 @@ static void check_removal(unsigned members_count, uint8_t n, enum change_kind ki
     unsigned left = members_count - 1 + (kind == CHANGE_JOIN) - (kind == CHANGE_LEAVE);
 
     first(&now, members_count, n);
-    struct change_request wish = wish_of(kind, who);
-    wish.replication = (struct configured_replication){5, 3, 3};
-    go_on_without(&now, wish, 0);
+    struct change_request request = wish_of(kind, who);
+    request.replication = (struct configured_replication){5, 3, 3};
+    go_on_without(&now, request, 0);
     ck_assert_uint_gt(change_moving(&now), 0);
     ck_assert(change_awaits(&now, 0));
     go_on_without(&now, wish_of(end, 1), 0);
@@ -418,12 +418,12 @@ TEST(an_unreachable_joiner_gets_no_partition_and_no_vote)
     struct change_report reports[PARTITIONS] = {0};
     const struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 0, NULL, {0}};
-    const struct change_request wish = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
+    const struct change_request request = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
     struct configuration now, next, more;
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
 
     first(&now, 3, 3);
-    ck_assert(change_next(&now, &facts, &wish, &next));
+    ck_assert(change_next(&now, &facts, &request, &next));
     ck_assert_uint_eq(next.members_count, 4);
     ck_assert_uint_eq(configuration_voters(&next, voters), 3);
     ck_assert_uint_eq(change_moving(&next), 0);
@@ -488,8 +488,8 @@ TEST(the_limit_on_concurrent_moves_is_respected)
     unsigned steps = 0;
 
     first(&now, 4, 3);
-    for (const struct change_request *wish = &join; change_next(&now, &facts, wish, &next);
-         wish = &none) {
+    for (const struct change_request *request = &join; change_next(&now, &facts, request, &next);
+         request = &none) {
         configuration_release(&now);
         now = next;
         ck_assert_uint_le(change_moving(&now), 5);
@@ -582,13 +582,13 @@ TEST(a_change_that_is_cancelled_half_way_leaves_nothing)
 
 TEST(a_new_weight_changes_the_members_share)
 {
-    struct change_request wish = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
+    struct change_request request = {.kind = CHANGE_WEIGHTS, .weights = {0, 3}};
     struct configuration now;
     struct prng prng;
 
     prng_init(&prng, 9);
     first(&now, 4, 1);
-    ck_assert_uint_eq(settle(&now, wish, &prng), PARTITIONS / 2 - PARTITIONS / 4);
+    ck_assert_uint_eq(settle(&now, request, &prng), PARTITIONS / 2 - PARTITIONS / 4);
     for (uint16_t m = 0; m < 4; m++) {
         unsigned load = 0;
         for (uint32_t p = 0; p < PARTITIONS; p++) {
@@ -596,21 +596,21 @@ TEST(a_new_weight_changes_the_members_share)
         }
         ck_assert_uint_ge(load, m == 1 ? PARTITIONS / 2 : PARTITIONS / 6);
     }
-    ck_assert(change_request_is_applied(&now, &wish));
-    wish.weights[9] = 1;
-    ck_assert_ptr_nonnull(change_request_error(&now, &wish));
+    ck_assert(change_request_is_applied(&now, &request));
+    request.weights[9] = 1;
+    ck_assert_ptr_nonnull(change_request_error(&now, &request));
     configuration_release(&now);
 }
 
 TEST(a_replica_set_keeps_its_quorums_until_it_has_the_new_n)
 {
-    struct change_request wish = {.kind = CHANGE_REPLICATION, .replication = {5, 3, 3}};
+    struct change_request request = {.kind = CHANGE_REPLICATION, .replication = {5, 3, 3}};
     struct configuration now;
     struct prng prng;
 
     prng_init(&prng, 10);
     first(&now, 5, 3);
-    (void)go_on(&now, wish, &prng, 1);
+    (void)go_on(&now, request, &prng, 1);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         const struct configured_partition *partition = &now.partitions[p];
         uint8_t r, w;
@@ -621,14 +621,14 @@ TEST(a_replica_set_keeps_its_quorums_until_it_has_the_new_n)
         ck_assert_uint_eq(r, 2);
         ck_assert_uint_eq(w, 2);
     }
-    (void)settle(&now, wish, &prng);
+    (void)settle(&now, request, &prng);
     check_sets(&now, 5, 3, 3);
-    wish.replication =
+    request.replication =
         (struct configured_replication){5, 2, 4}; /* Same replicas: all catch up with each other. */
-    ck_assert_uint_eq(settle(&now, wish, &prng), 0);
+    ck_assert_uint_eq(settle(&now, request, &prng), 0);
     check_sets(&now, 5, 2, 4);
-    wish.replication = (struct configured_replication){1, 1, 1};
-    (void)settle(&now, wish, &prng);
+    request.replication = (struct configured_replication){1, 1, 1};
+    (void)settle(&now, request, &prng);
     check_sets(&now, 1, 1, 1);
     configuration_release(&now);
 }

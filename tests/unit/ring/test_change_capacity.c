@@ -6,8 +6,8 @@
 #include "tests/lib/unit.h"
 
 /* Join a fifth member that catches up at once. Return the number of partitions that it receives. */
-static unsigned join_with_room(struct configuration *now, struct change_request wish,
-                               const uint32_t *takes, unsigned coming_max)
+static unsigned join_with_capacity(struct configuration *now, struct change_request request,
+                                   const uint32_t *partitions_fit, unsigned incoming_max)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
@@ -18,20 +18,20 @@ static unsigned join_with_room(struct configuration *now, struct change_request 
                                        NULL,
                                        NULL,
                                        0,
-                                       takes,
+                                       partitions_fit,
                                        {0}};
     struct configuration next;
     unsigned has = 0;
 
-    for (unsigned step = 0; change_next(now, &facts, &wish, &next); step++) {
+    for (unsigned step = 0; change_next(now, &facts, &request, &next); step++) {
         configuration_release(now);
         *now = next;
-        wish.kind = CHANGE_NONE;
+        request.kind = CHANGE_NONE;
         unsigned coming = 0;
         for (uint32_t p = 0; p < PARTITIONS; p++) {
             coming += now->partitions[p].old.count > 0;
         }
-        ck_assert_uint_le(coming, coming_max);
+        ck_assert_uint_le(coming, incoming_max);
         ck_assert_uint_lt(step, STEPS_MAX);
         memset(reports, 0xff, sizeof(reports));
     }
@@ -43,20 +43,21 @@ static unsigned join_with_room(struct configuration *now, struct change_request 
 
 TEST(a_full_member_gets_no_partition_until_it_has_space)
 {
-    uint32_t takes[CONFIGURATION_MEMBERS_MAX], incoming[CONFIGURATION_MEMBERS_MAX];
+    uint32_t partitions_fit[CONFIGURATION_MEMBERS_MAX], incoming[CONFIGURATION_MEMBERS_MAX];
     struct configuration now;
 
-    memset(takes, 0xff, sizeof(takes));
-    takes[4] = 0;
+    memset(partitions_fit, 0xff, sizeof(partitions_fit));
+    partitions_fit[4] = 0;
     first(&now, 4, 3);
-    ck_assert_uint_eq(join_with_room(&now, wish_of(CHANGE_JOIN, 5), takes, 0), 0);
+    ck_assert_uint_eq(join_with_capacity(&now, wish_of(CHANGE_JOIN, 5), partitions_fit, 0), 0);
     ck_assert_int_eq((int)now.members[4].status, MEMBER_ACTIVE);
     change_incoming(&now, incoming);
     ck_assert_uint_eq(incoming[4], now.copies);
     ck_assert_uint_ge(incoming[4], PARTITIONS * 3 / 5);
     ck_assert_uint_eq(incoming[0], 0);
-    takes[4] = 2; /* The limit applies to concurrent moves; completed ones do not count here. */
-    unsigned has = join_with_room(&now, wish_of(CHANGE_NONE, 5), takes, 2);
+    partitions_fit[4] =
+        2; /* The limit applies to concurrent moves; completed ones do not count here. */
+    unsigned has = join_with_capacity(&now, wish_of(CHANGE_NONE, 5), partitions_fit, 2);
     ck_assert_uint_ge(has, PARTITIONS * 3 / 5);
     ck_assert_uint_eq(change_copies_left(&now), 0);
     configuration_release(&now);
@@ -67,7 +68,7 @@ TEST(a_full_member_does_not_block_other_moves)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
-    uint32_t takes[CONFIGURATION_MEMBERS_MAX];
+    uint32_t partitions_fit[CONFIGURATION_MEMBERS_MAX];
     struct change_facts facts = {CONFIGURATION_MEMBERS_MAX,
                                  members.live,
                                  members.epochs,
@@ -75,17 +76,17 @@ TEST(a_full_member_does_not_block_other_moves)
                                  NULL,
                                  NULL,
                                  2,
-                                 takes,
+                                 partitions_fit,
                                  {0}};
     const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
     const struct change_request leave = wish_of(CHANGE_LEAVE, 1);
     struct configuration now, next, more;
 
-    memset(takes, 0xff, sizeof(takes));
+    memset(partitions_fit, 0xff, sizeof(partitions_fit));
     first(&now, 4, 2);
     ck_assert(change_next(&now, &facts, &join, &next));
     ck_assert_uint_eq(change_moving(&next), 2);
-    takes[4] = 0;
+    partitions_fit[4] = 0;
     ck_assert(!change_next(&next, &facts, &none, &more));
     ck_assert(change_next(&next, &facts, &leave, &more));
     /* Most of the first member's partitions must move there too. */
@@ -117,20 +118,20 @@ TEST(handoffs_are_spread_over_all_members)
     struct change_report reports[PARTITIONS] = {0};
     struct change_facts facts = {
         CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, 8, NULL, {0}};
-    struct change_request wish = wish_of(CHANGE_JOIN, 5);
+    struct change_request request = wish_of(CHANGE_JOIN, 5);
     struct configuration now, next;
     struct prng prng;
 
     prng_init(&prng, 3);
     first(&now, 4, 3);
     for (unsigned step = 0; step < 5000 && (step == 0 || now.copies > PARTITIONS / 4); step++) {
-        if (change_next(&now, &facts, &wish, &next)) {
+        if (change_next(&now, &facts, &request, &next)) {
             configuration_release(&now);
             now = next;
             memset(reports, 0, sizeof(reports));
             ck_assert_uint_le(handed_over_at_most(&now), 3);
         }
-        wish.kind = CHANGE_NONE;
+        request.kind = CHANGE_NONE;
         uint64_t p = prng_below(&prng, PARTITIONS);
         reports[p] = (struct change_report){.joined = 0xff, .drained = 0xffff};
     }

@@ -53,14 +53,14 @@ TEST(reads_need_all_survivors_until_they_have_synchronised)
     const bool lost[MEMBERS] = {[3] = true, [4] = true, [5] = true};
     const uint32_t epochs[MEMBERS] = {0, 7};
     struct configuration now, next;
-    struct forced_reconfig_loss toll;
+    struct forced_reconfig_loss loss;
 
     make(&now);
-    forced_reconfig_build(&now, lost, epochs, 12345678, &next, &toll);
+    forced_reconfig_build(&now, lost, epochs, 12345678, &next, &loss);
     check_sound(&next);
-    ck_assert_uint_eq(toll.lost, 3);
-    ck_assert_uint_eq(toll.empty, 1);   /* Partition 2: n4 n5 n6. */
-    ck_assert_uint_eq(toll.at_risk, 0); /* The others lost at most one replica. */
+    ck_assert_uint_eq(loss.lost, 3);
+    ck_assert_uint_eq(loss.empty, 1);   /* Partition 2: n4 n5 n6. */
+    ck_assert_uint_eq(loss.at_risk, 0); /* The others lost at most one replica. */
     ck_assert_uint_eq(next.partitions[2].new.count, 1);
     ck_assert_uint_eq(next.partitions[2].old.count, 1); /* Its store epoch is unchanged. */
     ck_assert_uint_eq(next.partitions[0].old.count, 0);
@@ -82,16 +82,16 @@ TEST(the_number_is_random_and_above_any_that_lost_members_can_choose)
     const bool lost[MEMBERS] = {[0] = true, [1] = true};
     const uint32_t epochs[MEMBERS] = {0};
     struct configuration now, one, two, again;
-    struct forced_reconfig_loss toll;
+    struct forced_reconfig_loss loss;
 
     make(&now);
-    forced_reconfig_build(&now, lost, epochs, 0x12345678, &one, &toll);
-    ck_assert_uint_eq(toll.at_risk, 2); /* Partitions 0 and 3 have lost two of three. */
-    forced_reconfig_build(&now, lost, epochs, 0xffffffff, &two, &toll);
+    forced_reconfig_build(&now, lost, epochs, 0x12345678, &one, &loss);
+    ck_assert_uint_eq(loss.at_risk, 2); /* Partitions 0 and 3 have lost two of three. */
+    forced_reconfig_build(&now, lost, epochs, 0xffffffff, &two, &loss);
     ck_assert_uint_ne(one.number, two.number);
     ck_assert_uint_gt(one.number, now.number + UINT32_MAX - 17);
     ck_assert_uint_eq(two.number >> 32, 1);
-    forced_reconfig_build(&two, lost, epochs, 0, &again, &toll);
+    forced_reconfig_build(&two, lost, epochs, 0, &again, &loss);
     ck_assert_uint_gt(again.number, two.number + 4096);
     configuration_release(&now);
     configuration_release(&one);
@@ -104,12 +104,12 @@ TEST(a_move_in_progress_returns_to_the_surviving_old_replicas)
     const bool lost[MEMBERS] = {[0] = true};
     const uint32_t epochs[MEMBERS] = {0};
     struct configuration now, next;
-    struct forced_reconfig_loss toll;
+    struct forced_reconfig_loss loss;
 
     make(&now);
     now.partitions[0].old = now.partitions[0].new;
     now.partitions[0].new = (struct configured_set){.count = 3, .members = {0, 2, 4}};
-    forced_reconfig_build(&now, lost, epochs, 0, &next, &toll);
+    forced_reconfig_build(&now, lost, epochs, 0, &next, &loss);
     check_sound(&next);
     const struct configured_partition *left = &next.partitions[0];
     ck_assert_uint_eq(left->new.count, 2);

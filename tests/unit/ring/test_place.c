@@ -77,7 +77,7 @@ static void shape_place(struct place *place, const struct shape *shape, const st
                current);
 }
 
-static unsigned shape_owners(const struct shape *shape)
+static unsigned shape_replicas(const struct shape *shape)
 {
     return MIN(shape->n, shape->members_count);
 }
@@ -106,7 +106,7 @@ static unsigned rack_limit(const struct shape *shape)
         for (unsigned m = 0; m < shape->members_count; m++) {
             found += rack_before(shape, m) < limit;
         }
-        if (found >= shape_owners(shape)) {
+        if (found >= shape_replicas(shape)) {
             return limit;
         }
     }
@@ -130,7 +130,7 @@ static double find_level(const struct shape *shape, int rack_of_member)
 {
     double low = 0, high = 1e7, full = rack_limit(shape) * (double)shape->partitions_count;
     double wanted =
-        rack_of_member >= 0 ? full : shape_owners(shape) * (double)shape->partitions_count;
+        rack_of_member >= 0 ? full : shape_replicas(shape) * (double)shape->partitions_count;
 
     for (int i = 0; i < 100; i++) {
         double level = (low + high) / 2, sum = 0;
@@ -158,22 +158,22 @@ static void fair_shares(const struct shape *shape, double *shares)
     }
 }
 
-static void check_owners(const struct shape *shape, const struct place *place)
+static void check_replicas(const struct shape *shape, const struct place *place)
 {
     unsigned limit = rack_limit(shape);
 
-    CLAIM(place_owners_count(place) == shape_owners(shape), "owners count");
+    CLAIM(place_owners_count(place) == shape_replicas(shape), "owners count");
     for (uint32_t p = 0; p < shape->partitions_count; p++) {
-        const uint16_t *owners = place_owners(place, p);
+        const uint16_t *replicas = place_owners(place, p);
         for (unsigned i = 0; i < place_owners_count(place); i++) {
             unsigned same = 0;
-            CLAIM(owners[i] < shape->members_count, "no such member");
+            CLAIM(replicas[i] < shape->members_count, "no such member");
             for (unsigned k = 0; k < place_owners_count(place); k++) {
-                CLAIM(k == i || owners[k] != owners[i], "an owner twice");
-                same += same_rack(shape, owners[k], owners[i]);
+                CLAIM(k == i || replicas[k] != replicas[i], "an owner twice");
+                same += same_rack(shape, replicas[k], replicas[i]);
             }
             CLAIM(same <= limit, "partition %u has %u owners in one rack", p, same);
-            CLAIM(place_index_of(place, p, owners[i]) == (int)i, "index of an owner");
+            CLAIM(place_index_of(place, p, replicas[i]) == (int)i, "index of an owner");
         }
     }
 }
@@ -181,26 +181,27 @@ static void check_owners(const struct shape *shape, const struct place *place)
 /* Fallbacks are distinct non-replicas, and unused racks come first. */
 static void check_fallbacks(const struct shape *shape, const struct place *place)
 {
-    unsigned others = shape->members_count - shape_owners(shape), owners = shape_owners(shape);
+    unsigned others = shape->members_count - shape_replicas(shape),
+             replicas = shape_replicas(shape);
 
     for (uint32_t p = 0; p < shape->partitions_count; p++) {
         unsigned count = 0, holders[PLACE_N_MAX + PLACE_FALLBACKS_MAX];
         bool used_before = false;
         const uint16_t *fallbacks = place_fallbacks(place, p, &count);
         CLAIM(count == MIN((unsigned)PLACE_FALLBACKS_MAX, others), "%u fallbacks", count);
-        for (unsigned i = 0; i < owners; i++) {
+        for (unsigned i = 0; i < replicas; i++) {
             holders[i] = place_owners(place, p)[i];
         }
         for (unsigned i = 0; i < count; i++) {
             bool used = false;
             CLAIM(fallbacks[i] < shape->members_count, "no such member");
-            for (unsigned k = 0; k < owners + i; k++) {
+            for (unsigned k = 0; k < replicas + i; k++) {
                 CLAIM(holders[k] != fallbacks[i], "a member twice");
                 used = used || same_rack(shape, holders[k], fallbacks[i]);
             }
             CLAIM(used || !used_before, "a new rack behind a used one");
             used_before = used;
-            holders[owners + i] = fallbacks[i];
+            holders[replicas + i] = fallbacks[i];
         }
     }
 }
@@ -213,7 +214,7 @@ static void check_loads(const struct shape *shape, const struct place *place)
     fair_shares(shape, shares);
     place_loads(place, loads, primaries);
     for (unsigned m = 0; m < shape->members_count; m++) {
-        double first = shares[m] / shape_owners(shape);
+        double first = shares[m] / shape_replicas(shape);
         CLAIM(loads[m] >= floor(shares[m] - slack), "%u of %f", loads[m], shares[m]);
         CLAIM(loads[m] <= ceil(shares[m] - slack), "%u of %f", loads[m], shares[m]);
         CLAIM(primaries[m] >= floor(first - slack), "%u of %f first", primaries[m], first);
@@ -347,7 +348,7 @@ static int unavoidable(const struct shape *shape, const struct place *old)
     for (uint32_t p = 0; p < shape->partitions_count; p++) {
         int base = racks + (int)p * RACKS_MAX;
         unsigned rack_of[MEMBERS_MAX] = {0}, racks_count = 0;
-        arc(&network, 0, 2 + (int)p, (int)shape_owners(shape), 0);
+        arc(&network, 0, 2 + (int)p, (int)shape_replicas(shape), 0);
         for (unsigned m = 0; m < shape->members_count; m++) {
             if (rack_before(shape, m) == 0) {
                 rack_of[m] = racks_count++;
@@ -360,7 +361,7 @@ static int unavoidable(const struct shape *shape, const struct place *old)
                 !owned_before(old, p, shape->members[m].name));
         }
     }
-    for (uint32_t i = 0; i < shape->partitions_count * shape_owners(shape); i++) {
+    for (uint32_t i = 0; i < shape->partitions_count * shape_replicas(shape); i++) {
         cost += network_push(&network);
     }
     return cost;
@@ -385,7 +386,7 @@ static void change(struct shape *shape, struct prng *prng)
 static void check_table(const struct shape *shape, const struct place *place,
                         const struct place *current, struct prng *prng)
 {
-    check_owners(shape, place);
+    check_replicas(shape, place);
     check_fallbacks(shape, place);
     check_loads(shape, place);
     if (prng_chance(prng, 4)) {

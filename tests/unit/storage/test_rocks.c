@@ -52,22 +52,22 @@ static void remove_parent(void)
     remove_files(parent);
 }
 
-static enum err open_with(bool create, struct storage **storage, struct buf *words)
+static enum err open_with(bool create, struct storage **storage, struct buf *message)
 {
     struct rocks_options options = {
         .directory = directory, .cache_bytes = 8 << 20, .sync = true, .create = create};
-    buf_clear(words);
-    return rocks_open(&options, storage, words);
+    buf_clear(message);
+    return rocks_open(&options, storage, message);
 }
 
 static struct storage *open_store(void)
 {
     struct storage *storage = NULL;
-    struct buf words;
-    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = open_with(true, &storage, &words);
-    ck_assert_msg(err == OK, "%.*s", (int)words.size, (const char *)words.data);
-    buf_release(&words);
+    struct buf message;
+    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = open_with(true, &storage, &message);
+    ck_assert_msg(err == OK, "%.*s", (int)message.size, (const char *)message.data);
+    buf_release(&message);
     return storage;
 }
 
@@ -80,11 +80,11 @@ static struct storage *open_small(void)
                                     .sync = true,
                                     .create = true};
     struct storage *storage = NULL;
-    struct buf words;
-    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = rocks_open(&options, &storage, &words);
-    ck_assert_msg(err == OK, "%.*s", (int)words.size, (const char *)words.data);
-    buf_release(&words);
+    struct buf message;
+    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = rocks_open(&options, &storage, &message);
+    ck_assert_msg(err == OK, "%.*s", (int)message.size, (const char *)message.data);
+    buf_release(&message);
     return storage;
 }
 
@@ -92,16 +92,17 @@ static struct storage *open_small(void)
 static void expect_refusal(bool create, enum err expected, const char *part)
 {
     struct storage *storage = NULL;
-    struct buf words;
-    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = open_with(create, &storage, &words);
-    buf_put_u8(&words, 0);
-    ck_assert_msg(err == expected, "%s: %s", err_text(err), (const char *)words.data);
+    struct buf message;
+    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = open_with(create, &storage, &message);
+    buf_put_u8(&message, 0);
+    ck_assert_msg(err == expected, "%s: %s", err_text(err), (const char *)message.data);
     ck_assert_ptr_null(storage);
-    ck_assert_ptr_nonnull(strstr((const char *)words.data, directory));
-    ck_assert_msg(strstr((const char *)words.data, part) != NULL, "%s", (const char *)words.data);
-    ck_assert_ptr_null(strchr((const char *)words.data, '\n'));
-    buf_release(&words);
+    ck_assert_ptr_nonnull(strstr((const char *)message.data, directory));
+    ck_assert_msg(strstr((const char *)message.data, part) != NULL, "%s",
+                  (const char *)message.data);
+    ck_assert_ptr_null(strchr((const char *)message.data, '\n'));
+    buf_release(&message);
 }
 
 #define X(name)                                                                                    \
@@ -697,7 +698,7 @@ static void write_until_killed(uint64_t next, int out)
 }
 
 /* In a child: check that all batches are complete, and report their number. */
-static void tell_batches(uint64_t first, int out)
+static void report_batches(uint64_t first, int out)
 {
     struct storage *storage = open_store();
     uint64_t found = expect_batches(storage, first);
@@ -711,7 +712,7 @@ START_TEST(kill_loses_no_synced_batch_and_tears_none)
     uint64_t next = 0;
     prng_init(&prng, 1);
     for (int round = 0; round < 20; round++) {
-        uint64_t synced = 0, told = 0;
+        uint64_t synced = 0, reported = 0;
         int in;
         pid_t child = fork_child(write_until_killed, next, &in);
         /* Kill after the first sync or, every fifth time, possibly during WAL replay. */
@@ -721,17 +722,17 @@ START_TEST(kill_loses_no_synced_batch_and_tears_none)
         usleep((useconds_t)prng_below(&prng, 100000));
         kill(child, SIGKILL);
         waitpid(child, NULL, 0);
-        while (read(in, &told, sizeof(told)) == sizeof(told)) {
-            ck_assert(told > synced || told == 0);
-            synced = told;
+        while (read(in, &reported, sizeof(reported)) == sizeof(reported)) {
+            ck_assert(reported > synced || reported == 0);
+            synced = reported;
         }
         close(in);
-        child = fork_child(tell_batches, round == 19 ? 0 : next, &in);
+        child = fork_child(report_batches, round == 19 ? 0 : next, &in);
         expect_child_ok(child);
-        ck_assert_int_eq(read(in, &told, sizeof(told)), sizeof(told));
+        ck_assert_int_eq(read(in, &reported, sizeof(reported)), sizeof(reported));
         close(in);
-        ck_assert_uint_ge(told, synced == 0 ? next : synced + 1);
-        next = told;
+        ck_assert_uint_ge(reported, synced == 0 ? next : synced + 1);
+        next = reported;
     }
     ck_assert_uint_gt(next, 100);
 }

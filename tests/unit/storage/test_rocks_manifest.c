@@ -38,10 +38,10 @@ static enum err try_open(struct storage **storage)
 {
     struct rocks_options options = {
         .directory = directory, .cache_bytes = 1 << 20, .sync = true, .create = true};
-    struct buf words;
-    buf_init(&words, 2 * ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = rocks_open(&options, storage, &words);
-    buf_release(&words);
+    struct buf message;
+    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = rocks_open(&options, storage, &message);
+    buf_release(&message);
     return err;
 }
 
