@@ -77,12 +77,12 @@ static void fill_place(struct node *node)
     }
     place_release(&node->place);
     node->place = (struct place){
-        .owners = mem_alloc_zero((size_t)known->partitions_count * count, sizeof(uint16_t)),
+        .replicas = mem_alloc_zero((size_t)known->partitions_count * count, sizeof(uint16_t)),
         .fallbacks = mem_alloc_zero(1, sizeof(uint16_t)),
         .names = mem_alloc_zero(known->members_count, sizeof(node->place.names[0])),
         .partitions_count = known->partitions_count,
         .members_count = known->members_count,
-        .owners_count = count,
+        .replicas_count = count,
     };
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         memcpy(&node->place.replicas[(size_t)p * count], shown_of(known, p)->members,
