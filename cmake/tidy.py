@@ -131,7 +131,8 @@ def read_symbols(build, sources):
 
 def call_graph(symbols):
     """Return {caller path: {callee path: symbols}}."""
-    home = {name: path for path, own in symbols.items() for name in own.defined}
+    # A definition such as __assert_fail overrides libc; using it is not a call into that file.
+    home = {name: path for path, own in symbols.items() for name in own.defined if not name.startswith("__")}
     graph = {path: collections.defaultdict(list) for path in symbols}
     for path, own in symbols.items():
         for name in sorted(own.used & home.keys()):
