@@ -37,32 +37,33 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     out->cache_misses = quorum->vnode.store.cache.misses;
     out->cache_bytes = quorum->vnode.store.cache.bytes;
     out->cache_entries = quorum->vnode.store.cache.count;
-    out->requests = quorum->env.requests_in_flight;
+    out->requests_in_flight = quorum->env.requests_in_flight;
     out->sync_eta_s = quorum->transfers.report.eta.left == quorum->transfers.syncing_count
                           ? eta_seconds(&quorum->transfers.report.eta, quorum->env.now.ns)
                       : quorum->transfers.syncing_count > 0 ? ETA_UNKNOWN
                                                             : 0;
     out->records_quarantined = quorum->vnode.quarantine.records.count;
-    out->loads = quorum->vnode.store.loads_count;
-    out->scrub_waiting = quorum->vnode.health.damaged_count;
-    out->waiting_durable = quorum->vnode.commit.waiters_count;
-    out->blobs = quorum->blobs.all.count;
-    out->blob_messages_waiting = quorum->blobs.parked.count;
+    out->disk_reads_in_flight = quorum->vnode.store.loads_count;
+    out->scrub_rebuilds_pending = quorum->vnode.health.damaged_count;
+    out->waiting_for_fsync = quorum->vnode.commit.waiters_count;
+    out->large_values = quorum->blobs.all.count;
+    out->large_messages_waiting = quorum->blobs.parked.count;
     out->log_segments = quorum->vnode.vnodes.segments.count;
     hints_stats(&quorum->hints, out);
     average_ttl(quorum, out->ttl_ms);
     for (uint32_t i = 0; i < quorum->env.options.partitions_count; i++) {
-        uint64_t clock_entries = quorum->vnode.vnodes.partitions[i].clock.count;
-        out->clock_entries += clock_entries;
-        out->clock_entries_max = MAX(out->clock_entries_max, clock_entries);
+        uint64_t version_vector_entries = quorum->vnode.vnodes.partitions[i].clock.count;
+        out->version_vector_entries += version_vector_entries;
+        out->version_vector_entries_max =
+            MAX(out->version_vector_entries_max, version_vector_entries);
         out->log_entries += quorum->vnode.vnodes.partitions[i].log.count;
         out->log_bytes += quorum->vnode.vnodes.partitions[i].log.entries.size;
         out->log_truncated += quorum->vnode.vnodes.partitions[i].log.truncated;
         if (replica_index(&quorum->env, (uint16_t)i, quorum->env.options.self) >= 0) {
-            out->patrol_unread_ms =
-                MAX(out->patrol_unread_ms, disk_scan_age_ms(&quorum->disk_scan, (uint16_t)i));
+            out->scrub_oldest_unverified_ms = MAX(
+                out->scrub_oldest_unverified_ms, disk_scan_age_ms(&quorum->disk_scan, (uint16_t)i));
             out->scrub_undecided += quorum->scrub.comparisons[i].undecided;
-            out->patrol_due += disk_scan_is_due(&quorum->disk_scan, (uint16_t)i);
+            out->scrub_scans_pending += disk_scan_is_due(&quorum->disk_scan, (uint16_t)i);
         }
         if (replica_index(&quorum->env, (uint16_t)i, quorum->env.options.self) >= 0 ||
             quorum->vnode.vnodes.partitions[i].sync != NULL) {

@@ -105,12 +105,12 @@ static void check_local_data(struct collector *to)
             arena_printf(to->arena, "this node is %s", view->waiting));
     }
     to->clients->io.quorum_stats(to->clients->io.context, &stats);
-    if (stats.scrub_waiting + stats.records_quarantined > 0) {
+    if (stats.scrub_rebuilds_pending + stats.records_quarantined > 0) {
         add(to, ALERT_CORRUPTION,
             arena_printf(to->arena,
                          "%llu partitions on this node need a rebuild, and %llu records cannot "
                          "be read: check the disk, and see `ringfort help repair`",
-                         (ull)stats.scrub_waiting, (ull)stats.records_quarantined));
+                         (ull)stats.scrub_rebuilds_pending, (ull)stats.records_quarantined));
     }
     if (stats.scrub_undecided > 0) {
         add(to, ALERT_CORRUPTION,
@@ -119,7 +119,7 @@ static void check_local_data(struct collector *to)
                          "on the node that is corrupt",
                          (ull)stats.scrub_undecided));
     }
-    if (stats.doubts > 0 && view->n == 1) {
+    if (stats.startup_check_failures > 0 && view->n == 1) {
         add(to, ALERT_CORRUPTION,
             "records were missing at startup, and no other replica exists: restore a backup");
     }

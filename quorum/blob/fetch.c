@@ -257,7 +257,7 @@ static void on_piece(struct blobs *blobs, struct blob *blob, const struct messag
         blob_wake(blobs, blob, blobs->env->now.ns);
         return;
     }
-    blobs->env->stats.blob_pieces_fetched++;
+    blobs->env->stats.large_chunks_fetched++;
     note_piece(blobs, blob);
     if (blob->whole) {
         blob_put_at(blobs, blob, blob->mend_index, message->piece);

@@ -42,7 +42,7 @@ bool request_has_room(struct coordinator *coordinator, struct request *request)
     if (!request_suffices(request, ready, spare, NEED_W, &needed, &got)) {
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
     } else {
-        coordinator->env->stats.no_room++;
+        coordinator->env->stats.outcome_disk_full++;
         request_fail_short(coordinator, request, OUTCOME_NO_ROOM, NEED_W, writable);
     }
     return false;

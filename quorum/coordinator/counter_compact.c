@@ -182,6 +182,6 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
     request->counter.counted = counted;
     request->counter.folds = true;
     request->op.kind = OP_INCREMENT; /* By nothing. */
-    env->stats.folded++;
+    env->stats.counters_compacted++;
     return true;
 }

@@ -304,7 +304,7 @@ static void request_decide_read(struct coordinator *coordinator, struct request 
 
     get_result(coordinator, request, merged);
     if (merged->same && (held || request->op.one_round)) {
-        coordinator->env->stats.fast_reads++;
+        coordinator->env->stats.reads_without_repair++;
         request->result.held = held;
         request_reveal(coordinator, request, sequence);
         return;
@@ -326,7 +326,7 @@ static void request_decide_read(struct coordinator *coordinator, struct request 
         }
         return;
     }
-    coordinator->env->stats.write_backs++;
+    coordinator->env->stats.read_repair_started++;
     uint64_t revealed = put_back(coordinator, request, object, sequence, merged);
     request->state = REQUEST_REPAIRING;
     request->wait_sequence = revealed;

@@ -69,12 +69,12 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
     request->forward.to = request->owners[owner];
     request->epoch = env->replicas[request->partition].epoch;
     message.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
-    env->stats.forwarded++;
+    env->stats.ops_forwarded++;
     latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT], request->id,
                  env->now.ns);
     request_arm(coordinator, request, request->deadline_ns);
     if (reads && !request->query.hedged) { /* It asks another owner in its turn. */
-        env->stats.asking++;
+        env->stats.hedgeable_requests++;
         hedge_earn(&coordinator->hedges);
         uint64_t after_ns = 2 * hedge_delay_ns(coordinator, request->forward.to);
         request_arm(coordinator, request, env->now.ns + after_ns);

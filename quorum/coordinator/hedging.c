@@ -52,7 +52,7 @@ bool request_may_hedge(struct coordinator *coordinator, struct request *request)
         return false;
     }
     request->query.hedged = true;
-    env->stats.hedges += !late;
+    env->stats.hedges_sent += !late;
     env->stats.hedges_late += late;
     return true;
 }

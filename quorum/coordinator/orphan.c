@@ -29,7 +29,7 @@ static bool adopt(struct coordinator *coordinator, const struct request *request
         !vnode_add_dot(coordinator->vnodes, request->partition, dot, request->op.key)) {
         return false;
     }
-    coordinator->env->stats.adopted++;
+    coordinator->env->stats.orphan_writes_resolved++;
     return true;
 }
 

@@ -56,7 +56,7 @@ void request_round_one(struct coordinator *coordinator, struct request *request,
         return;
     }
     request->query.asked_ns = coordinator->env->now.ns;
-    coordinator->env->stats.asking++;
+    coordinator->env->stats.hedgeable_requests++;
     hedge_earn(&coordinator->hedges);
     if (replica_count(request->query.asked) + 1 < request->owners_count ||
         request->stamped.asks_owners) {

@@ -98,7 +98,7 @@ void request_probe_slow(struct coordinator *coordinator, struct request *request
         const struct member *member = &env->members[request->owners[i]];
         if ((slow >> i & 1) != 0 &&
             latency_probes(&member->latencies[LATENCY_ANSWER], env->now.ns)) {
-            env->stats.probes++;
+            env->stats.slow_replica_probes++;
             request_ask(coordinator, request, i);
             return;
         }

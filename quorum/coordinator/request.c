@@ -165,9 +165,9 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     result->epoch = env->replicas[request->partition].epoch;
     result->partition = request->partition;
     result->waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000);
-    env->stats.no_quorum += outcome == OUTCOME_NO_QUORUM;
-    env->stats.uncertain += outcome == OUTCOME_UNCERTAIN;
-    env->stats.busy += outcome == OUTCOME_BUSY;
+    env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
+    env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
+    env->stats.outcome_busy += outcome == OUTCOME_BUSY;
     if (request->origin.member != QUORUM_MEMBER_NONE) {
         struct message message = {
             .type = MESSAGE_RESULT,
@@ -225,7 +225,7 @@ static bool request_waits_for_suspects(struct coordinator *coordinator, struct r
     coordinator->suspect_waits_count += request->state != REQUEST_HOPING;
     request->state = REQUEST_HOPING;
     request_arm(coordinator, request, suspect_wait_until_ns(coordinator, request));
-    env->stats.hoped++;
+    env->stats.suspect_replica_waits++;
     return true;
 }
 

@@ -86,7 +86,7 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op,
     bool stopped = env->now.ns >= env->drain_ns; /* It would end at once, or be uncertain. */
     if (stopped || coordinator->requests.count >= env->options.requests_max) {
         struct op_result busy = {.outcome = OUTCOME_BUSY, .slot = key_slot(op->key)};
-        env->stats.busy++;
+        env->stats.outcome_busy++;
         op_waiter_notify(&waiter, &busy);
         return;
     }

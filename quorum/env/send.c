@@ -29,7 +29,7 @@ void report_newer_epoch(struct env *env, uint16_t from, uint16_t partition, uint
 {
     const struct quorum_io *io = &env->options.io;
 
-    env->stats.epochs_behind++;
+    env->stats.newer_epoch_messages++;
     if (io->behind != NULL) {
         io->behind(io->context, from, partition, epoch);
     }

@@ -142,7 +142,7 @@ static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
         be16_set(bytes + message.digests.size, (uint16_t)p);
         be64_set(bytes + message.digests.size + 2, digest);
         message.digests.size += 10;
-        env->stats.digests_sent++;
+        env->stats.anti_entropy_digests_sent++;
     }
     if (message.digests.size > 0) {
         send_message(env, member, &message);
@@ -168,7 +168,7 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
         if (settled && partition->told[theirs] == partition->clock_version &&
             digest_of(&partition->clock, env->replicas[p].epoch,
                       vnode_is_syncing(anti_entropy->vnodes, p)) != said) {
-            env->stats.digests_differing++;
+            env->stats.anti_entropy_digest_mismatches++;
             partition_report_again(partition, (unsigned)theirs);
         }
     }
@@ -221,7 +221,7 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
             be16_set(flagged + message.partitions.size, (uint16_t)(p | forgot));
             message.partitions.size += 2;
         }
-        env->stats.clocks_sent++;
+        env->stats.anti_entropy_vectors_sent++;
     }
     if (message.clocks_count > 0) {
         clocks_flush(anti_entropy, member, &message);

@@ -375,7 +375,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     if (err == OK) {
         dispatch_again(anti_entropy->env, waiter->from, waiter->message);
     } else {
-        anti_entropy->env->stats.unreadable++;
+        anti_entropy->env->stats.outcome_corrupt++;
         skip_unreadable(anti_entropy, waiter->from, waiter->message);
     }
 }
@@ -417,12 +417,12 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const st
             pull->doubted |= 1U << owner;
         }
         rest.keys_count = 1;
-        env->stats.missed_bytes += message_keys_bytes(&rest);
+        env->stats.anti_entropy_bytes_received += message_keys_bytes(&rest);
     }
     if (MUTANT(state_partial_clock)) {
         partition_join_clock(partition, &state->clocks[0].clock);
     }
-    env->stats.states_joined++;
+    env->stats.anti_entropy_responses_applied++;
     if (state->truncated && state->complete && says_more(partition, state)) {
         pull->truncated_by |= 1U << owner;
         note_truncated(anti_entropy, state->partition);

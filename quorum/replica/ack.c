@@ -18,7 +18,7 @@ void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked
         return; /* Nobody waits. */
     }
     if (vnode_is_syncing(vnodes, acked->partition) && !MUTANT(sync_counts_while_syncing)) {
-        env->stats.sync_refusals++;
+        env->stats.replica_rejected_syncing++;
         send_refusal(env, to, acked, REFUSE_SYNCING);
         return;
     }

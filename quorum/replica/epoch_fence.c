@@ -72,7 +72,7 @@ bool fence_passes(struct fence *fence, uint16_t from, const struct message *mess
     if (message->type == MESSAGE_REFUSE || MUTANT(no_fence)) {
         return true;
     }
-    env->stats.epochs_refused += asked;
+    env->stats.older_epoch_requests += asked;
     if (asked) {
         send_refusal(env, from, message, REFUSE_EPOCH);
     }

@@ -262,8 +262,8 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
     hints->bytes -= size;
     hints->full = false;
     env->stats.hints_delivered += end == HINT_DELIVERED;
-    env->stats.hints_joined += end == HINT_JOINED;
-    env->stats.hints_damaged += end == HINT_DAMAGED;
+    env->stats.hints_merged += end == HINT_JOINED;
+    env->stats.hints_corrupt += end == HINT_DAMAGED;
     hint_key(index, sequence, key);
     commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, NULL);
 }
@@ -279,7 +279,7 @@ void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
     enum err err = hint_decode(key, value, &env->step, &hint);
     if (err != OK || hint.target >= env->options.members_count) {
         struct buf *damaged = &hints->damaged; /* No batch is open before who we are is. */
-        env->stats.hints_damaged++;
+        env->stats.hints_corrupt++;
         env->stats.hints_recovered++;
         env_log(env, 3, "a hint cannot be read and is dropped: %s; repair takes over",
                 err_text(err == OK ? ERR_MALFORMED : err));
@@ -374,7 +374,7 @@ static bool hint_fits(struct hints *hints, uint64_t size)
     if (hints->bytes + size <= env->options.hint_bytes_max) {
         return true;
     }
-    env->stats.hints_refused++;
+    env->stats.hints_rejected++;
     if (!hints->full) {
         hints->full = true;
         env_log(env, 2,

@@ -79,7 +79,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     if (err == OK) {
         dispatch_again(store->env, waiter->from, waiter->message);
     } else {
-        store->env->stats.unreadable++; /* The next anti-entropy round asks again. */
+        store->env->stats.outcome_corrupt++; /* The next anti-entropy round asks again. */
     }
 }
 
@@ -177,8 +177,8 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
         }
     }
     state.logged = logged;
-    env->stats.states_sent++;
-    env->stats.state_keys += state.keys_count;
-    env->stats.state_bytes += message_keys_bytes(&state);
+    env->stats.anti_entropy_responses_sent++;
+    env->stats.anti_entropy_keys_sent += state.keys_count;
+    env->stats.anti_entropy_bytes_sent += message_keys_bytes(&state);
     send_when_durable(store->commit, from, &state, commit_newest(store->commit));
 }

@@ -101,8 +101,8 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
         answer.clocks = &known;
         answer.clocks_count = 1;
     }
-    env->stats.asks++;
-    env->stats.answers_same += answer.statuses.size == 0 && answer.versions_count == 0;
+    env->stats.replica_reads++;
+    env->stats.replica_reads_matching += answer.statuses.size == 0 && answer.versions_count == 0;
     send_when_durable(replica->commit, from, &answer, sequence);
 }
 
@@ -162,7 +162,7 @@ static bool apply_repair(struct replica *replica, const struct message *repair,
 
     for (uint32_t i = 0; i < given_count; i++) {
         hlc_observe(env, given[i].timestamp);
-        env->stats.read_repair_bytes += 40 + given[i].payload.size;
+        env->stats.read_repair_bytes_received += 40 + given[i].payload.size;
         if (!vnode_transfer_covers(replica->vnodes, repair->partition, repair->key, given[i].dot)) {
             versions[count++] = given[i];
         }
@@ -191,7 +191,7 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
     lost_record_on_write(replica->health, from, delta, before);
     if (vnode_transfer_covers(replica->vnodes, delta->partition, delta->key, version->dot) ||
         !apply_delta(replica, delta, version, &object)) {
-        env->stats.deltas_duplicate++;
+        env->stats.replica_writes_duplicate++;
         /* Its dot may have been adopted, which says nothing of what it replaced. */
         if (apply_repair(replica, delta, delta->versions + 1, delta->versions_count - 1, &object)) {
             store_save(replica->store, delta->key, &object, before);
@@ -200,7 +200,7 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
         replica_ack(replica->vnodes, from, delta, commit_newest(replica->commit));
         return;
     }
-    env->stats.deltas_applied++;
+    env->stats.replica_writes_applied++;
     if (delta->versions_count >
         1) { /* What its coordinator has seen: quorum/coordinator/increment.c. */
         (void)apply_repair(replica, delta, delta->versions + 1, delta->versions_count - 1, &object);
@@ -225,7 +225,7 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
                 (void)clock_add(&partition->clock, repair->versions[i].dot);
             }
         }
-        replica->env->stats.repairs_applied++;
+        replica->env->stats.read_repair_applied++;
         changed = true;
     }
     /* What somebody's clock has comes by log as well, and says there what it has replaced. */
@@ -260,7 +260,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     if (err == OK) {
         dispatch_again(env, waiter->from, waiter->message);
     } else {
-        env->stats.unreadable++;
+        env->stats.outcome_corrupt++;
         send_refusal(env, waiter->from, waiter->message, REFUSE_UNREADABLE);
     }
 }
@@ -275,7 +275,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
 
     env_note_request(env);
     if (strain_refuses(replica, message)) {
-        env->stats.busy_refusals++;
+        env->stats.replica_rejected_busy++;
         send_refusal(env, from, message, REFUSE_BUSY);
         return;
     }
@@ -293,7 +293,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
     }
     if (message->type == MESSAGE_ASK && vnode_is_syncing(replica->vnodes, message->partition) &&
         !MUTANT(sync_serves_reads)) {
-        env->stats.sync_refusals++;
+        env->stats.replica_rejected_syncing++;
         send_refusal(env, from, message, REFUSE_SYNCING);
         return;
     }

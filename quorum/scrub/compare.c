@@ -347,8 +347,8 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     bool differs = compare_slots(scrub, count, &damage);
 
     comparison->compared_ns = env->now.ns;
-    env->stats.scrub_compared++;
-    env->stats.scrub_differing += differs;
+    env->stats.scrub_comparisons++;
+    env->stats.scrub_mismatches += differs;
     if (differs) {
         orphan_scan_request(scrub->orphan_scan, scrub->partition);
     } else {

@@ -210,7 +210,7 @@ static void partition_end(struct disk_scan *disk_scan)
         summary_set_counts(disk_scan->summary, disk_scan->partition, &disk_scan->counts);
     }
     if (disk_scan->differs) {
-        env->stats.patrol_differing++;
+        env->stats.scrub_scan_mismatches++;
         health_mark_corrupt(disk_scan->health, disk_scan->partition,
                             "its records are not what was written");
     } else if (disk_scan->unseen &&
@@ -220,7 +220,7 @@ static void partition_end(struct disk_scan *disk_scan)
         health_on_intact(disk_scan->health, disk_scan->partition);
         health_update_total(disk_scan->health);
     }
-    env->stats.patrol_partitions++;
+    env->stats.scrub_scanned_partitions++;
     disk_scan->read_ns[disk_scan->partition] = env->now.ns;
     disk_scan->reading = false;
 }
@@ -245,7 +245,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         read_entry(disk_scan, &entries[i]);
         bytes += ENTRY_COST + entries[i].key.size + entries[i].value.size;
     }
-    env->stats.patrol_bytes += bytes;
+    env->stats.scrub_scanned_bytes += bytes;
     if (more && count > 0) {
         buf_clear(&disk_scan->cursor);
         buf_put_bytes(&disk_scan->cursor, entries[count - 1].key);

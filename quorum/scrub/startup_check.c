@@ -95,7 +95,7 @@ void startup_check_run(void *context)
             health_set_unverified(scrub->health, (uint16_t)p);
         }
     }
-    env->stats.doubts++;
+    env->stats.startup_check_failures++;
     env_log(env, 3, "the store is not what was written: something has vanished from it; %s",
             scrub->health->doubted_count > 0 ? "all is compared with the other owners"
                                              : "there is no other copy");

@@ -45,7 +45,7 @@ static void stop_telling(struct transfers *transfers, uint16_t partition)
     clock_copy(&lacking, &transfers->by_partition[partition]->progress.clock);
     transfer_free(transfers, transfers->by_partition[partition]);
     partition_mark_changed(p);
-    transfers->env->stats.scrub_called_off++;
+    transfers->env->stats.scrub_rebuilds_cancelled++;
     if (lacking.count > 0) {
         transfer_begin(transfers, partition, SYNC_TRUNCATED);
         clock_join(&transfers->by_partition[partition]->goal, &lacking);
@@ -69,7 +69,7 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
     enum sync_reason reason = transfers->by_partition[partition]->progress.reason;
     if (reason == SYNC_DAMAGED) {
         partition_claim(p, &transfers->by_partition[partition]->goal); /* What all had applied. */
-        transfers->env->stats.scrub_healed++;
+        transfers->env->stats.scrub_rebuilds_completed++;
         health_recheck(transfers->health);
         vnodes_notify_rebuild(transfers->vnodes); /* Another owner's copy may be waiting. */
         vnodes_notify_suspect(transfers->vnodes,
@@ -82,7 +82,7 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
         /* The other replicas have yet to learn that this vnode counts again. */
         readiness_reset(transfers->readiness, partition, true /* wait */);
     }
-    transfers->env->stats.syncs_ended += reason < SYNC_DAMAGED;
+    transfers->env->stats.transfers_completed += reason < SYNC_DAMAGED;
     transfer_delete_record(transfers, partition);
     orphan_set_retry(transfers->orphans);
     handoff_next(transfers, partition);

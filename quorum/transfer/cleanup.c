@@ -51,7 +51,7 @@ static bool drop_key(struct transfers *transfers, const struct quorum_scanned *e
         return false;
     }
     object_init(&empty);
-    env->stats.drops_keys++;
+    env->stats.cleanup_keys_deleted++;
     bool held = store_peek(transfers->store, entry->key, &before, &sequence);
     if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
         store_cache_scanned(transfers->store, entry->key, entry->value);

@@ -110,7 +110,7 @@ static void ask(struct transfers *transfers, struct transfer *transfer)
     (void)map_set(&transfers->by_id, transfer->ask, transfer);
     transfer->asking = true;
     transfer->asked_ns = env->now.ns;
-    env->stats.sync_chunks_again += transfer->again;
+    env->stats.transfer_batches_retried += transfer->again;
     transfer->again = true;
     struct message message = {
         .type = MESSAGE_SYNC_ASK,
@@ -256,7 +256,7 @@ static void tell_progress(struct transfers *transfers)
     eta_update(&transfers->report.eta, now_ns, left);
     if (left > 0 && transfers->report.began_ns == 0) {
         transfers->report.began_ns = transfers->report.logged_ns = now_ns;
-        transfers->report.bytes_before = env->stats.sync_bytes;
+        transfers->report.bytes_before = env->stats.transfer_bytes_received;
         transfers->report.keys_before = env->stats.sync_keys;
         env_log(env, 1, "full sync begins: %u partitions, which count in no quorum meanwhile",
                 left);
@@ -267,7 +267,7 @@ static void tell_progress(struct transfers *transfers)
     }
     uint64_t seconds = (now_ns - transfers->report.began_ns) / 1000000000;
     uint64_t keys = env->stats.sync_keys - transfers->report.keys_before;
-    uint64_t bytes = env->stats.sync_bytes - transfers->report.bytes_before;
+    uint64_t bytes = env->stats.transfer_bytes_received - transfers->report.bytes_before;
     if (left == 0) {
         transfers->report.began_ns = 0;
         env_log(env, 1, "full sync ends: %llu keys, %llu bytes in %llu s", (unsigned long long)keys,
@@ -410,11 +410,11 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
     arena_init(&transfer->arena, 16 * 1024);
     transfer->chunk = message_copy(chunk, &transfer->arena);
     transfer->cut = transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->key;
-    env->stats.sync_chunks++;
+    env->stats.transfer_batches_received++;
     uint64_t bytes = message_keys_bytes(chunk);
     transfers->joins.work = chunk->keys_count + bytes / 1024;
-    env->stats.sync_bytes += bytes;
-    env->stats.sync_bytes_of[transfer->progress.reason] += bytes;
+    env->stats.transfer_bytes_received += bytes;
+    env->stats.transfer_bytes_by_reason[transfer->progress.reason] += bytes;
     if (MUTANT(sync_cursor_early)) {
         struct buf real = transfer->progress.cursor;
         buf_init(&transfer->progress.cursor, SIZE_MAX);

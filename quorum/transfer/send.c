@@ -328,8 +328,8 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
     }
     transfers->sender.tokens -= (int64_t)bytes;
     transfers->sends.work = chunk.keys_count + bytes / 1024;
-    transfers->env->stats.sync_chunks_sent++;
-    transfers->env->stats.sync_bytes_sent += bytes;
+    transfers->env->stats.transfer_batches_sent++;
+    transfers->env->stats.transfer_bytes_sent += bytes;
     /* What the scan saw may not be durable yet. */
     job_send_when_durable(transfers, job, &chunk);
 }

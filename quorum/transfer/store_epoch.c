@@ -125,7 +125,7 @@ bool store_epoch_is_current(struct store_epochs *epochs, uint16_t from,
         MUTANT(stale_epoch_ack)) {
         return true;
     }
-    epochs->env->stats.stale_epoch_messages++;
+    epochs->env->stats.stale_store_epoch_messages++;
     return false;
 }
 

@@ -150,7 +150,7 @@ void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_r
         transfer_free(transfers, transfers->by_partition[partition]);
     }
     struct transfer *transfer = transfer_new(transfers, partition, reason);
-    transfers->env->stats.syncs_begun += reason < SYNC_DAMAGED;
+    transfers->env->stats.transfers_started += reason < SYNC_DAMAGED;
     partition_mark_changed(p); /* So that the others are told. */
     transfer_save(transfers, transfer);
     transfers->at_ns = 0;

@@ -52,7 +52,7 @@ void health_mark_corrupt(struct health *health, uint16_t partition, const char *
     suspect->damaged = true;
     health->damaged_count++;
     health_recheck(health);
-    env->stats.scrub_damaged++;
+    env->stats.scrub_corrupt_vnodes++;
     env_log(env, 2, "partition %u is damaged here and will be healed from its other owners: %s",
             partition, what);
 }

@@ -69,7 +69,7 @@ static void note_free(struct orphan_set *orphans, struct note *note)
     list_remove(&note->link);
     (void)map_remove(&orphans->by_dot, dot_hash(orphans, note->partition, note->dot, note->folds));
     orphans->bytes -= note->key_size;
-    orphans->env->stats.unsettled--;
+    orphans->env->stats.orphan_writes_pending--;
     mem_free(note);
 }
 
@@ -113,7 +113,7 @@ static void note_dot(struct orphan_set *orphans, uint16_t partition, struct byte
     list_push_back(&orphans->notes, &note->link);
     (void)map_set(&orphans->by_dot, hash, note);
     orphans->bytes += key.size;
-    orphans->env->stats.unsettled++;
+    orphans->env->stats.orphan_writes_pending++;
 }
 
 /* This node counts on under a new actor what it had counted as `earlier`. */

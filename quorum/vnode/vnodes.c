@@ -171,7 +171,7 @@ bool vnode_adopt_key(struct vnodes *vnodes, uint16_t index, const struct clock *
         if (version->kind == VERSION_TOMBSTONE) {
             partition_note_tombstone(partition, key, true);
         }
-        env->stats.adopted++;
+        env->stats.orphan_writes_resolved++;
     }
     if (count > 0) {
         object_tidy(object, &partition->clock);
@@ -192,7 +192,7 @@ void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned gene
     partition->clock_version++;
     partition->tombstones_due = true;
     vnode_checkpoint(vnodes, index); /* In the batch that says whose epoch it is. */
-    vnodes->env->stats.clocks_closed++;
+    vnodes->env->stats.actors_closed++;
 }
 
 unsigned vnodes_actors_max(const struct vnodes *vnodes)

@@ -218,9 +218,9 @@ static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_
             continue;
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
-        bool noticed =
-            stats.corrupt_records > 0 || (sim->swarm.faults[FAULT_ROT] && stats.doubts > 0);
-        if (stats.scrub_damaged > 0 && !noticed) {
+        bool noticed = stats.corrupt_records > 0 ||
+                       (sim->swarm.faults[FAULT_ROT] && stats.startup_check_failures > 0);
+        if (stats.scrub_corrupt_vnodes > 0 && !noticed) {
             (void)snprintf(words, words_size,
                            "the contents of n%u differ from what the others agree on", i + 1);
             return false;
@@ -241,7 +241,7 @@ static bool clocks_are_short(const struct sim *sim, char *words, size_t words_si
             there++;
             quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         }
-        most = stats.doubts > 0 ? 0 : most;
+        most = stats.startup_check_failures > 0 ? 0 : most;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes && most > 0 && members_agree(sim); i++) {
         unsigned actors =

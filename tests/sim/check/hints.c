@@ -169,14 +169,14 @@ void hints_on_start(struct sim *sim, unsigned node)
 void hints_on_stats(struct sim *sim, unsigned node, const struct quorum_stats *stats)
 {
     uint64_t came = stats->hints_recovered + stats->hints_stored;
-    uint64_t went = stats->hints_delivered + stats->hints_joined + stats->hints_damaged;
+    uint64_t went = stats->hints_delivered + stats->hints_merged + stats->hints_corrupt;
     const struct {
         uint64_t count;
         enum mark mark;
     } REACHED[] = {
-        {stats->hints_stored, MARK_HINT_STORED},   {stats->hints_delivered, MARK_HINT_DELIVERED},
-        {stats->hints_joined, MARK_HINT_JOINED},   {stats->hints_recovered, MARK_HINT_RECOVERED},
-        {stats->hints_refused, MARK_HINT_REFUSED}, {stats->sloppy_writes, MARK_SLOPPY_WRITE},
+        {stats->hints_stored, MARK_HINT_STORED},    {stats->hints_delivered, MARK_HINT_DELIVERED},
+        {stats->hints_merged, MARK_HINT_JOINED},    {stats->hints_recovered, MARK_HINT_RECOVERED},
+        {stats->hints_rejected, MARK_HINT_REFUSED}, {stats->sloppy_writes, MARK_SLOPPY_WRITE},
     };
     for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
         sim->marks.counts[REACHED[i].mark] += REACHED[i].count;

@@ -277,46 +277,47 @@ void invariants_on_end(struct sim *sim, unsigned node)
         uint64_t count;
         enum mark mark;
     } REACHED[] = {
-        {stats.forwarded, MARK_FORWARDED},
-        {stats.write_backs, MARK_WRITE_BACK},
-        {stats.hedges, MARK_HEDGE},
-        {stats.busy_refusals, MARK_BUSY_REFUSAL},
-        {stats.no_quorum, MARK_NO_QUORUM},
-        {stats.uncertain, MARK_UNCERTAIN},
-        {stats.deltas_duplicate, MARK_DELTA_DUPLICATE},
-        {stats.repairs_applied, MARK_REPAIR},
-        {stats.asks, MARK_ASK},
-        {stats.states_joined, MARK_STATE_JOINED},
+        {stats.ops_forwarded, MARK_FORWARDED},
+        {stats.read_repair_started, MARK_WRITE_BACK},
+        {stats.hedges_sent, MARK_HEDGE},
+        {stats.replica_rejected_busy, MARK_BUSY_REFUSAL},
+        {stats.outcome_no_quorum, MARK_NO_QUORUM},
+        {stats.outcome_uncertain, MARK_UNCERTAIN},
+        {stats.replica_writes_duplicate, MARK_DELTA_DUPLICATE},
+        {stats.read_repair_applied, MARK_REPAIR},
+        {stats.replica_reads, MARK_ASK},
+        {stats.anti_entropy_responses_applied, MARK_STATE_JOINED},
         {stats.log_truncated, MARK_LOG_TRUNCATED},
         {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
         {stats.versions_expired, MARK_VERSION_EXPIRED},
         {stats.cache_misses, MARK_CACHE_MISS},
         {stats.corrupt_records, MARK_CORRUPT_RECORD},
-        {stats.unreadable, MARK_UNREADABLE},
-        {stats.syncs_begun, MARK_SYNC_BEGUN},
-        {stats.syncs_ended, MARK_SYNC_ENDED},
-        {stats.scrub_healed, MARK_ROT_HEALED},
-        {stats.sync_chunks, MARK_SYNC_CHUNK},
-        {stats.sync_chunks_again, MARK_SYNC_AGAIN},
-        {stats.sync_refusals, MARK_SYNC_REFUSED},
-        {stats.adopted, MARK_ADOPTED},
-        {stats.folded, MARK_FOLDED},
-        {stats.clocks_closed, MARK_CLOCK_CLOSED},
-        {stats.drops_keys, MARK_MOVE_DROPPED},
-        {stats.epochs_refused, MARK_EPOCH_REFUSED},
-        {stats.epochs_behind, MARK_EPOCH_BEHIND},
-        {stats.blob_pieces_fetched, MARK_PIECE_FETCHED},
+        {stats.outcome_corrupt, MARK_UNREADABLE},
+        {stats.transfers_started, MARK_SYNC_BEGUN},
+        {stats.transfers_completed, MARK_SYNC_ENDED},
+        {stats.scrub_rebuilds_completed, MARK_ROT_HEALED},
+        {stats.transfer_batches_received, MARK_SYNC_CHUNK},
+        {stats.transfer_batches_retried, MARK_SYNC_AGAIN},
+        {stats.replica_rejected_syncing, MARK_SYNC_REFUSED},
+        {stats.orphan_writes_resolved, MARK_ADOPTED},
+        {stats.counters_compacted, MARK_FOLDED},
+        {stats.actors_closed, MARK_CLOCK_CLOSED},
+        {stats.cleanup_keys_deleted, MARK_MOVE_DROPPED},
+        {stats.older_epoch_requests, MARK_EPOCH_REFUSED},
+        {stats.newer_epoch_messages, MARK_EPOCH_BEHIND},
+        {stats.large_chunks_fetched, MARK_PIECE_FETCHED},
         {stats.stamps_read, MARK_STAMP_READ},
         {stats.stamps_refused, MARK_STAMP_REFUSED},
     };
     for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
         sim->marks.counts[REACHED[i].mark] += REACHED[i].count;
     }
-    if (stats.hedges * 100 > stats.asking * 5 + 1000) {
+    if (stats.hedges_sent * 100 > stats.hedgeable_requests * 5 + 1000) {
         sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
-                 stats.hedges, stats.asking);
+                 stats.hedges_sent, stats.hedgeable_requests);
     }
-    if (stats.doubts > 0 && !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH]) {
+    if (stats.startup_check_failures > 0 && !sim->swarm.faults[FAULT_ROT] &&
+        !sim->swarm.faults[FAULT_VANISH]) {
         sim_fail(sim, CHECK_CONVERGENCE, "n%u misses records that no disk has lost", node + 1);
     }
     /* A copy that is healed gives up its log; and whose disk has an earlier epoch than that in
@@ -328,7 +329,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
     bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_FORGET] &&
                       !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH] &&
                       !sim->clone.made && !closed && !members_or_owners_move(sim);
-    if (stats.syncs_begun > 0 && logs_whole) {
+    if (stats.transfers_started > 0 && logs_whole) {
         sim_fail(sim, CHECK_CONVERGENCE, "n%u needed a full sync, though no log was ever cut",
                  node + 1);
     }

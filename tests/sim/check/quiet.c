@@ -22,8 +22,8 @@ static uint64_t work_of(const struct sim *sim)
             continue;
         }
         quorum_stats(node_quorum(core), &stats);
-        work += stats.records_read + stats.asks + stats.states_sent + stats.sync_chunks +
-                stats.blob_pieces_fetched;
+        work += stats.records_read + stats.replica_reads + stats.anti_entropy_responses_sent +
+                stats.transfer_batches_received + stats.large_chunks_fetched;
     }
     return work;
 }

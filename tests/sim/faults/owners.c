@@ -322,8 +322,8 @@ static void fetch_run(struct sim *sim, struct sim_event *event)
             continue;
         }
         quorum_stats(serving(sim, node), &stats);
-        bool lacks = stats.epochs_behind > sim->owners->behind[node];
-        sim->owners->behind[node] = stats.epochs_behind;
+        bool lacks = stats.newer_epoch_messages > sim->owners->behind[node];
+        sim->owners->behind[node] = stats.newer_epoch_messages;
         for (unsigned p = 0; p < sim->swarm.partitions && lacks; p++) {
             teach(sim, node, p, newest(sim, p));
         }

@@ -31,11 +31,12 @@ static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
 }
 
 /* Rises whenever a vnode is READY again, or begins anew. */
-static uint64_t syncs_begun(const struct sim *sim, unsigned node)
+static uint64_t transfers_started(const struct sim *sim, unsigned node)
 {
     struct quorum_stats stats;
     quorum_stats(quorum_at(sim, node), &stats);
-    return stats.syncs_begun + stats.syncs_ended + stats.scrub_healed + stats.scrub_called_off;
+    return stats.transfers_started + stats.transfers_completed + stats.scrub_rebuilds_completed +
+           stats.scrub_rebuilds_cancelled;
 }
 
 /* One request may ask twice, and the answer to its first question may still wait for a sync when
@@ -57,7 +58,7 @@ static void note(struct sim *sim, unsigned asker, unsigned node, const struct fr
                     : before != NULL && before->ready && before->boots == asked.boots) {
         return;
     }
-    asked.begun = asked.ready ? 0 : syncs_begun(sim, node);
+    asked.begun = asked.ready ? 0 : transfers_started(sim, node);
     (void)map_set(&sim->invariants.asked, id,
                   arena_copy(&sim->invariants.arena, &asked, sizeof(asked)));
 }
@@ -68,7 +69,7 @@ static void check(struct sim *sim, unsigned node, unsigned asker, uint64_t reque
     const struct asked *asked =
         map_get(&sim->invariants.asked, asked_id(asker, node, request, question));
     if (asked != NULL && !asked->ready && asked->boots == sim->nodes[node].boots &&
-        is_syncing(sim, node, asked->partition) && asked->begun == syncs_begun(sim, node)) {
+        is_syncing(sim, node, asked->partition) && asked->begun == transfers_started(sim, node)) {
         sim_fail(sim, CHECK_SILENCE, "n%u is SYNCING in partition %u and %s n%u", node + 1,
                  asked->partition,
                  question != 0 ? "answers a question of" : "acknowledges a write of", asker + 1);
