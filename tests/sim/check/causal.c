@@ -97,14 +97,14 @@ static struct bytes context_bad(struct sim *sim, unsigned key)
         return (struct bytes){NULL, 0};
     }
     if (other != key) {
-        sim_mark(sim, MARK_CONTEXT_FOREIGN);
+        sim_mark(sim, MARK_CAUSAL_TOKEN_OTHER_CLUSTER);
         return read->context;
     }
     if (prng_chance(&sim->prng, 2)) {
-        sim_mark(sim, MARK_CONTEXT_DAMAGED);
+        sim_mark(sim, MARK_CAUSAL_TOKEN_MALFORMED);
         return forge_damage(read->context, &sim->prng, arena);
     }
-    sim_mark(sim, MARK_CONTEXT_FORGED);
+    sim_mark(sim, MARK_CAUSAL_TOKEN_FORGED);
     return forge_contents(read->context, &sim->prng, arena);
 }
 
