@@ -246,10 +246,11 @@ static void put_shell(struct clients *clients, struct buf *out)
     buf_printf(out, "disk_free_bytes:%llu\r\ndisk_bytes:%llu\r\n", (ull)shell->disk_free_bytes,
                (ull)storage->disk_bytes);
     const struct view *view = clients_view(clients);
-    buf_printf(out, "disk_reserve_bytes:%llu\r\ndisk_room:%s\r\ndisk_missing_bytes:%llu\r\n",
+    buf_printf(out,
+               "disk_reserve_bytes:%llu\r\ndisk_space_level:%s\r\ndisk_shortfall_bytes:%llu\r\n",
                (ull)clients->options->disk_reserve_bytes, ROOM[view->room],
                view->members_count == 0 ? 0 : (ull)view->members[view->self].missing);
-    buf_printf(out, "storage_gets:%llu\r\nstorage_gets_missed_memory:%llu\r\n", (ull)storage->gets,
+    buf_printf(out, "storage_gets:%llu\r\nstorage_gets_from_disk:%llu\r\n", (ull)storage->gets,
                (ull)storage->gets_missed_memory);
     buf_printf(out, "storage_puts:%llu\r\nstorage_deletes:%llu\r\nstorage_commits:%llu\r\n",
                (ull)storage->puts, (ull)storage->deletes, (ull)storage->commits);
@@ -298,7 +299,7 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
     buf_printf(out, "peer_messages_sent:%llu\r\npeer_messages_received:%llu\r\n",
                (ull)view->peer_messages_sent, (ull)view->peer_messages_received);
     buf_printf(
-        out, "peer_bytes_sent:%llu\r\npeer_bytes_received:%llu\r\npeer_deltas_dropped:%llu\r\n",
+        out, "peer_bytes_sent:%llu\r\npeer_bytes_received:%llu\r\npeer_writes_dropped:%llu\r\n",
         (ull)view->peer_bytes_sent, (ull)view->peer_bytes_received, (ull)view->peer_writes_dropped);
     buf_printf(out,
                "pubsub_published:%llu\r\npubsub_delivered:%llu\r\npeer_publishes_dropped:%llu\r\n",
