@@ -32,7 +32,7 @@ struct clock {
 };
 
 /* A dot's issuer as a number of a member, from 1: an actor is 20 bits of it, 12 of the generation
- * in which it began (ring/renew.h), and 32 random ones. */
+ * in which it began (ring/generation.h), and 32 random ones. */
 static inline uint64_t dot_issuer(struct dot dot)
 {
     return dot.actor >> 44;

@@ -123,7 +123,7 @@ enum denial {
 /* What has ended a version is held, or was outranked or replaced by what is, or was a tombstone
  * that is collected: every owner has that in its clock, and none holds the version any more. So
  * where nothing is held that explains it, and a holder has applied all that `denier` has, the
- * record has vanished. model/vanish_model.py */
+ * record has vanished. model/silent_loss_model.py */
 static enum denial weigh(const struct merge_own *own, const struct answer *answers, unsigned count,
                          const struct denier *denier, const struct version *version)
 {

@@ -1,6 +1,6 @@
 /* quorum/scrub/actor_gc.c - the dots of actors that are no more: is there anything of them that
- * some owner lacks? ring/renew.h says why; model/retire_model.py what is lost where one condition
- * fails.
+ * some owner lacks? ring/generation.h says why; model/actor_gc_model.py what is lost where one
+ * condition fails.
  *
  * A member promises to take in nothing more of earlier generations once, of all partitions it owns,
  *   - all owners have said, since the generation began, that they have the same dots of them,

@@ -1,9 +1,10 @@
 /* quorum/scrub/rebuild_turn.c - ensures that only one replica of a partition is rebuilt at a time.
  *
  * Two that are healed at the same time would wait for each other, and lose what only they had. So a
- * damaged copy asks all other owners first (model/turn_model.py). Who is asked says no while it is
- * healed itself, or asks as well and has the lower number; else yes, and takes its own question
- * back. Nobody has to remember that: who wants to heal after it must ask the one that got the yes.
+ * damaged copy asks all other owners first (model/rebuild_lock_model.py). Who is asked says no
+ * while it is healed itself, or asks as well and has the lower number; else yes, and takes its own
+ * question back. Nobody has to remember that: who wants to heal after it must ask the one that got
+ * the yes.
  */
 #include "quorum/scrub/rebuild_turn.h"
 

@@ -1,14 +1,14 @@
 /* quorum/vnode/range_tombstone.c - FLUSHDB and FLUSHALL: a delete of all keys of a partition as one
  * version.
  *
- * model/clear_model.py is the specification. A *clear* is a version of a key of its own, one per
- * partition and database (or for all of them): asked for, replicated, logged and forgotten like any
- * other. Its payload names the dots that a read quorum knew. While it is held here, every key of
- * its database is looked at through it (range_tombstone_apply): versions with these dots are gone,
- * and a tombstone with the clear's own dot and tag stands in the key, *implied*, so that an older
- * write that no quorum knew stays outranked as it is by a DEL. So it counts at once, also for keys
- * that only an owner holds that is down. The sweep stores the keys anew as they are seen; after
- * that, and when a tombstone could go, the clear goes.
+ * model/range_tombstone_model.py is the specification. A *clear* is a version of a key of its own,
+ * one per partition and database (or for all of them): asked for, replicated, logged and forgotten
+ * like any other. Its payload names the dots that a read quorum knew. While it is held here, every
+ * key of its database is looked at through it (range_tombstone_apply): versions with these dots are
+ * gone, and a tombstone with the clear's own dot and tag stands in the key, *implied*, so that an
+ * older write that no quorum knew stays outranked as it is by a DEL. So it counts at once, also for
+ * keys that only an owner holds that is down. The sweep stores the keys anew as they are seen;
+ * after that, and when a tombstone could go, the clear goes.
  *
  * An implied tombstone is stored only where the clear itself is not yet: brought by read repair. It
  * has a flag, since its dot stands for more than the key: no clock ever takes it from there. */

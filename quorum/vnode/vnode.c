@@ -78,7 +78,7 @@ bool partition_repair(const struct partition *partition, struct object *object,
         const struct version *held = object_find(object, obsolete[i]);
         /* Whoever says that of a tombstone has collected it: by its clock, not by ours. Here it may
          * still have to outrank a write whose delta is late (partition_model.py, repair), or what a
-         * clear has deleted be there still (clear_model.py). */
+         * clear has deleted be there still (range_tombstone_model.py). */
         if (held != NULL && version_deletes(held) && !MUTANT(repair_drops_tombstone)) {
             continue;
         }
