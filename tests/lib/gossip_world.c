@@ -6,7 +6,7 @@
 
 enum { PUSH_MS = 30000 };
 
-/* One datagram on its way. */
+/* A datagram in flight. */
 struct letter {
     struct heap_item item;
     uint16_t from, to;
@@ -20,7 +20,7 @@ static bool is_timer(const struct gossip_world *world, const struct heap_item *i
     return at >= (uintptr_t)world->nodes && at < (uintptr_t)(world->nodes + world->count);
 }
 
-/* -- What a node asks of its owner. */
+/* -- Callbacks of the gossip module. */
 
 void gossip_world_deliver(struct gossip_world *world, uint16_t from, uint16_t to,
                           struct bytes datagram, uint64_t delay_ns)
@@ -105,7 +105,7 @@ static void deliver(struct gossip_world *world, struct letter *letter)
     struct gossip_node *node = &world->nodes[letter->to];
 
     if (node->gossip != NULL && node->paused_until_ns > world->now_ns) {
-        /* It waits in the socket; timers come first. */
+        /* The datagram waits in the socket buffer, and timers run first. */
         heap_insert(&world->queue, &letter->item, node->paused_until_ns + 1);
         return;
     }
@@ -293,7 +293,7 @@ void gossip_world_release(struct gossip_world *world)
     mem_free(world->nodes);
 }
 
-/* -- Looking. */
+/* -- Queries. */
 
 void gossip_world_watch(struct gossip_world *world, uint16_t node)
 {

@@ -53,7 +53,7 @@ void history_refused(struct history *history, size_t index)
     history->ops[index].status = HISTORY_REFUSED;
 }
 
-/* A stretch of time in which nodes may disagree about whether a value has expired. */
+/* An interval in which nodes may disagree about whether a value has expired. */
 struct window {
     uint64_t from_ns, to_ns;
 };
@@ -64,14 +64,15 @@ static struct window window_of(const struct history_op *op, const struct history
     uint64_t spread_ns = (clocks->spread_ms + ROUNDING_MS) * MILLI;
     uint64_t live_ns = op->expiry_ms * MILLI;
     uint64_t from_ns = op->invoke_ns + live_ns;
-    /* Its time to live begins with it: a node that starts lets it wait for seconds. */
+    /* The TTL can start as late as the end of the write, because a starting node delays
+     * commands. */
     uint64_t last_ns =
         op->status == HISTORY_DONE ? op->ret_ns : op->invoke_ns + clocks->unknown_ms * MILLI;
     return (struct window){from_ns > spread_ns ? from_ns - spread_ns : 0,
                            last_ns + live_ns + spread_ns};
 }
 
-/* True when `op` says that something was not there at a time when this is a matter of clocks. */
+/* Return whether `op` found no value at a time when clock skew can explain that. */
 static bool is_disputed(const struct history *history, const struct history_clocks *clocks,
                         const struct history_op *op)
 {
@@ -92,8 +93,8 @@ static bool is_disputed(const struct history *history, const struct history_cloc
     return false;
 }
 
-/* A write of two rounds is a read and then a write, not one step: what SET..GET and DEL say of the
- * value before them is exact only while no other write is under way. */
+/* Return whether `op` is a SET GET or DEL that overlaps another write. Such a command reads and
+ * then writes, so its report of the previous value is not atomic. */
 static bool is_disturbed(const struct history *history, const struct history_op *op)
 {
     if (op->status != HISTORY_DONE || (op->kind != LIN_DEL && op->kind != LIN_GETSET)) {
@@ -109,8 +110,8 @@ static bool is_disturbed(const struct history *history, const struct history_op 
     return false;
 }
 
-/* Stamps of the operations that time says lie before and after a window's ends: lin_check knows
- * stamps only, and stamps and times are in the same order. */
+/* Convert a time to a logical time for lin_check: the first stamp after `time_ns` if `later` is
+ * set, otherwise the last stamp before it. */
 static uint64_t stamp_at(const struct history *history, uint64_t time_ns, bool later)
 {
     uint64_t stamp = later ? LIN_NEVER - 1 : 0;
@@ -143,8 +144,7 @@ enum lin_verdict history_check(const struct history *history, const struct histo
         }
         bool disputed = is_disputed(history, clocks, op);
         bool any = disputed || is_disturbed(history, op);
-        /* Clocks too far apart: a delete may have found nothing left to do where others still had.
-         */
+        /* With excessive skew, a DEL may skip a value that is expired only on its own node. */
         bool idle = disputed && op->kind == LIN_DEL && clocks->spread_ms > clocks->drift_max_ms;
         places[count] = i;
         struct lin_op *to = &ops[count++];

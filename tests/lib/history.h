@@ -1,9 +1,9 @@
-/* tests/lib/history.h - what clients did to one register and what they were told, for the checkers.
+/* tests/lib/history.h - the client history of one register, and its linearizability check.
  *
- * An operation begins unknown. It becomes done when its reply came, refused when the reply says
- * that certainly nothing was applied, and stays unknown otherwise: then a write may take effect at
- * any time or never. Stamps count everything that clients see, so no two are equal; times are only
- * needed for values that expire. */
+ * An operation starts with an unknown outcome. A successful reply makes it done, and a reply that
+ * guarantees no effect makes it refused. A write that stays unknown may apply at any time or never.
+ * Logical times (stamps) are unique and order the operations. Times in nanoseconds are needed only
+ * for values with a TTL. */
 #pragma once
 
 #include "base/arena.h"
@@ -15,11 +15,11 @@ struct history_op {
     enum lin_kind kind;
     enum history_status status;
     uint64_t value;       /* SET, GETSET: unique and not 0. */
-    uint64_t result;      /* As lin_op's. */
-    uint64_t invoke, ret; /* Stamps; ret: LIN_NEVER while unknown. */
+    uint64_t result;      /* As in struct lin_op. */
+    uint64_t invoke, ret; /* Logical times. `ret` is LIN_NEVER while the outcome is unknown. */
     uint64_t invoke_ns, ret_ns;
-    uint64_t expiry_ms; /* SET, GETSET: time to live; 0: none. */
-    uint32_t client;    /* For people. */
+    uint64_t expiry_ms; /* SET, GETSET: the TTL, or 0 for none. */
+    uint32_t client;    /* Used only in printed histories. */
 };
 
 struct history {
@@ -27,25 +27,33 @@ struct history {
     size_t count, capacity;
 };
 
-/* How exactly expiry can be judged. */
+/* Bounds on the accuracy of expiry. */
 struct history_clocks {
-    uint64_t spread_ms;    /* Most that two nodes' wall clocks were apart. */
-    uint64_t drift_max_ms; /* Beyond it a value that may have expired need not be deleted. */
-    uint64_t unknown_ms;   /* An unknown write can begin to count its time to live so much later. */
+    uint64_t spread_ms; /* Largest difference between two nodes' wall clocks. */
+    /* With a larger spread, a DEL of a possibly expired value may do nothing. */
+    uint64_t drift_max_ms;
+    uint64_t unknown_ms; /* Longest delay before the TTL of an unknown write starts. */
 };
 
+/* Initialise an empty history. */
 void history_init(struct history *history);
+
+/* Free the operations and leave the history empty. */
 void history_release(struct history *history);
-/* Add an operation of unknown outcome; return its index. */
+/* Append a copy of `op` with an unknown outcome, and return its index. */
 size_t history_add(struct history *history, const struct history_op *op);
+
+/* Record the successful reply to operation `index`, at logical time `stamp`. */
 void history_done(struct history *history, size_t index, uint64_t stamp, uint64_t now_ns,
                   uint64_t result);
+
+/* Record that operation `index` had no effect. */
 void history_refused(struct history *history, size_t index);
-/* Check the whole history. `out->failed` is an index into history->ops. Answers that fall into a
- * time when nodes may disagree about whether a value has expired are not held against anybody, nor
- * is what SET..GET and DEL say of the value before them beside other writes. */
+/* Check linearizability with lin_check, allocating from `arena`. On failure, `out->failed` is an
+ * index into history->ops. Two kinds of result are not checked: a nil while nodes may disagree on
+ * expiry, and the previous value that SET GET or DEL reports during a concurrent write. */
 MUST_CHECK enum lin_verdict history_check(const struct history *history,
                                           const struct history_clocks *clocks, struct arena *arena,
                                           struct lin_report *out);
-/* Append the history for people, one operation a line, around operation `failed`. */
+/* Append the operations around index `failed` to `out`, one per line. */
 void history_print(const struct history *history, size_t failed, struct buf *out);

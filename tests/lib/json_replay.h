@@ -1,8 +1,8 @@
-/* tests/lib/json_replay.h - replicas of quorum/partition.h that do what a line of a trace says.
+/* tests/lib/json_replay.h - replays a trace of the partition model on quorum/partition.h.
  *
- * Objects pass through their stored record between steps, as in production; a crash rebuilds the
- * partition from what was durable, as recovery does. The model logs a dot again when its delta
- * comes twice; so does the replay, which stands in the caller's place. */
+ * Objects are encoded and decoded between steps, as in production. A crash rebuilds the partition
+ * from its durable state. Like the model, the replay logs a dot again when its write arrives
+ * twice. */
 #pragma once
 
 #include "quorum/counter.h"
@@ -12,7 +12,7 @@
 
 #include <string.h>
 
-/* What a crash leaves. */
+/* The state that survives a crash. */
 struct durable {
     struct clock clock;
     struct dotlog log;
@@ -22,18 +22,18 @@ struct durable {
 struct replica {
     struct partition partition;
     struct segments segments;
-    struct bytes records[KEYS]; /* Empty: nothing is stored. */
+    struct bytes records[KEYS]; /* Empty if the key is not stored. */
     struct durable durable;
-    struct clock told[NODES]; /* By node: the last durable clock it reported. */
+    struct clock told[NODES]; /* The last durable version vector that each node reported. */
     bool told_valid[NODES];
     uint64_t epoch;
     bool used;
 };
 
-/* One schedule: all that one seed of the model is about. */
+/* The state of one run of the model. */
 struct replay {
     struct replica replicas[NODES];
-    struct arena arena; /* Records of all steps; they never change. */
+    struct arena arena; /* Holds the immutable records of all steps. */
     uint64_t segment;
     json_int_t seed;
     bool differed;
@@ -119,7 +119,7 @@ static inline void replica_sync(struct replica *replica)
     buf_put_bytes(&durable->log.entries, buf_bytes(&replica->partition.log.entries));
 }
 
-/* A node that lost its tail: a fresh partition, filled from what is durable as recovery does. */
+/* Discard the unsynced state and rebuild the partition from the durable state. */
 static inline void replica_crash(struct replay *replay, struct replica *replica)
 {
     struct dotlog_entry entry;
@@ -137,9 +137,8 @@ static inline void replica_crash(struct replay *replay, struct replica *replica)
     replica->epoch++;
 }
 
-/* Where a copy that has expired meets the same version that has not, or the other way round, the
- * model takes the one that comes and the C code keeps the one it has: time makes them equal. Follow
- * the model, so that the lines after this one can be compared. */
+/* Resolve a harmless difference in favour of the model. When an expired and an unexpired copy of
+ * one version meet, the model keeps the incoming copy and the C code keeps the stored one. */
 static inline void follow_expiry(struct replay *replay, const struct replica *replica,
                                  struct object *object, const struct version *versions,
                                  uint32_t count)
@@ -174,13 +173,13 @@ static inline void apply(struct replay *replay, struct replica *replica, const j
     if (partition_apply(&replica->partition, &object, &version, replaced->dots, replaced->count,
                         &replay->arena) ||
         partition_repair(&replica->partition, &object, NULL, 0, replaced->dots, replaced->count,
-                         &replay->arena)) { /* As quorum/replica.c does where the dot is known. */
+                         &replay->arena)) { /* As a replica does for a known dot. */
         save(replay, replica, key, &object);
     }
     log_dot(replay, replica, version.dot, key_name(key));
 }
 
-/* Return false when the C code would have issued another dot. */
+/* Replay a write. Return false if the C code issues a different dot. */
 static inline bool act_write(struct replay *replay, struct replica *replica, const json_t *line)
 {
     uint64_t actor = actor_of(node_of(member(line, "node")), replica->epoch);
@@ -202,7 +201,7 @@ static inline bool act_write(struct replay *replay, struct replica *replica, con
     return true;
 }
 
-/* Return false when the C code would have counted otherwise. */
+/* Replay an increment. Return false if the C code computes a different result. */
 static inline bool act_increment(struct replay *replay, struct replica *replica, const json_t *line)
 {
     uint64_t actor = actor_of(node_of(member(line, "node")), replica->epoch);
@@ -272,7 +271,8 @@ static inline void act_join(struct replay *replay, struct replica *replica, cons
     }
     for (unsigned key = 0; key < KEYS; key++) {
         if (json_is_null(log) && !listed[key]) {
-            join_key(replay, replica, key, &theirs, NULL, NULL); /* A full state lists all. */
+            /* A full state omits only empty keys. */
+            join_key(replay, replica, key, &theirs, NULL, NULL);
         }
     }
     for (size_t i = 0; i < json_array_size(log); i++) {
@@ -333,7 +333,7 @@ static inline void act_seen(struct replica *replica, const json_t *line)
     replica->told_valid[of] = true;
 }
 
-/* Return false when the C code could not even do it. */
+/* Replay one line of the trace. Return false if the C code disagrees with the action. */
 static inline bool act(struct replay *replay, struct replica *replica, const json_t *line)
 {
     const char *action = json_string_value(member(line, "action"));
@@ -366,7 +366,7 @@ static inline bool act(struct replay *replay, struct replica *replica, const jso
     } else if (strcmp(action, "crash") == 0) {
         replica_crash(replay, replica);
     } else {
-        ck_abort_msg("the model knows an action that this test does not: %s", action);
+        ck_abort_msg("unknown action in the model's trace: %s", action);
     }
     return true;
 }

@@ -1,7 +1,7 @@
-/* tests/lib/json_trace.h - what model/partition_model.py writes with --trace, as values of C.
+/* tests/lib/json_trace.h - converts the --trace output of model/partition_model.py to C values.
  *
- * The model's nodes are letters, its actors (node, epoch), its keys k0, k1, k2. A line that does
- * not look like that aborts. Header only, so that the other tests need no libjansson. */
+ * In the model, nodes are letters, actors are (node, epoch) pairs, and keys are k0, k1 and k2. A
+ * malformed line aborts. The code is header-only, so that other tests do not need libjansson. */
 #pragma once
 
 #include "quorum/object.h"
@@ -46,13 +46,13 @@ static inline struct bytes key_name(unsigned key)
     return (struct bytes){(const uint8_t *)names[key], 2};
 }
 
-/* Actors of the model are (node, epoch), in that order. */
+/* Return the actor id for (node, epoch), preserving the model's order. */
 static inline uint64_t actor_of(unsigned node, uint64_t epoch)
 {
     return (uint64_t)(node + 1) << 44 | epoch;
 }
 
-/* [node, epoch, counter] */
+/* Convert [node, epoch, counter]. */
 static inline struct dot dot_of(const json_t *dot)
 {
     uint64_t epoch = (uint64_t)json_integer_value(json_array_get(dot, 1));
@@ -90,7 +90,7 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
 
     if (!json_is_null(value)) {
         version.payload = bytes_of(json_string_value(value));
-        if (version.payload.data[0] == '#') { /* What one actor has counted. */
+        if (version.payload.data[0] == '#') { /* One actor's counter sum. */
             version.kind = VERSION_COUNTER;
             version.payload = bytes_of(json_string_value(value) + 1);
         }
@@ -99,7 +99,8 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
     return version;
 }
 
-/* [dot, touches], null or nothing. "&" as value: that of the origin. */
+/* Apply the origin [dot, touches] of a TTL update, if present. The value "&" stands for the
+ * origin's value. */
 static inline void version_touched(struct version *version, const json_t *origin)
 {
     if (json_is_array(origin)) {
@@ -113,7 +114,7 @@ static inline void version_touched(struct version *version, const json_t *origin
     }
 }
 
-/* [[dot, value or null, hlc, plain, origin], ...] */
+/* Convert [[dot, value or null, hlc, plain, origin], ...] to an array in `arena`. */
 static inline struct version *versions_of(struct arena *arena, const json_t *list, uint32_t *count)
 {
     *count = (uint32_t)json_array_size(list);

@@ -1,32 +1,37 @@
-/* tests/lib/lin.c - see lin.h.
+/* tests/lib/lin.c - the linearizability search; see lin.h.
  *
- * Time goes from return to return. Of the operation that returns at `now`, and of those invoked by
- * then, a configuration says which have taken effect ("linear"), what the register holds, and the
- * earliest time at which this can be so. A return keeps the configurations in which its operation
- * has taken effect, or can after some others; at a quiescent point only states are left of them.
+ * The search advances from one return to the next. A configuration records which open operations
+ * have taken effect (`linear`), the register's state, and the earliest time at which both can hold.
+ * Each return keeps the configurations in which its operation has taken effect, or can take effect
+ * after other open operations.
  *
- * Reductions, each exact (the test compares with a search that has none):
- *  1. A write whose value is read takes effect before its first reader returns. So it gets that
- *     deadline, and is no longer of unknown outcome.
- *  2. A value may be replaced only when all its readers have been invoked, as they can read
- *     nothing else; readers of the present state take effect at once, as that changes nothing.
- *  3. Writes of unknown outcome that nobody reads never have to take effect, and an SET of them
- *     can serve nothing but a DEL that removed something (or, by expiring, as a DEL). They are
- *     alike but for their invocation, so the earliest is used first, and a counter is enough.
- *  4. A "block" is a blind write with all its readers, and all that GETSETs make of what it wrote
- *     with their readers, all in flight. Nothing else fits in between. Directly before another
- *     blind write, or a DEL that removes, it fits without a trace. So instead of trying both,
- *     remember it as absorbable, and let it take effect there, in retrospect, when one of it must
- *     return. Otherwise it serves only as what the next DEL removes, as what expires before the
- *     next operation sees nil, or as the state after its own deadline.
- *  5. Values without further readers that do not expire are one state.
- *  6. A write invoked after another has returned has replaced it when it returns itself. A value
- *     whose window begins after that, or after all that happened, might as well not expire.
+ * The reductions below are exact. The unit test compares them with a brute-force search.
  *
- * With expiry, what takes effect makes time pass. A "hazard" is a past time after which a write
- * that has not taken effect yet would be too late to be seen. Reductions do not pass it; expand
- * decides to. Where there is none, no time up to now makes a difference, and configurations
- * forget theirs. */
+ * 1. A write whose value is read takes effect before its first reader returns. The write gets that
+ * deadline, and its outcome is no longer unknown.
+ *
+ * 2. A value may be replaced only after all its readers have been invoked. Readers of the current
+ * state take effect at once, because they change nothing.
+ *
+ * 3. An unread write with an unknown outcome never has to take effect. Such a SET can only explain
+ * a DEL that removed a value, or act as a DEL by expiring. These writes differ only in their
+ * invocation times, so they are used in that order and a counter tracks them.
+ *
+ * 4. A "block" is a blind write, the chain of GETSETs that follows it, and all their readers, when
+ * all of them are in flight. No other operation fits inside a block. A block placed directly before
+ * another blind write, or before a DEL that removes a value, is invisible. The search marks such a
+ * block as absorbable, and places it there retroactively when one of its operations must return.
+ * Otherwise a block matters only as the value that the next DEL removes, as a value that expires
+ * before the next nil, or as the state after its own deadline.
+ *
+ * 5. All values that have no further readers and no expiry are one state.
+ *
+ * 6. A write is replaced once a write that was invoked after its return has returned. An expiry
+ * window that begins after that point, or after the end of the history, is ignored.
+ *
+ * With expiry, linearizing an operation can advance time. A "hazard" is a past time after which a
+ * pending write would be too late to be seen. The reductions never pass a hazard; only `expand`
+ * does. Without a hazard, all times up to now are equivalent and a configuration drops its time. */
 #include "tests/lib/lin.h"
 
 #include <inttypes.h>
@@ -36,7 +41,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
-#ifndef LIN_MUTANT /* The unit test compiles this file once more, with faults to be detected. */
+#ifndef LIN_MUTANT /* The unit test compiles this file a second time with mutants. */
 #define LIN_MUTANT(name) false
 #endif
 
@@ -46,24 +51,27 @@ enum { NIL, UNREAD, FIRST }; /* States; FIRST + i is the value that steps[i] wri
 enum { NOTHING = -1, SOME = -2, KEEP = -1 };
 
 struct step {
-    uint64_t invoke, ret, not_before, not_after; /* NONE, NONE: does not expire. */
-    int64_t observes;                            /* A state, SOME value, or NOTHING. */
-    int64_t makes;                               /* A state, or KEEP. */
-    uint64_t last_read; /* Of a write: the latest invocation among itself and its readers. */
+    /* The expiry window is NONE, NONE without a TTL. */
+    uint64_t invoke, ret, not_before, not_after;
+    int64_t observes;   /* A state, SOME value, or NOTHING. */
+    int64_t makes;      /* A state, or KEEP. */
+    uint64_t last_read; /* For a write: the latest invocation of the write or its readers. */
     size_t source, readers, slot;
-    struct step *replacer; /* The GETSET that reads the value, so only that one may replace it. */
-    /* The blind write, or the GETSET of nil, that began what this is part of. There: */
+    /* The GETSET that read this value. Only that step may replace the value. */
+    struct step *replacer;
+    /* The first step of the block: a blind write or a GETSET of nil. The fields below are valid
+     * only in that step. */
     struct step *head;
-    uint64_t block;                 /* Open slots of the whole. */
-    uint64_t block_last, block_ret; /* Its latest invocation and its first return. */
-    bool expires; /* Values made on the way may expire: not a block of reduction 4. */
+    uint64_t block;                 /* Open slots of the block. */
+    uint64_t block_last, block_ret; /* The block's latest invocation and earliest return. */
+    bool expires; /* A value in the chain may expire, so reduction 4 does not apply. */
 };
 
 struct config {
     uint64_t linear, absorbable; /* Sets of slots, disjoint. */
     uint64_t time;
     int64_t state;
-    size_t removes, unread; /* How many of search.removes and search.unread are used. */
+    size_t removes, unread; /* Number of used entries of search.removes and search.unread. */
 };
 
 struct pool {
@@ -78,24 +86,24 @@ struct key {
 
 struct keys {
     struct key *items;
-    size_t count, open; /* Open: those with key <= now. */
+    size_t count, open; /* `open` counts the items with key <= now. */
 };
 
 struct search {
     struct arena *arena;
     struct step *steps;
     size_t steps_count, effort;
-    struct keys invokes, returns; /* Of steps that get a slot. */
+    struct keys invokes, returns; /* The steps that get a slot. */
     struct keys removes, unread;  /* Reduction 3, by invocation. */
-    size_t expired;               /* Further ones that serve as `removes`, used before those. */
+    size_t expired; /* Expired writes that also act as `removes`, and are used first. */
     size_t slots[LIN_OPEN_MAX];
     uint64_t now, due;            /* Time and slot bit of the return being explained. */
-    uint64_t open, keeping;       /* Slots in use; those of steps that make nothing. */
-    uint64_t complete, traceless; /* Blocks' writes: all; those that may be absorbed. */
+    uint64_t open, keeping;       /* Slots in use; slots of read-only steps. */
+    uint64_t complete, traceless; /* First writes of complete blocks; of absorbable blocks. */
     uint64_t absorbs;             /* All slots of the traceless blocks. */
-    uint64_t risky;               /* Writes that, from a past time on, are too late to be seen. */
-    uint64_t removes_from;        /* First invocation of the DELs in flight that removed. */
-    struct pool live, work, next; /* Before this return, on the way, after it. */
+    uint64_t risky;               /* Writes that have a hazard. */
+    uint64_t removes_from;        /* Earliest invocation of an open DEL that removed a value. */
+    struct pool live, work, next; /* Configurations before, during and after this return. */
 };
 
 static inline size_t lowest(uint64_t set)
@@ -136,7 +144,7 @@ static inline uint64_t alive_until(const struct search *s, int64_t state)
     return state < FIRST ? NONE : step_of(s, state)->not_after;
 }
 
-/* `a` can do all that `b` can. */
+/* Return whether `a` allows every continuation that `b` allows. */
 static bool covers(const struct config *a, const struct config *b)
 {
     return (a->state == b->state || LIN_MUTANT(MERGE_STATES)) && (a->linear & ~b->linear) == 0 &&
@@ -167,7 +175,7 @@ static void offer(struct search *s, struct pool *pool, const struct config *c)
     pool->items[pool->count++] = *c;
 }
 
-/* Time must not pass this point but by decision (expand): a write could be too late then. */
+/* Return the earliest hazard of `c`, or NONE. Only `expand` may advance time past it. */
 static uint64_t hazard_of(const struct search *s, const struct config *c)
 {
     uint64_t hazard = NONE;
@@ -178,7 +186,7 @@ static uint64_t hazard_of(const struct search *s, const struct config *c)
     return hazard;
 }
 
-/* No matter whether it is earlier than now: whatever can come has the same effect. */
+/* Return whether the time of `c` can be advanced to now without changing any continuation. */
 static bool is_timeless(const struct search *s, const struct config *c)
 {
     if (hazard_of(s, c) != NONE) {
@@ -189,7 +197,7 @@ static bool is_timeless(const struct search *s, const struct config *c)
            (step_of(s, c->state)->replacer == NULL && not_after < s->removes_from);
 }
 
-/* The traceless blocks that do not make time pass a hazard. */
+/* Return the traceless blocks that do not advance time past a hazard. */
 static uint64_t free_blocks(const struct search *s, const struct config *c)
 {
     uint64_t hazard = hazard_of(s, c), free = s->traceless;
@@ -202,8 +210,8 @@ static uint64_t free_blocks(const struct search *s, const struct config *c)
     return free;
 }
 
-/* Where what is due has taken effect, this return is explained. The others must not cover those:
- * that it is absorbable is no reason to leave it for later. */
+/* Add `c` to `next` if the due operation has taken effect, and otherwise to `work`. The pools are
+ * separate so that a configuration in which the operation is only absorbable cannot cover `c`. */
 static void reach(struct search *s, const struct config *c)
 {
     struct config explained = *c;
@@ -275,7 +283,7 @@ static void take(struct config *c, uint64_t set)
     c->absorbable &= ~set;
 }
 
-/* `step`, whose observation holds, takes effect. */
+/* Linearize `step`, whose observation matches the state. */
 static void become(struct search *s, struct config c, const struct step *step)
 {
     if (step->observes == NOTHING || step->observes == SOME) {
@@ -298,7 +306,7 @@ static void become(struct search *s, struct config c, const struct step *step)
     }
 }
 
-/* A block takes effect at `time`, directly before `step`, and leaves `state` to it. */
+/* Linearize `block` at `time`, leaving `state`, and then linearize `step`. */
 static void become_after(struct search *s, struct config c, const struct step *block, uint64_t time,
                          int64_t state, const struct step *step)
 {
@@ -309,7 +317,7 @@ static void become_after(struct search *s, struct config c, const struct step *b
     become(s, c, step);
 }
 
-/* A DEL that removed something, where nothing is. */
+/* Linearize a DEL that removed a value when the state is nil, by placing a write before it. */
 static void remove_helped(struct search *s, const struct config *c, const struct step *step)
 {
     const struct step *first = NULL;
@@ -327,7 +335,7 @@ static void remove_helped(struct search *s, const struct config *c, const struct
             become_after(s, *c, write, time, UNREAD, step);
         }
     }
-    /* All that do not expire serve as well, so take the one with the earliest deadline. */
+    /* Blocks without expiry are interchangeable, so take the one with the earliest deadline. */
     if (first != NULL) {
         become_after(s, *c, first, MAX(c->time, first->block_last), UNREAD, step);
     } else if (c->unread < s->unread.open) {
@@ -340,7 +348,8 @@ static void remove_helped(struct search *s, const struct config *c, const struct
     }
 }
 
-/* A step that observed nil, where a value is: by expiry, a DEL of unknown outcome, or a block. */
+/* Linearize a step that observed nil when a value is present, by placing an expiry, an unknown DEL
+ * or a block before it. */
 static void vanish_before(struct search *s, const struct config *c, const struct step *step)
 {
     if (c->state >= FIRST && step_of(s, c->state)->not_before <= s->now) {
@@ -393,7 +402,7 @@ static void apply(struct search *s, const struct config *c, const struct step *s
         if (time <= alive_until(s, c->state) && !early) {
             become(s, *c, step);
         }
-        /* A GETSET of nil leaves no place for other writes, but a DEL before it would. */
+        /* A GETSET of nil absorbs no other writes, but a DEL before it would. */
         uint64_t displaced = s->complete & ~c->linear & ~c->absorbable;
         if (c->state == NIL && step->makes != KEEP && displaced != 0) {
             vanish_before(s, c, step);
@@ -405,8 +414,8 @@ static void apply(struct search *s, const struct config *c, const struct step *s
 
 static void expand(struct search *s, struct config c);
 
-/* Decide that time has passed the hazard. Not to be offered to `work`, where the configuration from
- * before covers it. */
+/* Advance time past `hazard`. The result is expanded directly, because in `work` the earlier
+ * configuration would cover it. */
 static void pass(struct search *s, struct config *c, uint64_t hazard)
 {
     c->time = hazard + 1;
@@ -420,10 +429,11 @@ static void pass(struct search *s, struct config *c, uint64_t hazard)
     }
 }
 
-/* Every way to let one more step take effect, on the way to the one that is due. */
+/* Try every way to linearize one more step toward the step that is due. */
 static void expand(struct search *s, struct config c)
 {
-    /* DELs that removed are alike where time does not matter: the earliest deadline first. */
+    /* If time does not matter, DELs that removed a value are interchangeable: take the earliest
+     * deadline. */
     const struct step *remove = NULL;
     struct config passed = c;
     uint64_t hazard = hazard_of(s, &c), blocks = free_blocks(s, &c);
@@ -440,10 +450,10 @@ static void expand(struct search *s, struct config c)
             continue;
         }
         if (step->invoke > hazard) {
-            continue; /* Not before the hazard is passed. */
+            continue; /* The hazard must be passed first. */
         }
         if (step->makes >= FIRST && step->head->block_last > s->now && !concerns_due) {
-            continue; /* What it writes must stay for readers to come. */
+            continue; /* The value must remain for readers not yet invoked. */
         }
         apply(s, &c, step);
     }
@@ -460,7 +470,7 @@ static void expand(struct search *s, struct config c)
     }
 }
 
-/* What is the same for all configurations at this return. */
+/* Compute the slot sets that all configurations share at this return. */
 static void survey(struct search *s)
 {
     s->removes_from = NONE;
@@ -475,7 +485,7 @@ static void survey(struct search *s)
         size_t slot = lowest(left);
         const struct step *step = &s->steps[s->slots[slot]];
         uint64_t bit = UINT64_C(1) << slot;
-        /* One that nobody reads matters only alive, to a DEL. */
+        /* An unread write matters only to a DEL, and only before it expires. */
         bool late = step->makes >= FIRST && step->not_after < s->now;
         bool read = step->readers > 0 || step->replacer != NULL;
         if (late && (read || step->not_after >= s->removes_from) && !LIN_MUTANT(NO_HAZARD)) {
@@ -511,7 +521,7 @@ static void slot_close(struct search *s, struct step *step)
     step->head->block &= ~bit;
 }
 
-/* Open what is invoked by now. Return false when there are too many. */
+/* Open the steps that have been invoked by now. Return false if there are too many. */
 static bool advance(struct search *s)
 {
     struct keys *all[] = {&s->invokes, &s->removes, &s->unread};
@@ -529,9 +539,8 @@ static bool advance(struct search *s)
     return true;
 }
 
-/* A write of unknown outcome, read by nobody, whose window is over, and that no DEL can have
- * removed, can only have replaced what was there by nothing: reduction 3 again. Among those that
- * time does not tell apart it does not matter which are used. */
+/* Apply reduction 3 to unread writes of unknown outcome that have expired and that no DEL can have
+ * removed. Such writes can only act as deletes, and are interchangeable. */
 static void retire_expired(struct search *s)
 {
     for (uint64_t left = s->complete; left != 0; left &= left - 1) {
@@ -606,7 +615,8 @@ static enum lin_verdict sweep(struct search *s, struct lin_report *out)
     return LIN_OK;
 }
 
-/* Return false for what says nothing. Values that are read are linked later. */
+/* Convert an operation to a step. Return false if the operation constrains nothing. Readers are
+ * linked to their writes later. */
 static bool translate(const struct lin_op *op, struct step *step)
 {
     bool known = op->ret != LIN_NEVER && op->result != LIN_ANY;
@@ -643,7 +653,7 @@ static bool translate(const struct lin_op *op, struct step *step)
     return known || op->kind != LIN_GET;
 }
 
-/* Index of the first one that is larger than `key`. */
+/* Return the index of the first item larger than `key`. */
 static size_t key_after(const struct keys *keys, uint64_t key)
 {
     size_t low = 0, high = keys->count;
@@ -664,8 +674,8 @@ static const struct key *key_find(const struct keys *keys, uint64_t key)
     return after > 0 && keys->items[after - 1].key == key ? &keys->items[after - 1] : NULL;
 }
 
-/* Let `reader` observe the value that it returned. Return false when that is impossible: written by
- * nobody, not yet, or taken by two GETSETs. */
+/* Link `reader` to the write of the value that it returned. Return false if there is no such write,
+ * or if two GETSETs replaced the value. */
 static bool link_reader(struct search *s, const struct lin_op *ops, const struct keys *values,
                         struct step *reader)
 {
@@ -693,7 +703,7 @@ static struct keys keys_of(struct arena *arena, size_t count)
     return (struct keys){.items = ARENA_ARRAY(arena, struct key, count)};
 }
 
-/* Fill s->steps. Return false when one operation is impossible: out->failed. */
+/* Fill s->steps. If an operation is impossible, set out->failed and return false. */
 static bool prepare(struct search *s, const struct lin_op *ops, size_t count,
                     struct lin_report *out)
 {
@@ -713,7 +723,7 @@ static bool prepare(struct search *s, const struct lin_op *ops, size_t count,
     }
     keys_sort(&values);
     for (size_t i = 1; i < values.count; i++) {
-        ASSERT(values.items[i - 1].key < values.items[i].key); /* Written twice otherwise. */
+        ASSERT(values.items[i - 1].key < values.items[i].key); /* Values must be unique. */
     }
     for (size_t i = 0; i < s->steps_count; i++) {
         struct step *step = &s->steps[i];
@@ -729,7 +739,7 @@ static bool prepare(struct search *s, const struct lin_op *ops, size_t count,
         struct step *step = &s->steps[i];
         out->failed = step->source;
         if (step->invoke > step->ret) {
-            return false; /* Read before it was written. */
+            return false; /* The value was read before it was written. */
         }
         step->last_read = MAX(step->last_read, step->invoke);
         if (step->makes == KEEP && step->observes >= FIRST) {
@@ -754,7 +764,8 @@ static void drop_late_expiry(struct search *s)
     }
     keys_sort(&writes);
     uint64_t *gone =
-        ARENA_ARRAY(s->arena, uint64_t, writes.count + 1); /* After writes from i on. */
+        /* Earliest return of writes i and later. */
+        ARENA_ARRAY(s->arena, uint64_t, writes.count + 1);
     gone[writes.count] = end;
     for (size_t i = writes.count; i > 0; i--) {
         gone[i - 1] = MIN(gone[i], s->steps[writes.items[i - 1].index].ret);
@@ -767,7 +778,8 @@ static void drop_late_expiry(struct search *s)
     }
 }
 
-/* Let what follows from `head` know it, and it what follows. GETSETs in a circle are never met. */
+/* Link the GETSET chain of `head` into one block. A cycle of GETSETs has no head and is never
+ * visited. */
 static void link_block(struct step *head)
 {
     head->block_ret = head->ret;
@@ -800,7 +812,7 @@ static void link_blocks(struct search *s)
     }
 }
 
-/* Who gets a slot, and who is of reduction 3. */
+/* Divide the steps into those that get a slot and those that reduction 3 counts. */
 static void sort_out(struct search *s)
 {
     uint64_t last_remove = 0;
@@ -821,7 +833,7 @@ static void sort_out(struct search *s)
             keys_add(&s->removes, step->invoke, i);
         } else if (step->not_before == NONE) {
             keys_add(&s->unread, step->invoke, i);
-        } else if (last_remove < step->invoke) { /* It serves only by expiring. */
+        } else if (last_remove < step->invoke) { /* The write matters only by expiring. */
             keys_add(&s->removes, MAX(step->invoke, step->not_before), i);
         } else {
             keys_add(&s->invokes, step->invoke, i);
@@ -852,7 +864,7 @@ enum lin_verdict lin_check(const struct lin_op *ops, size_t count, struct arena 
     return sweep(&s, out);
 }
 
-/* What is still NOT after this was NOT before, as every history that was explained still is. */
+/* Give operations an unknown outcome. This never makes a linearizable history non-linearizable. */
 static void weaken(struct lin_op *ops, const struct lin_op *from, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -861,7 +873,7 @@ static void weaken(struct lin_op *ops, const struct lin_op *from, size_t count)
     }
 }
 
-/* Weaken one run of operations after another, ever shorter ones, while what is left is LIN_NOT. */
+/* Weaken ever shorter runs of operations, as long as the history remains LIN_NOT. */
 static void reduce(struct lin_op *core, const struct lin_op *ops, size_t count)
 {
     struct arena arena;

@@ -1,12 +1,11 @@
-/* tests/lib/lin.h - is the history of one key a linearizable register that can expire?
+/* tests/lib/lin.h - linearizability checker for one register whose values can expire.
  *
- * Herlihy and Wing 1990: every operation must seem to take effect at one instant between its
- * invocation and its return. Searched as in Lowe 2017 (Testing for linearizability), just in time:
- * a sweep over the returns keeps the set of configurations that explain everything so far. Values
- * are unique, which allows exact reductions (lin.c argues each of them) that keep this set small.
+ * Every operation must appear to take effect at one instant between its invocation and its return
+ * (Herlihy and Wing 1990). The search is just-in-time linearization (Lowe 2017, Testing for
+ * linearizability): a sweep over the returns keeps the configurations that explain the history so
+ * far. Values are unique, which allows the exact reductions described in lin.c.
  *
- * Exact: never LIN_NOT for a history that has a linearization, never LIN_OK for one that has none.
- * Pure but for the memory it takes from the caller's arena. */
+ * LIN_OK and LIN_NOT are always correct. The checker is pure, apart from the caller's arena. */
 #pragma once
 
 #include "base/base.h"
@@ -21,17 +20,17 @@ enum lin_kind {
     LIN_SET,    /* Write `value`. */
     LIN_GET,    /* `result` is the value, 0 for nil. */
     LIN_DEL,    /* `result` is the count of removed values, 0 or 1. */
-    LIN_GETSET, /* Write `value`; `result` is the value before, 0 for nil. */
+    LIN_GETSET, /* Write `value`; `result` is the previous value, 0 for nil. */
 };
 
-/* A write with `ret` LIN_NEVER may take effect once at any time from `invoke` on, or never; its
- * result is ignored. A GET with LIN_NEVER says nothing. An operation known not to have been applied
- * does not belong into the history. Two operations of which one returns at the very time the other
- * is invoked are concurrent.
+/* One operation. A write whose `ret` is LIN_NEVER may take effect once at any time from `invoke`
+ * on, or never, and its result is ignored. A GET with LIN_NEVER is ignored. Operations known to
+ * have had no effect must be left out. An operation that returns at the instant when another is
+ * invoked is concurrent with it.
  *
- * A value that can expire vanishes by itself, once and for good, at one instant chosen from
- * [expire_not_before, expire_not_after]. Written after that instant, it is never seen, but still
- * replaces what was there. expire_not_after 0: it does not expire. */
+ * A value with a nonzero `expire_not_after` expires at one instant in [expire_not_before,
+ * expire_not_after]. If it is written after that instant, it is never visible but still replaces
+ * the previous value. */
 struct lin_op {
     enum lin_kind kind;
     uint64_t value; /* SET, GETSET: not 0, not LIN_ANY, written by no other operation. */
@@ -41,28 +40,29 @@ struct lin_op {
 };
 
 enum lin_verdict {
-    LIN_OK,      /* A linearization exists. */
-    LIN_NOT,     /* None exists. */
-    LIN_GAVE_UP, /* Too much at once (LIN_OPEN_MAX, LIN_EFFORT_MAX). To a test this is a failure. */
+    LIN_OK,  /* A linearization exists. */
+    LIN_NOT, /* None exists. */
+    /* LIN_OPEN_MAX or LIN_EFFORT_MAX was exceeded. Tests must treat this as a failure. */
+    LIN_GAVE_UP,
 };
 
 enum {
-    LIN_OPEN_MAX = 64,           /* Operations in flight at one time, writes nobody reads apart. */
-    LIN_EFFORT_MAX = 1000000000, /* Comparisons of configurations; some two seconds. */
+    LIN_OPEN_MAX = 64,           /* Limit on concurrent operations, not counting unread writes. */
+    LIN_EFFORT_MAX = 1000000000, /* Limit on configuration comparisons; about two seconds. */
 };
 
 struct lin_report {
     size_t failed;      /* LIN_NOT, LIN_GAVE_UP: index of the operation where the search ended. */
-    size_t configs_max; /* Most configurations that were alive at one time. */
+    size_t configs_max; /* Peak number of live configurations. */
 };
 
-/* The order of `ops` does not matter. An empty history is LIN_OK; the key is nil at first. Memory
- * taken from `arena` is about 300 bytes for each operation. `out` is always written. */
+/* Check `ops`, which may be in any order. The register starts as nil, and an empty history is
+ * LIN_OK. The check takes about 300 bytes per operation from `arena`, and always fills `out`. */
 MUST_CHECK enum lin_verdict lin_check(const struct lin_op *ops, size_t count, struct arena *arena,
                                       struct lin_report *out);
 
-/* Append to `out` (whose size_max must allow 200 bytes for each operation) a core of a history that
- * is LIN_NOT: operations that contradict each other even if the outcome of every other write were
- * unknown and no other GET had been made. No operation of the core can be left out in this way, as
- * far as lin_check can tell. Takes some hundred times as long as lin_check. */
+/* Append a minimal counterexample from a LIN_NOT history to `out`, which must allow 200 bytes per
+ * operation. The listed operations contradict each other even if all other writes had unknown
+ * outcomes and all other reads were removed. The call takes some hundred times as long as
+ * lin_check. */
 void lin_explain(const struct lin_op *ops, size_t count, struct buf *out);

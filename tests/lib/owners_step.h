@@ -1,11 +1,10 @@
-/* tests/lib/owners_step.h - a step of a core in which it learns who owns a partition.
- *
- * Who agrees on owners stands above the quorum; tests that play its part hand them in here, as
- * node_step does with an event. */
+/* tests/lib/owners_step.h - gives a node a new replica set without a membership change. */
 #pragma once
 
 #include "node/env/state.h"
 
+/* Set the replicas of `partition` as one step of the node, and return the step's effects. The
+ * effects are valid until the node's next step. */
 static inline void owners_step(struct node *core, struct now now, uint16_t partition,
                                const struct owners *owners, struct effects *effects)
 {
@@ -14,6 +13,6 @@ static inline void owners_step(struct node *core, struct now now, uint16_t parti
     core->effects_count = 0;
     quorum_set_owners(core->quorum, now, partition, owners);
     peers_flush(core);
-    /* The timer that follows at once knows when the next one is due. */
+    /* An immediate timer event makes the node compute its real deadline. */
     *effects = (struct effects){core->effects, core->effects_count, now.ns, true};
 }

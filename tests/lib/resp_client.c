@@ -33,7 +33,7 @@ enum err resp_client_feed(struct resp_client *parser, struct bytes bytes)
     return buf_append(&parser->in, bytes.data, bytes.size);
 }
 
-/* Take one line without its end. */
+/* Read one line, without its CRLF. */
 static enum err line_next(struct reader *in, struct bytes *out)
 {
     size_t left = reader_left(in);
@@ -81,7 +81,7 @@ static enum err items_next(struct reader *in, int64_t count, unsigned depth, str
         return ERR_MALFORMED;
     }
     if ((size_t)count > reader_left(in)) {
-        return ERR_INCOMPLETE; /* An item takes at least one byte: bounds the allocation. */
+        return ERR_INCOMPLETE; /* Each item takes a byte or more, which bounds the allocation. */
     }
     struct resp_value *items = ARENA_ARRAY(arena, struct resp_value, (size_t)count + 1);
     for (int64_t i = 0; i < count; i++) {

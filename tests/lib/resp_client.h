@@ -1,7 +1,7 @@
-/* tests/lib/resp_client.h - the client's side of RESP2 and RESP3: commands out, replies in.
+/* tests/lib/resp_client.h - encodes commands and parses RESP2 and RESP3 replies, for test clients.
  *
- * Pure; for simulated and real test clients. A reply is a tree in an arena whose texts are copies,
- * so it outlives the parser's buffer. */
+ * The module does no I/O. A parsed reply is copied into an arena, so it outlives the parser's
+ * buffer. */
 #pragma once
 
 #include "base/arena.h"
@@ -35,21 +35,23 @@ struct resp_client {
 /* Append one command: an array of bulk strings. */
 void resp_client_command(struct buf *out, const struct bytes *args, size_t count);
 
-/* `size_max` bounds the bytes of replies that were fed and not taken yet. */
+/* Initialise a parser that buffers at most `size_max` unparsed bytes. */
 void resp_client_init(struct resp_client *parser, size_t size_max);
+
+/* Free the parser's buffer. */
 void resp_client_release(struct resp_client *parser);
-/* Forget everything fed: a new connection begins. */
+/* Discard the buffered bytes, for a new connection. */
 void resp_client_clear(struct resp_client *parser);
-/* Return ERR_TOO_LARGE when the bound is passed. */
+/* Append received bytes. Return ERR_TOO_LARGE if the buffer limit would be exceeded. */
 MUST_CHECK enum err resp_client_feed(struct resp_client *parser, struct bytes bytes);
-/* Take the next whole reply. Return ERR_INCOMPLETE when there is none yet, ERR_MALFORMED when the
- * bytes are no RESP. */
+/* Parse the next reply into `arena`. Return ERR_INCOMPLETE if more bytes are needed, or
+ * ERR_MALFORMED if the bytes are not valid RESP. */
 MUST_CHECK enum err resp_client_next(struct resp_client *parser, struct arena *arena,
                                      struct resp_value *out);
 
-/* The reply is an error whose first word is `word`. */
+/* Return whether the reply is an error whose first word is `word`. */
 bool resp_is_error(const struct resp_value *reply, const char *word);
-/* The reply is +text. */
+/* Return whether the reply is the simple string `text`. */
 bool resp_is_simple(const struct resp_value *reply, const char *text);
-/* The value under `name` in a RESP3 map or a flat array of names and values; NULL when absent. */
+/* Return the value of `name` in a RESP3 map or a flat array of names and values, or NULL. */
 const struct resp_value *resp_field(const struct resp_value *reply, const char *name);

@@ -1,9 +1,7 @@
-/* tests/lib/storage_contract.h - storage.h's promises as claims that every implementation has to
- * keep.
+/* tests/lib/storage_contract.h - contract tests for every implementation of storage.h.
  *
- * Included by the unit tests only, one program per implementation: each claim is a function that
- * gets an empty store and asserts. What a crash, a fault or another thread does is in the tests of
- * each. */
+ * Each test is a function that takes an empty store. The unit test of each implementation includes
+ * this file, and adds its own tests for crashes, faults and threads. */
 #pragma once
 
 #include <stdio.h>
@@ -28,7 +26,7 @@
     X(scanned_entries_outlive_the_next_commit)                                                     \
     X(counters_count)
 
-/* The answer of a get, with its value in `buf`. */
+/* Read `key` into the cleared `buf` and return the status. */
 static inline enum err contract_get(struct storage *storage, enum storage_family family,
                                     struct bytes key, struct buf *buf)
 {
@@ -56,8 +54,7 @@ static inline void contract_commit(struct storage *storage)
     ASSERT(storage_commit(storage) == OK);
 }
 
-/* Scan `from`..`to` of the data and expect the keys, each with its successor's first byte a space.
- */
+/* Scan `range` and compare its keys with the space-separated list `keys`. */
 static inline void contract_scan(struct storage *storage, struct storage_range range,
                                  const char *keys, bool more_expected)
 {
@@ -97,7 +94,7 @@ static inline void put_is_seen_after_commit_and_not_before(struct storage *stora
     contract_put(storage, "k", "w");
     contract_expect(storage, bytes_of("k"), "v");
     contract_commit(storage);
-    contract_commit(storage); /* Of nothing. */
+    contract_commit(storage); /* An empty commit. */
     contract_expect(storage, bytes_of("k"), "w");
     ASSERT(storage_sync(storage) == OK);
     ASSERT(storage_sync(storage) == OK);
@@ -195,7 +192,7 @@ static inline void large_values_come_back_whole(struct storage *storage)
 
 static inline void keys_of_any_bytes_are_in_memcmp_order(struct storage *storage)
 {
-    /* In order; put from the last to the first. Long common beginnings and zeros at the end. */
+    /* Sorted keys with long common prefixes and trailing zeros, inserted in reverse order. */
     static const struct bytes keys[] = {
         {(const uint8_t *)"\0", 1},
         {(const uint8_t *)"\0\0", 2},
@@ -264,7 +261,8 @@ static inline void scan_stops_at_entries_max(struct storage *storage)
     range.entries_max = 2;
     contract_scan(storage, range, "b d", true);
     range.entries_max = 3;
-    contract_scan(storage, range, "b d f", false); /* "h" is there, outside of the range. */
+    /* The key "h" exists but is outside the range. */
+    contract_scan(storage, range, "b d f", false);
     range.to = bytes_of("");
     contract_scan(storage, range, "b d f", true);
     range.entries_max = 4;
@@ -275,9 +273,9 @@ static inline void scan_stops_once_bytes_max_is_passed(struct storage *storage)
 {
     contract_fill(storage);
     struct storage_range range = contract_range("", "");
-    range.bytes_max = 1; /* One entry at least, or a large one could never be read. */
+    range.bytes_max = 1; /* A scan returns at least one entry, however large. */
     contract_scan(storage, range, "b", true);
-    range.bytes_max = 3; /* Reached by "b", not passed. */
+    range.bytes_max = 3; /* Entry "b" reaches the limit but does not exceed it. */
     contract_scan(storage, range, "b d", true);
     range.bytes_max = 8;
     contract_scan(storage, range, "b d f", true);
@@ -295,7 +293,7 @@ static inline void pages_of_a_scan_make_the_whole(struct storage *storage)
 
     arena_init(&arena, 1024);
     for (uint32_t i = 0; i < KEYS; i++) {
-        be32_set(key, (i * 7919) % KEYS); /* In no order. */
+        be32_set(key, (i * 7919) % KEYS); /* Insert out of order. */
         storage_put(storage, STORAGE_LOG, (struct bytes){key, 4}, (struct bytes){key, i % 5});
     }
     contract_commit(storage);
@@ -310,7 +308,8 @@ static inline void pages_of_a_scan_make_the_whole(struct storage *storage)
             ASSERT(entries[i].key.size == 4);
             ASSERT(be32_at(entries[i].key.data) == next++);
         }
-        memcpy(from, entries[count - 1].key.data, 4); /* Then the zero: the least key after it. */
+        /* With the trailing zero, this is the next possible key. */
+        memcpy(from, entries[count - 1].key.data, 4);
         range.from = (struct bytes){from, 5};
     }
     ASSERT(next == KEYS);

@@ -12,7 +12,7 @@ enum { WORDS_MAX = 64, WORD_SIZE_MAX = 6000000 };
 
 static const uint64_t REPLY_MAX_MS = 20000, FORM_MAX_MS = 10000, REST_MS = 3000;
 
-/* One line of the script, cut into words. */
+/* One line of the script, split into words. */
 struct line {
     const struct bytes *words;
     size_t count;
@@ -52,11 +52,12 @@ static bool set_option(struct options *options, struct bytes word)
         return false;
     }
     *value++ = '\0';
-    if (strcmp(text, "hedge-ms") == 0) { /* A limit of the house. */
+    if (strcmp(text, "hedge-ms") == 0) { /* An internal option that users cannot set. */
         options->hedge_ms = (uint32_t)strtoul(value, NULL, 10);
         return true;
     }
-    if (strcmp(text, "log-bytes") == 0) { /* Less than log-partition-max-bytes may be. */
+    /* Allows values below the minimum of log-partition-max-bytes. */
+    if (strcmp(text, "log-bytes") == 0) {
         options->log_partition_max_bytes = strtoull(value, NULL, 10);
         return true;
     }
@@ -112,7 +113,7 @@ static bool all_serve(const struct world *world)
     return serve;
 }
 
-/* Let the cluster form, and come to rest, before the story begins. */
+/* Bootstrap the cluster and let it become idle before the transcript begins. */
 static bool form(struct world *world)
 {
     world->quiet = true;
@@ -152,7 +153,7 @@ static bool do_nodes(struct world *world, const struct line *line)
     return down || form(world);
 }
 
-/* -- Commands of clients. */
+/* -- Client commands. */
 
 static const struct bytes *saved(const struct world *world, struct bytes name)
 {
@@ -183,7 +184,7 @@ static bool do_save(struct world *world, const struct line *line)
     return true;
 }
 
-/* "k~1500" is k and as many ~ as make 1500 bytes. */
+/* Expand "k~1500" to "k" padded with "~" to 1500 bytes. */
 static struct bytes lengthened(struct world *world, struct bytes word)
 {
     int64_t size;
@@ -239,9 +240,9 @@ static bool do_command(struct world *world, const struct line *line)
     return true;
 }
 
-/* -- Everything else. */
+/* -- Other script commands. */
 
-/* Verbs about one node. */
+/* Run a command that controls one node. Return false if `line` is not such a command. */
 static bool do_node(struct world *world, const struct line *line, unsigned node)
 {
     struct world_node *it = &world->nodes[node];
@@ -304,8 +305,8 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
     return false;
 }
 
-/* A second process with the identity of `node`, which may go on; it is called n2' and dials, but
- * nobody dials it. */
+/* Start a clone of `node`, named like n2'. The clone connects to peers, but no peer connects to
+ * it. */
 static void start_twin(struct world *world, unsigned node)
 {
     struct world_node *it = &world->nodes[node], *twin = &world->nodes[world->nodes_count];
@@ -330,7 +331,7 @@ static void lose_pieces(struct storage *storage)
     }
 }
 
-/* Verbs about the directory of a node. */
+/* Run a command that changes a node's data directory. */
 static bool do_directory(struct world *world, const struct line *line, unsigned node)
 {
     struct world_node *it = &world->nodes[node];
@@ -392,7 +393,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     return false;
 }
 
-/* Verbs that give a node a property. */
+/* Run a command that sets a property of a node. */
 static bool do_property(struct world *world, const struct line *line, unsigned node)
 {
     struct world_node *it = &world->nodes[node];
@@ -451,7 +452,7 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
     return false;
 }
 
-/* Verbs about two nodes. */
+/* Run a command that changes the link between two nodes. */
 static bool do_pair(struct world *world, const struct line *line, unsigned a, unsigned b)
 {
     const char *x = world->nodes[a].name, *y = world->nodes[b].name;
@@ -499,7 +500,7 @@ static bool do_show(struct world *world, const struct line *line, bool on)
     return false;
 }
 
-/* Names up to a word that is none: its place is returned. */
+/* Read node names from word `at` on, and return the index of the first other word. */
 static size_t read_set(struct world *world, const struct line *line, size_t at, uint16_t *members,
                        unsigned count_max, uint8_t *count)
 {
@@ -514,7 +515,7 @@ static size_t read_set(struct world *world, const struct line *line, size_t at, 
     return at;
 }
 
-/* Everybody else stands in for owners that are down. */
+/* Make all other nodes fallbacks. */
 static void add_fallbacks(const struct world *world, struct owners *owners)
 {
     for (uint16_t i = 0; i < world->nodes_count; i++) {
@@ -525,7 +526,7 @@ static void add_fallbacks(const struct world *world, struct owners *owners)
     }
 }
 
-/* Who owns the first partition from now on, and what it means. */
+/* Run the `owners` command, which sets the replicas of partition 0. */
 static bool do_owners(struct world *world, const struct line *line)
 {
     struct owners owners = {.epoch = MAX(world->owners.epoch, (uint64_t)1) + 1};
@@ -560,7 +561,7 @@ static bool do_owners(struct world *world, const struct line *line)
     return true;
 }
 
-/* lost NODE: it is given up for good, and all that are up learn so. */
+/* Run `lost NODE`: mark a replica as removed on all running nodes. */
 static bool do_lost(struct world *world, const struct line *line)
 {
     struct owners *owners = &world->owners;
@@ -583,7 +584,7 @@ static bool do_lost(struct world *world, const struct line *line)
     return true;
 }
 
-/* load MS NODE...; burst COUNT NODE...: the same at once. */
+/* Run `load COUNT NODE...` or `burst COUNT NODE...`. */
 static bool do_load(struct world *world, const struct line *line)
 {
     unsigned nodes[WORLD_NODES_MAX], count = 0;
@@ -658,7 +659,8 @@ static bool do_line(struct world *world, struct line line)
     return line.count >= 2 && do_command(world, &line);
 }
 
-/* Cut at spaces; "..." is one word. Return false when a quote has no end or there are too many. */
+/* Split at spaces, keeping quoted text as one word. Return false for an unterminated quote or too
+ * many words. */
 static bool split(struct bytes text, struct bytes words[WORDS_MAX], size_t *count)
 {
     size_t at = 0;
@@ -713,7 +715,7 @@ bool transcript_run(struct bytes script, struct buf *out)
         script.size -= MIN(size + 1, script.size);
         good = run_line(world, text);
         if (!good) {
-            buf_printf(out, "cannot understand: %.*s\n", (int)text.size, (char *)text.data);
+            buf_printf(out, "invalid script line: %.*s\n", (int)text.size, (char *)text.data);
         }
     }
     world_release(world);

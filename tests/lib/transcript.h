@@ -1,62 +1,65 @@
-/* tests/lib/transcript.h - a cluster of production cores in virtual time, told by a script, as
- * text.
+/* tests/lib/transcript.h - runs a scripted cluster in virtual time and prints a transcript.
  *
- *     nodes 3 n=3 r=2 w=2            any configuration key may follow; `down`: nobody is started
- *     n1 set k v                     a client of n1 sends a command, and its reply is waited for
- *     n1 set k v &                   not waited for
- *     n1:cluster get k               the same on the face of cluster clients
- *     wait 100 | at 100 COMMAND      let time pass: ms, or until so many ms after the beginning
- *     cut n1 n2 | heal n1 n2         what is sent meanwhile arrives after the healing, as with TCP
- *     reset n1 n2                    their connections end; what is on its way is lost
- *     delay n1 n2 20                 ms one way, 1 at first
- *     start n2 | stop n2             stop: orderly
- *     kill n2 | crash n2 | wipe n2   kill -9; power lost; power lost and an empty disk
- *     crash n2 hole                  power lost, and the first commit that was not synced; later
- *                                    ones are there
- *     kill n2 noted                  kill -9 where the machine keeps the note of the last commit
- *     copy n2 | restore n2           its directory as it is now; and as it was when it was copied
- *     restore n2 store               the same, but for the file anchor
- *     restore n2 anchor              the file anchor only: the store is ahead of it
- *     lose n2 anchor                 the file anchor is gone
- *     lose n2 sums                   its store is as an older version left it: no start can tell
- *                                    whether something has vanished from it
- *     lose n2 pieces                 those of its large values cannot be found any more
- *     twin n2                        a second process with n2's copied directory: n2'
- *     sync n2 50                     ms that a sync takes, 2 at first
- *     scan n2 50                     ms that reading a range of its disk takes
- *     read n2 50                     the same of a single record
- *     busy n2 7                      ms that each turn of its loop takes, whatever comes meanwhile
- *     pause n2 3000                  it stands still for so many ms, as after SIGSTOP
- *     spoil n2 k                     what its disk holds of the key cannot be read any more; * is
- *                                    what FLUSHALL has written
- *     vanish n2 k                    its disk does not hold the key any more, and does not say so
- *     tear n2 k                      a file of its store cannot be read from there on
- *     skew n2 -300                   ms that its wall clock is off
- *     free n2 0                      MB that its disk has left
- *     stall n2                       its store takes no writes before it has merged its files
- *     secret n2 TEXT                 from its next start on; all have the same at first
- *     show clocks | hide clocks      also: hello
- *     owners n1 n2 + n2 n3           all that are up learn: n1 n2 own everything, and n2 n3 are to
- *     owners n2 n3 - n1              n2 n3 own everything, and n1 leaves
- *     lost n3                        it was given up for good: `ringfort remove`
- *     deaf n3 | learn n3             it hears nothing of owners; and is told who they are now
- *     older n3                       it knows neither STAMP, LISTENERS, nor that reason to refuse,
- *                                    as a version before this one
- *     load 1000 n1 n2                a request each millisecond, through these nodes by turns; told
- *                                    is only how long they took
- *     burst 1000 n1 n2               the same, but all at once
- *     disk                           what every disk holds
- *     reads                          how much of it was read since this was asked last
- *     n1 set k~1500 v                the key has 1500 bytes, and is shown as k~
- *     save NAME                      the context of the last reply; @NAME stands for it in a
- * command
+ * A script has one command per line. Times are in milliseconds.
  *
- * Every message takes its delay and every sync its time, exactly, so the same script tells the same
- * story. Random numbers of a node follow from its name and how often it has started. */
+ *     nodes 3 n=3 r=2 w=2       create the cluster with any options; `down` starts no node
+ *     n1 set k v                send a command to n1 and wait for the reply
+ *     n1 set k v &              send a command without waiting
+ *     n1:cluster get k          send a command to the cluster-mode listener
+ *     n1 set k~1500 v           pad a word to 1500 bytes; it is printed as k~
+ *     save NAME                 save the context of the last reply; use it as @NAME
+ *     wait 100                  advance time
+ *     at 100 COMMAND            run COMMAND at this time after the start
+ *     load 1000 n1 n2           send one request per ms, round-robin, and print the latencies
+ *     burst 1000 n1 n2          like load, but send all requests at once
+ *
+ *     cut n1 n2 | heal n1 n2    block or restore a link; held bytes arrive later, as with TCP
+ *     reset n1 n2               close the connections and lose the bytes in flight
+ *     block n1 n2               report n1's send queue to n2 as full; undo with unblock
+ *     delay n1 n2 20            set the one-way delay (default 1)
+ *
+ *     start n2 | stop n2        start a node, or shut it down gracefully
+ *     kill n2                   kill -9
+ *     kill n2 noted             kill -9, and keep the shared-memory commit marker
+ *     crash n2                  lose power
+ *     crash n2 hole             lose power; lose the first unsynced commit but keep later ones
+ *     wipe n2                   lose power and the whole disk
+ *     pause n2 3000             pause the process, as with SIGSTOP
+ *     busy n2 7                 set the duration of each event loop iteration
+ *     skew n2 -300              set the wall clock offset
+ *     secret n2 TEXT            set the cluster secret for the node's next start
+ *     older n3                  emulate a version without STAMP and LISTENERS messages
+ *     twin n2                   start a clone, n2', from a copy of the data directory
+ *
+ *     copy n2 | restore n2      back up or restore the data directory
+ *     restore n2 store          restore only the store
+ *     restore n2 anchor         restore only the commit marker file
+ *     lose n2 anchor            delete the commit marker file
+ *     lose n2 sums              remove the checksum that the startup integrity check uses
+ *     lose n2 pieces            delete the chunks of all large values
+ *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
+ *     vanish n2 k               silently lose the record of k
+ *     tear n2 k                 make the storage block that holds k unreadable
+ *     sync n2 50                set the duration of a sync (default 2)
+ *     scan n2 50 | read n2 50   set the duration of a range scan or of a record read
+ *     free n2 0                 set the free disk space in MB
+ *     stall n2                  report a write stall
+ *
+ *     owners n1 n2 + n2 n3      begin a handoff of partition 0 from n1 n2 to n2 n3
+ *     owners n2 n3 - n1         make n2 n3 the replicas, with n1 leaving
+ *     lost n3                   mark a replica as removed, as `ringfort remove` does
+ *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
+ *
+ *     show clocks | hide clocks print version vector exchanges or not; also `hello`
+ *     disk                      print the contents of every disk
+ *     reads                     print the number of disk reads since the last `reads`
+ *
+ * All delays are exact, and a node's random numbers depend only on its index and start count. A
+ * script therefore always produces the same transcript. */
 #pragma once
 
 #include "base/bytes.h"
 
-/* Append the story of `script` to `out`. Return false, with words about the line in `out`, for a
- * script that cannot be understood. */
+/* Run `script` and append its transcript to `out`. If a line is invalid, append an error message
+ * and return false. */
 MUST_CHECK bool transcript_run(struct bytes script, struct buf *out);

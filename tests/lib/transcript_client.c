@@ -1,5 +1,4 @@
-/* tests/lib/transcript_client.c - clients of the story: one connection for each face of each node.
- */
+/* tests/lib/transcript_client.c - transcript clients: one connection per listener of each node. */
 #include "tests/lib/transcript_world.h"
 
 static const char *client_name(struct world *world, unsigned index, unsigned face)
@@ -8,7 +7,7 @@ static const char *client_name(struct world *world, unsigned index, unsigned fac
                         face == FACE_CLUSTER ? ":cluster" : "");
 }
 
-/* Which face the client `id` is at. */
+/* Return the listener that client `id` is connected to. */
 static unsigned face_of(const struct world *world, unsigned index, uint64_t id)
 {
     return world->nodes[index].clients[FACE_CLUSTER].id == id ? FACE_CLUSTER : FACE_PLAIN;
@@ -59,7 +58,8 @@ void world_command(struct world *world, unsigned index, enum face face, const st
         buf_printf(&words, " %.*s", token ? 9 : (int)word.size,
                    token ? "<context>" : (const char *)word.data);
     }
-    resp_client_command(&bytes, args, count); /* To tell something ends what they are made of. */
+    /* Encode first, because printing resets the arena of `args`. */
+    resp_client_command(&bytes, args, count);
     tell(world, "%s <%.*s", client_name(world, index, face), (int)words.size, (char *)words.data);
     if (node->core == NULL) {
         tell(world, "%s > (refused)", client_name(world, index, face));

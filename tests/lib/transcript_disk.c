@@ -1,5 +1,5 @@
-/* tests/lib/transcript_disk.c - disks of the story: a sync takes its time and covers what came
- * before. */
+/* tests/lib/transcript_disk.c - transcript disks. A sync takes a fixed time and covers all earlier
+ * commits. */
 #include "tests/lib/transcript_world.h"
 
 #include "storage/memory.h"
@@ -15,7 +15,7 @@ void world_disk_sync(struct world *world, unsigned index)
         node->anchors[1] = node->anchors[0];
         (void)world_add(world, HAPPENING_SYNCED, index, world->now_ns + node->sync_ns);
         if (node->written.size > 0) {
-            buf_put_u8(&node->written, '|'); /* What comes after it waits for the next sync. */
+            buf_put_u8(&node->written, '|'); /* Later writes belong to the next sync. */
         }
     }
 }

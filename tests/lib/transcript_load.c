@@ -1,8 +1,7 @@
-/* tests/lib/transcript_load.c - many clients at once, and how long they wait.
+/* tests/lib/transcript_load.c - the `load` and `burst` commands of transcripts.
  *
- * Each millisecond, or all at once, one request begins, GET and SET by turns, through one node
- * after the other, over a connection of its own: none waits for another. Only the sum of it is
- * told. */
+ * Each request is a GET or SET on its own connection, so no request waits for another. Only the
+ * latency percentiles are printed. */
 #include "tests/lib/transcript_world.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* tests/lib/transcript_net.c - connections between nodes: every byte arrives, in order, in time. */
+/* tests/lib/transcript_net.c - transcript network: ordered connections with fixed delays. */
 #include "node/peer/wire.h"
 #include "tests/lib/transcript_world.h"
 
@@ -24,7 +24,7 @@ void world_net_dial(struct world *world, unsigned from, unsigned to)
     happening->other = to;
 }
 
-/* The answer of the other machine, or nobody's. */
+/* Complete a connection attempt: accepted, refused or timed out. */
 void world_net_dialed(struct world *world, const struct happening *happening)
 {
     unsigned from = happening->node, to = happening->other;
@@ -60,7 +60,7 @@ void world_net_dialed(struct world *world, const struct happening *happening)
     world_deliver(world, from, &open);
 }
 
-/* Nothing overtakes what was sent before it over the same connection, however the delay changes. */
+/* Return `at_ns`, delayed if needed to keep the bytes of a connection in order. */
 static uint64_t behind_ns(const struct world *world, uint64_t end, uint64_t at_ns)
 {
     for (const struct happening *it = world->happenings; it != NULL; it = it->next) {
@@ -70,7 +70,7 @@ static uint64_t behind_ns(const struct world *world, uint64_t end, uint64_t at_n
     return at_ns;
 }
 
-/* On its way to the other end; held back for ever while the two are cut off. */
+/* Schedule an event at the other end. The event is held while the link is cut. */
 static struct happening *world_net_add(struct world *world, enum happening_type type,
                                        const struct world_link *link, unsigned side)
 {
@@ -85,8 +85,7 @@ static struct happening *world_net_add(struct world *world, enum happening_type 
     return happening;
 }
 
-/* What a node of an older version makes of these frames: it has no use for numbers that it does not
- * know. */
+/* Rewrite frames so that the receiver treats the newest message types and reasons as unknown. */
 static struct bytes as_older(struct world *world, struct bytes bytes)
 {
     enum { UNKNOWN = 127, FRAME_MAX = 64 << 20 };

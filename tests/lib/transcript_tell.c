@@ -1,5 +1,4 @@
-/* tests/lib/transcript_tell.c - lines of the story, and what is not a message: replies and disks.
- */
+/* tests/lib/transcript_tell.c - prints transcript lines, replies and disk contents. */
 #include "quorum/object.h"
 #include "storage/memory.h"
 #include "tests/lib/transcript_world.h"
@@ -12,7 +11,7 @@
 
 enum { ACTOR_DIGITS = 16, TOKEN_SIZE_MIN = 48, DAY_MS = 24 * 3600 * 1000 };
 
-/* -- Actors: their member's name, with a mark for each time that it drew anew. */
+/* -- Actors. */
 
 const char *actor_words(struct world *world, uint64_t actor)
 {
@@ -27,7 +26,7 @@ const char *actor_words(struct world *world, uint64_t actor)
     return arena_printf(&world->step, "%s%.*s", world->nodes[member].name, (int)drawn, "''''''''");
 }
 
-/* The number at `text` if sixteen digits are there and it is an actor that we know. */
+/* Return whether `text` begins with the 16 hex digits of a known actor, and set `*actor`. */
 static bool actor_at(const struct world *world, const char *text, uint64_t *actor)
 {
     char digits[ACTOR_DIGITS + 1] = {0};
@@ -102,7 +101,7 @@ static void reply_words(struct world *world, struct buf *out, const struct resp_
     case RESP_INTEGER: {
         int64_t since = world_since_ms(world, reply->integer);
         if (since > -DAY_MS && since < DAY_MS) {
-            buf_printf(out, "(time %lld)", (long long)since); /* Unix ms, as one reads it here. */
+            buf_printf(out, "(time %lld)", (long long)since); /* Unix ms, relative to the start. */
         } else {
             buf_printf(out, "%lld", (long long)reply->integer);
         }

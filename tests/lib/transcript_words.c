@@ -1,4 +1,4 @@
-/* tests/lib/transcript_words.c - messages of members, as one would tell them to a colleague. */
+/* tests/lib/transcript_words.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
 #include "quorum/key.h"
 #include "tests/lib/transcript_world.h"
@@ -143,7 +143,8 @@ static void state_words(struct world *world, struct buf *out, const struct messa
             buf_printf(out, " nothing");
         }
     }
-    buf_printf(out, message->logged_count > 0 ? ", after" : ""); /* What these replaced. */
+    /* The dots that these versions replaced. */
+    buf_printf(out, message->logged_count > 0 ? ", after" : "");
     for (uint32_t i = 0; i < message->logged_count; i++) {
         dots_words(world, out, &message->logged[i].dot, 1);
     }
@@ -212,7 +213,7 @@ static const char *refuse_words(enum refuse_reason reason)
     return "?";
 }
 
-/* Questions and answers about lists and counts. */
+/* Format the messages of scans, key counts and replica comparison. */
 static void list_words(struct world *world, struct buf *out, const struct message *message)
 {
     switch (message->type) {
@@ -255,7 +256,7 @@ static void list_words(struct world *world, struct buf *out, const struct messag
     }
 }
 
-/* Large values. */
+/* Format the messages for large values. */
 static void blob_words(struct buf *out, const struct message *message)
 {
     switch (message->type) {
@@ -274,7 +275,7 @@ static void blob_words(struct buf *out, const struct message *message)
     }
 }
 
-/* Full sync, and the epochs that it needs. */
+/* Format the messages of partition transfer and store epochs. */
 static void sync_words(struct world *world, struct buf *out, const struct message *message)
 {
     if (message->type == MESSAGE_EPOCHS) {
@@ -376,7 +377,7 @@ static void message_words(struct world *world, struct buf *out, const struct mes
     }
 }
 
-/* Frames of the connection itself; NULL: not worth a line. */
+/* Describe a connection-level frame, or return NULL if the frame is not printed. */
 static const char *frame_words(const struct world *world, const struct frame *frame,
                                struct arena *arena)
 {

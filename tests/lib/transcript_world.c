@@ -1,4 +1,4 @@
-/* tests/lib/transcript_world.c - time passes, nodes step, and their effects are carried out. */
+/* tests/lib/transcript_world.c - advances time, steps the nodes and executes their effects. */
 #include "tests/lib/transcript_world.h"
 
 #include "tests/lib/owners_step.h"
@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* -- What will happen. */
+/* -- Event queue. */
 
 void world_insert(struct world *world, struct happening *happening)
 {
@@ -25,8 +25,7 @@ void world_insert(struct world *world, struct happening *happening)
 uint64_t world_seen_ns(const struct world_node *node, uint64_t at_ns)
 {
     if (at_ns < node->paused_until_ns) {
-        at_ns = node->paused_until_ns +
-                MS; /* Who wakes looks at the clock first, then at its sockets. */
+        at_ns = node->paused_until_ns + MS; /* After a pause, timers run before socket events. */
     }
     return node->turn_ns == 0 ? at_ns : (at_ns + node->turn_ns - 1) / node->turn_ns * node->turn_ns;
 }
@@ -88,7 +87,7 @@ static void on_log(struct world *world, struct world_node *node, const struct ef
     }
 }
 
-/* Return false when the process has ended. */
+/* Execute one effect. Return false if the process has exited. */
 static bool carry_out(struct world *world, unsigned index, const struct effect *effect)
 {
     struct world_node *node = &world->nodes[index];
@@ -103,7 +102,7 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
     case EFFECT_CLIENT_PAUSE:
     case EFFECT_PAGE:
     case EFFECT_PEER_LISTEN:
-    case EFFECT_PEER_UDP: /* Switched off: the stories are of connections. */
+    case EFFECT_PEER_UDP: /* Gossip is disabled in transcripts. */
         return true;
     case EFFECT_PEER_DIAL:
         world_net_dial(world, index, effect->member);
@@ -153,14 +152,14 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
     return true;
 }
 
-/* What a step wants. */
+/* Schedule the node's timer and execute the effects of one step. */
 static void after_step(struct world *world, unsigned index, bool turn,
                        const struct effects *effects)
 {
     struct world_node *node = &world->nodes[index];
 
-    /* A deadline that has passed already is met at the loop's next millisecond; by one that is busy
-     * behind what else it sees now. */
+    /* An overdue timer fires in the next millisecond. On a busy node it fires after the other
+     * events of the current iteration. */
     bool now = node->turn_ns > 0 && node->timer_ns != world->now_ns;
     node->deadline_ns = effects->deadline_ns <= world->now_ns ? world->now_ns + (now ? 0 : MS)
                                                               : effects->deadline_ns;
@@ -170,7 +169,7 @@ static void after_step(struct world *world, unsigned index, bool turn,
     if (turn) {
         node->turn_open = false;
     } else if (!node->turn_open) {
-        node->turn_open = true; /* It ends behind all that happens at this time. */
+        node->turn_open = true; /* The iteration ends after all events of this instant. */
         (void)world_add(world, HAPPENING_TURN, index, world->now_ns);
     }
     for (size_t i = 0; i < effects->count; i++) {
@@ -257,7 +256,7 @@ void world_end(struct world *world, unsigned index, bool power)
     }
     node_free(node->core);
     node->core = NULL;
-    node->boot++; /* Whatever was on its way to the process is lost. */
+    node->boot++; /* Invalidate the events queued for this process. */
     node->deadline_ns = UINT64_MAX;
     (void)memory_crash(node->storage, power ? MEMORY_CRASH_POWER : MEMORY_CRASH_PROCESS, 0);
 }
@@ -321,7 +320,7 @@ static void happen(struct world *world, struct happening *happening)
     }
 }
 
-/* Who wakes first, and when. */
+/* Return the earliest timer deadline, and set `*index` to its node. */
 static uint64_t next_timer(const struct world *world, unsigned *index)
 {
     uint64_t at_ns = UINT64_MAX;

@@ -1,11 +1,13 @@
-/* tests/lib/transcript_world.h - the inside of transcript.h: nodes, network, disks and what is
- * told.
+/* tests/lib/transcript_world.h - the internals of the transcript runner.
  *
- *      transcript.c        the script, line by line
- *      transcript_world.c  time, nodes and their effects
- *      transcript_net.c    connections between nodes; _client.c, _disk.c: what else they touch
- *      transcript_load.c   many clients at once
- *      transcript_words.c  messages in words; _tell.c: lines, replies, disks */
+ *     transcript.c         parses and runs the script
+ *     transcript_world.c   time, nodes and their effects
+ *     transcript_net.c     connections between nodes
+ *     transcript_client.c  clients
+ *     transcript_disk.c    disks
+ *     transcript_load.c    the load and burst commands
+ *     transcript_words.c  formats peer messages
+ *     transcript_tell.c  prints lines, replies and disk contents */
 #pragma once
 
 #include "base/arena.h"
@@ -17,8 +19,8 @@
 
 enum { WORLD_NODES_MAX = 9, WORLD_FACES = 2, WORLD_ACTORS_MAX = 64, WORLD_SAVED_MAX = 8 };
 
-static const uint64_t MS = 1000000;                       /* ns */
-static const int64_t WORLD_WALL_START_MS = 1750000000000; /* Some day in 2025. */
+static const uint64_t MS = 1000000;                       /* Nanoseconds per millisecond. */
+static const int64_t WORLD_WALL_START_MS = 1750000000000; /* An arbitrary day in 2025. */
 
 enum happening_type {
     HAPPENING_TURN,
@@ -30,15 +32,15 @@ enum happening_type {
     HAPPENING_CLOSED,
 };
 
-/* Something that will happen to a node, unless it has gone by then. */
+/* An event scheduled for a node. The event is dropped if the node's process has exited. */
 struct happening {
-    struct happening *next; /* By time, then by when it was added. */
+    struct happening *next; /* Sorted by time, then by insertion order. */
     uint64_t at_ns, boot;
     enum happening_type type;
     unsigned node, other;
     uint64_t id;
     struct storage_range range;
-    struct arena arena; /* Of bytes and range. */
+    struct arena arena; /* Holds `bytes` and `range`. */
     struct bytes bytes;
 };
 
@@ -46,33 +48,33 @@ struct world_client {
     uint64_t id;
     struct resp_client parser;
     bool open;
-    unsigned waiting; /* Replies that have not come. */
+    unsigned waiting; /* Number of outstanding replies. */
 };
 
 struct world_node {
-    struct node *core; /* NULL: down. */
+    struct node *core; /* NULL while the node is down. */
     struct storage *storage;
-    char name[8], member[8], address[24], secret[32]; /* member: its node-name. */
-    struct storage *copy;                             /* Of its directory; NULL: none. */
+    char name[8], member[8], address[24], secret[32]; /* `member` is the node-name option. */
+    struct storage *copy;                             /* Backup of the store, or NULL. */
     struct anchor copied_anchor;
     uint64_t boot, deadline_ns, sync_ns, scan_ns, read_ns;
-    uint64_t turn_ns;  /* It sees what has happened at multiples of this. 0: at once. */
-    uint64_t timer_ns; /* Its last one. */
+    uint64_t turn_ns;  /* Events are handled at multiples of this time, or at once if 0. */
+    uint64_t timer_ns; /* Time of the last timer event. */
     uint64_t paused_until_ns;
     uint64_t committed, durable, syncing;
-    struct anchor anchors[3]; /* Of the last commit; of the sync that runs; in the file. */
+    struct anchor anchors[3]; /* Commit markers: last commit, running sync, file. */
     bool has_anchor;
-    struct witness witness; /* What the next process finds of this one's last commit. */
+    struct witness witness; /* The shared-memory commit marker for the next start. */
     int64_t skew_ms;
     bool turn_open, serving;
-    bool deaf;  /* Is not told who the owners are. */
-    bool older; /* Does not know the latest messages. */
+    bool deaf;  /* The node gets no replica set changes. */
+    bool older; /* The node does not know the newest message types. */
     struct world_client clients[WORLD_FACES];
     uint64_t gets_told, scans_told;
-    struct buf written; /* What the commits since the last sync have put and deleted, in words. */
+    struct buf written; /* The keys written since the last sync, as text. */
 };
 
-/* A connection between two nodes; the end of ends[i] is called id * 2 + i. */
+/* A connection between two nodes. The id of end i is id * 2 + i. */
 struct world_link {
     struct world_link *next;
     uint64_t id;
@@ -84,121 +86,161 @@ struct world_link {
 struct world {
     struct world_node nodes[WORLD_NODES_MAX];
     unsigned nodes_count;
-    struct options *options; /* Of every node, but for its names. */
+    struct options *options; /* Options shared by all nodes. */
     uint64_t now_ns, origin_ns, link_last, client_last;
     struct happening *happenings;
     struct world_link *links;
     uint64_t delay_ns[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool cut[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool quiet, show_clocks, show_hello;
-    uint64_t actors[WORLD_ACTORS_MAX]; /* In the order of their first start. */
+    uint64_t actors[WORLD_ACTORS_MAX]; /* In order of first appearance. */
     unsigned actors_count;
     struct {
         char name[16];
         struct bytes token;
     } saved[WORLD_SAVED_MAX];
     unsigned saved_count;
-    struct owners owners; /* As the script has named them last; epoch 0: never. */
-    struct bytes context; /* The last one that a reply has shown. */
+    struct owners owners; /* The last `owners` command; epoch 0 if there was none. */
+    struct bytes context; /* The last context in a reply. */
     struct arena memory;  /* Lives as long as the world. */
-    struct arena step;    /* For one line of the story. */
+    struct arena step;    /* Reset after each transcript line. */
     struct buf *out;
-    struct load *load; /* NULL: none. */
+    struct load *load; /* The running load, or NULL. */
 };
 
 /* -- transcript_world.c */
+
+/* Free the nodes, events and connections, but not `world` itself. */
 void world_release(struct world *world);
+
+/* Start the process of a node that is down. */
 void world_start(struct world *world, unsigned node);
-/* The process ends: by kill -9, or with the power. */
+/* Kill a running node. With `power`, its unsynced commits are lost. */
 void world_end(struct world *world, unsigned node, bool power);
-/* When a node sees what happens at that time. */
+/* Return when `node` handles an event that occurs at `at_ns`, given its pause and loop period. */
 uint64_t world_seen_ns(const struct world_node *node, uint64_t at_ns);
-/* The process stands still; what comes meanwhile waits in its sockets. */
+/* Pause a node until `until_ns`, and postpone its events. */
 void world_pause(struct world *world, unsigned node, uint64_t until_ns);
-/* Hand an event to a node, and carry out what comes of it. */
+/* Set the times of `event`, pass it to a running node, and execute the effects. */
 void world_deliver(struct world *world, unsigned node, struct event *event);
-/* Tell a node who owns the first partition. */
+/* Give a running node the replica set of partition 0. */
 void world_set_owners(struct world *world, unsigned node, const struct owners *owners);
-/* Let everything happen that happens up to `at_ns`. */
+/* Run all events up to virtual time `at_ns`. */
 void world_run(struct world *world, uint64_t at_ns);
-/* The next thing happens. */
+/* Run the next event or timer. */
 void world_step(struct world *world);
-/* In its place by time, behind those of the same time. */
+/* Queue an event after all others of the same or an earlier time. The queue takes ownership. */
 void world_insert(struct world *world, struct happening *happening);
+
+/* Queue a new event for `node` and return it for the caller to fill in. The queue owns the
+ * event. */
 struct happening *world_add(struct world *world, enum happening_type type, unsigned node,
                             uint64_t at_ns);
 
 /* -- transcript_client.c */
-/* Send a command; its reply is told when it comes. */
+/* Send a client command and print it. The reply is printed when it arrives. */
 void world_command(struct world *world, unsigned node, enum face face, const struct bytes *args,
                    size_t count);
+
+/* Handle bytes that a node sends to client `id`, and print each complete reply. */
 void world_client_bytes(struct world *world, unsigned node, uint64_t id, struct bytes bytes);
-/* The connection has ended; what was not answered never will be. */
+/* Handle the close of client `id`. Outstanding commands get no reply. */
 void world_client_closed(struct world *world, unsigned node, uint64_t id);
 
 /* -- transcript_load.c */
-/* So many requests, one each `step_ns`, by turns through these nodes, and tell how long they took.
- */
+/* Send `count` requests, one every `step_ns`, round-robin over `nodes`, and print their
+ * latencies. */
 void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count, unsigned count,
                 uint64_t step_ns);
-/* The reply to one of them. False: it is none of theirs. */
+/* Record the reply to a load request. Return false if client `id` is not part of the load. */
 bool world_load_bytes(struct world *world, uint64_t id, struct bytes bytes);
 
 /* -- transcript_disk.c */
+
+/* Add a put or delete effect to the node's open batch. */
 void world_disk_write(struct world *world, struct world_node *node, const struct effect *effect);
+
+/* Schedule the read or scan that `effect` requests. */
 void world_disk_request(struct world *world, unsigned node, const struct effect *effect);
+
+/* Perform a scheduled read and deliver the result. */
 void world_disk_read(struct world *world, const struct happening *happening);
+
+/* Perform a scheduled scan and deliver the result. */
 void world_disk_scan(struct world *world, struct happening *happening);
-/* Begin to sync what is committed, unless a sync is on. */
+/* Begin a sync of the node's commits, unless one is running or nothing is unsynced. */
 void world_disk_sync(struct world *world, unsigned node);
+
+/* Complete the running sync and deliver EVENT_DURABLE. */
 void world_disk_synced(struct world *world, unsigned node);
-/* Keep the node's directory as it is, in place of an earlier copy. */
+/* Back up the node's data directory, replacing any earlier backup. */
 void world_disk_copy(struct world_node *node);
-/* Take the sum of all contents from the record of its last commit. False: there is none. */
+/* Remove the content checksum from the last commit record. Return false if there is no such
+ * record. */
 bool world_disk_age(struct world_node *node);
-/* Give a node that is down what `from` (itself, or another) has kept. */
+/* Restore the backup of `from` onto `node`, which must be down. The two may be the same node. */
 void world_disk_restore(struct world_node *node, const struct world_node *from);
 
 /* -- transcript_net.c */
+
+/* Begin a connection attempt from node `from` to node `to`. */
 void world_net_dial(struct world *world, unsigned from, unsigned to);
+
+/* Complete a connection attempt and notify the nodes. */
 void world_net_dialed(struct world *world, const struct happening *happening);
+
+/* Print the frames in `bytes` and send them from connection end `end`. */
 void world_net_send(struct world *world, unsigned from, uint64_t end, struct bytes bytes);
+
+/* Close connection end `end`, and schedule the notification of the other end. */
 void world_net_close(struct world *world, unsigned from, uint64_t end);
-/* All connections of a node are gone. */
+/* Close all connections of a node. */
 void world_net_node_gone(struct world *world, unsigned node);
-/* False: the other end does not exist any more. */
+/* Return whether the receiving end of an event is still open. A close event also closes that
+ * end. */
 bool world_net_arrives(struct world *world, const struct happening *happening);
-/* What was held back begins its way now. */
-/* Their connections end, and what is on its way is lost. */
+/* Close the connections between `a` and `b`. Bytes in flight are lost. */
 void world_net_reset(struct world *world, unsigned a, unsigned b);
-/* The shell of `a` says that its queue for `b` is full, or is not any more. Bytes pass all the
- * same. */
+/* Notify node `a` that its send queue to `b` is full (`on`) or has drained. Bytes still pass. */
 void world_net_block(struct world *world, unsigned a, unsigned b, bool on);
+
+/* Restore the link between `a` and `b`, and send the held bytes. */
 void world_net_heal(struct world *world, unsigned a, unsigned b);
+
+/* Free all connections. */
 void world_net_release(struct world *world);
 
 /* -- transcript_words.c */
-/* The messages in what one node sends to another. */
+/* Print one line for each message in `bytes`. */
 void tell_frames(struct world *world, unsigned from, unsigned to, struct bytes bytes);
-/* What a client calls a stored key; "?" when it is none. */
+/* Return the client key of a storage key, or "?" if it is invalid. The text lasts for one line. */
 const char *key_words(struct world *world, struct bytes key);
-/* Without what a script has only lengthened it by: "k~". */
+/* Return `word` without the padding that the script added, as in "k~". */
 struct bytes word_shown(struct bytes word);
-/* Append " (n1,1) (n2,1)". */
+/* Append dots, as in " (n1,1) (n2,1)". */
 void dots_words(struct world *world, struct buf *out, const struct dot *dots, uint32_t count);
+
+/* Append a version: its dot, value, flags and expiry. */
 void version_words(struct world *world, struct buf *out, const struct version *version);
+
+/* Append a version vector, as in " n1:1-3 n2:1". */
 void clock_words(struct world *world, struct buf *out, const struct clock *clock);
 
 /* -- transcript_tell.c */
-/* One line of the story, unless nothing is told yet. */
+/* Print one timestamped line unless world->quiet is set. Printing resets world->step. */
 void tell(struct world *world, const char *format, ...) PRINTF_LIKE(2, 3);
+
+/* Print a reply to `client`, and remember any context in it. */
 void tell_reply(struct world *world, const char *client, const struct resp_value *reply);
+
+/* Print the records and the log size of every node. */
 void tell_disks(struct world *world);
-/* Records and ranges that were read since this was told last. */
+/* Print each node's number of reads and scans since the last call. */
 void tell_reads(struct world *world);
-/* The member's name, with a mark for every actor that it has drawn anew. */
+/* Return the name of an actor: its node's name, with one apostrophe per earlier actor of that
+ * node. */
 const char *actor_words(struct world *world, uint64_t actor);
-/* Remember the actor that a line of the log names. */
+/* Register the actor that a log line mentions, if any. */
 void note_actor(struct world *world, const char *text);
-/* Unix time as ms since the story began. */
+/* Convert Unix milliseconds to milliseconds since the start of the transcript. */
 int64_t world_since_ms(const struct world *world, int64_t wall_ms);

@@ -1,13 +1,13 @@
-/* tests/lib/unit.h - the frame of a unit test program: Check, one process per test.
+/* tests/lib/unit.h - a thin wrapper over the Check framework. Each test runs in its own process.
  *
- *     TEST(a_claim_that_reads_as_a_sentence)
+ *     TEST(one_plus_one_is_two)
  *     {
  *         ck_assert_int_eq(1 + 1, 2);
  *     }
  *
- *     UNIT_MAIN(a_claim_that_reads_as_a_sentence, another_one)
+ *     UNIT_MAIN(one_plus_one_is_two, another_test)
  *
- * A test that is defined and not named in UNIT_MAIN does not compile (unused variable). */
+ * A test that is missing from UNIT_MAIN fails to compile, as an unused variable. */
 #pragma once
 
 #include <check.h>
@@ -20,15 +20,15 @@
 
 #include "base/base.h"
 
-/* Check writes down every assertion that holds, to tell after a crash which was the last, and reads
- * all of that again: most of the time of a test that asserts in loops. ASSERT and the sanitizers
- * say where it was. */
+/* Disable Check's record of every passed assertion, which dominates the time of tests with loops.
+ * ASSERT and the sanitizers already report the location of a crash. */
 #define _mark_point(file, line) ((void)0)
 
 #define TEST(name) START_TEST(name)
 
 enum { UNIT_TIMEOUT_S = 120 };
 
+/* Run `tests` and return the exit status of the program. */
 static inline int unit_run(const char *file, const TTest *const *tests, size_t count)
 {
     Suite *suite = suite_create(file);
@@ -54,7 +54,7 @@ static inline int unit_run(const char *file, const TTest *const *tests, size_t c
         return unit_run(__FILE__, tests, ARRAY_COUNT(tests));                                      \
     }
 
-/* How a process that runs `body` ends, as waitpid(2) says it; 0: `body` returned. */
+/* Run `body` in a child process and return its wait status, which is 0 if `body` returned. */
 static inline int unit_fate(void (*body)(void))
 {
     (void)fflush(NULL);
@@ -70,7 +70,7 @@ static inline int unit_fate(void (*body)(void))
     return status;
 }
 
-/* True when `body` stops the process as a broken ASSERT does. */
+/* Return whether `body` aborts, as a failed ASSERT does. */
 static inline bool unit_aborts(void (*body)(void))
 {
     int fate = unit_fate(body);

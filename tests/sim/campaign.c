@@ -14,13 +14,13 @@
 
 enum { FAILURES_MAX = 5, PROGRESS_S = 10, POLL_MS = 200 };
 
-/* One process; what is told across is in shared memory, each word written by one side only. */
+/* One worker process. The struct is in shared memory, and each field has a single writer. */
 struct worker {
     pid_t child;
-    uint64_t seed; /* Under way. */
-    uint64_t next; /* To go on with. */
-    bool stop;     /* The campaign ends early. */
-    bool failed;   /* `failure` is of `seed`; the child has ended. */
+    uint64_t seed; /* The seed that is running. */
+    uint64_t next; /* The next seed to run. */
+    bool stop;     /* Set by the parent to end the campaign early. */
+    bool failed;   /* `seed` failed with `failure`, and the child has exited. */
     struct sim_result failure;
     struct sim_totals totals;
 };
@@ -40,12 +40,12 @@ static struct sim_run_options options_of(const struct campaign *campaign, uint64
     return options;
 }
 
-/* The child: run seeds until the time is over or one fails. */
+/* In the child: run seeds until the time is up or a seed fails. */
 static void work(const struct campaign *campaign, struct worker *worker)
 {
     double cpu_before = worker->totals.cpu_s;
     trial_quiet();
-    do { /* One at least. */
+    do { /* Run at least one seed. */
         struct sim_result result;
         struct sim_run_options options = options_of(campaign, worker->next);
         worker->seed = worker->next;
@@ -114,7 +114,7 @@ static void append(const char *path, const char *text)
     }
 }
 
-/* Say it twice: to whoever looks on, and to the file. */
+/* Print `text` and append it to the failures file. */
 static void tell_failure(const struct campaign *campaign, const char *text)
 {
     (void)printf("%s", text);
@@ -136,11 +136,11 @@ static void on_failure(struct campaign *campaign, uint64_t seed, const struct si
     tell_failure(campaign, text);
     unsigned trials = minimise(&options, failure->failed);
     sim_replay_command(&options, campaign->program, command);
-    (void)snprintf(text, sizeof(text), "  small, after %u runs: %s\n", trials, command);
+    (void)snprintf(text, sizeof(text), "  minimised in %u runs: %s\n", trials, command);
     tell_failure(campaign, text);
 }
 
-/* A worker has ended. Return true when it has begun anew. */
+/* Handle the exit of a worker. Return true if the worker was restarted. */
 static bool on_end(struct campaign *campaign, struct worker *worker, int status)
 {
     struct sim_result failure = worker->failure;
@@ -148,7 +148,7 @@ static bool on_end(struct campaign *campaign, struct worker *worker, int status)
     if (!worker->failed) {
         enum check check = trial_check_of_status(status);
         if (check == CHECK_NONE) {
-            return false; /* Its time was over. */
+            return false; /* The time is up. */
         }
         failure = (struct sim_result){.failed = check};
     }
@@ -172,7 +172,7 @@ static struct worker *worker_of(struct campaign *campaign, pid_t child)
             return &campaign->workers[i];
         }
     }
-    return NULL; /* Not ours to know about. */
+    return NULL; /* The child is not a worker. */
 }
 
 int campaign_run(const char *program, const struct sim_arguments *arguments)
@@ -186,7 +186,7 @@ int campaign_run(const char *program, const struct sim_arguments *arguments)
     };
     campaign.told = campaign.begun;
     campaign.until = campaign.begun + (time_t)(arguments->minutes * 60);
-    (void)printf("seeds from %" PRIu64 " on\n", arguments->run.swarm.seed);
+    (void)printf("first seed: %" PRIu64 " on\n", arguments->run.swarm.seed);
     for (unsigned i = 0; i < arguments->jobs; i++) {
         campaign.workers[i].next = arguments->run.swarm.seed + i;
         start(&campaign, &campaign.workers[i]);

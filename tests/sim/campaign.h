@@ -1,11 +1,11 @@
-/* tests/sim/campaign.h - seeds for some minutes on several processes, as anyone can run it.
+/* tests/sim/campaign.h - runs seeds in parallel processes for a fixed time.
  *
- * Every 10 s a line says how far it is. A failing seed is appended to a file at once, with the
- * checker's words, then made small (tests/sim/minimise.h); the command that replays it is printed.
- */
+ * A progress line is printed every 10 s. A failing seed is appended to a file at once, with the
+ * checker's message and the replay command, and is then minimised (tests/sim/minimise.h). */
 #pragma once
 
 #include "tests/sim/options.h"
 
-/* Return an exit status: 0 when every seed passed. Ends early after a few failures. */
+/* Run a campaign, which ends early after five failures. `program` is the name to print in replay
+ * commands. Return the exit status: 0 if every seed passed, otherwise 1. */
 int campaign_run(const char *program, const struct sim_arguments *arguments);

@@ -1,7 +1,7 @@
-/* tests/sim/main.c - the program ringfort-sim: many seeds, one verdict each.
+/* tests/sim/main.c - the ringfort-sim program: runs seeds and reports the failures.
  *
- * Exit status 0: every seed passed (with --mutants: every mutant was killed); 1: not; 2: bad usage.
- */
+ * The exit status is 0 if every seed passed (with --mutants: if every mutant was killed), 1 if not,
+ * and 2 for a usage error. */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 
 enum { FAILED_MAX = 5 };
 
-/* What a crash handler prints: the run that is under way. */
+/* The seed and replay command of the current run, for the crash handler. */
 static char replay_lines[REPLAY_SIZE + 64];
 
 static void say_seed(const char *program, const struct sim_run_options *options)
@@ -56,7 +56,7 @@ static void catch_crashes(void)
     }
 }
 
-/* The same seed, the same events. */
+/* Run the seed again, and fail `result` if the events differ. */
 static void verify(const struct sim_run_options *options, struct sim_result *result)
 {
     struct sim_result again;
@@ -71,7 +71,7 @@ static void verify(const struct sim_run_options *options, struct sim_result *res
     }
 }
 
-/* Run one seed; once more with a trace when it is the first to fail. */
+/* Run one seed. The first seed that fails is run again with tracing. */
 static void run_seed(const struct sim_run_options *options, bool twice, struct sim_totals *totals)
 {
     struct sim_result result, again;

@@ -1,7 +1,7 @@
-/* tests/sim/marks.h - which faults struck and which rare branches were reached.
+/* tests/sim/marks.h - coverage marks: counters of injected faults and of rare branches.
  *
- * A fault that never fires and a branch that no seed enters prove nothing: every mark must be
- * reached in a run of a few hundred seeds, and those that were not are listed. */
+ * A fault that never fires, or a branch that no seed enters, is untested. A few hundred seeds must
+ * reach every mark, and `ringfort-sim --marks` lists those that were missed. */
 #pragma once
 
 #include "base/base.h"
@@ -9,133 +9,133 @@
 #define MARK_LIST(X)                                                                               \
     X(KILL, "process killed")                                                                      \
     X(POWER_LOSS, "power lost at one node")                                                        \
-    X(POWER_LOSS_ALL, "power lost everywhere at once")                                             \
-    X(COMMITS_LOST, "a crash forgot commits")                                                      \
-    X(HOLE, "a power failure left a log though the end of the one before it was lost")             \
+    X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \
+    X(COMMITS_LOST, "crash lost commits")                                                          \
+    X(HOLE, "power failure lost a commit but kept later ones")                                     \
     X(CRASH_IN_START, "crash before the node served")                                              \
-    X(CRASH_IN_STOP, "crash during an orderly stop")                                               \
-    X(STOP, "orderly stop")                                                                        \
-    X(RESTART, "node started again")                                                               \
+    X(CRASH_IN_STOP, "crash during a graceful shutdown")                                           \
+    X(STOP, "graceful shutdown")                                                                   \
+    X(RESTART, "node restarted")                                                                   \
     X(PAUSE, "node paused")                                                                        \
-    X(ISOLATE_ONE, "one node heard nobody, and nobody it")                                         \
-    X(SPLIT_MINORITY, "a minority and the others did not hear each other")                         \
-    X(SPLIT_HALF, "two halves did not hear each other")                                            \
-    X(ALL_ALONE, "nobody heard anybody")                                                           \
-    X(BRIDGE, "two sides heard each other through one node only")                                  \
-    X(MAJORITIES_RING, "everybody heard a majority, no two the same one")                          \
-    X(RING_OF_NEIGHBOURS, "everybody heard two neighbours only")                                   \
-    X(ONE_WAY, "some heard others who did not hear them")                                          \
-    X(FLAPPING, "the links of one node came and went")                                             \
+    X(ISOLATE_ONE, "one node isolated")                                                            \
+    X(SPLIT_MINORITY, "minority partitioned from the majority")                                    \
+    X(SPLIT_HALF, "cluster split in halves")                                                       \
+    X(ALL_ALONE, "every node isolated")                                                            \
+    X(BRIDGE, "two sides connected through one node only")                                         \
+    X(MAJORITIES_RING, "every node reached a different majority")                                  \
+    X(RING_OF_NEIGHBOURS, "every node reached only its two neighbours")                            \
+    X(ONE_WAY, "one-way partition")                                                                \
+    X(FLAPPING, "links of one node flapped")                                                       \
     X(LINK_CUT, "one link blocked both ways")                                                      \
     X(LINK_CUT_ONE_WAY, "one link blocked one way")                                                \
     X(HEAL, "network healed between faults")                                                       \
-    X(TAKEN_FOR_DEAD, "members were suspected or dead by gossip when the faults ended")            \
-    X(DIAL_REFUSED, "dial refused")                                                                \
-    X(DIAL_TIMEOUT, "dial timed out")                                                              \
+    X(TAKEN_FOR_DEAD, "gossip reported suspect or dead members when the faults ended")             \
+    X(DIAL_REFUSED, "connection refused")                                                          \
+    X(DIAL_TIMEOUT, "connection attempt timed out")                                                \
     X(RESET, "connection reset at both ends")                                                      \
     X(HALF_OPEN, "connection lost at one end only")                                                \
-    X(STALLED_LOST, "connection given up while stalled")                                           \
-    X(STREAM_CUT, "stream ended inside the bytes sent")                                            \
+    X(STALLED_LOST, "stalled connection timed out")                                                \
+    X(STREAM_CUT, "stream truncated")                                                              \
     X(STREAM_STALL, "stream stalled")                                                              \
-    X(STREAM_SPLIT, "bytes split where the sender did not")                                        \
-    X(PEER_BLOCKED, "a peer's out-queue was full")                                                 \
+    X(STREAM_SPLIT, "message delivered in fragments")                                              \
+    X(PEER_BLOCKED, "send queue to a peer was full")                                               \
     X(LATENCY_SPIKE, "network slowed down")                                                        \
     X(CLOCK_JUMP, "wall clock jumped")                                                             \
-    X(CLOCK_FAR_AHEAD, "to more than a month ahead")                                               \
-    X(CLOCK_FAR_BEHIND, "to more than a month behind")                                             \
-    X(CLOCK_NAMED, "a node was told that its wall clock is wrong")                                 \
-    X(CLOCKS_SET, "all wall clocks were set right after the faults")                               \
+    X(CLOCK_FAR_AHEAD, "wall clock jumped over a month ahead")                                     \
+    X(CLOCK_FAR_BEHIND, "wall clock jumped over a month back")                                     \
+    X(CLOCK_NAMED, "node detected that its wall clock is skewed")                                  \
+    X(CLOCKS_SET, "all wall clocks corrected after the faults")                                    \
     X(DISK_SLOW, "disk slowed down")                                                               \
-    X(DISK_MISS, "read from beyond memory")                                                        \
+    X(DISK_MISS, "read missed the block cache")                                                    \
     X(READ_ERROR, "disk read failed")                                                              \
-    X(READ_CORRUPT, "disk read returned damaged bytes")                                            \
-    X(ROT, "a bit of a stored record flipped")                                                     \
-    X(VANISH, "a stored record vanished")                                                          \
-    X(ROT_HEALED, "a damaged partition was healed")                                                \
+    X(READ_CORRUPT, "disk read returned corrupt bytes")                                            \
+    X(ROT, "bit flipped in a stored record")                                                       \
+    X(VANISH, "stored record silently lost")                                                       \
+    X(ROT_HEALED, "corrupt replica rebuilt")                                                       \
     X(COMMIT_ERROR, "commit or sync failed")                                                       \
-    X(RECOVERED, "an operator gave up the members that were lost")                                 \
-    X(JOIN, "a node was taken in")                                                                 \
-    X(LEAVE, "a node left for good")                                                               \
-    X(REMOVED, "one that was lost for good was removed")                                           \
-    X(REPLACED, "a node joined in the place of another")                                           \
-    X(CHANGE_CANCELLED, "another n was wished for, and taken back")                                \
-    X(CLIENT_DROP, "client left with commands in flight")                                          \
-    X(CLIENT_LOST, "client lost its node")                                                         \
-    X(CLIENT_TIMEOUT, "client gave up waiting")                                                    \
+    X(RECOVERED, "forced reconfiguration removed the lost members")                                \
+    X(JOIN, "node joined")                                                                         \
+    X(LEAVE, "node left the cluster")                                                              \
+    X(REMOVED, "permanently failed node removed")                                                  \
+    X(REPLACED, "node replaced another node")                                                      \
+    X(CHANGE_CANCELLED, "change of N requested and cancelled")                                     \
+    X(CLIENT_DROP, "client disconnected with commands in flight")                                  \
+    X(CLIENT_LOST, "client lost its connection")                                                   \
+    X(CLIENT_TIMEOUT, "client timed out")                                                          \
     X(CLIENT_PAUSED, "node stopped reading from a client")                                         \
-    X(REPLY_DONE, "command done")                                                                  \
+    X(REPLY_DONE, "command succeeded")                                                             \
     X(REPLY_TRYAGAIN, "-TRYAGAIN")                                                                 \
     X(REPLY_UNCERTAIN, "-UNCERTAIN")                                                               \
     X(REPLY_LOADING, "-LOADING")                                                                   \
     X(REPLY_BUSY, "-BUSY")                                                                         \
     X(REPLY_NO_ROOM, "-MISCONF: a disk is nearly full")                                            \
-    X(REPLY_OTHER, "another refusal")                                                              \
-    X(REPLY_USAGE, "bad command refused")                                                          \
+    X(REPLY_OTHER, "other error reply")                                                            \
+    X(REPLY_USAGE, "invalid command rejected")                                                     \
     X(CONTEXT_STALE, "causal write with an old context")                                           \
     X(CONTEXT_BLIND, "causal write without a context")                                             \
-    X(CONTEXT_FORGED, "forged context refused")                                                    \
-    X(CONTEXT_DAMAGED, "damaged context refused")                                                  \
-    X(CONTEXT_FOREIGN, "context of another key refused")                                           \
+    X(CONTEXT_FORGED, "forged context rejected")                                                   \
+    X(CONTEXT_DAMAGED, "corrupt context rejected")                                                 \
+    X(CONTEXT_FOREIGN, "context of another key rejected")                                          \
     X(CONTEXT_FULL, "more siblings than a context can name")                                       \
-    X(SIBLINGS, "a causal read showed siblings")                                                   \
+    X(SIBLINGS, "causal read returned siblings")                                                   \
     X(EXPIRED, "a value was read as expired")                                                      \
-    X(TOUCHED, "another expiry for a value")                                                       \
+    X(TOUCHED, "TTL updated")                                                                      \
     X(RAISED, "request with its own R and W")                                                      \
-    X(SETTLED_UNREAD, "replicas became alike before anything was read")                            \
+    X(SETTLED_UNREAD, "replicas converged before any read")                                        \
     X(PIPELINED, "several commands in flight on one connection")                                   \
-    X(FORWARDED, "request passed on to an owner")                                                  \
+    X(FORWARDED, "request forwarded to a replica")                                                 \
     X(WRITE_BACK, "read waited for a write-back")                                                  \
     X(HEDGE, "request hedged")                                                                     \
-    X(BUSY_REFUSAL, "replica too busy for a question or a write")                                  \
-    X(NO_QUORUM, "operation refused without quorum")                                               \
-    X(UNCERTAIN, "operation ended uncertain")                                                      \
-    X(DELTA_DUPLICATE, "delta received twice")                                                     \
-    X(REPAIR, "repair applied")                                                                    \
-    X(ASK, "answers asked about dots they did not speak of")                                       \
-    X(STATE_JOINED, "state of another owner joined")                                               \
-    X(LOG_TRUNCATED, "log cut at its limit")                                                       \
-    X(CLEARED, "FLUSHDB done")                                                                     \
+    X(BUSY_REFUSAL, "overloaded replica rejected a request")                                       \
+    X(NO_QUORUM, "operation rejected for lack of a quorum")                                        \
+    X(UNCERTAIN, "operation ended with an unknown outcome")                                        \
+    X(DELTA_DUPLICATE, "replicated write received twice")                                          \
+    X(REPAIR, "read repair applied")                                                               \
+    X(ASK, "replicas queried again about unreported dots")                                         \
+    X(STATE_JOINED, "anti-entropy response merged")                                                \
+    X(LOG_TRUNCATED, "dot log truncated at its size limit")                                        \
+    X(CLEARED, "FLUSHDB succeeded")                                                                \
     X(TOMBSTONE_COLLECTED, "tombstone collected")                                                  \
-    X(VERSION_EXPIRED, "version turned into a tombstone")                                          \
+    X(VERSION_EXPIRED, "expired version became a tombstone")                                       \
     X(CACHE_MISS, "key was not in the cache")                                                      \
-    X(CORRUPT_RECORD, "damaged record noticed")                                                    \
-    X(HINT_STORED, "hint kept for an owner")                                                       \
-    X(HINT_DELETE, "hint kept of a delete")                                                        \
-    X(HINT_JOINED, "hint joined to a later one")                                                   \
-    X(HINT_RECOVERED, "hint found again after a restart")                                          \
-    X(HINT_REFUSED, "hint refused: the budget is used up")                                         \
+    X(CORRUPT_RECORD, "corrupt record detected")                                                   \
+    X(HINT_STORED, "hint stored")                                                                  \
+    X(HINT_DELETE, "hint stored for a delete")                                                     \
+    X(HINT_JOINED, "hint merged into a later hint")                                                \
+    X(HINT_RECOVERED, "hint reloaded after a restart")                                             \
+    X(HINT_REFUSED, "hint rejected: hint storage is full")                                         \
     X(HINT_DELIVERED, "hint delivered")                                                            \
-    X(SLOPPY_WRITE, "write done with the help of fallbacks")                                       \
-    X(UNREADABLE, "operation refused as unreadable")                                               \
-    X(SYNC_BEGUN, "vnode began to count in no quorum")                                             \
-    X(SYNC_ENDED, "full sync ended")                                                               \
-    X(SYNC_CHUNK, "chunk of a full sync joined")                                                   \
-    X(SYNC_AGAIN, "chunk asked for once more")                                                     \
-    X(FORGET_TAIL, "a disk lost its last synced commits")                                          \
-    X(FORGET_COPY, "an older copy of a disk took its place")                                       \
-    X(FORGET_STORE, "a store vanished")                                                            \
-    X(FORGET_ANCHOR, "an anchor vanished")                                                         \
-    X(FORGET_ALL, "a disk was emptied")                                                            \
-    X(CLONE, "a copy of a machine ran beside it")                                                  \
-    X(AMNESIAC, "a node could not prove its memory")                                               \
-    X(HEALED, "an amnesiac has caught up")                                                         \
-    X(ADOPTED, "a write that no clock had was put into one")                                       \
-    X(FOLDED, "counters of a node's earlier starts became one")                                    \
-    X(CLOCK_CLOSED, "actors that are no more left a clock")                                        \
-    X(SYNC_REFUSED, "question or write refused by a vnode that is SYNCING")                        \
-    X(MOVE_BEGUN, "owners began to change")                                                        \
-    X(MOVE_SHAPE, "their number, or R or W, changed too")                                          \
-    X(MOVE_RETURN, "one was an owner again before it had drained")                                 \
-    X(MOVE_CANCELLED, "the old owners stayed")                                                     \
-    X(MOVE_ENDED, "the new owners were alone")                                                     \
-    X(MOVE_DRAINED, "an owner had drained")                                                        \
-    X(MOVE_DROPPED, "a key deleted where it is owned no more")                                     \
-    X(EPOCH_REFUSED, "message of an older epoch refused")                                          \
-    X(EPOCH_BEHIND, "message of an epoch not heard of yet")                                        \
-    X(LARGE_VALUE, "version stored whose value lies in pieces")                                    \
-    X(PIECE_FETCHED, "piece of a large value fetched from another node")                           \
-    X(STAMP_READ, "key read for the timestamp of an MSET")                                         \
-    X(STAMP_REFUSED, "write refused for the age of its timestamp")
+    X(SLOPPY_WRITE, "write succeeded with a sloppy quorum")                                        \
+    X(UNREADABLE, "operation rejected: the record is quarantined")                                 \
+    X(SYNC_BEGUN, "vnode began to catch up")                                                       \
+    X(SYNC_ENDED, "partition transfer finished")                                                   \
+    X(SYNC_CHUNK, "transfer chunk merged")                                                         \
+    X(SYNC_AGAIN, "transfer chunk requested again")                                                \
+    X(FORGET_TAIL, "disk lost its last synced commits")                                            \
+    X(FORGET_COPY, "disk replaced by an older copy")                                               \
+    X(FORGET_STORE, "store deleted")                                                               \
+    X(FORGET_ANCHOR, "commit marker deleted")                                                      \
+    X(FORGET_ALL, "disk wiped")                                                                    \
+    X(CLONE, "clone ran beside its original")                                                      \
+    X(AMNESIAC, "node failed the durability check")                                                \
+    X(HEALED, "node rebuilt after data loss")                                                      \
+    X(ADOPTED, "orphaned write added to a version vector")                                         \
+    X(FOLDED, "counter sums of a node's earlier actors compacted")                                 \
+    X(CLOCK_CLOSED, "actor GC shortened a version vector")                                         \
+    X(SYNC_REFUSED, "request rejected by a vnode that is catching up")                             \
+    X(MOVE_BEGUN, "handoff began")                                                                 \
+    X(MOVE_SHAPE, "handoff also changed N, R or W")                                                \
+    X(MOVE_RETURN, "leaving replica rejoined before its cleanup")                                  \
+    X(MOVE_CANCELLED, "handoff cancelled")                                                         \
+    X(MOVE_ENDED, "handoff finished")                                                              \
+    X(MOVE_DRAINED, "leaving replica released")                                                    \
+    X(MOVE_DROPPED, "key deleted from a former replica")                                           \
+    X(EPOCH_REFUSED, "message from an older epoch rejected")                                       \
+    X(EPOCH_BEHIND, "message from an unknown newer epoch received")                                \
+    X(LARGE_VALUE, "large value stored in chunks")                                                 \
+    X(PIECE_FETCHED, "chunk of a large value fetched from another node")                           \
+    X(STAMP_READ, "key read to choose an MSET timestamp")                                          \
+    X(STAMP_REFUSED, "write rejected because its timestamp is too old")
 
 enum mark {
 #define X(name, words) MARK_##name,
@@ -148,5 +148,8 @@ struct marks {
     uint64_t counts[MARKS_COUNT];
 };
 
+/* Return the mark's name as a static string. */
 const char *mark_name(enum mark mark);
+
+/* Return the mark's description as a static string. */
 const char *mark_words(enum mark mark);

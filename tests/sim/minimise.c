@@ -19,7 +19,7 @@ static bool may_try(const struct search *search)
     return search->trials < TRIALS_MAX && time(NULL) < search->until;
 }
 
-/* Take `options` when it still fails. */
+/* Make `options` the best run so far if it still fails the check. Return whether it did. */
 static bool take_if_failing(struct search *search, const struct sim_run_options *options)
 {
     struct sim_result result;
@@ -48,7 +48,7 @@ static void fewer_faults(struct search *search)
     }
 }
 
-/* Make one limit small: half of what there is, then a quarter less, and so on. */
+/* Lower `*limit`, a field of search->best, from `now` by binary search. */
 static void lower(struct search *search, unsigned *limit, unsigned now)
 {
     struct sim_run_options *best = &search->best;

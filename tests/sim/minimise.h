@@ -1,12 +1,12 @@
-/* tests/sim/minimise.h - make a failing run small: fewer kinds of faults, clients, commands,
- * less time, while the same check still fails.
+/* tests/sim/minimise.h - shrinks a failing run while the same check still fails.
  *
- * Greedy (Zeller, Hildebrandt 2002, without its guarantee): whatever is left out changes what the
- * run's prng decides later, so a smaller run that fails is taken wherever one is met. */
+ * The search removes fault kinds and lowers the number of clients, the number of commands and the
+ * duration. It is a greedy form of delta debugging (Zeller and Hildebrandt 2002). The result need
+ * not be minimal, because every change alters the later random choices of the run. */
 #pragma once
 
 #include "tests/sim/sim.h"
 
-/* Change `options` to the smallest run found that fails `check`. Bounded: some 200 runs, about a
- * minute. Return how many runs were tried. */
+/* Replace `options` with the smallest run found that fails `check`. The search stops after 200 runs
+ * or one minute. Return the number of runs tried. */
 unsigned minimise(struct sim_run_options *options, enum check check);

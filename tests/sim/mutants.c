@@ -38,13 +38,13 @@ enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S =
 
 static const struct {
     const char *name, *hazard, *words;
-} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "", "nothing is wrong"},
+} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "", "no mutant"},
 #define X(mutant, hazard, words) [MUTANT_##mutant] = {#mutant, hazard, words},
                           MUTANT_LIST(X)
 #undef X
 };
 
-/* Those that need a trouble which drawing everything meets too rarely. */
+/* The fault profile of each mutant that random runs expose too rarely. */
 static const enum aim AIMS[MUTANTS_END] = {
     [MUTANT_ack_twice] = AIM_RESEND,
     [MUTANT_configuration_unkept] = AIM_MEMBERS,
@@ -129,7 +129,7 @@ static const enum aim AIMS[MUTANTS_END] = {
     [MUTANT_counter_older_too] = AIM_COUNT,
 };
 
-/* Those for which a story has been written: it is told first. */
+/* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_STORY[MUTANTS_END] = {
     [MUTANT_ack_twice] = true,
     [MUTANT_forward_ageless] = true,
@@ -223,9 +223,10 @@ static const bool HAS_STORY[MUTANTS_END] = {
     [MUTANT_checkpoint_unsynced] = true,
 };
 
-/* Written by the child, read by the parent after its end. */
+/* The search for a seed that kills one mutant. The child writes it, and the parent reads it after
+ * the child has exited. */
 struct hunt {
-    uint64_t seeds; /* Tried so far. */
+    uint64_t seeds; /* Seeds tried so far. */
     enum check check;
     pid_t child;
 };
@@ -233,7 +234,7 @@ struct hunt {
 struct mutants {
     const char *program;
     const struct sim_arguments *arguments;
-    struct hunt *hunts; /* By mutant; shared with the children. */
+    struct hunt *hunts; /* Indexed by mutant; in shared memory. */
     bool wanted[MUTANTS_END];
     unsigned total, killed, active;
     uint64_t runs_max;
@@ -261,7 +262,7 @@ static enum check try_seed(const struct mutants *mutants, enum mutant mutant, en
     return result.failed;
 }
 
-/* A seed that fails without the mutant too says nothing about it. */
+/* Search for a seed that fails with the mutant and passes without it. */
 static void hunt(const struct mutants *mutants, enum mutant mutant, double seconds)
 {
     struct hunt *hunt = &mutants->hunts[mutant];
@@ -288,7 +289,7 @@ static void start(struct mutants *mutants, enum mutant mutant, double seconds)
     pid_t child = fork();
     ASSERT(child >= 0);
     if (child == 0) {
-        trial_quiet(); /* Broken invariants say so, at length. */
+        trial_quiet(); /* Suppress the output of failed assertions. */
         hunt(mutants, mutant, seconds);
         _exit(0);
     }
@@ -306,7 +307,7 @@ static void tell_progress(struct mutants *mutants, unsigned waiting)
     }
 }
 
-/* Wait for any child and note what became of its mutant. */
+/* Wait for any child and record whether its mutant was killed. */
 static void finish_one(struct mutants *mutants)
 {
     int status = 0;
@@ -340,7 +341,7 @@ static unsigned count_alive(const struct mutants *mutants)
     return alive;
 }
 
-/* What all hunts have taken, for each job. */
+/* Return the CPU seconds that all children have used, divided by the number of jobs. */
 static double seconds_used(const struct mutants *mutants)
 {
     struct rusage usage;
@@ -349,7 +350,7 @@ static double seconds_used(const struct mutants *mutants)
     return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) / mutants->arguments->jobs;
 }
 
-/* Each that is alive is hunted for an equal share of `seconds`. */
+/* Give each surviving mutant an equal share of `seconds`. */
 static void round_of(struct mutants *mutants, double seconds)
 {
     unsigned waiting = count_alive(mutants), jobs = mutants->arguments->jobs;
@@ -391,7 +392,8 @@ static void print_table(const struct mutants *mutants)
     (void)printf("COUNT mutants_killed %u\n", mutants->killed);
 }
 
-/* Mark those whose names are in the list; all without one. */
+/* Select the mutants in the comma-separated list; NULL selects all. Return false for an unknown
+ * name. */
 static bool choose(struct mutants *mutants, const char *names)
 {
     char words[1024];
@@ -405,7 +407,7 @@ static bool choose(struct mutants *mutants, const char *names)
             mutant++;
         }
         if (mutant == MUTANTS_END) {
-            (void)fprintf(stderr, "no mutant '%s'; base/mutant.h lists them\n", word);
+            (void)fprintf(stderr, "unknown mutant '%s'; see base/mutant.h for the list\n", word);
             return false;
         }
         mutants->wanted[mutant] = true;
@@ -414,7 +416,7 @@ static bool choose(struct mutants *mutants, const char *names)
     return true;
 }
 
-/* Whether a story is told to any that is hunted. */
+/* Return whether any selected mutant has a transcript. */
 static bool has_story(const struct mutants *mutants)
 {
     bool found = false;
@@ -424,7 +426,7 @@ static bool has_story(const struct mutants *mutants)
     return found;
 }
 
-/* Nothing may be noticed where nothing is wrong. */
+/* Return whether the first seeds pass without a mutant. */
 static bool baseline_passes(struct mutants *mutants)
 {
     uint64_t runs_max = mutants->runs_max;
@@ -434,7 +436,7 @@ static bool baseline_passes(struct mutants *mutants)
     mutants->runs_max = runs_max;
     const struct hunt *hunt = &mutants->hunts[MUTANT_none];
     if (hunt->check != CHECK_NONE) {
-        (void)printf("without any mutant seed %" PRIu64 " fails: %s\n",
+        (void)printf("without a mutant, seed %" PRIu64 " fails: %s\n",
                      mutants->arguments->run.swarm.seed + hunt->seeds - 1,
                      check_words(hunt->check));
     }
@@ -459,7 +461,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
         return 1;
     }
     if (has_story(&mutants) && stories_differ(argv[0], "")) {
-        (void)printf("without any mutant a story of tests/transcripts is told otherwise\n");
+        (void)printf("a transcript in tests/transcripts fails without a mutant\n");
         return 1;
     }
     round_of(&mutants, minutes * 60 * FIRST_PERCENT / 100);

@@ -1,12 +1,12 @@
-/* tests/sim/mutants.h - every checker must have failed once: run seeds against each known bug.
+/* tests/sim/mutants.h - mutation testing: checks that the simulator detects each known bug.
  *
- * Only the program ringfort-sim-mutants holds the bugs; ringfort-sim runs it in its own place. */
+ * The mutants (base/mutant.h) are compiled only into ringfort-sim-mutants. With --mutants,
+ * ringfort-sim executes that program instead. */
 #pragma once
 
 struct sim_arguments;
 
-/* Run each mutant (or those named) until a check notices it, on several processes, and print a
- * table. All are given an equal share of a part of the time first; those that are still alive then
- * share the rest. Return an exit status: 0 when all were killed, 1 when one survived, 2 when a name
- * is unknown. */
+/* Run seeds against each selected mutant, in parallel processes, until a check fails, and print a
+ * table. All mutants first share 40 % of the time, and the survivors share the rest. Return the
+ * exit status: 0 if all were killed, 1 if one survived, 2 if a name is unknown. */
 int mutants_run(char **argv, const struct sim_arguments *arguments);

@@ -16,31 +16,34 @@ enum { RUNS_DEFAULT = 100, JOBS_MAX = 64 };
 
 static const char USAGE[] =
     "usage: %s [--seed S] [--runs N | --minutes M] [OPTIONS]\n"
-    "  --seed S           the first seed; alone: this one only. By default 1, and for a campaign\n"
-    "                     other ones each time\n"
-    "  --runs N           this many seeds, one after the other (100)\n"
-    "  --minutes M        a campaign: seeds until M minutes are over, on --jobs processes\n"
-    "  --jobs J           processes of a campaign or of --mutants, 1..64; all cores by default\n"
-    "  --failures FILE    a campaign appends its failing seeds here (sim-failures.txt)\n"
-    "  --nodes K          1..12\n"
-    "  --shape n,r,w      n 1..7, r and w 1..n, r + w > n\n"
-    "  --aim NAME         resend, holes, ties, crash, blackout, restart, deletes, unreadable,\n"
-    "                     expiry, sloppy, strict, logs, clocks, forget, old, members, moves, "
-    "count,\n"
-    "                     rot, heal, vanish, clone, pipeline, siblings, large, retire, msets\n"
-    "  --with A,B,...     these kinds of faults, too, where the shape allows them: kill, power,\n"
-    "                     power-all, stop, pause, partition, link, reset, half-open, stall,\n"
-    "                     latency, clock, disk-slow, disk-read, disk-commit, client, forget, rot,\n"
-    "                     vanish, clone\n"
-    "  --without A,B,...  leave out these kinds\n"
-    "  --clients N, --ops N, --load-ms N   no more than this many clients, commands, milliseconds\n"
-    "  --trace, --trace-all   print the last events of a run that failed, or every event\n"
-    "  --verify           run each seed twice and compare the events\n"
-    "  --marks            print what was reached and fail when something was not\n"
-    "  --require MARK     run seeds until one reaches this coverage mark; fail if none of --runs\n"
-    "                     does. Marks in production code need ringfort-sim-mutants\n"
-    "  --mutants[=A,B]    switch on known bugs one by one: each must be noticed within --runs\n"
-    "                     seeds, all within --minutes (5) of processor time\n";
+    "  --seed S          first seed (default 1, random with --minutes); alone, run only this seed\n"
+    "  --runs N          number of consecutive seeds to run (default 100)\n"
+    "  --minutes M       run seeds in parallel for M minutes\n"
+    "  --jobs J          processes for --minutes and --mutants, 1..64 (default: all cores)\n"
+    "  --failures FILE   where --minutes appends failing seeds (default sim-failures.txt)\n"
+    "  --nodes K         cluster size, 1..12; requires --shape\n"
+    "  --shape n,r,w     replication settings: n 1..7, r and w 1..n, r + w > n\n"
+    "  --aim NAME        use one fault profile in every run (see tests/sim/README.md): resend,\n"
+    "                    holes, ties, crash, blackout, restart, deletes, unreadable, expiry,\n"
+    "                    sloppy, strict, logs, clocks, forget, old, members, moves, count, rot,\n"
+    "                    heal, vanish, clone, pipeline, siblings, large, retire, msets\n"
+    "  --with A,B,...    add these faults if the cluster can tolerate them: kill, power,\n"
+    "                    power-all, stop, pause, partition, link, reset, half-open, stall,\n"
+    "                    latency, clock, disk-slow, disk-read, disk-commit, client, clone,\n"
+    "                    forget (loss of synced data), rot (record corruption),\n"
+    "                    vanish (silent loss of a record)\n"
+    "  --without A,B,... disable these faults\n"
+    "  --clients N       use at most N clients\n"
+    "  --ops N           send at most N commands\n"
+    "  --load-ms N       run the workload for at most N virtual milliseconds\n"
+    "  --trace           print the last events of a failed run\n"
+    "  --trace-all       print every event\n"
+    "  --verify          run each seed twice and compare the events\n"
+    "  --marks           print the coverage marks, and fail if one was not reached\n"
+    "  --require MARK    run seeds until one reaches this coverage mark; fail if none of --runs\n"
+    "                    does. Marks in production code need ringfort-sim-mutants\n"
+    "  --mutants[=A,B]   enable known bugs one at a time; each must be detected within --runs\n"
+    "                    seeds, and all within --minutes of CPU time (default 5)\n";
 
 static bool parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *out)
 {
@@ -48,7 +51,7 @@ static bool parse_number(const char *text, uint64_t low, uint64_t high, uint64_t
     errno = 0;
     uint64_t number = strtoull(text, &end, 0);
     if (errno != 0 || end == text || *end != '\0' || number < low || number > high) {
-        (void)fprintf(stderr, "'%s' is no number from %" PRIu64 " to %" PRIu64 "\n", text, low,
+        (void)fprintf(stderr, "'%s' is not a number from %" PRIu64 " to %" PRIu64 "\n", text, low,
                       high);
         return false;
     }
@@ -71,26 +74,27 @@ static bool parse_shape(const char *text, struct shape *shape)
     good = good && shape->n >= 1 && shape->n <= OWNERS_SET_MAX && shape->r >= 1 &&
            shape->r <= shape->n && shape->w >= 1 && shape->w <= shape->n;
     if (!good) {
-        (void)fprintf(stderr, "'%s' is no shape: n,r,w with n 1..%d, r and w 1..n\n", text,
-                      OWNERS_SET_MAX);
+        (void)fprintf(stderr, "invalid --shape '%s': expected n,r,w with n 1..%d, r and w 1..n\n",
+                      text, OWNERS_SET_MAX);
     }
     return good;
 }
 
-/* Nodes and shape belong together: either may come first. */
+/* Validate --nodes and --shape together, after both have been parsed. */
 static bool shape_fits(struct shape *shape)
 {
     if (shape->nodes == 0 && shape->n == 0) {
         return true;
     }
     if (shape->n == 0) {
-        (void)fprintf(stderr, "--nodes needs --shape n,r,w beside it\n");
+        (void)fprintf(stderr, "--nodes requires --shape n,r,w\n");
         return false;
     }
     shape->nodes = shape->nodes == 0 ? shape->n : shape->nodes;
     if (shape->r + shape->w <= MIN(shape->n, shape->nodes) || shape->r > shape->nodes ||
         shape->w > shape->nodes) {
-        (void)fprintf(stderr, "shape %u,%u,%u on %u nodes: r + w > n is needed, r and w <= nodes\n",
+        (void)fprintf(stderr,
+                      "invalid shape %u,%u,%u for %u nodes: need r + w > n, and r and w <= nodes\n",
                       shape->n, shape->r, shape->w, shape->nodes);
         return false;
     }
@@ -107,7 +111,7 @@ static bool parse_kinds(const char *text, uint32_t *out)
             kind++;
         }
         if (kind == FAULTS_COUNT) {
-            (void)fprintf(stderr, "'%s' is no kind of fault; see the list at --with\n", word);
+            (void)fprintf(stderr, "unknown fault '%s'; see the list under --with\n", word);
             return false;
         }
         *out |= 1U << kind;
@@ -119,7 +123,7 @@ static bool parse_aim(const char *word, enum aim *out)
 {
     *out = aim_of(word);
     if (*out == AIMS_COUNT) {
-        (void)fprintf(stderr, "'%s' is no aim; see the list at --aim\n", word);
+        (void)fprintf(stderr, "unknown fault profile '%s'; see the list under --aim\n", word);
     }
     return *out != AIMS_COUNT;
 }
@@ -130,7 +134,8 @@ static bool parse_minutes(const char *text, double *out)
     *out = strtod(text, &end);
     bool good = end != text && *end == '\0' && *out > 0 && *out <= 7 * 24 * 60;
     if (!good) {
-        (void)fprintf(stderr, "'%s' is no number of minutes above 0, a week at most\n", text);
+        (void)fprintf(
+            stderr, "invalid --minutes '%s': expected a number above 0, at most one week\n", text);
     }
     return good;
 }
@@ -205,13 +210,13 @@ static bool parse_one(int c, struct sim_arguments *out)
     }
 }
 
-/* Short enough to be read out; a campaign of a week does not reach the next one's. */
+/* Return a random first seed that is short enough to type. */
 static uint64_t fresh_seed(void)
 {
     uint32_t number = 1;
     ssize_t size = getrandom(&number, sizeof(number), 0);
 
-    MAYBE(size < 0); /* Then it is not as fresh. */
+    MAYBE(size < 0); /* The default of 1 is still a valid seed. */
     return (uint64_t)number * 1000;
 }
 

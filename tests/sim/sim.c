@@ -19,12 +19,12 @@
 
 enum {
     MILLI = 1000000,
-    STUCK_MAX = 200000,    /* Events at one instant. */
-    SETTLE_MAX_MS = 60000, /* After healing, replicas agree within this. */
+    STUCK_MAX = 200000,    /* Limit on events at one virtual instant. */
+    SETTLE_MAX_MS = 60000, /* Time limit for convergence after the faults end. */
     IDLE_MAX_MS = 20000,
 };
 
-/* The run under way, for a crash handler only. */
+/* The current run. Only the crash handler uses it. */
 static struct sim *running;
 
 const char *check_words(enum check check)
@@ -38,7 +38,7 @@ const char *check_words(enum check check)
     return WORDS[check];
 }
 
-/* -- The queue. */
+/* -- Event queue. */
 
 void sim_at(struct sim *sim, struct sim_event *event, uint64_t at_ns)
 {
@@ -100,7 +100,8 @@ void sim_until(struct sim *sim, uint64_t until_ns)
         }
         sim->stuck = first->key > sim->now_ns ? 0 : sim->stuck + 1;
         if (sim->stuck > STUCK_MAX) {
-            sim_fail(sim, CHECK_BUSY_LOOP, "%d events without progress of time", STUCK_MAX);
+            sim_fail(sim, CHECK_BUSY_LOOP, "%d events ran without advancing virtual time",
+                     STUCK_MAX);
             return;
         }
         sim->now_ns = first->key;
@@ -160,8 +161,8 @@ static void end(struct sim *sim)
     trace_release(&sim->trace);
 }
 
-/* Every command in flight is answered, or its connection ends; and what clients that have left had
- * asked for is over. */
+/* Run until every command in flight has a reply or a closed connection, and until the requests of
+ * disconnected clients have timed out. */
 static void drain(struct sim *sim)
 {
     uint64_t awake_ns = sim->now_ns;
@@ -172,7 +173,8 @@ static void drain(struct sim *sim)
     sim_until(sim, awake_ns);
     while (sim->failed == CHECK_NONE && (clients_busy(sim) || !net_clients_quiet(sim))) {
         if (sim->now_ns >= until_ns) {
-            sim_fail(sim, CHECK_LIVENESS, "a client still waits %d ms after healing", IDLE_MAX_MS);
+            sim_fail(sim, CHECK_LIVENESS, "a client is still waiting %d ms after the faults ended",
+                     IDLE_MAX_MS);
             return;
         }
         sim_until(sim, sim->now_ns + 10 * MILLI);
@@ -180,7 +182,8 @@ static void drain(struct sim *sim)
     sim_until(sim, sim->now_ns + (uint64_t)sim->swarm.request_timeout_ms * MILLI);
 }
 
-/* The check that follows has something to find. */
+/* Record whether any node considers a member suspect or dead, so that wait_all_alive is known to be
+ * exercised. */
 static void note_taken_for_dead(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -191,7 +194,7 @@ static void note_taken_for_dead(struct sim *sim)
     }
 }
 
-/* Whoever was taken for dead is known to be alive again. */
+/* Run until every node reports all members as alive. */
 static void hear_all(struct sim *sim)
 {
     uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MAX_MS * MILLI;
@@ -202,7 +205,8 @@ static void hear_all(struct sim *sim)
         } else if (sim->now_ns < until_ns) {
             sim_until(sim, sim->now_ns + 250 * MILLI);
         } else {
-            sim_fail(sim, CHECK_GOSSIP, "%s does not say that all are alive %d s after healing",
+            sim_fail(sim, CHECK_GOSSIP,
+                     "%s does not report all members alive %d s after the faults ended",
                      sim->nodes[i].name, SETTLE_MAX_MS / 1000);
         }
     }
@@ -226,7 +230,8 @@ static unsigned damaged_replicas(const struct sim *sim)
  * again reaches no new minimum, and the run fails. */
 static void settle(struct sim *sim)
 {
-    /* A record that vanished before a restart is missed when owners compare what they hold. */
+    /* Only the periodic replica comparison finds a record that was silently lost before a
+     * restart. */
     uint64_t max_ms = (sim->swarm.faults[FAULT_VANISH] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
     uint64_t until_ns = sim->now_ns + max_ms * MILLI;
     unsigned damaged_min = damaged_replicas(sim);
@@ -238,7 +243,8 @@ static void settle(struct sim *sim)
             until_ns = sim->now_ns + max_ms * MILLI;
         }
         if (sim->now_ns >= until_ns) {
-            sim_fail(sim, CHECK_CONVERGENCE, "%d s after healing: %s", (int)(max_ms / 1000), words);
+            sim_fail(sim, CHECK_CONVERGENCE, "%d s after the faults ended: %s",
+                     (int)(max_ms / 1000), words);
             invariants_explain(sim);
             return;
         }
@@ -246,7 +252,8 @@ static void settle(struct sim *sim)
     }
 }
 
-/* Replicas become alike by what they tell each other, whether anybody reads or not. */
+/* Wait for convergence, then read all keys. Half of the runs read nothing first, so that
+ * anti-entropy must work without read repair. */
 static void converge(struct sim *sim)
 {
     if (prng_chance(&sim->prng, 2)) {
@@ -263,14 +270,14 @@ static void converge(struct sim *sim)
     audit_again(sim);
 }
 
-/* What nodes agree by, without nodes. */
+/* Run the checks of Paxos and of reconfiguration that need no nodes. */
 static void check_ring(struct sim *sim, uint64_t seed)
 {
     char words[200];
 
     if (!votes_agree(seed)) {
         sim_fail(sim, CHECK_CONFIGURATION,
-                 "two values were chosen for one number (tests/sim/check/votes.c)");
+                 "Paxos chose two values for one configuration (tests/sim/check/votes.c)");
     }
     if (!steps_keep_all(seed, words, sizeof(words))) {
         sim_fail(sim, CHECK_CONFIGURATION, "%s (tests/sim/check/steps.c)", words);

@@ -1,8 +1,8 @@
-/* tests/sim/sim.h - one deterministic run: virtual time, nodes, network, clients and their history.
+/* tests/sim/sim.h - one deterministic run: virtual time, nodes, network, clients and checks.
  *
- * Everything that production code gets from loop, client, peer, disk and RocksDB comes from here,
- * and nothing else is replaced: nodes are driven by node_step with encoded bytes only. One seeded
- * prng decides everything; order comes from the event queue alone. */
+ * The simulator replaces only the I/O layer: the event loop, sockets, disk and RocksDB. Each node
+ * runs its production code through node_step and exchanges encoded bytes. All randomness derives
+ * from the seed, and the event queue alone determines the order of events. */
 #pragma once
 
 #include <stdio.h>
@@ -23,7 +23,7 @@
 #include "tests/sim/world/net.h"
 #include "tests/sim/world/node.h"
 
-/* Something that happens at a virtual time; embedded in what it happens to. */
+/* A callback scheduled at a virtual time. The event is embedded in the object that it concerns. */
 struct sim_event {
     struct heap_item item;
     void (*run)(struct sim *sim, struct sim_event *event);
@@ -34,33 +34,33 @@ struct sim_event {
     X(LINEARIZABLE, "linearizable")                                                                \
     X(GAVE_UP, "checker gave up")                                                                  \
     X(GHOST, "value never written")                                                                \
-    X(SILENCE, "who is SYNCING stays silent")                                                      \
+    X(SILENCE, "no replies while catching up")                                                     \
     X(CAUSAL, "causal siblings")                                                                   \
     X(QUORUM, "quorum keys")                                                                       \
-    X(COUNTER, "every increment once")                                                             \
+    X(COUNTER, "increments count once")                                                            \
     X(REPLY, "one reply per command, in order")                                                    \
-    X(AMNESIA, "only those forget whose disk did")                                                 \
+    X(AMNESIA, "no false report of data loss")                                                     \
     X(DOT, "dot issued twice")                                                                     \
-    X(KEPT, "nothing goes that nothing has replaced")                                              \
-    X(FUTURE, "clocks know only what was written")                                                 \
-    X(TOMBSTONE, "tombstones go in time")                                                          \
-    X(HINT, "hints are kept")                                                                      \
+    X(KEPT, "no version lost")                                                                     \
+    X(FUTURE, "version vectors hold issued dots")                                                  \
+    X(TOMBSTONE, "tombstone GC is safe")                                                           \
+    X(HINT, "hinted handoff")                                                                      \
     X(CONFIGURATION, "one configuration per number")                                               \
-    X(CONVERGENCE, "replicas agree")                                                               \
-    X(GOSSIP, "the living are known to be alive")                                                  \
-    X(WALL, "who has a wrong clock is named")                                                      \
-    X(TWINS, "two processes with one identity are refused")                                        \
-    X(LIVENESS, "liveness after healing")                                                          \
-    X(CLEAN, "nothing fails without faults")                                                       \
-    X(FATAL, "node refused to go on")                                                              \
-    X(BUSY_LOOP, "steps without progress of time")                                                 \
-    X(HEDGES, "hedges within their budget")                                                        \
+    X(CONVERGENCE, "replicas converge")                                                            \
+    X(GOSSIP, "live nodes are reported alive")                                                     \
+    X(WALL, "clock skew is detected")                                                              \
+    X(TWINS, "duplicate node ids are rejected")                                                    \
+    X(LIVENESS, "liveness after faults")                                                           \
+    X(CLEAN, "no errors without faults")                                                           \
+    X(FATAL, "unexpected fatal error")                                                             \
+    X(BUSY_LOOP, "busy loop")                                                                      \
+    X(HEDGES, "hedge budget")                                                                      \
     X(ASSERTION, "assertion or crash")                                                             \
-    X(QUIET, "all is quiet in the end")                                                            \
-    X(RECOVER, "who is left serves what is left")                                                  \
-    X(HANG, "no end")                                                                              \
-    X(STORY, "a story is told otherwise")                                                          \
-    X(DETERMINISM, "same seed, same events")
+    X(QUIET, "idle cluster does no work")                                                          \
+    X(RECOVER, "forced reconfiguration")                                                           \
+    X(HANG, "run timed out")                                                                       \
+    X(STORY, "transcript differs")                                                                 \
+    X(DETERMINISM, "determinism")
 
 enum check {
 #define X(name, words) CHECK_##name,
@@ -69,24 +69,25 @@ enum check {
         CHECKS_COUNT,
 };
 
+/* Return the name that a failing run prints for `check`, as a static string. */
 const char *check_words(enum check check);
 
 struct sim {
     struct swarm swarm;
-    struct options *options; /* The defaults: many processes start in a run. */
+    struct options *options; /* Default node options, built once per run. */
     struct prng prng;
     uint64_t now_ns;
-    uint64_t stamp;   /* Counts what clients see: the clock of histories. */
-    uint64_t next_id; /* Of connections. */
-    uint64_t stuck;   /* Events since virtual time last moved. */
+    uint64_t stamp;   /* Logical clock of the histories: one tick per invocation or reply. */
+    uint64_t next_id; /* The last connection id. */
+    uint64_t stuck;   /* Events since virtual time last advanced. */
     struct heap queue;
     struct trace trace;
     struct marks marks;
-    int64_t wall_low_ms, wall_high_ms; /* Most that a node's wall clock was behind and ahead. */
-    bool healed;                       /* Phase two has begun: no fault any more. */
-    bool converged;                    /* All replicas have been found alike, then. */
-    uint64_t converged_ns, converged_stamp;
-    bool granted; /* What tests/sim/faults/recover.c asked for last. */
+    int64_t wall_low_ms, wall_high_ms;      /* Lowest and highest wall clock error seen so far. */
+    bool healed;                            /* The fault phase has ended. */
+    bool converged;                         /* The replicas have converged. */
+    uint64_t converged_ns, converged_stamp; /* When the replicas converged. */
+    bool granted; /* The last operator command of tests/sim/faults/recover.c succeeded. */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_net net;
     struct sim_clients clients;
@@ -95,41 +96,45 @@ struct sim {
     struct sim_hints hints;
     struct {
         bool made;
-        unsigned of;               /* Of this member. */
-        uint64_t boots, committed; /* Of that node, then. */
+        unsigned of;               /* Index of the original node. */
+        uint64_t boots, committed; /* The original's counters when it was cloned. */
     } clone;
-    unsigned forgotten; /* Disks that have lost what they had synced, so far. */
-    /* By partition: bit i: a record of it has rotted on the disk of node i. */
+    unsigned forgotten; /* Number of disks that have lost synced data. */
+    /* Per partition, bit i: node i has had a corrupt record. */
     uint16_t rotten[SIM_PARTITIONS_MAX];
-    uint16_t ill[SIM_PARTITIONS_MAX]; /* The node knew it when it was last up: see forget_note. */
+    /* Per partition, bit i: node i last reported its replica as damaged. */
+    uint16_t ill[SIM_PARTITIONS_MAX];
+    /* W replicas were damaged at once; see data_loss_update. */
     bool beyond_help[SIM_PARTITIONS_MAX];
     struct {
         struct sim_event event;
-        unsigned next, leaver, left; /* Who joins next, who leaves, how many have left. */
-        struct map chosen;           /* Number of a configuration -> its hash, never 0. */
-        bool leaving;                /* One has been asked to leave. */
-        unsigned turn;               /* Of what is asked of all, after that. */
+        /* Next node to join, next node to leave, number of nodes that left. */
+        unsigned next, leaver, left;
+        struct map chosen; /* Configuration number -> nonzero hash. */
+        bool leaving;      /* A leave or remove is in progress. */
+        unsigned turn;     /* Index of the next cluster-wide change. */
     } members;
     struct sim_owners *owners;
     struct sim_event fault;
     struct {
         struct sim_event event;
-        unsigned node, left; /* Whose links come and go, and how often still. */
-        bool cut;            /* They are gone now. */
+        unsigned node, left; /* The flapping node, and the number of flaps that remain. */
+        bool cut;            /* The node's links are currently blocked. */
     } flapping;
+    /* The fault kinds enabled in this run. */
     unsigned fault_kinds[FAULTS_COUNT], fault_kinds_count;
     enum check failed;
     char words[600];
 };
 
-/* What a run came to. */
+/* The outcome of one run. */
 struct sim_result {
     enum check failed;
     char words[600];
     uint64_t hash, events;
     uint64_t virtual_ns;
     uint64_t ops;
-    double cpu_s; /* Processor time that it took. */
+    double cpu_s; /* CPU seconds used. */
 };
 
 struct sim_run_options {
@@ -137,26 +142,36 @@ struct sim_run_options {
     bool trace, trace_all;
 };
 
-/* Run one seed from start to verdict. Adds what was reached to `marks`. */
+/* Run one seed and fill `result`. Add the coverage counts of the run to `marks`. */
 void sim_run(const struct sim_run_options *options, struct marks *marks, struct sim_result *result);
-/* Print the trace of the run that is under way, for a crash handler; does nothing without one. */
+/* Print the last `lines` trace lines of the current run, if there is one. Used by crash
+ * handlers. */
 void sim_print_running(FILE *out, unsigned lines);
 
-/* Schedule or move an event; never into the past. */
+/* Schedule or reschedule `event` at virtual time `at_ns`, which must not be in the past. */
 void sim_at(struct sim *sim, struct sim_event *event, uint64_t at_ns);
+
+/* Schedule or reschedule `event` to run `delay_ns` from now. */
 void sim_after(struct sim *sim, struct sim_event *event, uint64_t delay_ns);
+
+/* Remove `event` from the queue if it is scheduled. */
 void sim_cancel(struct sim *sim, struct sim_event *event);
+
+/* Return whether `event` is scheduled. */
 bool sim_is_pending(const struct sim_event *event);
-/* Note the first failure; the run ends after the event under way. */
+/* Record a failure of `check`. Only the first failure is kept. The run ends after the current
+ * event. */
 void sim_fail(struct sim *sim, enum check check, const char *format, ...) PRINTF_LIKE(3, 4);
+
+/* Count one hit of a coverage mark. */
 void sim_mark(struct sim *sim, enum mark mark);
-/* More about a failure, printed while tracing. */
+/* Print details of a failure to stderr if tracing is on. */
 void sim_explain(struct sim *sim, const char *text, size_t size);
 
-/* tests/sim/faults/fault.c: strike from time to time until healed. */
+/* Start injecting random faults (tests/sim/faults/fault.c). */
 void faults_begin(struct sim *sim);
-/* End every fault there is: connect, wake and restart everything, calm the clocks. */
+/* End the fault phase: restore the network and the disks, and start all nodes that are down. */
 void faults_heal(struct sim *sim);
 
-/* Let events happen until `until_ns` or until the run fails. */
+/* Run events until virtual time `until_ns` or until the run fails. */
 void sim_until(struct sim *sim, uint64_t until_ns);

@@ -11,7 +11,7 @@
 
 #ifdef STORIES_DIRECTORY
 
-/* In a child: never returns. */
+/* In the child: execute the transcript runner. Never returns. */
 static void tell_stories(const char *teller, const char *mutant, const glob_t *files)
 {
     const char **arguments = mem_alloc_zero(files->gl_pathc + 2, sizeof(arguments[0]));
@@ -25,7 +25,7 @@ static void tell_stories(const char *teller, const char *mutant, const glob_t *f
     if (quiet && named && unsetenv("UPDATE") == 0) {
         (void)execv(teller, (char *const *)(uintptr_t)arguments);
     }
-    _exit(0); /* Nothing was told: nothing was noticed. */
+    _exit(0); /* The runner did not start, so no difference was found. */
 }
 
 bool stories_differ(const char *program, const char *mutant)

@@ -1,10 +1,12 @@
-/* tests/sim/stories.h - the other checker of known bugs: do the stories of tests/transcripts go
- * otherwise with one? For bugs that need one exact order of things, which swarms meet too rarely.
- */
+/* tests/sim/stories.h - runs the transcripts against a mutant.
+ *
+ * Transcripts kill the mutants that need one exact order of events, which random runs rarely
+ * produce. */
 #pragma once
 
 #include "base/base.h"
 
-/* Whether transcripts-mutants, which lies beside `program` (argv[0]), tells some story otherwise
- * with this bug, or none ("") switched on. False as well when there is no such program. */
+/* Return whether any transcript fails with `mutant` enabled ("" enables none). The function runs
+ * transcripts-mutants from the directory of `program` (argv[0]), and returns false if that program
+ * is missing. */
 bool stories_differ(const char *program, const char *mutant);

@@ -53,13 +53,13 @@ static const char *const EFFECT_NAMES[] = {
     [EFFECT_JOIN] = "join",
 };
 
-/* What goes into the hash beside the bytes; no padding, so every byte is set. */
+/* The hashed fields of an event or effect. The struct has no padding. */
 struct chained {
     uint64_t before, at_ns, id, sequence, now_ns;
     int64_t wall_ms;
     uint32_t node, type;
     uint32_t member, flags;
-    uint64_t err, bytes; /* bytes: their hash; one pass over two is dearer than two over one. */
+    uint64_t err, bytes; /* `bytes` is the hash of the payload. */
 };
 
 _Static_assert(sizeof(struct chained) == 6 * 8 + 4 * 4 + 2 * 8, "padding would be hashed");
@@ -107,7 +107,7 @@ void trace_line(struct trace *trace, uint64_t at_ns, const char *format, ...)
     }
 }
 
-/* Printable beginning of some bytes. */
+/* Write a printable prefix of `bytes` to `out` and return `out`. */
 static const char *shown(struct bytes bytes, char out[100])
 {
     size_t at = 0;

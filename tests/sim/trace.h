@@ -1,8 +1,7 @@
-/* tests/sim/trace.h - the event log of a run: always hashed, printed only on demand.
+/* tests/sim/trace.h - the event log of a run.
  *
- * The hash chains every event and every effect of every node with all their bytes; the same seed
- * must give the same hash twice. Lines are kept only while tracing, the newest TRACE_LINES of them.
- */
+ * Every event and effect of every node is chained into a hash, which must be the same whenever the
+ * seed is the same. Text lines are kept only while tracing, and only the last TRACE_LINES. */
 #pragma once
 
 #include <stdio.h>
@@ -15,20 +14,25 @@ struct trace {
     uint64_t hash;
     uint64_t events;
     bool on;
-    bool all; /* Print each line as it comes. */
+    bool all; /* Print each line immediately. */
     uint64_t lines_count;
-    char (*lines)[TRACE_LINE_SIZE]; /* A ring; NULL while off. */
+    char (*lines)[TRACE_LINE_SIZE]; /* Ring buffer; NULL while tracing is off. */
 };
 
+/* Initialise a trace. `on` keeps the last lines, and `all` also prints every line to stderr. */
 void trace_init(struct trace *trace, bool on, bool all);
+
+/* Free the stored lines. */
 void trace_release(struct trace *trace);
-/* Chain one event of a node, or all effects of its step, into the hash; note them while tracing. */
+/* Add an event of node `node` to the hash, and to the lines if tracing is on. */
 void trace_event(struct trace *trace, uint64_t at_ns, unsigned node, const struct event *event);
+
+/* Add the effects of one step to the hash, and to the lines if tracing is on. */
 void trace_effects(struct trace *trace, uint64_t at_ns, unsigned node,
                    const struct effects *effects);
-/* Chain two numbers: what happens outside the nodes. */
+/* Add two numbers to the hash, for events outside the nodes. */
 void trace_mix(struct trace *trace, uint64_t a, uint64_t b);
-/* A line of the simulator's own. Costs nothing while tracing is off. */
+/* Add a formatted line if tracing is on. The hash does not change. */
 void trace_line(struct trace *trace, uint64_t at_ns, const char *format, ...) PRINTF_LIKE(3, 4);
-/* Print the newest `count` lines. */
+/* Print the last `count` lines if tracing is on. */
 void trace_print(const struct trace *trace, FILE *out, unsigned count);

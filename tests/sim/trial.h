@@ -1,27 +1,27 @@
-/* tests/sim/trial.h - one run in a process of its own: a crash or a hang is a verdict too.
+/* tests/sim/trial.h - runs one seed in a child process, so that a crash or hang is a result.
  *
- * Time is that of the processor: a run that waits for its turn on a busy machine does not hang. */
+ * The time limit counts CPU time, so a run on a busy machine is not mistaken for a hang. */
 #pragma once
 
 #include "tests/sim/sim.h"
 
 enum { TRIAL_HANG_S = 60 };
 
-/* Written by the child, in shared memory; read by the parent after its end. */
+/* Shared memory that the child writes and the parent reads after the child has exited. */
 struct trial {
     struct sim_result result;
     bool done;
 };
 
-/* Memory that this process and its children share, zeroed; never released. */
+/* Return `size` zeroed bytes that are shared with child processes. The memory is never freed. */
 void *trial_shared(size_t size);
-/* Run it, silently; `result->failed` is CHECK_ASSERTION after a crash, CHECK_HANG when it did not
- * end within TRIAL_HANG_S. `trial` is shared. */
+/* Run one seed without output. `result->failed` is CHECK_ASSERTION after a crash and CHECK_HANG
+ * after TRIAL_HANG_S seconds. `trial` must come from trial_shared. */
 void trial_run(const struct sim_run_options *options, struct trial *trial,
                struct sim_result *result);
-/* In a child: say nothing on stderr, leave no core. */
+/* In a child: discard stderr and disable core dumps. */
 void trial_quiet(void);
-/* From now on this process has TRIAL_HANG_S, then it dies. */
+/* Terminate this process with SIGPROF after TRIAL_HANG_S more seconds of CPU time. */
 void trial_watch(void);
-/* What a child's end means when it has not told its verdict. */
+/* Map the wait status of a child to CHECK_HANG, CHECK_ASSERTION or CHECK_NONE. */
 enum check trial_check_of_status(int status);

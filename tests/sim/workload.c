@@ -47,7 +47,7 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
         workload->value_msets = mem_resize(
             workload->value_msets, workload->values_capacity * sizeof(*workload->value_msets));
     }
-    uint64_t value = ++workload->values_count; /* From 1: 0 is nil. */
+    uint64_t value = ++workload->values_count; /* Ids start at 1, and 0 means nil. */
     workload->value_keys[value] = key;
     workload->value_msets[value] = 0;
     size_t size = 8 + (size_t)prng_below(&sim->prng, 24);
@@ -93,7 +93,7 @@ uint64_t workload_value(struct sim *sim, unsigned key, struct bytes text)
         good = text.data[at + i] == 'a' + (value + i) % 26;
     }
     if (!good) {
-        sim_fail(sim, CHECK_GHOST, "key %s shows %.*s, which nobody wrote there", name,
+        sim_fail(sim, CHECK_GHOST, "key %s returned %.*s, which was never written to it", name,
                  (int)MIN(text.size, (size_t)60), (const char *)text.data);
         return 0;
     }
@@ -111,11 +111,11 @@ static struct sim_key *key_of(struct sim *sim, struct bytes stored)
     return i < sim->workload.keys_count ? &sim->workload.keys[i] : NULL;
 }
 
-/* A write of unknown outcome may be applied until then. */
+/* The longest delay after which a write with an unknown outcome can still apply. */
 static const uint64_t LATE_NS = 10ULL * 1000 * 1000 * 1000;
 
-/* All nodes have applied the same writes, so that none of a sibling is under way, and none is being
- * filled. */
+/* Return whether all nodes have the same version vector for the key's partition and none is
+ * catching up. */
 static bool are_in_step(const struct sim *sim, struct bytes stored)
 {
     const struct clock *first = NULL;
@@ -132,8 +132,8 @@ static bool are_in_step(const struct sim *sim, struct bytes stored)
     return same;
 }
 
-/* All other nodes have the same record, one at least is asked, and nothing is under way: so nothing
- * may be missed. */
+/* Return whether the loss on `node` must be invisible to clients: all other nodes hold the same
+ * record, every read queries one of them, and no write is in flight. */
 static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *key,
                         struct bytes stored)
 {
@@ -204,7 +204,7 @@ static void add_key(struct command *command, unsigned key, size_t op)
     command->ops[command->keys_count++] = op;
 }
 
-/* Between the least that is asked for and all owners. */
+/* Write a random quorum size from `least` to N into `text` and return `text`. */
 static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
 {
     uint64_t room = sim->swarm.shape.n - least + 1;
@@ -212,8 +212,8 @@ static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
     return text;
 }
 
-/* Commands on a key of class quorum are wrapped; others may ask for more than the default of R and
- * W. */
+/* Begin a command on `key`. Quorum and sloppy keys use RF.WITH CONSISTENCY, and commands on other
+ * keys sometimes raise R and W. */
 static void begin_args(struct sim *sim, struct args *args, unsigned key, const char *name)
 {
     *args = (struct args){0};
@@ -232,7 +232,9 @@ static void begin_args(struct sim *sim, struct args *args, unsigned key, const c
         args_add(args, "R");
         args_add(args, raised(sim, sim->swarm.shape.r, args->numbers[1], sizeof(args->numbers[1])));
         if (sim->swarm.late ==
-            0) { /* Else W grows (tests/sim/faults/members.h), and this would lower it. */
+            /* In runs with joins the default W grows (tests/sim/faults/members.h), and an explicit
+             * W could lower it. */
+            0) {
             args_add(args, "W");
             args_add(args,
                      raised(sim, sim->swarm.shape.w, args->numbers[2], sizeof(args->numbers[2])));
@@ -266,7 +268,7 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     client_send(sim, client, &command, args.items, args.count);
     if (sim->workload.keys[key].class == KEY_SLOPPY && alone) {
         const struct bytes words[] = {BYTES_LITERAL("RF.FALLBACKS")};
-        command.kind = COMMAND_FALLBACKS; /* How many of them does the delete count? */
+        command.kind = COMMAND_FALLBACKS; /* Ask how many fallbacks the delete counted. */
         client_send(sim, client, &command, words, ARRAY_COUNT(words));
     }
 }
@@ -306,7 +308,8 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     client_send(sim, client, &command, args.items, args.count);
 }
 
-/* One command on several keys written in one round, if there are some. */
+/* Randomly begin a multi-key command with quorum consistency, if the run has several such keys.
+ * Return whether one was begun. */
 static bool begin_weak(struct sim *sim, struct args *args)
 {
     const unsigned *keys = sim->swarm.keys;
@@ -323,7 +326,8 @@ static bool begin_weak(struct sim *sim, struct args *args)
     return weak;
 }
 
-/* One command on several plain keys: an operation on each, all within the command's time. */
+/* Send MGET, MSET or a multi-key DEL. Each key's history gets one operation that spans the
+ * command. */
 static void send_multi(struct sim *sim, struct sim_client *client, enum command_kind kind)
 {
     struct sim_workload *workload = &sim->workload;
@@ -362,7 +366,7 @@ static void send_multi(struct sim *sim, struct sim_client *client, enum command_
     arena_release(&arena);
 }
 
-/* FLUSHDB: a delete of all keys there are. Only where their histories take deletes. */
+/* Send FLUSHDB, which is recorded as a delete of every key. */
 static void send_flush(struct sim *sim, struct sim_client *client)
 {
     struct command command = {.kind = COMMAND_FLUSH};
@@ -374,7 +378,7 @@ static void send_flush(struct sim *sim, struct sim_client *client)
     client_send(sim, client, &command, args.items, args.count);
 }
 
-/* Commands that must not disturb the order of replies. */
+/* Send ECHO or an invalid command, to check the order of replies. */
 static void send_odd(struct sim *sim, struct sim_client *client)
 {
     struct args args = {0};
@@ -413,8 +417,8 @@ static void key_init(struct sim *sim, enum key_class class, bool once)
     causal_init(&key->causal);
 }
 
-/* Write a key that nobody wrote before or will again, or read one of those; or, of class sloppy,
- * delete it, once. */
+/* Write a new write-once key, read an existing one, or delete the newest one if it is a sloppy
+ * key. */
 static void send_once(struct sim *sim, struct sim_client *client, enum key_class class, bool write)
 {
     struct sim_workload *workload = &sim->workload;
@@ -494,7 +498,7 @@ void workload_on_wake(struct sim *sim, struct sim_client *client)
     struct sim_workload *workload = &sim->workload;
     bool settled = client->count == 0 || client->commands[client->first].kind != COMMAND_SETUP;
     if (!settled || sim->failed != CHECK_NONE) {
-        return; /* Its replies wake the client. */
+        return; /* The replies to the setup commands wake the client. */
     }
     if (client->index >= CLIENTS_AUDIT) {
         audit_on_wake(sim, client);

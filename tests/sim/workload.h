@@ -1,7 +1,7 @@
-/* tests/sim/workload.h - what clients ask for, and what the answers say for the histories.
+/* tests/sim/workload.h - generates client commands and records their replies in histories.
  *
- * A few hot keys of each class; every value is written once in a run and names its key, so that an
- * answer tells which write it shows. Write-once keys of class quorum are made as the run goes. */
+ * A run uses a few hot keys of each class, and creates write-once keys as it goes. Every value is
+ * unique and contains its key and a value id, so a reply identifies the write that it returns. */
 #pragma once
 
 #include "tests/lib/history.h"
@@ -16,48 +16,59 @@ enum {
 struct sim_key {
     char name[24];
     enum key_class class;
-    bool once;               /* Written at most once. */
-    bool vanished;           /* A disk has forgotten it, */
-    bool missed;             /* while others may have lacked it: all that is promised still is that
-                                nobody invents a value, and in the end all owners show the same. */
-    bool deleted;            /* Of class sloppy: and then perhaps deleted once. */
-    bool on_fallbacks;       /* Its last write has counted some, */
-    unsigned forgotten;      /* when so many disks had forgotten. */
-    struct history history;  /* Of every class but causal. */
-    struct history expiries; /* Of some plain keys; see tests/sim/check/touch.h. */
+    bool once;     /* The key is written at most once. */
+    bool vanished; /* A disk has silently lost the key's record. */
+    /* Other replicas may have lacked the lost record. The only remaining guarantees are that no
+     * value is invented and that the replicas converge. */
+    bool missed;
+    bool deleted;            /* A write-once sloppy key was deleted. */
+    bool on_fallbacks;       /* The last write counted fallback nodes. */
+    unsigned forgotten;      /* The run's count of data losses at the last write. */
+    struct history history;  /* Unused for causal keys. */
+    struct history expiries; /* TTL history of some plain keys; see tests/sim/check/touch.h. */
     struct causal causal;
-    bool audited[SIM_NODES_MAX];
-    uint64_t audit_value[SIM_NODES_MAX]; /* What the audit read there; of causal keys a digest. */
+    bool audited[SIM_NODES_MAX]; /* The audit has read the key through node i. */
+    /* The value id that the audit read through node i, or the sibling count of a causal key. */
+    uint64_t audit_value[SIM_NODES_MAX];
 };
 
 struct sim_workload {
     struct sim_key keys[WORKLOAD_KEYS_MAX];
     unsigned keys_count, once_count;
-    uint32_t *value_keys;  /* By value: the key it was made for; */
-    uint64_t *value_msets; /* and the first value of the MSET that wrote it with others, or 0. */
+    uint32_t *value_keys;  /* Value id -> key index. */
+    uint64_t *value_msets; /* Value id -> first value id of its MSET, or 0. */
     uint64_t values_count, values_capacity;
-    unsigned started; /* Commands of the load. */
+    unsigned started; /* Commands sent so far. */
     uint64_t done, refused, unknown;
-    bool listed[SIM_NODES_MAX], counted[SIM_NODES_MAX]; /* The audit has asked for all keys. */
-    struct buf value;                                   /* Scratch. */
+    /* The audit has run KEYS, and DBSIZE, on node i. */
+    bool listed[SIM_NODES_MAX], counted[SIM_NODES_MAX];
+    struct buf value; /* Text of the last generated value. */
 };
 
+/* Create the keys that the run's configuration asks for. */
 void workload_init(struct sim *sim);
+
+/* Free the keys and their histories. */
 void workload_release(struct sim *sim);
-/* Its disk has lost the record with this stored key, without a word. */
+/* Record that the disk of `node` silently lost the record with storage key `stored`. */
 void workload_on_vanish(struct sim *sim, unsigned node, struct bytes stored);
+
+/* Return whether any disk has silently lost the record with storage key `stored`. */
 bool workload_has_vanished(struct sim *sim, struct bytes stored);
-/* The client is connected and may send its next command. */
+/* Send the next command of a connected client, if its limits allow one. */
 void workload_on_wake(struct sim *sim, struct sim_client *client);
+
+/* Check the reply to `command`, record it, and schedule the client's next command. */
 void workload_on_reply(struct sim *sim, struct sim_client *client, const struct command *command,
                        const struct resp_value *reply);
 
-/* For tests/sim/check/audit.c and tests/sim/check/causal.c. */
-/* Read one key through an audit client. */
+/* -- Used by the checkers in tests/sim/check. */
+/* Send a read of key index `key` through an audit client. */
 void workload_audit_key(struct sim *sim, struct sim_client *client, unsigned key);
-/* The value in a reply's text; 0 after failing the run when it is not one of this key's. */
+/* Return the id of the value `text`. If the value was never written to `key`, fail the run and
+ * return 0. */
 uint64_t workload_value(struct sim *sim, unsigned key, struct bytes text);
-/* The number in a value's text; 0 when it is none of ours. */
+/* Return the id in the value `text`, or 0 if the workload did not generate that id. */
 uint64_t workload_value_id(const struct sim *sim, struct bytes text);
-/* A new value for a key, as text in sim->workload.value. */
+/* Generate a value for `key` in sim->workload.value and return its id. */
 uint64_t workload_new_value(struct sim *sim, unsigned key);

@@ -7,11 +7,11 @@
 enum {
     RETRY_MS = 50,
     AUDIT_MAX_MS = 30000,
-    COUNT_MAX_MS = 10000, /* A walk that met a read error begins again within this. */
+    COUNT_MAX_MS = 10000, /* A key count that hit a read error restarts within this time. */
     MILLI = 1000000,
 };
 
-/* The first key that the audit has not read through this node; keys_count: none is left. */
+/* Return the first key not yet read through `node`, or keys_count if all have been read. */
 static unsigned next_key(const struct sim *sim, unsigned node)
 {
     const struct sim_workload *workload = &sim->workload;
@@ -56,7 +56,7 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     if (loose || reply->integer == expected) {
         sim->workload.counted[node] = true;
     } else if (sim->now_ns > sim->converged_ns + (uint64_t)COUNT_MAX_MS * MILLI) {
-        sim_fail(sim, CHECK_CONVERGENCE, "DBSIZE of n%u is %" PRId64 ", there are %" PRId64 " keys",
+        sim_fail(sim, CHECK_CONVERGENCE, "DBSIZE of n%u is %" PRId64 ", expected %" PRId64 " keys",
                  node + 1, reply->integer, expected);
     }
     return true;
@@ -72,8 +72,8 @@ static bool lists(const struct resp_value *reply, const char *name)
     return false;
 }
 
-/* All keys with a value, each once, and no other. When a value expires is a matter of clocks; one
- * that a disk has forgotten may go as soon as it is read. */
+/* KEYS must list exactly the keys that have a value. Keys with a TTL and silently lost keys are
+ * exempt, because they can disappear at any time. */
 bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struct resp_value *reply)
 {
     unsigned node = client->index - CLIENTS_AUDIT;
@@ -92,7 +92,7 @@ bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struc
         expected += listed;
     }
     if (reply->items_count != expected) {
-        sim_fail(sim, CHECK_CONVERGENCE, "KEYS of n%u lists %u keys, there are %u", node + 1,
+        sim_fail(sim, CHECK_CONVERGENCE, "KEYS of n%u lists %u keys, expected %u", node + 1,
                  reply->items_count, expected);
     }
     return true;
@@ -138,9 +138,9 @@ static bool audit_done(const struct sim *sim)
     return true;
 }
 
-/* Once replicas are alike and nobody writes any more, what nodes show of a key is the same; but for
- * values that may be about to expire, about which histories know better. Before, a write of unknown
- * outcome may still take effect. */
+/* Check that all nodes returned the same value for each key. This holds only after convergence,
+ * because an uncertain write can apply until then. Keys with a TTL are left to the history
+ * check. */
 static void compare(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
@@ -151,7 +151,7 @@ static void compare(struct sim *sim)
         for (unsigned node = 1; node < sim->swarm.shape.nodes; node++) {
             if (!member_has_left(sim, node) && key->audit_value[node] != key->audit_value[0]) {
                 sim_fail(sim, CHECK_CONVERGENCE,
-                         "key %s: n1 shows value %" PRIu64 ", n%u shows %" PRIu64, key->name,
+                         "key %s: n1 returned value %" PRIu64 ", n%u returned %" PRIu64, key->name,
                          key->audit_value[0], node + 1, key->audit_value[node]);
                 return;
             }
@@ -164,7 +164,7 @@ void audit_run(struct sim *sim)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         client_wake(sim, CLIENTS_AUDIT + i, 0);
     }
-    /* Damaged partitions are healed one after the other, each when it is its owner's turn. */
+    /* Corrupt replicas are rebuilt one at a time, which takes longer. */
     uint64_t max_ms = sim->swarm.faults[FAULT_ROT] ? 2 * AUDIT_MAX_MS : AUDIT_MAX_MS;
     uint64_t until_ns = sim->now_ns + max_ms * MILLI;
     while (sim->failed == CHECK_NONE && !audit_done(sim) && sim->now_ns < until_ns) {
@@ -175,7 +175,7 @@ void audit_run(struct sim *sim)
             unsigned key = next_key(sim, i);
             if (key < sim->workload.keys_count && !member_has_left(sim, i)) {
                 sim_fail(sim, CHECK_LIVENESS,
-                         "key %s cannot be read through n%u, %d s after healing",
+                         "key %s cannot be read through n%u, %d s after the faults ended",
                          sim->workload.keys[key].name, i + 1, (int)(max_ms / 1000));
             }
         }

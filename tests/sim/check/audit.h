@@ -1,24 +1,28 @@
-/* tests/sim/check/audit.h - after healing: every key is readable through every node, and all agree.
+/* tests/sim/check/audit.h - checks that every node returns every key after the faults end.
  *
- * One client per node reads key after key, again where it is refused. What it reads goes into the
- * histories like any other reading. */
+ * One audit client per node reads each key and retries after errors. These reads are recorded in
+ * the histories like all others. */
 #pragma once
 
 #include "tests/sim/world/client.h"
 
 struct sim;
 
-/* Read everything and compare, then ask each node for all keys there are; fails the run when it
- * takes too long or nodes differ. */
+/* Read every key and run KEYS and DBSIZE through every node. Fail the run on a timeout, or if
+ * converged nodes disagree. */
 void audit_run(struct sim *sim);
-/* The same once more: nothing may have changed since. */
+/* Discard the progress of the previous audit and run the audit again. */
 void audit_again(struct sim *sim);
-/* The reply to KEYS *; returns false when it cannot be one. */
+/* Check a KEYS reply against the audited values. Return false if the reply has the wrong type. */
 bool audit_on_keys(struct sim *sim, const struct sim_client *client,
                    const struct resp_value *reply);
-/* The same for DBSIZE. */
+/* Check a DBSIZE reply against the audited values. Return false if the reply has the wrong type. */
 bool audit_on_size(struct sim *sim, const struct sim_client *client,
                    const struct resp_value *reply);
+
+/* Send the next command of an idle audit client. */
 void audit_on_wake(struct sim *sim, struct sim_client *client);
+
+/* Record the reply to an audit command and schedule the next command or a retry. */
 void audit_on_reply(struct sim *sim, struct sim_client *client, const struct command *command,
                     const struct resp_value *reply);

@@ -14,7 +14,7 @@ enum {
     PAGE_ENTRIES = 1 << 20,
     PIECE_KEY_SIZE = BLOB_ID_SIZE + 4,
     PIECE_HASH_SIZE = 8,
-    NAME_SIZE_MAX = 32, /* Of a key and the number of its write. */
+    NAME_SIZE_MAX = 32, /* Longest key name plus value id. */
 };
 
 static uint32_t pieces_of(const struct blob_ref *ref)
@@ -22,7 +22,7 @@ static uint32_t pieces_of(const struct blob_ref *ref)
     return (uint32_t)((ref->size - 1) / ref->piece_size) + 1;
 }
 
-/* The first piece that a node does not have, or their number. */
+/* Return the index of the first chunk that `node` lacks, or the chunk count if it has all. */
 static uint32_t missing_piece(struct sim *sim, unsigned node, const struct blob_ref *ref)
 {
     uint8_t key[PIECE_KEY_SIZE];
@@ -43,7 +43,7 @@ static uint32_t missing_piece(struct sim *sim, unsigned node, const struct blob_
     return index;
 }
 
-/* Append what a piece holds. Return false when it is not there. */
+/* Append the contents of a chunk to `out`. Return false if the chunk is missing. */
 static bool read_piece(struct sim *sim, unsigned node, const struct blob_ref *ref, uint32_t index,
                        struct buf *out)
 {
@@ -93,7 +93,7 @@ void blobs_on_version(struct sim *sim, unsigned node, const struct version *vers
     sim_mark(sim, MARK_LARGE_VALUE);
     uint32_t missing = missing_piece(sim, node, &ref);
     if (missing < pieces_of(&ref)) {
-        sim_fail(sim, CHECK_DOT, "n%u stores a large value without piece %u of %u", node + 1,
+        sim_fail(sim, CHECK_DOT, "n%u stores a large value without chunk %u of %u", node + 1,
                  missing, pieces_of(&ref));
     }
 }
@@ -143,7 +143,7 @@ bool blobs_are_named(struct sim *sim, char *words, size_t words_size)
         size_t count = 0, named = 0;
         bool more = false;
         if (!node_is_up(sim, i)) {
-            continue; /* It has left. */
+            continue; /* The node has left the cluster. */
         }
         arena_reset(scratch);
         enum err err =
@@ -158,15 +158,16 @@ bool blobs_are_named(struct sim *sim, char *words, size_t words_size)
             }
             for (uint32_t k = 0; k < object.versions_count; k++) {
                 bool large = version_blob(&object.versions[k], &ref);
-                /* A touched version stands beside nothing that has the same value. */
+                /* Adjacent versions can share one value, whose chunks count once. */
                 named += large && be64_at(ref.id) != last ? pieces_of(&ref) : 0;
                 last = large ? be64_at(ref.id) : last;
             }
         }
         size_t kept = memory_keys(sim->nodes[i].storage, STORAGE_BLOB);
-        /* A record that vanished leaves its pieces until the next start. */
+        /* The chunks of a silently lost record remain until the next start. */
         if (kept != named && (kept < named || !sim->nodes[i].vanished)) {
-            (void)snprintf(words, words_size, "n%u keeps %zu pieces of large values, %zu are named",
+            (void)snprintf(words, words_size,
+                           "n%u stores %zu chunks of large values, but its records refer to %zu",
                            i + 1, kept, named);
             return false;
         }

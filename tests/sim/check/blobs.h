@@ -1,17 +1,20 @@
-/* tests/sim/check/blobs.h - large values seen from outside: who stores one has all its pieces, and
- * pieces that nobody names do not stay. */
+/* tests/sim/check/blobs.h - checks the storage of large values.
+ *
+ * A node that stores a version must hold all chunks of its value, and chunks that no version refers
+ * to must eventually be deleted. */
 #pragma once
 
 #include "quorum/object.h"
 
 struct sim;
 
-/* Which write of the workload a version on this node is: a large value names it in its first
- * pieces. 0: none, or a tombstone. */
+/* Return the workload's value id of a version stored on `node`, or 0 for a tombstone or an unknown
+ * value. For a large value the id is read from its first chunks. */
 uint64_t blobs_value_id(struct sim *sim, unsigned node, const struct version *version);
-/* A node stores this version: its pieces must have been there before. */
+/* Fail the run if `node` stores `version` without all of its chunks. */
 void blobs_on_version(struct sim *sim, unsigned node, const struct version *version);
-/* The store was opened: what it knows nothing of goes, as node/io/blob_files.h does it. */
+/* Delete the chunks that have no metadata record, as node/io/blob_files.h does at startup. */
 void blobs_on_start(struct sim *sim, unsigned node);
-/* Every node has the pieces that its records name, and no others; else words. */
+/* Return whether every node holds exactly the chunks that its records refer to. If not, describe
+ * the difference in `words`. */
 bool blobs_are_named(struct sim *sim, char *words, size_t words_size);

@@ -7,7 +7,7 @@
 #include "tests/sim/faults/forge.h"
 #include "tests/sim/sim.h"
 
-enum { NAMED_MIN = 32 /* Dots that fit any context. */ };
+enum { NAMED_MIN = 32 /* Number of dots that always fit in a context. */ };
 
 static const uint32_t NONE = UINT32_MAX;
 
@@ -57,7 +57,7 @@ static size_t read_add(struct causal *causal, const struct causal_read *read)
 
 /* -- Commands. */
 
-/* A reading of this key that gave a context: the newest as a rule, now and then an old one. */
+/* Return a read that has a context, usually the newest one. Return NULL if there is none. */
 static const struct causal_read *context_pick(struct sim *sim, const struct causal *causal)
 {
     const struct causal_read *picked = NULL;
@@ -81,8 +81,8 @@ static const struct causal_read *context_pick(struct sim *sim, const struct caus
     return picked;
 }
 
-/* A context that must be refused: another key's, a damaged or a forged one. Empty when there is
- * none to begin with. */
+/* Return a context that the node must reject: corrupt, forged or from another key. The result is
+ * empty if no context has been read yet. */
 static struct bytes context_bad(struct sim *sim, unsigned key)
 {
     struct arena *arena = &sim->workload.keys[key].causal.arena;
@@ -126,7 +126,7 @@ static void send_write(struct sim *sim, struct sim_client *client, unsigned key,
             context = read->context;
             write.replaced = read->named;
         } else if (is_delete) {
-            return; /* Nothing read yet, so nothing to delete. */
+            return; /* A delete needs a context. */
         }
     }
     if (context.size == 0) {
@@ -172,7 +172,7 @@ void causal_send(struct sim *sim, struct sim_client *client, unsigned key)
 
 /* -- Replies. */
 
-/* Of what is shown, which the context names. */
+/* Record which of the returned values the read's context names. */
 static void note_named(struct sim *sim, struct causal_read *read, const struct resp_value *values,
                        struct arena *arena)
 {
@@ -195,7 +195,8 @@ static void note_named(struct sim *sim, struct causal_read *read, const struct r
     if (read->named.count < read->shown.count) {
         sim_mark(sim, MARK_CONTEXT_FULL);
         if (count < NAMED_MIN) {
-            sim_fail(sim, CHECK_CAUSAL, "a context of %u dots leaves out what was shown", count);
+            sim_fail(sim, CHECK_CAUSAL, "a context with only %u dots omits a returned sibling",
+                     count);
         }
     }
 }
@@ -208,7 +209,7 @@ static void on_get(struct sim *sim, const struct command *command, const struct 
     const struct resp_value *context = resp_field(reply, "context");
     if (values == NULL || values->type != RESP_ARRAY || context == NULL ||
         context->type != RESP_BULK) {
-        sim_fail(sim, CHECK_REPLY, "RF.GET %s: a reply without siblings and context",
+        sim_fail(sim, CHECK_REPLY, "RF.GET %s: the reply lacks siblings or a context",
                  sim->workload.keys[command->keys[0]].name);
         return;
     }
@@ -216,12 +217,12 @@ static void on_get(struct sim *sim, const struct command *command, const struct 
     for (uint32_t i = 0; i < values->items_count; i++) {
         const struct resp_value *text = resp_field(&values->items[i], "value");
         if (text == NULL) {
-            sim_fail(sim, CHECK_REPLY, "RF.GET: a sibling without a value");
+            sim_fail(sim, CHECK_REPLY, "RF.GET: a sibling has no value");
             return;
         }
         uint64_t value = workload_value(sim, command->keys[0], text->text);
         if (set_has(&read->shown, value)) {
-            sim_fail(sim, CHECK_CAUSAL, "key %s shows value %" PRIu64 " twice",
+            sim_fail(sim, CHECK_CAUSAL, "key %s returned value %" PRIu64 " twice",
                      sim->workload.keys[command->keys[0]].name, value);
         }
         read->shown.values[read->shown.count++] = value;
@@ -245,8 +246,7 @@ void causal_on_reply(struct sim *sim, struct sim_client *client, const struct co
     struct sim_key *key = &sim->workload.keys[command->keys[0]];
     struct causal_write *write = &key->causal.writes[command->ops[0]];
     if (command->must_fail) {
-        sim_fail(sim, CHECK_CAUSAL, "key %s: a damaged context or one of another key was accepted",
-                 key->name);
+        sim_fail(sim, CHECK_CAUSAL, "key %s: an invalid context was accepted", key->name);
         return;
     }
     write->status = HISTORY_DONE;
@@ -277,9 +277,9 @@ static uint32_t write_of(const struct causal *causal, uint64_t value)
     return NONE;
 }
 
-/* Some write that can have taken effect by this reading replaced `value`, and is itself a delete,
- * shown, or replaced in turn. Recursion ends: a write replaces only what was read before it began.
- */
+/* Return whether a write that may have applied before `read` replaced `value`, and is itself a
+ * delete, returned or replaced. The recursion ends because a write replaces only values that were
+ * read before it began. */
 static bool is_replaced(const struct causal *causal, const struct causal_read *read, uint64_t value)
 {
     for (size_t i = 0; i < causal->writes_count; i++) {
@@ -304,15 +304,16 @@ static void fail_read(struct sim *sim, unsigned key, const struct causal_read *r
         buf_printf(&text, " %" PRIu64, read->shown.values[i]);
     }
     sim_fail(sim, CHECK_CAUSAL,
-             "key %s through n%u, stamps %" PRIu64 "..%" PRIu64 "%s, shows {%.*s}: %s %" PRIu64,
+             "key %s through n%u, logical time %" PRIu64 "..%" PRIu64
+             "%s, returned {%.*s}: %s %" PRIu64,
              sim->workload.keys[key].name, read->node + 1, read->invoke, read->ret,
              read->audit ? " (audit)" : "", (int)text.size, (const char *)text.data, words, value);
     buf_release(&text);
 }
 
-/* Several copies of the key's partition are damaged, and an owner that has missed a write cannot be
- * sent it first, as the logs are too short or its own copy is damaged as well: then nobody may know
- * any more what that had replaced (LIMITS.md, Damaged copies). Or there are too many at a time. */
+/* Return whether the cluster may have lost the record of which siblings were replaced. That happens
+ * when too many replicas are damaged at once, or when several are corrupt and the dot logs are too
+ * short to bring a lagging replica up to date first. */
 static bool knowledge_is_lost(const struct sim *sim, unsigned key)
 {
     uint16_t slot = slot_of(bytes_of(sim->workload.keys[key].name));
@@ -330,7 +331,8 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
         uint32_t write = write_of(causal, read->shown.values[i]);
         if (write == NONE || causal->writes[write].status == HISTORY_REFUSED ||
             causal->writes[write].is_delete || causal->writes[write].invoke > read->ret) {
-            fail_read(sim, key, read, "never written, or refused:", read->shown.values[i]);
+            fail_read(sim, key, read,
+                      "value was never written or was rejected:", read->shown.values[i]);
             return;
         }
     }
@@ -343,10 +345,10 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
                       "lost an acknowledged value that nothing replaced:", write->value);
             return;
         }
-        /* Read repair spreads a version without what it replaced: until it is acknowledged, or all
-         * replicas are alike, both may be shown. For ever, when those that knew what it replaced
-         * have given up their clocks: amnesiacs, one of two that ran with the same identity, and
-         * damaged copies (quorum/adopt.c, quorum/healing.c). */
+        /* Read repair spreads a version without the list of versions that it replaced. A read may
+         * return both until the write is acknowledged or the replicas converge. Both may remain
+         * permanently if the replicas that knew of the replacement discarded their version vectors
+         * after data loss, cloning or corruption. */
         const uint64_t *marks = sim->marks.counts;
         bool forgotten = sim->clone.made || marks[MARK_AMNESIAC] > 0 || marks[MARK_ROT] > 0 ||
                          marks[MARK_ROT_HEALED] > 0;
@@ -364,7 +366,7 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
     }
 }
 
-/* A write is ranked above everything that it replaces. */
+/* Check that each write has a higher timestamp than every value that it replaced. */
 static void check_ranks(struct sim *sim, unsigned key)
 {
     const struct causal *causal = &sim->workload.keys[key].causal;
@@ -374,7 +376,8 @@ static void check_ranks(struct sim *sim, unsigned key)
         for (uint32_t j = 0; rank != 0 && j < write->replaced.count; j++) {
             if (invariants_timestamp(sim, write->replaced.values[j]) >= rank) {
                 sim_fail(sim, CHECK_CAUSAL,
-                         "key %s: value %" PRIu64 " replaced %" PRIu64 " and is ranked below it",
+                         "key %s: value %" PRIu64 " replaced %" PRIu64
+                         " but has no higher timestamp",
                          sim->workload.keys[key].name, write->value, write->replaced.values[j]);
             }
         }
@@ -405,12 +408,12 @@ void causal_check(struct sim *sim, unsigned key)
         }
         for (uint32_t j = 0; last != NULL && j < read->shown.count; j++) {
             if (!set_has(&last->shown, read->shown.values[j])) {
-                fail_read(sim, key, read, "another node did not show", read->shown.values[j]);
+                fail_read(sim, key, read, "another node did not return", read->shown.values[j]);
                 return;
             }
         }
         if (last != NULL && last->shown.count != read->shown.count) {
-            fail_read(sim, key, last, "not what the next node shows; first value",
+            fail_read(sim, key, last, "the next node returned a different set; first value",
                       last->shown.values[0]);
             return;
         }

@@ -1,12 +1,12 @@
-/* tests/sim/check/causal.h - what the true history says about the siblings of a causal key.
+/* tests/sim/check/causal.h - checks the siblings of causal keys against the client history.
  *
- * A causal write with a context replaces exactly the versions that the reading which gave the
- * context had shown, or the newest of them when they are too many for a context. So a reading must
- * show every acknowledged write that nothing replaced, nothing that an acknowledged write replaced,
- * and nothing else:
+ * A causal write replaces exactly the versions that its context names: the siblings that an earlier
+ * read returned, or the newest of them if not all fit. Every read must therefore satisfy:
  *
- *     acked(x) and not shown(x)  =>  some y replaced x, and y is a delete, or shown, or replaced
- * itself acked(y) and x in context(y)  =>  not shown(x) */
+ *   acked(x) and not returned(x)  =>  some y replaced x, and y is a delete, returned or replaced
+ *   acked(y) and x in context(y)  =>  not returned(x)
+ *
+ * A read must not return any value that was never written. */
 #pragma once
 
 #include "tests/lib/history.h"
@@ -17,14 +17,14 @@ struct sim_client;
 struct sim_key;
 struct command;
 
-struct causal_set { /* Of values, ascending. */
+struct causal_set { /* A set of value ids. */
     uint64_t *values;
     uint32_t count;
 };
 
 struct causal_write {
     enum history_status status;
-    uint64_t value; /* Of a delete too, though nobody reads it. */
+    uint64_t value; /* Value id. A delete has one too, which no read returns. */
     bool is_delete;
     uint64_t invoke, ret;
     struct causal_set replaced;
@@ -32,10 +32,10 @@ struct causal_write {
 
 struct causal_read {
     unsigned node;
-    bool audit;           /* After convergence: all such readings show the same. */
-    uint64_t invoke, ret; /* ret LIN_NEVER: never answered. */
+    bool audit;           /* An audit read after convergence. All such reads must agree. */
+    uint64_t invoke, ret; /* Logical times. `ret` is LIN_NEVER without a reply. */
     struct causal_set shown;
-    struct causal_set named; /* By the context: all that is shown, or the newest of many. */
+    struct causal_set named; /* The returned values that the context names. */
     struct bytes context;
 };
 
@@ -47,18 +47,22 @@ struct causal {
     size_t reads_count, reads_capacity;
 };
 
+/* Initialise an empty causal history. */
 void causal_init(struct causal *causal);
+
+/* Free a causal history. */
 void causal_release(struct causal *causal);
-/* Send one causal command of the load, of a random kind. */
+/* Send a random RF.GET, RF.SET or RF.DEL for key index `key`. */
 void causal_send(struct sim *sim, struct sim_client *client, unsigned key);
-/* Send RF.GET. */
+/* Send RF.GET. `audit` marks a read by an audit client. */
 void causal_send_get(struct sim *sim, struct sim_client *client, unsigned key, bool audit);
-/* The reply to one of these commands that is no error. */
+/* Record a successful reply to a causal command. Fail the run if the reply is malformed. */
 void causal_on_reply(struct sim *sim, struct sim_client *client, const struct command *command,
                      const struct resp_value *reply);
-/* An error reply: refused for certain, or (not `refused`) of unknown outcome. */
+/* Record an error reply. `refused` means that nothing was applied; otherwise the outcome is
+ * unknown. */
 void causal_on_error(struct sim *sim, const struct command *command, bool refused);
-/* Check every reading of the run; fails the run at the first wrong one. */
+/* Check every read of `key`, and fail the run at the first violation. */
 void causal_check(struct sim *sim, unsigned key);
-/* Let those that began no later than `until` have seen nothing. */
+/* Exclude the reads that began at or before logical time `until` from the check. */
 void causal_forget_reads(struct sim_key *key, uint64_t until);

@@ -39,8 +39,8 @@ static void check_register(struct sim *sim, const struct sim_key *key,
     arena_release(&arena);
 }
 
-/* A key of one-round writes. Which of several writes wins is a matter of clocks; but a key that was
- * written once shows just that. */
+/* Check a key with quorum consistency. Wall clocks order competing writes, so only keys with at
+ * most one write are checked. */
 static void check_quorum(struct sim *sim, const struct sim_key *key)
 {
     const struct history *history = &key->history;
@@ -62,28 +62,27 @@ static void check_quorum(struct sim *sim, const struct sim_key *key)
         }
         if (write == NULL || write->kind == LIN_DEL) {
             if (op->result != 0) {
-                sim_fail(sim, CHECK_QUORUM, "key %s shows a value though every write was refused",
-                         key->name);
+                sim_fail(sim, CHECK_QUORUM,
+                         "key %s returned a value although every write was rejected", key->name);
             }
         } else if (op->result == 0 && write->status == HISTORY_DONE && write->ret < op->invoke) {
             sim_fail(sim, CHECK_QUORUM,
                      "key %s: value %" PRIu64 " was acknowledged at %" PRIu64
-                     " and not found by the reading at %" PRIu64,
+                     " but was not found by the read at %" PRIu64,
                      key->name, write->value, write->ret, op->invoke);
         }
     }
 }
 
-/* As many disks have forgotten since the write as it was on, one after the other. An owner heals
- * from other owners, and a fallback is none: what only a hint has is not back when it serves again.
- */
+/* Return whether W disks have lost data since a write that counted fallbacks. A rebuild copies only
+ * from replicas, so it does not restore a write that survives only in a hint. */
 static bool may_be_lost(const struct sim *sim, const struct sim_key *key)
 {
     return key->on_fallbacks && sim->forgotten - key->forgotten >= sim->swarm.shape.w;
 }
 
-/* A key that was written once, with fallbacks counted: nothing is promised of what reads see on the
- * way, but in the end an acknowledged value is there, and a refused one is not. */
+/* Check a write-once key with a sloppy quorum. Only the final state is guaranteed: an acknowledged
+ * value is present, and a rejected value is absent. */
 static void check_sloppy(struct sim *sim, const struct sim_key *key)
 {
     const struct history_op *write = NULL;
@@ -103,17 +102,17 @@ static void check_sloppy(struct sim *sim, const struct sim_key *key)
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->converged; i++) {
         uint64_t shown = key->audit_value[member_has_left(sim, i) ? 0 : i];
         if ((shown == 0 && must) || (shown != 0 && !may)) {
-            sim_fail(sim, CHECK_HINT, "key %s: n%u shows value %" PRIu64 " in the end, %s",
+            sim_fail(sim, CHECK_HINT, "key %s: n%u returned value %" PRIu64 " in the audit, %s",
                      key->name, i + 1, shown,
-                     must ? "though its one write was acknowledged"
-                          : "though no write of one was taken");
+                     must ? "although its only write was acknowledged"
+                          : "although no write was accepted");
         }
     }
 }
 
-/* Two processes with one identity fill two quorums that do not meet, until somebody hears both:
- * what reads see until then is not promised. What was acknowledged is there in the end all the
- * same. */
+/* Check a key in a run with a clone. Two processes with one node id can form disjoint quorums until
+ * the duplicate is detected, so reads before convergence are not checked. Acknowledged writes must
+ * still survive. */
 static void check_cloned(struct sim *sim, unsigned index)
 {
     struct sim_key *key = &sim->workload.keys[index];
@@ -148,7 +147,7 @@ void check_run(struct sim *sim)
         case KEY_PLAIN:
         case KEY_EXPIRY:
             check_register(sim, key, &key->history, "key");
-            check_register(sim, key, &key->expiries, "expiry of key");
+            check_register(sim, key, &key->expiries, "TTL of key");
             break;
         case KEY_CAUSAL:
             causal_check(sim, i);

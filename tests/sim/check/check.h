@@ -1,7 +1,8 @@
-/* tests/sim/check/check.h - the verdict on a whole run's histories. */
+/* tests/sim/check/check.h - checks the client histories at the end of a run. */
 #pragma once
 
 struct sim;
 
-/* Check every key; fails the run at the first that is wrong. */
+/* Check the history of every key against the guarantee of its class. Fail the run at the first
+ * violation. */
 void check_run(struct sim *sim);

@@ -1,4 +1,4 @@
-/* tests/sim/check/converge.c - after healing all owners of a partition must hold the same. */
+/* tests/sim/check/converge.c - checks that all replicas of each partition have converged. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,8 +17,8 @@ enum {
     SCAN_ENTRIES_MAX = 1 << 20,
 };
 
-/* Bit i: node i has a clock for this partition, so it is an owner. Returns false, with words, when
- * two owners' clocks differ. */
+/* Return whether the replicas of `partition` are ready and have equal version vectors. If not,
+ * describe the problem in `words`. Bit i of `*owners` is set if node i is a replica. */
 static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, char *words,
                          size_t size)
 {
@@ -32,26 +32,28 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
         const struct node *core = sim->nodes[i].core;
         const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
         if (quorum == NULL) {
-            (void)snprintf(words, size, "n%u does not serve", i + 1);
+            (void)snprintf(words, size, "n%u is not serving", i + 1);
             return false;
         }
         if (quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_NONE) {
-            (void)snprintf(words, size, "partition %u is still SYNCING at n%u", partition, i + 1);
+            (void)snprintf(words, size, "partition %u is still catching up on n%u", partition,
+                           i + 1);
             return false;
         }
         const struct clock *clock = quorum_clock(quorum, (uint16_t)partition);
         const struct owners *now = quorum_owners(quorum, (uint16_t)partition);
         if (clock == NULL || clock->count == 0 || owner_set_index(&now->new, (uint16_t)i) < 0) {
-            continue; /* Who was an owner may keep the clock, and no records. */
+            continue; /* A former replica may keep its version vector. */
         }
         *owners |= 1U << i;
         if (!invariants_clock_is_true(sim, partition, clock)) {
-            sim_fail(sim, CHECK_FUTURE, "the clock of partition %u at n%u has dots of no write",
-                     partition, i + 1);
+            sim_fail(sim, CHECK_FUTURE,
+                     "the version vector of partition %u on n%u has unissued dots", partition,
+                     i + 1);
         }
         if (first != NULL && !clock_equal(first, clock)) {
-            (void)snprintf(words, size, "clocks of partition %u differ at n%u and n%u", partition,
-                           first_node + 1, i + 1);
+            (void)snprintf(words, size, "version vectors of partition %u differ on n%u and n%u",
+                           partition, first_node + 1, i + 1);
             return false;
         }
         first = clock;
@@ -60,14 +62,15 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
     unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers);
     wanted = owners_sim_move(sim) ? owners_sim_count(sim, partition) : wanted;
     if (first != NULL && (unsigned)__builtin_popcount(*owners) != wanted) {
-        (void)snprintf(words, size, "partition %u has writes on nodes %x, not on %u", partition,
-                       *owners, wanted);
+        (void)snprintf(words, size,
+                       "partition %u is stored on nodes %x (bit mask), expected %u nodes",
+                       partition, *owners, wanted);
         return false;
     }
     return true;
 }
 
-/* What one node stores: a hash over the records of each partition. */
+/* One hash per partition over the records of a node. */
 struct contents {
     uint64_t hashes[PARTITIONS_MAX];
 };
@@ -83,13 +86,14 @@ static uint64_t hash_version(uint64_t before, struct bytes key, const struct ver
     return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
 }
 
-/* Else replicas may differ for long about what has expired. */
+/* Return whether the wall clocks are close enough for replicas to agree on expiry. */
 static bool clocks_are_close(const struct sim *sim)
 {
     return sim->wall_high_ms - sim->wall_low_ms < CLOSE_MS;
 }
 
-/* Returns false, with words, when something is stored that should not be. */
+/* Hash the records of `node`. Return false, with a message in `words`, if the node stores something
+ * that should be gone. */
 static bool contents_of(struct sim *sim, unsigned node, struct contents *out, char *words,
                         size_t size)
 {
@@ -111,22 +115,23 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
         ASSERT(partition < PARTITIONS_MAX);
         err = object_decode(entries[i].value, key, scratch, &object);
         if (err != OK) {
-            (void)snprintf(words, size, "n%u holds a damaged record", node + 1);
+            (void)snprintf(words, size, "n%u holds a corrupt record", node + 1);
             return false;
         }
         const struct clock *clock =
             quorum_clock(node_quorum(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
             if (!clock_has(clock, object.residual[j])) {
-                (void)snprintf(words, size, "n%u remembers a lost write of %.*s", node + 1,
-                               (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
+                (void)snprintf(words, size, "n%u has a residual dot of %.*s that never arrived",
+                               node + 1, (int)MIN(key.size, (size_t)40),
+                               (const char *)key.data + 8);
                 return false;
             }
         }
         for (uint32_t j = 0; j < object.versions_count; j++) {
             uint8_t kind = object.versions[j].kind;
             if (!clock_has(clock, object.versions[j].dot)) {
-                (void)snprintf(words, size, "n%u has a write of %.*s in no clock", node + 1,
+                (void)snprintf(words, size, "n%u has an orphaned write of %.*s", node + 1,
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
@@ -155,7 +160,7 @@ void invariants_explain(struct sim *sim)
         struct storage_range range = {
             .family = STORAGE_DATA, .entries_max = SCAN_ENTRIES_MAX, .bytes_max = SCAN_BYTES_MAX};
         arena_reset(&sim->invariants.scratch);
-        if (!node_is_up(sim, i)) { /* It has left, or did not start. */
+        if (!node_is_up(sim, i)) { /* The node has left or failed to start. */
             continue;
         }
         if (storage_scan(sim->nodes[i].storage, &range, &sim->invariants.scratch, &entries, &count,
@@ -187,7 +192,7 @@ void invariants_explain(struct sim *sim)
     buf_release(&text);
 }
 
-/* Owners that have everything, and have said so, need no log. */
+/* Return whether all dot logs are empty, as they must be once all replicas have every write. */
 static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -197,7 +202,7 @@ static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         if (stats.log_entries > 0) {
-            (void)snprintf(words, words_size, "n%u still logs %" PRIu64 " dots", i + 1,
+            (void)snprintf(words, words_size, "the log of n%u still has %" PRIu64 " dots", i + 1,
                            stats.log_entries);
             return false;
         }
@@ -205,8 +210,8 @@ static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size
     return true;
 }
 
-/* No record is damaged where no disk damages any: what the comparison of contents would heal is a
- * bug that it hides. */
+/* Return whether no replica was rebuilt without an injected fault. Such a rebuild would hide a
+ * replication bug. */
 static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes && !sim->swarm.faults[FAULT_VANISH]; i++) {
@@ -219,15 +224,16 @@ static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_
             stats.corrupt_records > 0 || (sim->swarm.faults[FAULT_ROT] && stats.doubts > 0);
         if (stats.scrub_damaged > 0 && !noticed) {
             (void)snprintf(words, words_size,
-                           "the contents of n%u differ from what the others agree on", i + 1);
+                           "the replica comparison on n%u found a difference without a fault",
+                           i + 1);
             return false;
         }
     }
     return true;
 }
 
-/* Actors that are no more have gone from all clocks, but for as many as may stay. A copy in doubt
- * holds that up, for ten minutes at most (quorum/doubt.c). */
+/* Return whether actor GC has removed all unused actors beyond the allowed number. A startup
+ * integrity check can delay actor GC by ten minutes, so runs with one are exempt. */
 static bool clocks_are_short(const struct sim *sim, char *words, size_t words_size)
 {
     unsigned there = 0, most = sim->swarm.retire_actors;
@@ -244,9 +250,8 @@ static bool clocks_are_short(const struct sim *sim, char *words, size_t words_si
         unsigned actors =
             member_has_left(sim, i) ? 0 : quorum_actors(node_quorum(sim->nodes[i].core));
         if (actors > there + most) {
-            (void)snprintf(words, words_size,
-                           "clocks of n%u name %u actors, and %u nodes are there", i + 1, actors,
-                           there);
+            (void)snprintf(words, words_size, "version vectors on n%u have %u actors for %u nodes",
+                           i + 1, actors, there);
             return false;
         }
     }
@@ -292,7 +297,7 @@ bool invariants_converged(struct sim *sim, char *words, size_t words_size)
             bool owner = (owners[partition] >> i & 1) != 0;
             uint64_t wanted = owner ? contents[first].hashes[partition] : 0;
             if (!member_has_left(sim, i) && contents[i].hashes[partition] != wanted) {
-                (void)snprintf(words, words_size, "records of partition %u differ at n%u and n%u",
+                (void)snprintf(words, words_size, "records of partition %u differ on n%u and n%u",
                                partition, first + 1, i + 1);
                 return false;
             }

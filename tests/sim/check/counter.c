@@ -7,8 +7,8 @@
 
 enum { AMOUNT_MAX = 9, WORDS_MAX = 1 << 20 };
 
-/* History: GETSET is an INCRBY of `value`, SET and DEL begin anew. Results are one more than the
- * number shown; 0 is nil. */
+/* In a counter's history, LIN_GETSET is an INCRBY of `value`, and SET and DEL reset the counter. A
+ * result is the returned number plus one, and 0 is nil. */
 
 static bool resets(const struct history_op *op)
 {
@@ -20,8 +20,7 @@ static bool adds(const struct history_op *op)
     return op->kind == LIN_GETSET && op->status != HISTORY_REFUSED;
 }
 
-/* A time to live that no run reaches, or none: whatever it meets, nothing may be lost of the sum.
- */
+/* Send PERSIST, or EXPIRE with a TTL longer than any run. Neither may change the sum. */
 static void send_touch(struct sim *sim, struct sim_client *client, unsigned key)
 {
     struct command command = {.kind = COMMAND_TOUCH, .keys_count = 1, .keys[0] = key};
@@ -38,7 +37,7 @@ void counter_send(struct sim *sim, struct sim_client *client, unsigned key)
 {
     const struct sim_key *to = &sim->workload.keys[key];
     bool write = percent(&sim->prng, sim->swarm.write_percent);
-    /* Every other key is never deleted: there a lost increment has no excuse. */
+    /* Odd keys are never reset, so a reset cannot hide a lost increment there. */
     bool reset = write && key % 2 == 0 && percent(&sim->prng, sim->swarm.delete_percent / 2);
     bool set = reset && prng_chance(&sim->prng, 2);
     if (write && !reset && percent(&sim->prng, sim->swarm.touch_percent)) {
@@ -100,18 +99,19 @@ static void fail(struct sim *sim, const struct sim_key *key, size_t index, const
     struct buf text;
     buf_init(&text, WORDS_MAX);
     history_print(&key->history, index, &text);
-    sim_fail(sim, CHECK_COUNTER, "key %s: operation %zu shows %" PRIu64 ", %s %" PRIu64, key->name,
-             index, op->result == 0 ? 0 : op->result - 1, words, bound);
+    sim_fail(sim, CHECK_COUNTER, "key %s: operation %zu returned %" PRIu64 ", %s %" PRIu64,
+             key->name, index, op->result == 0 ? 0 : op->result - 1, words, bound);
     sim_explain(sim, (const char *)text.data, text.size);
     buf_release(&text);
 }
 
-/* Between what must be counted and what may be. */
+/* Check that operation `index` returned a number within the possible bounds. */
 static bool check_bounds(struct sim *sim, const struct sim_key *key, size_t index)
 {
     const struct history *history = &key->history;
     const struct history_op *op = &history->ops[index];
-    uint64_t gone = 0, kept = 0; /* Ended before `gone`: deleted; begun after `kept`: not. */
+    /* Increments that ended before `gone` were reset, and those begun after `kept` were not. */
+    uint64_t gone = 0, kept = 0;
     uint64_t least = 0, most = 0, shown = op->result == 0 ? 0 : op->result - 1;
     for (size_t i = 0; i < history->count; i++) {
         const struct history_op *reset = &history->ops[i];
@@ -133,14 +133,14 @@ static bool check_bounds(struct sim *sim, const struct sim_key *key, size_t inde
         most += mine || ((!done || add->ret > gone) && add->invoke < op->ret) ? add->value : 0;
     }
     if (shown < least) {
-        fail(sim, key, index, "acknowledged are", least);
+        fail(sim, key, index, "but the acknowledged sum is", least);
     } else if (shown > most) {
-        fail(sim, key, index, "at most there are", most);
+        fail(sim, key, index, "but the highest possible sum is", most);
     }
     return sim->failed == CHECK_NONE;
 }
 
-/* Who has seen a number never sees less, unless somebody deletes. */
+/* Check that operation `index` returned no less than any earlier operation. */
 static void check_order(struct sim *sim, const struct sim_key *key, size_t index)
 {
     const struct history *history = &key->history;
@@ -151,7 +151,7 @@ static void check_order(struct sim *sim, const struct sim_key *key, size_t index
             before->status == HISTORY_DONE && before->ret < op->invoke && before->result != LIN_ANY;
         uint64_t more = op->kind == LIN_GETSET ? op->value : 0;
         if (shows && op->result < before->result + (before->result == 0 ? 0 : more)) {
-            fail(sim, key, index, "an answer before it showed", before->result - 1);
+            fail(sim, key, index, "but an earlier operation returned", before->result - 1);
             return;
         }
     }

@@ -1,8 +1,8 @@
-/* tests/sim/check/counter.h - keys that are counted: INCRBY, GET, and DEL or SET 0 on some of them.
+/* tests/sim/check/counter.h - workload and checker for counter keys: INCRBY, GET, DEL and SET 0.
  *
- * Amounts are positive. Whatever a key shows is at least what was acknowledged since the last DEL
- * or SET, and at most that and what may have been counted beside it; and where nobody deletes, no
- * later answer is lower than an earlier one. In the end every node shows the same. */
+ * All increments are positive. A result must be at least the sum acknowledged since the last DEL or
+ * SET, and at most that sum plus the increments that may have applied. On a key without deletes,
+ * results never decrease. */
 #pragma once
 
 #include "tests/sim/world/client.h"
@@ -10,10 +10,13 @@
 struct sim;
 struct sim_key;
 
+/* Send a random command for the counter with key index `key`. */
 void counter_send(struct sim *sim, struct sim_client *client, unsigned key);
-/* Return false when this cannot be the reply. */
+/* Record the reply to a counter command. Return false if the reply is invalid for the command. */
 bool counter_on_reply(struct sim *sim, const struct command *command,
                       const struct resp_value *reply);
+
+/* Check the history of a counter, and fail the run at the first violation. */
 void counter_check(struct sim *sim, unsigned key);
-/* Something ended what was counted, or may have. */
+/* Return whether a DEL or SET may have reset the counter. */
 bool counter_is_reset(const struct sim_key *key);

@@ -16,13 +16,14 @@ enum { ACTOR_RANDOM_BITS = 44 };
 struct sim_hint {
     struct sim_hint *before;
     unsigned node, partition;
-    uint64_t boots, committed; /* Of the node, when it was put: durable once more is. */
+    /* The node's counters at the write. The hint is durable once a later commit is. */
+    uint64_t boots, committed;
     uint64_t stamp, sequence;
-    uint64_t key_hash, value; /* Of the name as clients call it; 0: a tombstone. */
+    uint64_t key_hash, value; /* Hash of the client key, and the value id (0 for a tombstone). */
     uint16_t target;
-    bool gone, lost; /* Dropped by the node; not found any more after a crash. */
+    bool gone, lost; /* Deleted by the node; lost in a crash. */
     uint32_t dots_count;
-    struct dot dots[]; /* Its own first, then those it stands for. */
+    struct dot dots[]; /* The hint's own dot, then the dots of hints merged into it. */
 };
 
 void hints_sim_init(struct sim *sim)
@@ -53,17 +54,17 @@ static bool has_dot(const struct sim_hint *hint, struct dot dot)
     return false;
 }
 
-/* A hint leaves its coordinator once that has the write durably. */
+/* Check that the hint's write is durable on its coordinator. */
 static void check_durable(struct sim *sim, unsigned node, const struct sim_hint *hint)
 {
     const struct sim_dot *first = invariants_dot(sim, hint->partition, hint->dots[0]);
     uint64_t issuer = (hint->dots[0].actor >> ACTOR_RANDOM_BITS) - 1;
     if (first == NULL || first->node != issuer || sim->nodes[issuer].core == NULL ||
         first->boots != sim->nodes[issuer].boots) {
-        return; /* It was outranked at once, or its coordinator has ended since. */
+        return; /* The write was superseded at once, or its coordinator has exited. */
     }
     if (sim->nodes[issuer].durable <= first->committed) {
-        sim_fail(sim, CHECK_HINT, "n%u keeps a hint for n%u that n%u has not synced itself",
+        sim_fail(sim, CHECK_HINT, "n%u stores a hint for n%u that coordinator n%u has not synced",
                  node + 1, hint->target + 1U, first->node + 1);
     }
 }
@@ -75,7 +76,7 @@ void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect)
     arena_reset(&sim->invariants.scratch);
     enum err err = hint_decode(effect->key, effect->bytes, &sim->invariants.scratch, &kept);
     if (err != OK || key_decode(kept.key, &parts) != OK) {
-        sim_fail(sim, CHECK_HINT, "n%u keeps a hint that cannot be read", node + 1);
+        sim_fail(sim, CHECK_HINT, "n%u stores a hint that cannot be decoded", node + 1);
         return;
     }
     size_t size = sizeof(struct sim_hint) + (kept.joined_count + 1) * sizeof(struct dot);
@@ -102,7 +103,7 @@ void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect)
     check_durable(sim, node, hint);
 }
 
-/* Another hint of the node, for the same target, brings the dot. */
+/* Return whether another hint on the same node and for the same target carries `dot`. */
 static bool is_carried(const struct sim *sim, const struct sim_hint *dropped, struct dot dot)
 {
     for (const struct sim_hint *hint = sim->hints.last; hint != NULL; hint = hint->before) {
@@ -119,27 +120,27 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect *effect
 {
     struct sim_hint *hint = map_get(&sim->hints.by_name, name_of(node, effect->key));
     if (clone_has_two(sim, node)) {
-        return; /* Perhaps it was copied. */
+        return; /* The hint may have been cloned with the disk. */
     }
     if (hint == NULL) {
-        sim_fail(sim, CHECK_HINT, "n%u drops a hint that it never had", node + 1);
+        sim_fail(sim, CHECK_HINT, "n%u deletes a hint that it never stored", node + 1);
         return;
     }
     hint->gone = true;
     if (members_or_owners_move(sim) || clone_has_two(sim, hint->target)) {
-        return; /* Its target may own nothing of it any more: then others have it. */
+        return; /* The hint may have gone to another replica. */
     }
     const struct sim_node *target = &sim->nodes[hint->target];
     const struct quorum *quorum = target->core == NULL ? NULL : node_quorum(target->core);
     if (quorum == NULL || target->durable == 0 ||
         quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_DAMAGED) {
-        return; /* It has acknowledged, and ended since, or laid its clock aside. */
+        return; /* The target has exited or discarded its version vector since it acknowledged. */
     }
     const struct clock *clock = quorum_clock(quorum, (uint16_t)hint->partition);
     for (uint32_t i = 0; i < hint->dots_count; i++) {
         if (!clock_has(clock, hint->dots[i]) && !is_carried(sim, hint, hint->dots[i])) {
             sim_fail(sim, CHECK_HINT,
-                     "n%u drops a hint for n%u, which lacks its write (%" PRIx64 ", %" PRIu64 ")",
+                     "n%u deletes a hint for n%u, which lacks the write (%" PRIx64 ", %" PRIu64 ")",
                      node + 1, hint->target + 1U, hint->dots[i].actor, hint->dots[i].counter);
             return;
         }
@@ -182,17 +183,17 @@ void hints_on_stats(struct sim *sim, unsigned node, const struct quorum_stats *s
     }
     if (came != went + stats->hints_pending) {
         sim_fail(sim, CHECK_HINT,
-                 "n%u had %" PRIu64 " hints, has dropped %" PRIu64 ", and keeps %" PRIu64, node + 1,
-                 came, went, stats->hints_pending);
+                 "n%u received %" PRIu64 " hints, deleted %" PRIu64 " and still has %" PRIu64,
+                 node + 1, came, went, stats->hints_pending);
     }
 }
 
-/* It is on the disk of its node, or was until it was dropped. */
+/* Return whether the hint is durable on its node, or was until it was deleted. */
 static bool is_durable(const struct sim *sim, const struct sim_hint *hint)
 {
     const struct sim_node *node = &sim->nodes[hint->node];
     if (node->core == NULL || node->boots != hint->boots) {
-        return !hint->lost; /* While it is down nobody knows what it will find. */
+        return !hint->lost; /* A loss is detected only at the next start. */
     }
     return node->durable > hint->committed;
 }
@@ -210,7 +211,7 @@ void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t s
     }
     if ((unsigned)__builtin_popcount(nodes) < fallbacks) {
         sim_fail(sim, CHECK_HINT,
-                 "a write of %s counts %u fallbacks, and %d have it on their disks", key, fallbacks,
+                 "a write of %s counted %u fallbacks, but %d have the hint on disk", key, fallbacks,
                  __builtin_popcount(nodes));
     }
 }
@@ -220,7 +221,7 @@ bool hints_are_gone(struct sim *sim, char *words, size_t words_size)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         uint64_t count = memory_keys(sim->nodes[i].storage, STORAGE_HINT);
         if (count > 0 && !member_has_left(sim, i)) {
-            (void)snprintf(words, words_size, "n%u still keeps %" PRIu64 " hints", i + 1, count);
+            (void)snprintf(words, words_size, "n%u still stores %" PRIu64 " hints", i + 1, count);
             return false;
         }
     }

@@ -1,10 +1,9 @@
-/* tests/sim/check/hints.h - hints seen from outside: kept, backed by a disk, and dropped in time.
+/* tests/sim/check/hints.h - checks the invariants of hinted handoff.
  *
- *   - a hint is kept only of a write that its coordinator has durably;
- *   - a fallback that a reply counts has the hint on its disk;
- *   - whatever is dropped, its target has it, or a later hint carries its dot;
- *   - what came is pending, delivered, joined to a later one, or damaged; after healing nothing is
- *     pending. */
+ * - A hint is stored only for a write that is durable on its coordinator.
+ * - Every fallback that a reply counts has the hint on disk.
+ * - A hint is deleted only if its target has the write or a later hint carries its dot.
+ * - Every hint is pending, delivered, merged or corrupt, and none is pending after convergence. */
 #pragma once
 
 #include "base/arena.h"
@@ -16,21 +15,28 @@ struct sim;
 struct sim_hint;
 
 struct sim_hints {
-    struct map by_name;    /* Hash of node, target and sequence -> the newest of that name. */
-    struct sim_hint *last; /* All of them, the newest first. */
+    struct map by_name;    /* Hash of node, target and sequence -> newest such hint. */
+    struct sim_hint *last; /* List of all hints, newest first. */
 };
 
+/* Initialise the checker. */
 void hints_sim_init(struct sim *sim);
+
+/* Free the checker's index. The hints are freed with the arena of sim->invariants. */
 void hints_sim_release(struct sim *sim);
+
+/* Record and check a hint that `node` writes to its disk. */
 void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect);
+
+/* Check that `node` may delete this hint. */
 void hints_on_delete(struct sim *sim, unsigned node, const struct effect *effect);
-/* The node's disk is open again: which hints are still there? */
+/* Record which hints survived on the disk of a node that is starting. */
 void hints_on_start(struct sim *sim, unsigned node);
-/* The node's process ends. */
+/* Check that the hint counters of an exiting node balance, and add them to the coverage marks. */
 void hints_on_stats(struct sim *sim, unsigned node, const struct quorum_stats *stats);
-/* A reply has counted `fallbacks` for a write of `key` (as clients call it), of a value or, with 0,
- * a delete begun at `stamp`. */
+/* Check that `fallbacks` nodes have a durable hint for a write to the client key `key`. `value` is
+ * the value id, or 0 for a delete that began at logical time `stamp`. */
 void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t stamp,
                     unsigned fallbacks);
-/* No node keeps any hint; else words. */
+/* Return whether no node stores a hint. Otherwise describe the problem in `words`. */
 bool hints_are_gone(struct sim *sim, char *words, size_t words_size);

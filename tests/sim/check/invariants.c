@@ -50,7 +50,8 @@ uint64_t invariants_timestamp(const struct sim *sim, uint64_t value)
     return value < sim->invariants.timestamps_count ? sim->invariants.timestamps[value] : 0;
 }
 
-/* A tombstone of what has expired on a key that is counted: it has the rank of what it ends. */
+/* Return whether `version` is the tombstone of an expired counter, which reuses the timestamp of
+ * the version that it ends. */
 static bool is_reaped(const struct sim *sim, uint64_t key_hash, const struct version *version)
 {
     const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
@@ -60,8 +61,7 @@ static bool is_reaped(const struct sim *sim, uint64_t key_hash, const struct ver
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* A value of an MSET is stored for the first time: all its keys have one timestamp, and no other
- * MSET has it. */
+/* Check a newly stored value of an MSET: all keys share one timestamp, and no other MSET has it. */
 static void check_mset(struct sim *sim, unsigned node, uint64_t first, uint64_t timestamp)
 {
     const struct sim_workload *workload = &sim->workload;
@@ -85,7 +85,7 @@ static void check_mset(struct sim *sim, unsigned node, uint64_t first, uint64_t 
     }
 }
 
-/* A dot is stored for the first time. */
+/* Record and check a dot that is stored for the first time. */
 static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
                      const struct version *version)
 {
@@ -100,19 +100,19 @@ static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
         invariants->timestamps_count = count;
     }
     invariants->timestamps[value] = version->timestamp;
-    bool writes = value != 0 && version->kind == VERSION_STRING; /* A clear's payload is no text. */
+    /* A range tombstone has no value id. */
+    bool writes = value != 0 && version->kind == VERSION_STRING;
     uint64_t mset = writes ? sim->workload.value_msets[value] : 0;
     if (mset != 0) {
         check_mset(sim, node, mset, version->timestamp);
     }
-    /* What EXPIRE leaves has the rank of the write that it has touched, a counter that of what it
-     * was added to. */
+    /* TTL updates and increments keep the timestamp of an earlier write, so they are exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
                (version->flags & VERSION_TOUCHED) == 0 && version->kind <= VERSION_STRING;
     if (own && mset == 0 && version->timestamp <= sim->nodes[node].applied_max &&
         !is_reaped(sim, key_hash, version)) {
         sim_fail(sim, CHECK_DOT,
-                 "n%u ranks a write of its own at %" PRIx64 ", though it had stored %" PRIx64,
+                 "n%u gives its write the timestamp %" PRIx64 " although it has stored %" PRIx64,
                  node + 1, version->timestamp, sim->nodes[node].applied_max);
     }
 }
@@ -144,7 +144,7 @@ bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const s
     for (uint32_t i = 0; i < clock->count; i++) {
         const struct clock_interval *interval = &clock->intervals[i];
         if (interval->actor == 0) {
-            continue; /* All of earlier generations. */
+            continue; /* This interval stands for all collected actors. */
         }
         const uint64_t *last =
             map_get(&sim->invariants.issued, dot_name(partition, (struct dot){interval->actor, 0}));
@@ -160,7 +160,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
 {
     struct sim_invariants *invariants = &sim->invariants;
     if ((version->flags & VERSION_IMPLIED) != 0) {
-        return; /* The dot is that of a clear, which stands for a delete of this key too. */
+        return; /* The dot belongs to a range tombstone that covers this key. */
     }
     uint64_t id = dot_name(invariants_partition(sim, key), version->dot);
     struct sim_dot now = {
@@ -190,7 +190,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
     bool same = first->key_hash == now.key_hash && first->timestamp == now.timestamp &&
                 first->flags == now.flags;
     if (first->is_tombstone != now.is_tombstone) {
-        same = same && first->expires; /* Its time had come. */
+        same = same && first->expires; /* An expired version becomes a tombstone. */
         if (!now.is_tombstone) {
             first->payload_hash = now.payload_hash;
             first->is_tombstone = false;
@@ -201,15 +201,14 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
     if (!same) {
         sim_fail(sim, CHECK_DOT,
                  "dot (%" PRIx64 ", %" PRIu64
-                 ") of partition %u is one write at n%u and another at "
-                 "n%u",
+                 ") of partition %u identifies different writes on n%u and n%u",
                  version->dot.actor, version->dot.counter, invariants_partition(sim, key),
                  first->node + 1, node + 1);
     }
 }
 
-/* A write of an MSET in one round may be outranked by what its coordinator holds: then it is in the
- * log and in no record. */
+/* Record the dots that a node issued in a log segment. A one-phase MSET write that is superseded on
+ * its coordinator appears only in the log. */
 static void note_logged(struct sim *sim, unsigned node, struct bytes segment)
 {
     struct reader in = reader_of(segment);
@@ -239,7 +238,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effe
     arena_reset(&sim->invariants.scratch);
     enum err err = object_decode(effect->bytes, effect->key, &sim->invariants.scratch, &object);
     if (err != OK) {
-        sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be read: %s", node + 1,
+        sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be decoded: %s", node + 1,
                  err_text(err));
         return;
     }
@@ -316,10 +315,11 @@ void invariants_on_end(struct sim *sim, unsigned node)
                  stats.hedges, stats.asking);
     }
     if (stats.doubts > 0 && !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH]) {
-        sim_fail(sim, CHECK_CONVERGENCE, "n%u misses records that no disk has lost", node + 1);
+        sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
+                 node + 1);
     }
-    /* A copy that is healed gives up its log; and whose disk has an earlier epoch than that in
-     * which the others have closed their clocks may find nobody's log that lists what it lacks. */
+    /* A partition transfer is legitimate after a rebuild, which discards the log, and after actor
+     * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
     bool closed = false;
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || clock_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
@@ -328,8 +328,8 @@ void invariants_on_end(struct sim *sim, unsigned node)
                       !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH] &&
                       !sim->clone.made && !closed && !members_or_owners_move(sim);
     if (stats.syncs_begun > 0 && logs_whole) {
-        sim_fail(sim, CHECK_CONVERGENCE, "n%u needed a full sync, though no log was ever cut",
-                 node + 1);
+        sim_fail(sim, CHECK_CONVERGENCE,
+                 "n%u needed a partition transfer although no log was truncated", node + 1);
     }
 }
 

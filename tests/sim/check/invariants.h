@@ -1,10 +1,10 @@
-/* tests/sim/check/invariants.h - what only somebody can check who sees all nodes' memory and disks.
+/* tests/sim/check/invariants.h - invariants that need a global view of all nodes and disks.
  *
- *   - a dot names one write: the same key, timestamp, flags and payload wherever it is stored;
- *   - a node ranks what it writes above all that it has ever stored, whatever its clocks do;
- *   - the keys of an MSET have one timestamp, which no other MSET has;
- *   - a tombstone is collected only where nothing can come any more that it outranks;
- *   - after healing all owners hold the same, and of what was deleted nothing is left. */
+ * - A dot identifies one write: its key, timestamp, flags and payload are the same everywhere.
+ * - A node gives each write a timestamp above all that it has stored, whatever its wall clock says.
+ * - The keys of an MSET share one timestamp, which no other MSET has.
+ * - A tombstone is collected only when no older write can still arrive.
+ * - After the faults end, all replicas converge and no deleted data remains. */
 #pragma once
 
 #include "base/arena.h"
@@ -15,52 +15,62 @@
 struct place;
 struct sim;
 
-/* What a dot was first stored as. */
+/* A dot as it was first stored. */
 struct sim_dot {
     struct dot dot;
     uint64_t key_hash, timestamp, payload_hash;
     struct sim_dot *next_of_key;
-    unsigned node;      /* Which stored it first: its coordinator. */
-    uint64_t boots;     /* Of that node, then. */
-    uint64_t committed; /* Its last batch before: this is durable once more is. */
-    uint32_t known;     /* Bits of the nodes that had it when a tombstone above it came. */
+    unsigned node;  /* The node that stored the dot first: its coordinator. */
+    uint64_t boots; /* That node's start count at the time. */
+    /* That node's previous commit. The dot is durable once a later commit is. */
+    uint64_t committed;
+    uint32_t known; /* Bit i: node i had the dot when a newer tombstone arrived. */
     uint8_t flags;
     bool is_tombstone, expires;
-    bool of_two; /* Stored by one of two processes with one identity. */
+    bool of_two; /* Stored by a clone or by its original. */
 };
 
 struct sim_invariants {
     struct map dots;       /* Hash of (partition, dot) -> struct sim_dot. */
-    struct map keys;       /* Hash of a key -> its newest struct sim_dot. */
-    struct map msets;      /* Timestamp -> the first value of the MSET that has it. */
-    struct map issued;     /* Hash of (partition, actor) -> its highest counter that was stored. */
+    struct map keys;       /* Hash of a key -> newest struct sim_dot of the key. */
+    struct map msets;      /* Timestamp -> first value id of the MSET that has it. */
+    struct map issued;     /* Hash of (partition, actor) -> highest stored counter. */
     struct map tombstones; /* See tests/sim/check/tombstones.c. */
     struct map asked;      /* See tests/sim/faults/silence.c. */
     struct place *place;
-    uint64_t *timestamps; /* By the workload's values. */
+    uint64_t *timestamps; /* Indexed by value id. */
     uint64_t timestamps_count;
     struct arena arena;
     struct arena scratch;
 };
 
+/* Initialise the checker state in `sim`. */
 void invariants_init(struct sim *sim);
+
+/* Free the checker state. */
 void invariants_release(struct sim *sim);
-/* A record is about to be stored. */
+/* Check a record, hint or log segment that `node` writes to its disk. */
 void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effect);
+
+/* Check the deletion of a record or hint from the disk of `node`. */
 void invariants_on_delete(struct sim *sim, unsigned node, const struct effect *effect);
-/* What a dot was first stored as; NULL: it never was. */
+/* Return the first stored form of `dot`, or NULL if it was never stored. The checker owns the
+ * result. */
 const struct sim_dot *invariants_dot(const struct sim *sim, unsigned partition, struct dot dot);
-/* It has no dot that nobody has issued. */
+/* Return whether every dot in `clock` has been issued. */
 bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const struct clock *clock);
+
+/* Return the partition of a storage key. */
 unsigned invariants_partition(const struct sim *sim, struct bytes key);
-/* The hybrid timestamp that a value of the workload was stored with; 0: it never was. */
+/* Return the HLC timestamp of value id `value`, or 0 if the value was never stored. */
 uint64_t invariants_timestamp(const struct sim *sim, uint64_t value);
-/* The node's process ends: note which branches it has reached. */
+/* Check the statistics of an exiting node, and add them to the coverage marks. */
 void invariants_on_end(struct sim *sim, unsigned node);
-/* The node may refuse to go on: its disk has failed it. */
+/* Return whether a disk fault justifies a fatal error on `node`. */
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node);
-/* tests/sim/check/converge.c: true when all owners hold the same clocks and records, and no
- * tombstone. Else put words about the first difference into `words`. Every node is up. */
+/* Return whether all replicas have the same version vectors and records, and no tombstones, hints
+ * or log entries. Otherwise describe the first difference in `words`. Defined in
+ * tests/sim/check/converge.c. */
 bool invariants_converged(struct sim *sim, char *words, size_t words_size);
-/* While tracing, print what every node stores. */
+/* Print the records of every node if tracing is on. */
 void invariants_explain(struct sim *sim);

@@ -3,14 +3,14 @@
 #include "tests/sim/sim.h"
 
 enum {
-    SEEDS = 4, /* One in so many runs is looked at: it takes time. */
+    SEEDS = 4, /* The check is slow, so only one seed in SEEDS runs it. */
     WINDOW_MS = 2000,
-    QUIET_MAX_MS = 30000, /* Until then what is done seldom has been done. */
-    EVENTS_BASE = 100,    /* In a second a node has no more events than this, */
-    EVENTS_EACH = 50,     /* and so many for each member: pings, and looks at the time. */
+    QUIET_MAX_MS = 30000, /* Time for infrequent background work to finish. */
+    EVENTS_BASE = 100,    /* Allowed events per node and second. */
+    EVENTS_EACH = 50,     /* Additional events per member, for pings and timers. */
 };
 
-/* What nodes have done for each other, and read. */
+/* Return the total of record reads and replication messages on all nodes. */
 static uint64_t work_of(const struct sim *sim)
 {
     uint64_t work = 0;
@@ -41,9 +41,10 @@ void quiet_run(struct sim *sim)
             return;
         }
         if (sim->now_ns >= until_ns) {
-            sim_fail(sim, CHECK_QUIET,
-                     "%d s after all was read nodes still do %u things in %d s, and have %u events",
-                     QUIET_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
+            sim_fail(
+                sim, CHECK_QUIET,
+                "%d s after the audit, nodes still do %u operations in %d s and handle %u events",
+                QUIET_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
         }
     }
 }

@@ -1,8 +1,8 @@
-/* tests/sim/check/quiet.h - in the end nobody asks anybody for anything any more. */
+/* tests/sim/check/quiet.h - checks that a converged cluster without clients does no work. */
 #pragma once
 
 struct sim;
 
-/* Replicas are alike and nobody reads or writes: then no record is read, and nothing but what tells
- * that all are alive goes from node to node. */
+/* In one run of four, wait until the nodes read no records and exchange only liveness messages.
+ * Fail the run if that takes more than 30 s. */
 void quiet_run(struct sim *sim);

@@ -14,7 +14,7 @@ struct steps {
     struct configuration now;
     struct change_report reports[PARTITIONS];
     bool holds[PARTITIONS][MEMBERS_MAX], drained[PARTITIONS][MEMBERS_MAX];
-    uint32_t takes[MEMBERS_MAX]; /* Partitions that find room on its disk. */
+    uint32_t takes[MEMBERS_MAX]; /* Number of partitions that fit on each member's disk. */
     char *words;
     size_t words_size;
 };
@@ -71,7 +71,7 @@ static struct change_wish draw_wish(struct steps *steps)
     return wish;
 }
 
-/* Some newcomers join, some leavers have handed over. */
+/* Let some new replicas finish their transfer and some leaving replicas finish their handoff. */
 static void work(struct steps *steps, uint32_t p)
 {
     const struct configured_partition *partition = &steps->now.partitions[p];
@@ -90,7 +90,7 @@ static void work(struct steps *steps, uint32_t p)
     }
 }
 
-/* Some disks are full, and have room again. */
+/* Choose at random which disks are full. */
 static void draw_takes(struct steps *steps)
 {
     for (unsigned m = 0; m < MEMBERS_MAX; m++) {
@@ -107,7 +107,7 @@ static bool check_room(const struct steps *steps, const struct configuration *ne
         uint16_t m = is->new.members[i];
         if (steps->takes[m] == 0 && !configured_set_has(&is->old, m)) {
             (void)snprintf(steps->words, steps->words_size,
-                           "configuration %u: n%u has no room and is given partition %u",
+                           "configuration %u: n%u has a full disk but is assigned partition %u",
                            (unsigned)next->number, m + 1, p);
             return false;
         }
@@ -125,33 +125,34 @@ static bool check(struct steps *steps, const struct configuration *next, uint32_
         bool dead = next->members[m].standing >= STANDING_REMOVED;
         if (owns_alone && !steps->holds[p][m]) {
             (void)snprintf(steps->words, steps->words_size,
-                           "configuration %u: n%u owns partition %u and has not joined it",
+                           "configuration %u: n%u is a replica of partition %u without a copy",
                            (unsigned)next->number, m + 1, p);
             return false;
         }
-        /* Who never had all of it may go: the old owners are the owners again. */
+        /* A node that never completed its copy may be released, because the old replicas remain. */
         if (let_go && !dead && steps->holds[p][m] && !steps->drained[p][m]) {
             (void)snprintf(steps->words, steps->words_size,
-                           "configuration %u: n%u is let go, partition %u was not handed over",
+                           "configuration %u: n%u is released before its handoff of partition %u",
                            (unsigned)next->number, m + 1, p);
             return false;
         }
         if (next->members[m].standing == STANDING_GONE && configured_partition_has(is, m)) {
             (void)snprintf(steps->words, steps->words_size,
-                           "configuration %u: n%u is gone and still has partition %u",
+                           "configuration %u: n%u is removed but still holds partition %u",
                            (unsigned)next->number, m + 1, p);
             return false;
         }
         steps->holds[p][m] = steps->holds[p][m] && configured_partition_has(is, m);
     }
-    if (memcmp(was, is, sizeof(*is)) != 0) { /* What was reported is about the one before. */
+    if (memcmp(was, is, sizeof(*is)) != 0) { /* The reports refer to the previous assignment. */
         steps->reports[p] = (struct change_report){0};
         memset(steps->drained[p], 0, sizeof(steps->drained[p]));
     }
     return true;
 }
 
-/* Actors are closed after all have begun anew, and nothing else changes in such a step. */
+/* Check that actor GC closes a generation only after all nodes have new actors, and that such a
+ * step moves no partition. */
 static bool check_renewal(const struct steps *steps, const struct configuration *next,
                           const struct renew_facts *facts)
 {
@@ -168,7 +169,7 @@ static bool check_renewal(const struct steps *steps, const struct configuration 
     }
     if (!right) {
         (void)snprintf(steps->words, steps->words_size,
-                       "configuration %u: generation %u, and %u are closed, in the wrong moment",
+                       "configuration %u: invalid actor GC step to generation %u with %u closed",
                        (unsigned)next->number, next->generation, next->closed);
     }
     return right;

@@ -12,14 +12,14 @@
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"
 
-/* What one node holds, or has forgotten, of one key. */
+/* The state of one key on one node: its tombstone, its last collected tombstone and its value. */
 struct tomb {
     unsigned node;
     bool held, forgotten;
-    uint64_t epoch; /* Of its owners when it was forgotten: who returns begins anew. */
+    uint64_t epoch; /* Partition epoch at the collection. A returning replica starts empty. */
     struct dot dot, forgotten_dot;
     uint64_t timestamp, forgotten_timestamp;
-    bool shows; /* A value that plain commands write: */
+    bool shows; /* The node stores the plain value `value`. */
     struct dot value;
     uint64_t value_timestamp;
     uint64_t committed; /* The last commit before the last change. */
@@ -51,21 +51,19 @@ static bool is_below(uint64_t timestamp, struct dot dot, uint64_t than, struct d
     return timestamp < than || (timestamp == than && dot_compare(dot, than_dot) < 0);
 }
 
-/* The clock of a node that is up and has recovered; NULL else. */
+/* Return the version vector of a running, recovered node, or NULL. */
 static const struct clock *clock_of(const struct sim *sim, unsigned node, unsigned partition)
 {
     const struct sim_node *at = &sim->nodes[node];
     const struct quorum *quorum = at->core == NULL ? NULL : node_quorum(at->core);
-    /* One that forgot, or is being healed, answers nobody before it has joined what others cover.
-     */
+    /* A node that lost data or is being rebuilt answers no request until it has caught up. */
     bool counts = quorum != NULL && at->durable > 0 && !at->damaged &&
                   quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_DAMAGED;
     return counts ? quorum_clock(quorum, (uint16_t)partition) : NULL;
 }
 
-/* One of two processes with one identity has it, and nobody else had when a tombstone above it
- * came. What the other process reports does not tell of it: so that tombstone can go, and this
- * comes back (story a_write_that_only_a_copy_got). */
+/* Return whether only a clone or its original had `dot` when a newer tombstone arrived. The other
+ * process does not report the dot, so the tombstone can be collected and the write can reappear. */
 static bool is_of_one(const struct sim *sim, unsigned partition, const struct sim_dot *dot)
 {
     if (dot == NULL || (!dot->of_two && !clone_wrote(sim, dot->node, dot->boots, dot->committed))) {
@@ -82,7 +80,7 @@ static bool is_of_one(const struct sim *sim, unsigned partition, const struct si
     return true;
 }
 
-/* A tombstone comes to a node, which had `before`: what has it of that which this outranks? */
+/* Record which older dots a node has when `tombstone` arrives. `before` is its previous state. */
 static void note_known(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
                        const struct tomb *before, const struct version *tombstone)
 {
@@ -104,12 +102,13 @@ static void check_forgotten(struct sim *sim, unsigned node, unsigned partition, 
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
         bool owns = owner_set_index(&owners->old, i) >= 0 || owner_set_index(&owners->new, i) >= 0;
-        owns = owns && !clone_has_two(sim, i); /* It may have been the other one that covered it. */
+        /* The report may have come from the other process. */
+        owns = owns && !clone_has_two(sim, i);
         const struct clock *clock = owns ? clock_of(sim, i, partition) : NULL;
         if (clock != NULL && !clock_has(clock, tomb->dot) &&
             quorum_owners(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
                 owners->epoch) {
-            sim_fail(sim, CHECK_TOMBSTONE, "n%u forgets a tombstone that n%u does not cover",
+            sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
                      node + 1, i + 1U);
         }
     }
@@ -123,19 +122,18 @@ static void check_forgotten(struct sim *sim, unsigned node, unsigned partition, 
             is_below(dot->timestamp, dot->dot, tomb->timestamp, tomb->dot) &&
             clock_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
             sim_fail(sim, CHECK_TOMBSTONE,
-                     "n%u forgets a tombstone that outranks (%" PRIx64 ", %" PRIu64
-                     "), which is yet to come from n%u",
+                     "n%u collects a tombstone newer than (%" PRIx64 ", %" PRIu64
+                     "), which has not yet arrived from n%u",
                      node + 1, dot->dot.actor, dot->dot.counter, dot->node + 1);
         }
     }
 }
 
-/* What a node stored of a key is there still, or something was written that outranks it: so a
- * record only ever grows, whoever changes it. */
+/* Check that a stored value is removed only if a newer write of the key exists. */
 static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct tomb *tomb,
                        const struct object *object)
 {
-    /* Who is an owner again begins without what it had before. */
+    /* A node that becomes a replica again starts empty. */
     bool moves = members_or_owners_move(sim);
     const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
     bool kept = !tomb->shows || (moves && object->versions_count == 0);
@@ -162,7 +160,7 @@ static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct
     }
 }
 
-/* A collection at the node itself is behind this change, and no message or write. */
+/* Return whether tombstone GC caused this change, rather than a message or a write. */
 static bool was_collected(struct sim *sim, unsigned node)
 {
     struct quorum_stats stats;
@@ -185,8 +183,9 @@ static struct tomb *tomb_of(struct sim *sim, unsigned node, uint64_t key_hash)
     return tomb;
 }
 
-/* A value of an MSET ranks by when its timestamp was taken. It may come where a tombstone above it
- * has gone, if that is gone everywhere: no owner holds one that its coordinator has known. */
+/* Return whether `version` is an MSET value that may arrive after a newer tombstone was collected.
+ * MSET picks its timestamp early, so this is legal unless a replica still holds a tombstone that
+ * the coordinator knew. */
 static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
                        const struct version *version)
 {
@@ -219,15 +218,14 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     uint64_t epoch = quorum_owners(quorum, partition)->epoch;
     tomb->committed = sim->nodes[node].committed;
     if (quorum_sync_reason(quorum, partition) == SYNC_DROPPING || workload_has_vanished(sim, key)) {
-        tomb->held = tomb->forgotten = tomb->shows =
-            false; /* It owns the key no more, or has lost it. */
+        tomb->held = tomb->forgotten = tomb->shows = false; /* The node dropped or lost the key. */
         return;
     }
-    /* Its clock is laid aside: what comes late is stored until other owners have been joined. */
+    /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
     bool heals =
         reason == SYNC_DAMAGED || (reason == SYNC_AMNESIAC && sim->swarm.faults[FAULT_ROT]);
-    if (heals || sim->swarm.flush_percent > 0) { /* What a FLUSHDB deletes has no dot of its own. */
+    if (heals || sim->swarm.flush_percent > 0) { /* FLUSHDB deletes keys without a dot per key. */
         tomb->shows = false;
     }
     check_kept(sim, node, key_hash, tomb, object);
@@ -245,11 +243,11 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
             !comes_late(sim, node, partition, key_hash, version)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u stores (%" PRIx64 ", %" PRIu64
-                     "), which a tombstone it has forgotten outranks",
+                     "), which is older than a tombstone that it collected",
                      node + 1, version->dot.actor, version->dot.counter);
         }
     }
-    /* A FLUSHDB outranks it too, and is no version of this key. */
+    /* FLUSHDB also removes tombstones, without leaving a version of this key. */
     bool cleared = sim->swarm.flush_percent > 0;
     if (tomb->held && !still && !outranked && collected && !cleared) {
         check_forgotten(sim, node, partition, key_hash, tomb, object);

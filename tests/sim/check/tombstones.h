@@ -1,15 +1,12 @@
-/* tests/sim/check/tombstones.h - may this tombstone be forgotten? Asked of everybody, when it
- * happens.
+/* tests/sim/check/tombstones.h - checks every tombstone collection against the global state.
  *
- * A tombstone d goes once every owner has reported a durable clock that covers it and one's own
- * clock covers the join of those reports. Somebody who sees all nodes can say what follows from
- * that:
+ * A replica collects tombstone d when every replica has reported a durable version vector that
+ * covers d, and its own vector covers all those reports. The checker verifies the consequences:
  *
- *   - every owner that is up covers d;
- *   - a plain write of the same key that d outranks was issued before its coordinator covered d. If
- *     that coordinator has not been restarted since, its report told of the write, so it is covered
- *     where d was forgotten;
- *   - so nothing that d outranks is ever stored there again. */
+ * - Every running replica covers d.
+ * - An older plain write of the key was issued before its coordinator covered d. Unless that
+ *   coordinator has restarted, its report included the write, so the collecting replica covers it.
+ * - The collecting replica never again stores a version older than d. */
 #pragma once
 
 #include "base/bytes.h"
@@ -17,11 +14,14 @@
 struct object;
 struct sim;
 
+/* Initialise the checker and the initial partition placement. */
 void tombstones_init(struct sim *sim);
+
+/* Free the checker's state. */
 void tombstones_release(struct sim *sim);
-/* The record of `key` changes to `object` (empty: it is deleted) at a node. */
+/* Check a change of the record `key` on `node`. An empty `object` is a deletion. */
 void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
                           const struct object *object);
-/* The node has lost what it changed after this commit: what it had forgotten may be there again,
- * and what it had put is not. */
+/* Record that `node` lost its changes after commit `committed`, so collected tombstones may return
+ * and stored versions may be gone. */
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed);

@@ -51,7 +51,7 @@ double totals_times_real(const struct sim_totals *totals)
     return totals->cpu_s > 0 ? (double)totals->virtual_ns / 1e9 / totals->cpu_s : 0;
 }
 
-/* The same without runs of a minute and more: in each second of these less happens. */
+/* Return virtual time divided by CPU time for runs shorter than a minute, which are busier. */
 static double short_times_real(const struct sim_totals *totals)
 {
     return totals->short_cpu_s > 0 ? (double)totals->short_ns / 1e9 / totals->short_cpu_s : 0;
@@ -66,7 +66,7 @@ static void print_marks(const struct sim_totals *totals)
     }
 }
 
-/* Returns how many marks no run has reached. */
+/* Print the marks that no run reached, and return their number. */
 static unsigned print_unreached(const struct sim_totals *totals)
 {
     unsigned unreached = 0;
@@ -90,7 +90,7 @@ bool totals_print(const struct sim_totals *totals, bool marks)
     const uint64_t *counts = totals->marks.counts;
     (void)printf(
         "%" PRIu64 " runs, %" PRIu64 " failed; %" PRIu64 " commands done, %" PRIu64
-        " members came or went, %" PRIu64 " events, %.0f virtual seconds, %.1f CPU seconds\n",
+        " membership changes, %" PRIu64 " events, %.0f virtual seconds, %.1f CPU seconds\n",
         totals->runs, totals->failed, totals->ops,
         counts[MARK_JOIN] + counts[MARK_LEAVE] + counts[MARK_REMOVED] + counts[MARK_REPLACED],
         totals->events, (double)totals->virtual_ns / 1e9, totals->cpu_s);

@@ -1,4 +1,4 @@
-/* tests/sim/check/totals.h - what many runs came to, and its figures. */
+/* tests/sim/check/totals.h - statistics over many runs. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,19 +8,22 @@
 struct sim_totals {
     uint64_t runs, failed, events, ops, virtual_ns;
     double cpu_s;
-    uint64_t short_ns;  /* Virtual time of the runs that were no long ones, */
-    double short_cpu_s; /* and what they took. */
+    uint64_t short_ns;  /* Virtual time of the runs shorter than a minute. */
+    double short_cpu_s; /* CPU seconds of those short runs. */
     struct marks marks;
 };
 
+/* Add the result of one run. The caller maintains `failed`, `cpu_s` and `marks`. */
 void totals_add(struct sim_totals *totals, const struct sim_result *result);
-/* Add what another process came to. */
+/* Add the totals of another process. */
 void totals_join(struct sim_totals *totals, const struct sim_totals *other);
-/* CPU seconds of this process. */
+/* Return the CPU seconds that this process has used. */
 double totals_cpu_seconds(void);
-/* Print the last lines of every run of the program. With `marks`, the table of what was reached
- * too. Return whether nothing failed and, with `marks`, all was reached. */
+/* Print the summary, and with `marks` the coverage table. Return whether no run failed and, with
+ * `marks`, every mark was reached. */
 bool totals_print(const struct sim_totals *totals, bool marks);
+
+/* Return the number of runs per CPU hour. */
 double totals_seeds_per_hour(const struct sim_totals *totals);
-/* Virtual time of the cluster over processor time: so on each core. */
+/* Return virtual time divided by CPU time. */
 double totals_times_real(const struct sim_totals *totals);

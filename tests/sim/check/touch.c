@@ -5,8 +5,7 @@
 
 #include "tests/sim/sim.h"
 
-static const uint64_t STEP_MS =
-    200000000000; /* Six years: more than clocks differ, and a run lasts. */
+static const uint64_t STEP_MS = 200000000000; /* Six years: more than any clock skew or run. */
 
 bool touch_follows(const struct sim *sim, const struct sim_key *key)
 {
@@ -19,7 +18,7 @@ uint64_t touch_length_ms(uint64_t value)
     return value * STEP_MS;
 }
 
-/* -- The register of expiries. A write of a value takes the expiry away, or sets its own. */
+/* -- The TTL register. A write of a value clears the TTL or sets its own. */
 
 void touch_begun(struct sim *sim, struct sim_key *key, const struct history_op *op)
 {
@@ -49,8 +48,8 @@ void touch_refused(struct sim *sim, struct sim_key *key, size_t op)
 /* -- Commands. */
 
 enum touch_kind {
-    TOUCH_PLAIN,       /* EXPIRE: 0 says that there is no value. */
-    TOUCH_CONDITIONAL, /* With NX, XX, GT, LT; PERSIST: 0 can have other reasons. */
+    TOUCH_PLAIN,       /* EXPIRE: a reply of 0 means that the key does not exist. */
+    TOUCH_CONDITIONAL, /* PERSIST, or EXPIRE with NX, XX, GT or LT: a reply of 0 is ambiguous. */
     TOUCH_READ,        /* GETEX */
 };
 
@@ -106,7 +105,7 @@ void touch_send(struct sim *sim, struct sim_client *client, unsigned key)
         args[count++] = bytes_of(CONDITIONS[prng_below(&sim->prng, ARRAY_COUNT(CONDITIONS))]);
     }
     command.keys[0] = key;
-    /* A GETEX ... PERSIST does not say whether there was an expiry to take away. */
+    /* GETEX PERSIST does not report whether the key had a TTL. */
     command.ops[0] = begin(sim, client, key, !reads, value);
     client_send(sim, client, &command, args, count);
 }
@@ -148,7 +147,7 @@ bool touch_on_reply(struct sim *sim, const struct command *command, const struct
     }
     history_done(&key->history, op, ++sim->stamp, sim->now_ns, found);
     if (nothing) {
-        touch_refused(sim, key, op); /* It has changed nothing. */
+        touch_refused(sim, key, op); /* The command changed nothing. */
     } else {
         touch_done(sim, key, op, LIN_ANY);
     }

@@ -1,23 +1,29 @@
-/* tests/sim/check/touch.h - EXPIRE, PERSIST, GETEX, PTTL and SET ... KEEPTTL.
+/* tests/sim/check/touch.h - workload and checker for EXPIRE, PERSIST, GETEX, PTTL and KEEPTTL.
  *
- * Keys that are written once keep their value, whatever touches them, also by way of fallbacks. Of
- * plain keys two registers are checked. To its values a touch changes nothing: EXPIRE is an
- * EXISTS, GETEX a GET, an EXPIRE into the past a DEL; so a touch that brought an old value back
- * would show. Its expiry is a register of its own (`expiries`): whoever writes one uses a length
- * that is used once, so PTTL names the write. All expiries lie years ahead of every clock. Keys
- * with KEEPTTL have the first register only: what that keeps is what there was when it began. */
+ * A TTL update must never change a value. In the value history, EXPIRE therefore counts as EXISTS,
+ * GETEX as GET, and an EXPIRE into the past as DEL.
+ *
+ * The TTL of some plain keys is checked as a second register (`expiries`). Every TTL is unique and
+ * years long, so PTTL identifies the write that set it. Keys that use KEEPTTL have no TTL register,
+ * because KEEPTTL keeps the TTL that it read in its query phase. */
 #pragma once
 
 #include "tests/sim/workload.h"
 
-/* The key's expiry is followed. */
+/* Return whether the key has a TTL register. */
 bool touch_follows(const struct sim *sim, const struct sim_key *key);
-/* A time to live, in ms, that names the write `value`. */
+/* Return the unique TTL, in milliseconds, that identifies value id `value`. */
 uint64_t touch_length_ms(uint64_t value);
+
+/* Send a random PTTL, PEXPIRE, PERSIST or GETEX for key index `key`. */
 void touch_send(struct sim *sim, struct sim_client *client, unsigned key);
-/* COMMAND_TOUCH, COMMAND_TTL. Return false when this cannot be the reply. */
+/* Record the reply to a command from touch_send. Return false if the reply is invalid for it. */
 bool touch_on_reply(struct sim *sim, const struct command *command, const struct resp_value *reply);
-/* An operation on the key's values has begun, with the same index here; it is done, or refused. */
+/* Add an operation of the value history to the TTL register, at the same index. */
 void touch_begun(struct sim *sim, struct sim_key *key, const struct history_op *op);
+
+/* Mark operation `op` as successful in the TTL register. `result` is its result on the value. */
 void touch_done(struct sim *sim, struct sim_key *key, size_t op, uint64_t result);
+
+/* Mark operation `op` as not applied in the TTL register. */
 void touch_refused(struct sim *sim, struct sim_key *key, size_t op);

@@ -7,11 +7,11 @@
 
 enum { VOTERS_MAX = 5, PROPOSERS_MAX = 3, POST_MAX = 48, STEPS = 250, NUMBER = 2, ROUNDS = 8 };
 
-/* To a voter, or back to the proposer who asked. */
+/* A message in flight from a proposer to an acceptor, or back. */
 struct letter {
     unsigned voter, proposer;
     struct paxos_message message;
-    uint8_t value; /* 0: none. */
+    uint8_t value; /* 0 if the message has no value. */
 };
 
 struct votes {
@@ -21,7 +21,7 @@ struct votes {
     struct proposal proposals[PROPOSERS_MAX];
     uint64_t lives[PROPOSERS_MAX];
     struct letter post[POST_MAX];
-    uint8_t values, chosen; /* How many were proposed; 0: none was chosen. */
+    uint8_t values, chosen; /* Number of proposed values; the chosen value, or 0. */
     bool disagree;
 };
 
@@ -55,7 +55,7 @@ static void propose(struct votes *votes, unsigned proposer)
 {
     const uint8_t value = ++votes->values;
 
-    if (prng_chance(&votes->prng, 4)) { /* Its process has ended, and another one begun. */
+    if (prng_chance(&votes->prng, 4)) { /* Restart the proposer. */
         proposal_release(&votes->proposals[proposer]);
         proposal_init(&votes->proposals[proposer]);
         votes->lives[proposer] = prng_next(&votes->prng);
@@ -65,7 +65,8 @@ static void propose(struct votes *votes, unsigned proposer)
     ask(votes, proposer, PAXOS_PREPARE);
 }
 
-/* What it answers is durable, as node/cluster/paxos.c has it. */
+/* Deliver a request to an acceptor. Its state is durable before it replies, as in
+ * node/cluster/paxos.c. */
 static void on_question(struct votes *votes, const struct letter *letter)
 {
     struct paxos_message answer;
@@ -73,7 +74,7 @@ static void on_question(struct votes *votes, const struct letter *letter)
 
     (void)voter_on_message(&votes->voters[letter->voter], &letter->message, &answer);
     post(votes, letter->voter, letter->proposer, &answer);
-    if (prng_chance(&votes->prng, 8)) { /* It restarts. */
+    if (prng_chance(&votes->prng, 8)) { /* Restart the acceptor. */
         buf_init(&record, 1024);
         voter_encode(&votes->voters[letter->voter], &record);
         enum err err = voter_decode(&votes->voters[letter->voter], buf_bytes(&record));
@@ -101,11 +102,11 @@ static void deliver(struct votes *votes)
     unsigned at = (unsigned)prng_below(&votes->prng, votes->post_count);
     struct letter letter = votes->post[at];
 
-    if (!prng_chance(&votes->prng, 8)) { /* Else it comes again. */
+    if (!prng_chance(&votes->prng, 8)) { /* Otherwise the message is delivered again later. */
         votes->post[at] = votes->post[--votes->post_count];
     }
     if (prng_chance(&votes->prng, 8)) {
-        return; /* Lost. */
+        return; /* The message is lost. */
     }
     letter.message.value = (struct bytes){&letter.value, letter.value != 0};
     if (letter.message.kind == PAXOS_PREPARE || letter.message.kind == PAXOS_ACCEPT) {

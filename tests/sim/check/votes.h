@@ -1,12 +1,12 @@
-/* tests/sim/check/votes.h - ring/paxos.h alone: several proposers, few voters, one number.
+/* tests/sim/check/votes.h - randomised test of ring/paxos.h without nodes.
  *
- * Whole nodes rarely want different things at the same time. Here they always do, messages are
- * lost, repeated and late, voters restart with what was durable, proposers as somebody new; and all
- * takes microseconds, so that every run of the simulator begins with it. */
+ * Proposals rarely compete in a full cluster, but here they always do. Messages are lost,
+ * duplicated and reordered, acceptors restart from their durable state, and proposers restart with
+ * a new run id. The test takes microseconds, so every simulator run begins with it. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Return false when two values were chosen. */
+/* Run the test for `seed`. Return false if two different values were chosen. */
 bool votes_agree(uint64_t seed);

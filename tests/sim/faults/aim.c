@@ -24,7 +24,7 @@ static void only_keys(struct swarm *swarm, enum key_class class, unsigned count)
     swarm->odd_percent = swarm->multi_percent = 0;
 }
 
-/* Ample limits, so that requests live long enough to meet what they are to meet. */
+/* Raise the limits, so that requests live long enough to meet the faults. */
 static void wide_limits(struct swarm *swarm)
 {
     swarm->requests_max = 1000;
@@ -34,7 +34,7 @@ static void wide_limits(struct swarm *swarm)
     swarm->log_partition_max_bytes = 16 << 20;
 }
 
-/* Often, so that `ops_max` commands meet many faults. */
+/* Spread `ops` commands from six clients over four seconds. */
 static void busy(struct swarm *swarm, unsigned ops)
 {
     swarm->clients_count = 6;
@@ -45,7 +45,7 @@ static void busy(struct swarm *swarm, unsigned ops)
     swarm->locality = true;
 }
 
-/* Many writes to the keys of one partition, within a load of so long. */
+/* Send 600 commands, mostly writes, to a single partition within `load_ms`. */
 static void busy_partition(struct swarm *swarm, uint64_t load_ms)
 {
     wide_limits(swarm);
@@ -56,8 +56,8 @@ static void busy_partition(struct swarm *swarm, uint64_t load_ms)
     swarm->write_percent = 60;
 }
 
-/* W is more than half, connections break all the time, syncs take longer than connecting anew: an
- * owner gets one delta twice and acknowledges both. */
+/* Connections break often and syncs are slower than reconnects, so a replica receives and
+ * acknowledges one write twice. */
 static void aim_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -75,8 +75,8 @@ static void aim_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 1000;
 }
 
-/* R is more than two, links break: one of those asked has a write, another what it replaced, and
- * the coordinator neither. */
+/* With R = 3 and broken links, one replica has a write, another has the version that it replaced,
+ * and the coordinator has neither. */
 static void aim_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -96,8 +96,7 @@ static void aim_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->disk_sync = (struct delay){50 * US, 500 * US, 1, 0};
 }
 
-/* Wall clocks agree and stand still between steps: whoever writes first after a step draws the same
- * timestamp as the others. */
+/* Wall clocks agree and advance in 50 ms steps, so different nodes pick equal timestamps. */
 static void aim_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -113,15 +112,15 @@ static void aim_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->faults[FAULT_CLOCK] = false;
 }
 
-/* Logs are cut at once: whoever misses a little needs a full sync, of many chunks, while both sides
- * die, what was sent before comes late, and keys are overwritten, deleted and slow to read. */
+/* Tiny dot logs force a multi-chunk partition transfer after any missed write. Meanwhile both sides
+ * crash, old messages arrive late, keys change and disk reads are slow. */
 static void aim_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
             prng_chance(prng, 4) ? (struct shape){4, 4, 2, 3} : (struct shape){3, 3, 2, 2};
     }
-    /* Rank hides a plain version that comes late; among causal ones it is a sibling. */
+    /* A late plain version is hidden by its timestamp, but a late causal version is a sibling. */
     only_keys(swarm, prng_chance(prng, 2) ? KEY_PLAIN : KEY_CAUSAL, 6);
     only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_STALL | 1U << FAULT_KILL |
                            (prng_chance(prng, 2) ? 1U << FAULT_LINK : 1U << FAULT_POWER));
@@ -144,7 +143,7 @@ static void aim_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Connections break all the time while clocks are on their way, in many partitions. */
+/* Connections break constantly while the version vectors of many partitions are in flight. */
 static void aim_clocks(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -177,7 +176,7 @@ static void aim_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* All lose power at once, again and again, while syncs are slow and everybody reads. */
+/* All nodes repeatedly lose power at once, while syncs are slow and most commands are reads. */
 static void aim_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -197,7 +196,7 @@ static void aim_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Processes die and are back at once, before what they asked of others is synced there. */
+/* Processes die and restart before the replicas have synced their earlier requests. */
 static void aim_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -219,7 +218,7 @@ static void aim_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->slow_reads = false;
 }
 
-/* Deletes beside writes, and replicas that miss either. */
+/* Deletes race with writes, and replicas miss some of each. */
 static void aim_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -249,7 +248,7 @@ static void aim_unreadable(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->outage_ns = 100 * MS;
     swarm->cache_bytes = 0;
     swarm->disk_miss_percent = 50;
-    /* New keys all the time, and long turns: one is made while others are counted. */
+    /* Frequent new keys and long loop iterations create keys during the startup key count. */
     swarm->keys[KEY_QUORUM] = 1;
     swarm->keys[KEY_EXPIRY] = 0;
     swarm->once_max = 300;
@@ -293,7 +292,7 @@ static void aim_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Owners change all the time, and nobody knows them all. */
+/* Replica sets change faster than the nodes learn of the changes. */
 static void aim_moves(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -318,8 +317,8 @@ static void aim_moves(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->moves_gap_ns = (5 + prng_below(prng, 20)) * MS;
 }
 
-/* Strict keys beside fallbacks that could be counted: links break and stall all the time, and all
- * owners are asked soon after. */
+/* Links break and stall constantly in a cluster with fallbacks, which strict writes must not
+ * count. */
 static void aim_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape || swarm->shape.nodes <= swarm->shape.n) {
@@ -340,7 +339,7 @@ static void aim_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->peer_alive_ms = 600;
 }
 
-/* Disks lose a long synced tail, with many deletes in it: what they hold still is long gone. */
+/* Disks lose a long run of synced commits, so they hold values that were deleted long ago. */
 static void aim_old(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -358,7 +357,7 @@ static void aim_old(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 20;
 }
 
-/* Disks lose what was synced, one after the other, while everybody writes. */
+/* Disks lose synced data, one at a time, during a write-heavy workload. */
 static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -378,7 +377,7 @@ static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Full sync where reads from the disk fail for a while, and little is in memory. */
+/* Disk reads fail during partition transfers, and the cache is disabled. */
 static void aim_rot(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     aim_forget(swarm, prng, any_shape);
@@ -390,7 +389,7 @@ static void aim_rot(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->disk_miss_percent = 50;
 }
 
-/* Whatever else was drawn goes on while owners change. */
+/* Nodes join and leave in addition to the generated faults. */
 static void aim_members(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{4, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 1, 3}, {6, 5, 3, 3}};
@@ -402,7 +401,8 @@ static void aim_members(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->leavers = swarm->shape.nodes > swarm->shape.n ? (unsigned)prng_below(prng, 2) : 0;
     swarm->faults[FAULT_FORGET] = swarm->faults_any && prng_chance(prng, 3);
     if (swarm->shape.nodes - swarm->late == 1) {
-        swarm->faults[FAULT_FORGET] = false; /* Who began alone needs `ringfort join` then. */
+        /* A sole initial member would need `ringfort join` after data loss. */
+        swarm->faults[FAULT_FORGET] = false;
     }
     swarm->faults[FAULT_ROT] = swarm->faults[FAULT_ROT] && !swarm->faults[FAULT_FORGET];
 }
@@ -427,7 +427,7 @@ static void aim_count(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->wall_spread_ms = 5;
 }
 
-/* Many commands for one key at once: those that wait become one operation. */
+/* Clients pipeline commands for one key, so that waiting commands are coalesced. */
 static void aim_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     aim_count(swarm, prng, any_shape);
@@ -440,18 +440,18 @@ static void aim_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->net = (struct delay){500 * US, 5 * MS, 10, 10};
 }
 
-/* One node's records rot, again and again, or disks forget; each time copies are healed, beside
- * writes that come half-way and moves. Most keys are causal: what a write has replaced there only
- * the write knows. */
+/* Replicas are rebuilt after repeated corruption or data loss, during partial writes and handoffs.
+ * Most keys are causal, because only a causal write knows which versions it replaced. */
 static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {4, 3, 2, 2}, {5, 5, 3, 3}, {4, 4, 2, 3}};
     if (any_shape) {
         swarm->shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
     }
-    bool flush = prng_chance(prng, 4); /* Deletes keys of all classes: here only what may be. */
+    bool flush = prng_chance(prng, 4); /* FLUSHDB needs keys whose checker allows deletes. */
     only_keys(swarm, flush ? KEY_PLAIN : KEY_CAUSAL, 1 + (unsigned)prng_below(prng, 3));
-    swarm->keys[KEY_PLAIN] += (unsigned)prng_below(prng, 2); /* One command may name them all. */
+    /* One command must be able to name all keys. */
+    swarm->keys[KEY_PLAIN] += (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_COUNTER] = !flush && prng_chance(prng, 4);
     swarm->flush_percent = flush ? 5 : 0;
     swarm->touch_percent = prng_chance(prng, 2) ? 25 : 0;
@@ -473,7 +473,7 @@ static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->moves_gap_ns = prng_chance(prng, 2) ? (100 + prng_below(prng, 1000)) * MS : 0;
 }
 
-/* Stored records vanish, and restarts lose the memory of what there was. */
+/* A disk silently loses records, and restarts clear the caches that could reveal the loss. */
 static void aim_vanish(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -490,8 +490,7 @@ static void aim_vanish(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 200;
 }
 
-/* Nodes go and come and hear each other now and then, so that original and copy meet different
- * ones. */
+/* Restarts and partitions let the original and the clone reach different nodes. */
 static void aim_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {5, 5, 3, 3}};
@@ -509,7 +508,7 @@ static void aim_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->outage_ns = (50 + prng_below(prng, 1000)) * MS;
 }
 
-/* Hardly any causal write knows another: a key has more siblings than a context can name. */
+/* Almost no causal write has a context, so a key gets more siblings than a context can name. */
 static void aim_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -531,8 +530,8 @@ static void aim_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->outage_ns = 200 * MS;
 }
 
-/* Values in pieces: each is written, offered and fetched while nodes die, disks are full or cannot
- * be read, and connections end. */
+/* Large values are written and fetched while nodes die, disks fill up or fail, and connections
+ * break. */
 static void aim_large(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {2, 2, 2, 1}, {4, 4, 2, 3}};
@@ -555,8 +554,8 @@ static void aim_large(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->value_big_one_in = 3;
 }
 
-/* Power fails again and again, with time enough between for all to begin anew; then disks forget,
- * hints come late, and links break. */
+/* Repeated power failures leave enough time for actor GC, which then meets data loss, late hints
+ * and broken links. */
 static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {4, 4, 2, 3}, {4, 3, 2, 2}};

@@ -1,9 +1,8 @@
-/* tests/sim/faults/aim.h - swarms aimed at one kind of trouble that drawing everything rarely
- * meets.
+/* tests/sim/faults/aim.h - fault profiles: run configurations that target one rare scenario.
  *
- * An aim is applied after the seed has drawn everything else, and leaves the rest as it was drawn.
- * Some seeds of every campaign draw one; --aim NAME asks for one in every run, as mutants that need
- * a certain trouble do (tests/sim/mutants.c). */
+ * A profile is applied after the seed has generated the configuration, and overrides only some
+ * fields. Some seeds choose a profile at random. `--aim NAME` selects one for every run, and
+ * tests/sim/mutants.c selects one per mutant. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,39 +11,41 @@ struct prng;
 struct swarm;
 
 enum aim {
-    AIM_DRAWN,      /* As the seed draws it. */
-    AIM_RESEND,     /* What owners were sent is sent again before they have synced it. */
-    AIM_HOLES,      /* Of owners that are all asked, each lacks something else. */
+    AIM_DRAWN,      /* The seed decides. */
+    AIM_RESEND,     /* Writes are retransmitted before the replicas have synced them. */
+    AIM_HOLES,      /* Each queried replica lacks a different write. */
     AIM_TIES,       /* Many timestamps are equal. */
-    AIM_LOGS,       /* Logs are cut at once, and everybody fetches whole partitions. */
-    AIM_CLOCKS,     /* Connections break while clocks are on their way. */
-    AIM_CRASH,      /* Power is lost while much is not yet synced. */
-    AIM_BLACKOUT,   /* All lose power at once, again and again. */
-    AIM_RESTART,    /* Processes die and are back before they get their answers. */
-    AIM_DELETES,    /* Deletes beside writes, and replicas that miss either. */
-    AIM_UNREADABLE, /* Records are read from disk, and often cannot be. */
-    AIM_EXPIRY,     /* Values expire on replicas that lack some. */
-    AIM_SLOPPY,     /* Owners are down, fallbacks keep hints, and either crash. */
-    AIM_MOVES,      /* Owners change all the time, while links break. */
-    AIM_STRICT,     /* Writes that count no fallback, where there are some. */
-    AIM_FORGET,
-    AIM_OLD,      /* The same, a long tail with many deletes. */
-    AIM_COUNT,    /* Everybody counts while nodes die and links break. */
-    AIM_MEMBERS,  /* Nodes join and leave. */
-    AIM_ROT,      /* Disks forget, and cannot be read for a while when they are filled again. */
-    AIM_HEAL,     /* Records rot and their copies heal, while owners change or logs are cut. */
-    AIM_VANISH,   /* Records vanish from a disk. */
-    AIM_CLONE,    /* A copy of a node runs beside it. */
-    AIM_PIPELINE, /* Clients send many commands for one key at once. */
-    AIM_SIBLINGS, /* More of them than a context can name. */
-    AIM_LARGE,    /* Every value lies in pieces, which disks and links lose. */
-    AIM_RETIRE,   /* Nodes lose power, and their old actors leave the clocks at once. */
-    AIM_MSETS,    /* Several keys at once, of both consistencies, beside all that hinders it. */
+    AIM_LOGS,       /* Dot logs are truncated early, which forces partition transfers. */
+    AIM_CLOCKS,     /* Connections break while version vectors are in flight. */
+    AIM_CRASH,      /* Nodes lose power with many unsynced commits. */
+    AIM_BLACKOUT,   /* All nodes repeatedly lose power at the same time. */
+    AIM_RESTART,    /* Processes restart before the responses to their requests arrive. */
+    AIM_DELETES,    /* Deletes race with writes, and replicas miss some of each. */
+    AIM_UNREADABLE, /* Disk reads are frequent and often fail. */
+    AIM_EXPIRY,     /* Values expire while some replicas lack them. */
+    AIM_SLOPPY,     /* Fallbacks store hints, and both replicas and fallbacks crash. */
+    AIM_MOVES,      /* Replica sets change constantly while links break. */
+    AIM_STRICT,     /* Strict quorums are used although fallbacks are available. */
+    AIM_FORGET,     /* Disks lose synced data. */
+    AIM_OLD,        /* Disks lose a long run of synced commits with many deletes. */
+    AIM_COUNT,      /* Clients increment counters while nodes die and links break. */
+    AIM_MEMBERS,    /* Nodes join and leave. */
+    AIM_ROT,        /* Disks lose data, and reads fail during the rebuild. */
+    AIM_HEAL,       /* Corrupt replicas are rebuilt during handoffs and log truncation. */
+    AIM_VANISH,     /* A disk silently loses records. */
+    AIM_CLONE,      /* A clone of a node runs beside the original. */
+    AIM_PIPELINE,   /* Clients pipeline many commands for one key. */
+    AIM_SIBLINGS,   /* A key has more siblings than a context can name. */
+    AIM_LARGE,      /* Values are stored in chunks while disks and links fail. */
+    AIM_RETIRE,     /* Power failures create unused actors, and actor GC runs early. */
+    AIM_MSETS,      /* Multi-key commands run at both consistency levels under faults. */
     AIMS_COUNT,
 };
 
+/* Return the command-line name of a profile, as a static string. */
 const char *aim_word(enum aim aim);
-/* AIMS_COUNT when there is none of that name. */
+/* Return the profile with this command-line name, or AIMS_COUNT if there is none. */
 enum aim aim_of(const char *word);
-/* Bend a swarm that has been drawn; `any_shape`: the shape is the aim's to choose. */
+/* Apply a profile to a generated configuration. With `any_shape`, the profile may also choose the
+ * cluster size, N, R and W. */
 void aim_apply(enum aim aim, struct swarm *swarm, struct prng *prng, bool any_shape);

@@ -46,7 +46,7 @@ unsigned clone_reached(struct sim *sim, unsigned index)
                : index;
 }
 
-/* Some of the others cannot hear it, or be heard. */
+/* Block the links between the clone and some random nodes. */
 static void cut_some(struct sim *sim, unsigned copy)
 {
     for (unsigned i = 0; i < copy; i++) {
@@ -77,7 +77,7 @@ static void make(struct sim *sim)
     buf_init(&sim->nodes[copy].configuration, SIZE_MAX);
     disk_copy(sim, of, copy);
     sim_mark(sim, MARK_CLONE);
-    trace_line(&sim->trace, sim->now_ns, "%s, a copy of %s, is n%u here", sim->nodes[copy].name,
+    trace_line(&sim->trace, sim->now_ns, "%s, a clone of %s, runs as n%u", sim->nodes[copy].name,
                original->name, copy + 1);
     cut_some(sim, copy);
     if (prng_chance(&sim->prng, 2)) {
@@ -121,28 +121,28 @@ static bool serves(const struct sim *sim, unsigned index)
            !is_told(sim, index);
 }
 
-/* Both are found within MEET_MS, and neither serves from then on. */
+/* Check that both processes detect the duplicate within MEET_MS and then stop serving. */
 static void check_both_are_refused(struct sim *sim, unsigned copy)
 {
     unsigned of = sim->clone.of;
     bool met = false;
 
-    sim_until(sim, sim->now_ns + SETTLE_MS * 1000000ULL); /* Who was asked to stop is back. */
+    sim_until(sim, sim->now_ns + SETTLE_MS * 1000000ULL); /* Let stopped nodes restart. */
     for (unsigned waited = 0; waited < MEET_MS && !met; waited += LOOK_MS) {
         sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
         met = is_told(sim, of) && is_told(sim, copy);
     }
     if (!met) {
-        sim_fail(sim, CHECK_TWINS, "n%u and its copy run for %u s, and are not both told", of + 1,
-                 MEET_MS / 1000);
+        sim_fail(sim, CHECK_TWINS, "n%u and its clone ran for %u s without both being rejected",
+                 of + 1, MEET_MS / 1000);
     }
     for (unsigned waited = 0; waited < REFUSED_MS; waited += LOOK_MS) {
         sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
         if (!goes_on(sim, of) || !goes_on(sim, copy)) {
-            return; /* It was asked to stop before the faults ended: the other one may serve. */
+            return; /* One process is shutting down, so the other may serve. */
         }
         if (serves(sim, of) || serves(sim, copy)) {
-            sim_fail(sim, CHECK_TWINS, "n%u serves, though there are two of it",
+            sim_fail(sim, CHECK_TWINS, "n%u serves although its node id is duplicated",
                      (serves(sim, of) ? of : copy) + 1);
         }
     }

@@ -1,12 +1,11 @@
-/* tests/sim/faults/clone.h - a machine is copied while it runs, and the copy runs beside it.
+/* tests/sim/faults/clone.h - fault: a running machine is cloned, and both copies keep running.
  *
- * The copy has the disk of that moment, and so the name, the node id and the actor of a member, but
- * another address. It is node number `swarm.shape.nodes`, which no member is: whoever goes through
- * the members never meets it. Some clients that want to speak with the original reach it instead.
- * It is stopped for good when all faults have ended. What it has acknowledged in the member's place
- * goes with it, so it counts as one damaged disk (tests/sim/faults/forget.h).
+ * The clone has the original's disk, and so its name, node id and actor, but a different address.
+ * Its index is `swarm.shape.nodes`, so loops over the members skip it. Some clients of the original
+ * connect to the clone instead. The clone is stopped when the faults end. Its acknowledged writes
+ * are lost with it, so it counts as one damaged disk (tests/sim/faults/forget.h).
  *
- * Not with R = 1: a copy that nobody can be reached from answers such reads (LIMITS.md). */
+ * The fault is disabled with R = 1, because an isolated clone can answer such reads. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,20 +13,27 @@
 
 struct sim;
 
-/* The first time: copy some node. Then: kill the copy, or start it again. */
+/* Clone a random node if there is no clone yet. Otherwise kill the clone and schedule its
+ * restart. */
 void clone_strike(struct sim *sim);
-/* The network is whole. Original and copy must be refused now, both, until somebody stops the copy.
- */
+/* After the network has healed, check that the cluster rejects both processes, then stop the
+ * clone. */
 void clone_end(struct sim *sim);
+
+/* Free the clone, if there is one. */
 void clone_release(struct sim *sim);
-/* Nodes there are, the copy among them. */
+/* Return the number of nodes, including the clone. */
 unsigned clone_nodes(const struct sim *sim);
+
+/* Return whether node `index` is the clone. */
 bool clone_is(const struct sim *sim, unsigned index);
-/* The member that a node is, or says it is. */
+/* Return the member whose identity node `index` has. */
 unsigned clone_member(const struct sim *sim, unsigned index);
-/* There are or were two of it: each may have missed what the other one was told. */
+/* Return whether node `index` is the clone or its original. Each may have missed the other's
+ * messages. */
 bool clone_has_two(const struct sim *sim, unsigned index);
-/* What a node wrote in this boot, after this commit, it wrote when there were two of it. */
+/* Return whether a write by node `index`, in start `boots` after commit `committed`, happened while
+ * the node had a duplicate. */
 bool clone_wrote(const struct sim *sim, unsigned index, uint64_t boots, uint64_t committed);
-/* Where a client gets that wants to speak with a node. */
+/* Return the node that a client reaches when it connects to node `index`. */
 unsigned clone_reached(struct sim *sim, unsigned index);

@@ -4,7 +4,7 @@
 
 enum { FLAPS_MAX = 12 };
 
-/* Nodes in some order, as the shapes need them. */
+/* A random permutation of the nodes. */
 struct order {
     unsigned nodes[SIM_NODES_MAX];
     unsigned count;
@@ -20,7 +20,7 @@ static void shuffle(struct sim *sim, struct order *order)
     }
 }
 
-/* Nobody from `from` on, `count` of them, is heard by those from `to` on. */
+/* Block traffic from `from_count` nodes at position `from` to `to_count` nodes at position `to`. */
 static void block(struct sim *sim, const struct order *order, unsigned from, unsigned from_count,
                   unsigned to, unsigned to_count)
 {
@@ -33,14 +33,14 @@ static void block(struct sim *sim, const struct order *order, unsigned from, uns
     }
 }
 
-/* The first `count` and the others do not hear each other. */
+/* Separate the first `count` nodes from the others. */
 static void split(struct sim *sim, const struct order *order, unsigned count)
 {
     block(sim, order, 0, count, count, order->count - count);
     block(sim, order, count, order->count - count, 0, count);
 }
 
-/* Everybody hears who is no further than `reach` in the ring. */
+/* Let each node reach only the nodes within distance `reach` on a ring. */
 static void ring(struct sim *sim, const struct order *order, unsigned reach)
 {
     for (unsigned i = 0; i < order->count; i++) {
@@ -75,7 +75,7 @@ static void all_alone(struct sim *sim, const struct order *order)
 
 static void bridge(struct sim *sim, const struct order *order)
 {
-    unsigned left = (order->count - 1) / 2; /* The last one is between them. */
+    unsigned left = (order->count - 1) / 2; /* The last node is the bridge. */
     block(sim, order, 0, left, left, order->count - 1 - left);
     block(sim, order, left, order->count - 1 - left, 0, left);
 }
@@ -90,7 +90,7 @@ static void ring_of_neighbours(struct sim *sim, const struct order *order)
     ring(sim, order, 1);
 }
 
-/* Between two nodes, between one and all others, or between sides. */
+/* Block one direction between two random groups of nodes. */
 static void one_way(struct sim *sim, const struct order *order)
 {
     unsigned mute = 1 + (unsigned)prng_below(&sim->prng, order->count - 1);
@@ -148,7 +148,7 @@ void cut_strike(struct sim *sim)
         return;
     }
     shape = nodes < SHAPES[shape].nodes_min ? 0 : shape;
-    if (prng_chance(&sim->prng, 2)) { /* Else what is cut already stays so. */
+    if (prng_chance(&sim->prng, 2)) { /* Otherwise the new partition adds to the existing one. */
         cut_end(sim);
         net_heal(sim);
     }

@@ -1,12 +1,12 @@
-/* tests/sim/faults/cut.h - partitions of the network, each of a shape that has a name.
+/* tests/sim/faults/cut.h - fault: network partitions of several named shapes.
  *
- * The names are those of tests/chaos, which does the same to real nodes; tests/sim/faults/cut.c has
- * the table. A partition lasts until the network is healed. */
+ * The shapes have the same names as in tests/chaos. A partition lasts until the network is
+ * healed. */
 #pragma once
 
 struct sim;
 
-/* Partition the nodes in some way; nothing happens where there is one node only. */
+/* Create a random partition. Do nothing in a single-node cluster. */
 void cut_strike(struct sim *sim);
-/* No link comes and goes any more; those that are cut just now stay so. */
+/* Stop the flapping of links. Links that are blocked stay blocked. */
 void cut_end(struct sim *sim);

@@ -1,4 +1,4 @@
-/* tests/sim/faults/fault.c - the faults that strike while clients work: which, when and whom. */
+/* tests/sim/faults/fault.c - chooses and injects the faults of the fault phase. */
 #include <inttypes.h>
 
 #include "base/hash.h"
@@ -64,7 +64,7 @@ static void cut_link(struct sim *sim)
     }
 }
 
-/* By up to a second, or to somewhere else altogether. */
+/* Shift a wall clock by up to a second, or set it to a distant time. */
 static void jump_clock(struct sim *sim)
 {
     struct sim_node *node = &sim->nodes[pick_node(sim)];
@@ -102,9 +102,9 @@ static void spoil_reads(struct sim *sim)
     node->reads_spoilt = true;
 }
 
-/* A record that lies on the disk: a bit of it flips, of each key on one node only in a run, so that
- * fewer than W owners of a write are damaged; or it is not there any more, on one node only, since
- * the others must agree on all that they hold. */
+/* Flip a bit in a stored record, or silently remove the record. Each key is corrupted on only one
+ * node per run, so fewer than W replicas are damaged. Only one node per run loses records, because
+ * the replica comparison needs the others to agree. */
 static void rot(struct sim *sim, bool vanishes)
 {
     struct sim_node *node = &sim->nodes[sim->swarm.seed % sim->swarm.shape.nodes];
@@ -115,7 +115,7 @@ static void rot(struct sim *sim, bool vanishes)
         return;
     }
     if (!vanishes && members_have_one_copy(sim, invariants_partition(sim, key))) {
-        return; /* While members change a partition can have a single owner, and W is 1. */
+        return; /* During a membership change a partition can have a single replica. */
     }
     if (!vanishes) {
         node = &sim->nodes[hash_seeded(key, sim->swarm.seed) % sim->swarm.shape.nodes];
@@ -251,7 +251,7 @@ void faults_begin(struct sim *sim)
     }
 }
 
-/* Somebody notices and sets the clocks right: those that were ahead fall. */
+/* Correct all wall clocks, as an operator would. Clocks that were ahead jump back. */
 static void set_clocks(struct sim *sim)
 {
     if (!sim->swarm.clocks_set) {

@@ -5,8 +5,8 @@
 #include "base/hash.h"
 
 enum {
-    HEADER_SIZE = 9, /* Format, cluster, key: what is wrong there is another matter. */
-    CHECK_SIZE = 4,  /* The low half of the XXH3-64 of all before. */
+    HEADER_SIZE = 9, /* Format, cluster and key tag. Other checks cover these bytes. */
+    CHECK_SIZE = 4,  /* The low half of the XXH3-64 of all preceding bytes. */
     FORGE_SIZE_MIN = HEADER_SIZE + 8 + CHECK_SIZE,
 };
 
@@ -16,13 +16,12 @@ struct bytes forge_damage(struct bytes token, struct prng *prng, struct arena *a
 {
     ASSERT(token.size > 1);
     uint8_t *copy = arena_copy(arena, token.data, token.size);
-    size_t at =
-        (size_t)prng_below(prng, token.size - 1); /* The last one has bits that do not count. */
+    size_t at = (size_t)prng_below(prng, token.size - 1); /* The last character has unused bits. */
     copy[at] = copy[at] == 'A' ? 'B' : 'A';
     return (struct bytes){copy, token.size};
 }
 
-/* Base64url without padding (RFC 4648, section 5), for text that is known to be one. */
+/* Decode valid base64url without padding (RFC 4648, section 5). */
 static struct bytes decode(struct bytes text, struct arena *arena)
 {
     uint8_t *out = arena_alloc(arena, text.size);
@@ -59,20 +58,20 @@ static struct bytes encode(struct bytes raw, struct arena *arena)
     return (struct bytes){out, size};
 }
 
-/* node/resp/causal_token.h draws it. */
+/* node/resp/causal_token.h describes the layout. */
 uint32_t forge_dots(struct bytes token, struct arena *arena, struct dot **out)
 {
     struct bytes raw = decode(token, arena);
     struct reader in = reader_of(raw);
     uint32_t count = 0;
 
-    *out = ARENA_ARRAY(arena, struct dot, raw.size + 1); /* One dot is more than a byte. */
+    *out = ARENA_ARRAY(arena, struct dot, raw.size + 1); /* Each dot takes more than one byte. */
     (void)reader_bytes(&in, HEADER_SIZE + 8 /* newest timestamp */);
     for (uint64_t actors = reader_varint(&in); actors > 0 && !in.failed; actors--) {
         struct dot dot = {.actor = reader_be64(&in)};
         for (uint64_t dots = reader_varint(&in); dots > 0 && !in.failed; dots--) {
             dot.counter += reader_varint(&in);
-            (void)reader_varint(&in); /* Its timestamp. */
+            (void)reader_varint(&in); /* Skip the dot's timestamp. */
             (*out)[count++] = dot;
         }
     }

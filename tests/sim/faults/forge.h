@@ -1,5 +1,4 @@
-/* tests/sim/faults/forge.h - contexts taken apart: what they name, and what a hostile or broken
- * client would make of them. */
+/* tests/sim/faults/forge.h - decodes, corrupts and forges causal contexts. */
 #pragma once
 
 #include "base/arena.h"
@@ -7,12 +6,12 @@
 #include "base/prng.h"
 #include "quorum/clock.h"
 
-/* The dots that a token of this cluster names, in `arena`. Return how many; 0 too when it is none.
- */
+/* Decode the dots of a context into `*out`, which is allocated in `arena`. Return their number, or
+ * 0 if the context is malformed. */
 uint32_t forge_dots(struct bytes token, struct arena *arena, struct dot **out);
 
-/* Return the token with one character changed. */
+/* Return a copy of `token`, in `arena`, with one character changed. */
 struct bytes forge_damage(struct bytes token, struct prng *prng, struct arena *arena);
-/* Return the token with one bit of its contents changed and its checksum made to fit again: only
- * what authenticates it can tell. Empty when the token is too short to be one. */
+/* Return a copy of `token`, in `arena`, with one bit flipped and a matching checksum, so that only
+ * the MAC can reveal the change. The result is empty if the token is too short. */
 struct bytes forge_contents(struct bytes token, struct prng *prng, struct arena *arena);

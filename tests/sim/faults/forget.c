@@ -35,12 +35,13 @@ static unsigned damaged_count(const struct sim *sim)
 bool forget_has_room(const struct sim *sim)
 {
     const bool *faults = sim->swarm.faults;
-    unsigned rotten = faults[FAULT_FORGET] && faults[FAULT_ROT]; /* Beside it, another copy. */
+    /* Reserve one replica for corruption. */
+    unsigned rotten = faults[FAULT_FORGET] && faults[FAULT_ROT];
     return damaged_count(sim) + rotten < damaged_max(sim);
 }
 
-/* Every other member is up and was told more than the copy will say; and has stored that, where it
- * may be killed. Where power may fail, what they have stored may be lost in turn. */
+/* Return whether the peers are certain to detect a rollback to `copy`. Every peer must be up and
+ * remember a later commit, and no enabled fault may erase that record. */
 static bool peers_can_tell(const struct sim *sim, unsigned index, const struct recall *copy)
 {
     const bool *faults = sim->swarm.faults;
@@ -86,9 +87,10 @@ void forget_strike(struct sim *sim)
     struct recall copy = {.known = true, .life = 1};
     kind = disk_forget(sim, index, kind, &copy);
     if (kind == FORGET_COPY && !peers_can_tell(sim, index, &copy)) {
-        kind = disk_forget(sim, index, FORGET_ANCHOR, &copy); /* Then it can tell by itself. */
+        /* Now the node detects the loss itself. */
+        kind = disk_forget(sim, index, FORGET_ANCHOR, &copy);
     }
-    trace_line(&sim->trace, sim->now_ns, "n%u: its disk forgets, kind %u, down to commit %" PRIu64,
+    trace_line(&sim->trace, sim->now_ns, "n%u: data loss of kind %u, back to commit %" PRIu64,
                index + 1, (unsigned)kind, copy.commit);
     sim_mark(sim, MARKS[kind]);
     node->applied_max = node->durable_max = 0;
@@ -124,14 +126,15 @@ void forget_check(struct sim *sim, unsigned index)
     bool amnesiac = core->memory.amnesiac;
     uint32_t epoch = quorum_epoch_of(core->quorum, (uint16_t)index);
     if (amnesiac && !node->damaged) {
-        sim_fail(sim, CHECK_AMNESIA, "%s says that it forgot, its disk has not: %s", node->name,
-                 core->memory.words);
+        sim_fail(sim, CHECK_AMNESIA, "%s reports data loss although its disk is intact: %s",
+                 node->name, core->memory.words);
     }
     if (amnesiac && !node->amnesiac) {
         sim_mark(sim, MARK_AMNESIAC);
     }
     node->amnesiac = amnesiac;
-    /* It may have learnt only then what it owned, from a configuration that its disk had lost. */
+    /* The node may learn only later which partitions it holds, if its configuration was lost
+     * too. */
     if (!node->damaged || amnesiac || core->state != NODE_SERVING || epoch <= node->damaged_epoch ||
         core->phase != PHASE_SERVING || quorum_is_amnesiac(core->quorum)) {
         node->healed_sequence = 0;
@@ -140,10 +143,10 @@ void forget_check(struct sim *sim, unsigned index)
     if (node->healed_sequence == 0) {
         node->healed_sequence = quorum_sequence(core->quorum);
     }
-    if (node->durable >= node->healed_sequence) { /* A crash before that makes it begin again. */
+    if (node->durable >= node->healed_sequence) { /* An earlier crash restarts the rebuild. */
         node->damaged = false;
         node->healed_sequence = 0;
         sim_mark(sim, MARK_HEALED);
-        trace_line(&sim->trace, sim->now_ns, "%s: has healed", node->name);
+        trace_line(&sim->trace, sim->now_ns, "%s: rebuilt", node->name);
     }
 }

@@ -1,10 +1,9 @@
-/* tests/sim/faults/forget.h - disks that lose what they had synced, while their node is down.
+/* tests/sim/faults/forget.h - fault: a disk loses synced data while its node is down.
  *
- * The promise that is checked: no acknowledged write is lost while fewer than W of its owners are
- * damaged and not yet healed, and enough others are whole to heal from. So at most
- * max(1, min(W, R) - 1) nodes are damaged at once, and none where W = 1. A node counts as damaged
- * until it serves again under a higher store epoch. A node whose disk has lost nothing must never
- * say that it forgot. */
+ * No acknowledged write may be lost while fewer than W of its replicas are damaged and enough
+ * others remain to rebuild from. The fault therefore damages at most max(1, min(W, R) - 1) nodes at
+ * a time, and none if W = 1. A node counts as damaged until it serves under a higher store epoch. A
+ * node with an intact disk must never report data loss. */
 #pragma once
 
 #include "node/node.h"
@@ -12,23 +11,24 @@
 struct sim;
 
 enum forget {
-    FORGET_TAIL,   /* The last synced commits; the anchor stays. */
-    FORGET_COPY,   /* An older copy of store and anchor: only peers can tell. */
-    FORGET_STORE,  /* The whole store; the anchor stays. */
-    FORGET_ANCHOR, /* The anchor. */
-    FORGET_ALL,    /* Both. */
+    FORGET_TAIL,   /* The last synced commits are lost, and the commit marker remains. */
+    FORGET_COPY,   /* Store and commit marker are rolled back. Only peers can detect this. */
+    FORGET_STORE,  /* The store is lost, and the commit marker remains. */
+    FORGET_ANCHOR, /* The commit marker is lost. */
+    FORGET_ALL,    /* The store and the commit marker are lost. */
     FORGETS_COUNT,
 };
 
-/* May nodes of this run forget? */
+/* Return whether the run's N, R and W tolerate the loss of a disk. */
 bool forget_is_possible(const struct sim *sim);
-/* One more disk may be lost now, as far as what others have lost allows it. */
+/* Return whether the cluster can tolerate one more damaged disk now. */
 bool forget_has_room(const struct sim *sim);
-/* Kill some node, damage its disk, start it again later; nothing when too many are damaged. */
+/* Kill a random node, damage its disk and schedule its restart. Do nothing if too many nodes are
+ * damaged. */
 void forget_strike(struct sim *sim);
-/* A disk has just been damaged: are W owners of a partition now, one of which has forgotten? That
- * is more than is promised, though every value may be on another one: nobody may know any more what
- * had replaced a sibling that an older copy brings back. */
+/* After a disk is damaged, flag each partition that has W damaged replicas, one of them by data
+ * loss. That exceeds the guarantee: a replaced sibling may reappear from an older copy. */
 void forget_note(struct sim *sim);
-/* After every step of a node: what it says of its memory fits what its disk did. */
+/* After each step of a node, check that it reports data loss only if its disk lost data, and record
+ * when its rebuild is durable. */
 void forget_check(struct sim *sim, unsigned index);

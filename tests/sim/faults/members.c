@@ -62,8 +62,7 @@ void member_joins_anew(struct sim *sim, unsigned index, const char *address)
 {
     struct buf *configuration = &sim->nodes[index].configuration;
 
-    trace_line(&sim->trace, sim->now_ns, "%s: joins anew by way of %s", sim->nodes[index].name,
-               address);
+    trace_line(&sim->trace, sim->now_ns, "%s: rejoins through %s", sim->nodes[index].name, address);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
         if (serves(sim, i) && strcmp(core->options.client_listen, address) == 0 &&
@@ -75,7 +74,7 @@ void member_joins_anew(struct sim *sim, unsigned index, const char *address)
     }
 }
 
-/* Ask any node that serves. Return whether the wish has been granted. */
+/* Submit a change about node `about` to a random node. Return whether the change was committed. */
 static bool ask(struct sim *sim, struct change_wish *wish, unsigned about,
                 struct change_result *result)
 {
@@ -94,7 +93,7 @@ static bool ask(struct sim *sim, struct change_wish *wish, unsigned about,
     return result->problem == NULL && result->agreed;
 }
 
-/* Everybody is there, and votes under the store epoch that it has. */
+/* Return whether every member is serving and is registered with its current store epoch. */
 static bool all_are_named(const struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -132,7 +131,7 @@ bool members_agree(const struct sim *sim)
     return true;
 }
 
-/* Of so many one can be lost, and the others agree on what follows. */
+/* Return whether there are at least three voters, so that the loss of one leaves a majority. */
 static bool three_vote(const struct sim *sim)
 {
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
@@ -147,7 +146,7 @@ static bool three_vote(const struct sim *sim)
     return true;
 }
 
-/* Each acknowledged write outlives a lost disk and a record that has rotted on another one. */
+/* Return whether every acknowledged write survives one lost disk plus one corrupt record. */
 static bool bears_two(const struct sim *sim)
 {
     unsigned first = first_late(sim), w = sim->swarm.shape.w;
@@ -155,8 +154,8 @@ static bool bears_two(const struct sim *sim)
     return (first < sim->swarm.shape.n ? first / 2 + 1 : w) > 2;
 }
 
-/* Who leaves goes in this run by being lost for good, with its disk. Once all faults have ended
- * nobody is lost any more. */
+/* Return whether the leaving node fails permanently instead of leaving gracefully. No node fails
+ * after the faults have ended. */
 static bool leaver_dies(const struct sim *sim)
 {
     return sim->swarm.leaver_dies && (!sim->swarm.faults[FAULT_ROT] || bears_two(sim)) &&
@@ -168,7 +167,7 @@ static bool is_replaced(const struct sim *sim)
     return sim->swarm.leaver_replaced && sim->swarm.leavers > 0;
 }
 
-/* What only it had of a write is lost with it. Return whether it is gone. */
+/* Fail the leaving node permanently if the cluster can tolerate that. Return whether it is gone. */
 static bool lose_leaver(struct sim *sim)
 {
     unsigned leaver = sim->members.leaver;
@@ -179,10 +178,10 @@ static bool lose_leaver(struct sim *sim)
     if (!all_are_named(sim) || !three_vote(sim) || !forget_has_room(sim)) {
         return false;
     }
-    trace_line(&sim->trace, sim->now_ns, "%s: is lost for good", sim->nodes[leaver].name);
+    trace_line(&sim->trace, sim->now_ns, "%s: failed permanently", sim->nodes[leaver].name);
     node_crash(sim, leaver, false /* power */);
     sim->nodes[leaver].left = true;
-    sim->members.leaving = true; /* No other disk is lost until all is copied again. */
+    sim->members.leaving = true; /* No other disk may fail until the data is replicated again. */
     sim->forgotten++;
     return true;
 }
@@ -203,13 +202,14 @@ static void join_step(struct sim *sim, unsigned index)
     if (ask(sim, &wish, index, &result)) {
         buf_put_bytes(&sim->nodes[index].configuration, result.configuration);
         sim_mark(sim, replaces ? MARK_REPLACED : MARK_JOIN);
-        trace_line(&sim->trace, sim->now_ns, "%s: taken in", sim->nodes[index].name);
+        trace_line(&sim->trace, sim->now_ns, "%s: joined", sim->nodes[index].name);
         node_start(sim, index);
-        sim->members.next++; /* Members are numbered as they come, and so are nodes here. */
+        sim->members.next++; /* Member numbers follow the join order, as node indexes do. */
     }
 }
 
-/* Not while a disk is lost that the others do not know of: of two that stay one could not vote. */
+/* Advance the current leave. A leave waits while a data loss is unregistered, because the remaining
+ * nodes might lack a majority. */
 static void leave_step(struct sim *sim)
 {
     struct change_wish wish = {.kind = CHANGE_LEAVE, .force = true};
@@ -232,16 +232,16 @@ static void leave_step(struct sim *sim)
     }
 }
 
-/* What is asked of all members, one after the other. A cancel may come too late. */
+/* The cluster-wide changes, in order. The cancel may arrive after its change has finished. */
 static const struct {
     enum change_kind kind;
-    bool other; /* Than at first. */
+    bool other; /* Use other_shape, not the initial N, R and W. */
 } TURNS[] = {{CHANGE_WEIGHTS, false}, {CHANGE_PAUSE, false},  {CHANGE_RESUME, false},
              {CHANGE_SHAPE, true},    {CHANGE_CANCEL, false}, {CHANGE_SHAPE, false}};
 
-enum { TURNS_BESIDE = 3 }; /* The first of them go together with joins. */
+enum { TURNS_BESIDE = 3 }; /* This many changes may overlap with joins. */
 
-/* One copy more; where there may be no more, one more to read from. */
+/* Return the shape with N and W raised by one, or with R raised if N is at its maximum. */
 static struct configured_shape other_shape(const struct shape *shape)
 {
     bool more = shape->n < OWNERS_SET_MAX;
@@ -277,7 +277,7 @@ static void turn_step(struct sim *sim)
     if (!serves(sim, index)) {
         return;
     }
-    /* Else it would be cancelled together with a join. */
+    /* Wait for other changes to finish, because the cancel would also undo a join. */
     if (wish.kind == CHANGE_SHAPE && !wish_is_granted(&core->topology.known, &cancel) &&
         !wish_is_granted(&core->topology.known, &wish)) {
         return;
@@ -285,7 +285,8 @@ static void turn_step(struct sim *sim)
     operator_change(core, &wish, &result);
     bool last = sim->members.turn + 1 == ARRAY_COUNT(TURNS);
     if (result.agreed && (!last || result.done)) {
-        trace_line(&sim->trace, sim->now_ns, "members: wish %d is granted", (int)wish.kind);
+        trace_line(&sim->trace, sim->now_ns, "members: change of kind %d committed",
+                   (int)wish.kind);
         sim->members.turn++;
         if (wish.kind == CHANGE_CANCEL) {
             sim_mark(sim, MARK_CHANGE_CANCELLED);
@@ -305,7 +306,7 @@ static bool is_set(const struct configuration *known, const struct configured_se
            memcmp(told->members, counted->members, told->count * sizeof(told->members[0])) == 0;
 }
 
-/* Who agrees with the others on the epoch of a partition must count the same owners. */
+/* Check that the replica sets a node uses match its configuration of the same epoch. */
 static void check_owners(struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
@@ -317,8 +318,7 @@ static void check_owners(struct sim *sim, unsigned index)
         if (partition->epoch == owners->epoch && !(is_set(known, &partition->old, &owners->old) &&
                                                    is_set(known, &partition->new, &owners->new))) {
             sim_fail(sim, CHECK_CONFIGURATION,
-                     "n%u counts other owners of partition %u in epoch %u than configuration %u "
-                     "says",
+                     "n%u: the replicas of partition %u in epoch %u differ from configuration %u",
                      index + 1, p, (unsigned)owners->epoch, (unsigned)known->number);
         }
     }
@@ -362,11 +362,12 @@ void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes
     configuration_release(&told);
     hash_siphash128(bytes, key, hash);
     memcpy(&low, hash, sizeof(low));
-    void *now = (void *)(uintptr_t)(low | 1); /* NOLINT: kept as a number. */
+    void *now = (void *)(uintptr_t)(low | 1); /* NOLINT: the map stores a number. */
     void *before = map_get(&sim->members.chosen, number);
     if (before != NULL && before != now) {
         sim_fail(sim, CHECK_CONFIGURATION,
-                 "n%u stores another configuration %" PRIu64 " than others", node + 1, number);
+                 "n%u stores a configuration %" PRIu64 " that differs from other nodes", node + 1,
+                 number);
     }
     (void)map_set(&sim->members.chosen, number, now);
 }
@@ -412,7 +413,7 @@ bool members_have_one_copy(const struct sim *sim, unsigned partition)
 bool members_can_lose_one(const struct sim *sim)
 {
     if (sim->swarm.leavers > 0 && first_late(sim) - sim->swarm.leavers < 2) {
-        return false; /* Its initial-members would name nobody who is still there. */
+        return false; /* No other node in initial-members would remain. */
     }
     return !sim->members.leaving && all_are_named(sim) && three_vote(sim);
 }
@@ -420,7 +421,8 @@ bool members_can_lose_one(const struct sim *sim)
 bool members_settled(struct sim *sim, char *words, size_t words_size)
 {
     if (sim_is_pending(&sim->members.event)) {
-        (void)snprintf(words, words_size, "%u nodes have joined or left, not %u; turn %u",
+        (void)snprintf(words, words_size,
+                       "%u nodes have joined or left, expected %u; next change %u",
                        sim->members.next - first_late(sim) + sim->members.left,
                        sim->swarm.late + sim->swarm.leavers, sim->members.turn);
         return false;
@@ -434,8 +436,8 @@ bool members_settled(struct sim *sim, char *words, size_t words_size)
         if (topology == NULL || topology->in_force != topology->known.number ||
             change_moving(&topology->known) + change_left(&topology->known) > 0) {
             (void)snprintf(words, words_size,
-                           "n%u knows configuration %u, %u is in force, %u partitions move, %u "
-                           "copies are to be made",
+                           "n%u knows configuration %u and uses %u; %u partitions are moving and "
+                           "%u copies remain",
                            i + 1, topology == NULL ? 0 : (unsigned)topology->known.number,
                            topology == NULL ? 0 : (unsigned)topology->in_force,
                            topology == NULL ? 0 : change_moving(&topology->known),

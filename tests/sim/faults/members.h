@@ -1,42 +1,46 @@
-/* tests/sim/faults/members.h - nodes that join and leave while everything else happens.
+/* tests/sim/faults/members.h - changes the cluster membership during a run.
  *
- * The last `swarm.late` nodes are no initial members: each asks some node that serves to be taken
- * in, again and again, as `ringfort join` does. Then some node is asked to have `swarm.leavers`
- * others leave, one after the other; n1 stays. In some runs who leaves is lost for good instead,
- * with its disk, and removed; in some the last one who joins replaces it. Then a member gets
- * another weight, all is paused and resumed, and every key is to have one copy more until that is
- * cancelled. `swarm.at_once`: several operators ask for this at the same time, by way of different
- * nodes. A run ends with everybody there who is to be, and with the table that the members are to
- * have. */
+ * The last `swarm.late` nodes join through a random serving node, as with `ringfort join`. Then
+ * `swarm.leavers` nodes leave, one at a time; n1 always stays. In some runs a leaving node instead
+ * fails permanently and is removed, or is replaced by the last joining node.
+ *
+ * Finally the operator changes a weight, pauses and resumes rebalancing, raises N, and cancels that
+ * change. With `swarm.at_once`, the changes overlap. All changes must finish before the run
+ * ends. */
 #pragma once
 
 #include "base/bytes.h"
 
 struct sim;
 
+/* Schedule the membership changes of this run. */
 void members_begin(struct sim *sim);
+
+/* Cancel the pending changes and free their state. */
 void members_release(struct sim *sim);
-/* Partitions get other owners in this run, by members that come and go or by
+/* Return whether replica sets change in this run, through membership changes or through
  * tests/sim/faults/owners.h. */
 bool members_or_owners_move(const struct sim *sim);
-/* A node stores a configuration: it must be the one that all know by this number. */
+/* Check that a configuration stored by `node` equals all others with the same number. */
 void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes);
-/* An initial member, or one that has been taken in: its process may run. */
+/* Return whether node `index` may start: it is an initial or accepted member and has not left. */
 bool member_may_run(const struct sim *sim, unsigned index);
-/* What its process begins with, when its disk does not know: empty for initial members. */
+/* Return the configuration that node `index` starts with. The result is borrowed, and is empty for
+ * an initial member or a node that has one on disk. */
 struct bytes member_configuration(struct sim *sim, unsigned index);
-/* It has lost all, and was found by the member whose clients connect there: that one says who the
- * members are when it starts again. If it cannot, it is found once more. */
+/* Handle a node that lost its store and rejoins through the member with client address `address`.
+ * If that member is ready, its configuration is used at the node's next start. */
 void member_joins_anew(struct sim *sim, unsigned index, const char *address);
-/* The process has ended, or may: it has left for good. */
+/* Return whether node `index` has permanently left the cluster. */
 bool member_has_left(const struct sim *sim, unsigned index);
-/* The configuration names all store epochs. Where more than half of the members have forgotten
- * before it did, none can be chosen any more. */
+/* Return whether every node's configuration has the current store epochs. If a majority lost data
+ * before that, no further configuration can be chosen. */
 bool members_agree(const struct sim *sim);
-/* A disk may be lost and members change all the same: three vote at least, and each under the store
- * epoch that it has. */
+/* Return whether membership changes can continue after the loss of a disk. That needs three voters,
+ * each registered with its current store epoch. */
 bool members_can_lose_one(const struct sim *sim);
-/* The partition has a single owner, or had until now: so W is or was 1. */
+/* Return whether the old or new replica set of `partition` has a single node. */
 bool members_have_one_copy(const struct sim *sim, unsigned partition);
-/* All changes are done, and all nodes know it. Else false, with words. */
+/* Return whether all changes have finished on all nodes. Otherwise describe the state in
+ * `words`. */
 bool members_settled(struct sim *sim, char *words, size_t words_size);

@@ -1,10 +1,11 @@
-/* tests/sim/faults/net_fault.c - connections that are cut, blocked or stalled, and what heals them.
- */
+/* tests/sim/faults/net_fault.c - faults that reset, block or stall connections. */
 #include "tests/sim/world/conn.h"
 
 #include "base/coverage.h"
 
-enum { NOTICE_MAX_NS = 1000 * 1000 * 1000 /* Once all faults have ended. */ };
+enum {
+    NOTICE_MAX_NS = 1000 * 1000 * 1000 /* Time to notice a lost connection after the faults end. */
+};
 
 void net_node_gone(struct sim *sim, unsigned node, bool silent)
 {
@@ -24,7 +25,7 @@ void net_node_gone(struct sim *sim, unsigned node, bool silent)
             }
             conn->silent = silent;
             coverage_count("silent_stop_after_faults", silent && sim->healed);
-            if (silent) { /* Nothing says so: a time-out of its own will. */
+            if (silent) { /* The other end notices only through its own timeout. */
                 end_notice(sim, conn, 1 - i,
                            sim->healed ? prng_below(&sim->prng, NOTICE_MAX_NS)
                                        : around(&sim->prng, 2 * sim->swarm.outage_ns));
@@ -80,7 +81,7 @@ void net_settle(struct sim *sim)
             bool lost = !other->open && !other->opening;
             struct sim_event *deliver = &conn->streams[i].deliver;
             conn->streams[i].stalled_until_ns = 0;
-            if (sim_is_pending(deliver)) { /* What has been on its way for long arrives now. */
+            if (sim_is_pending(deliver)) { /* Deliver delayed bytes soon. */
                 sim_after(sim, deliver, prng_below(&sim->prng, SOON_NS));
             }
             if (lost || conn->streams[0].swallow || conn->streams[1].swallow) {
@@ -88,7 +89,8 @@ void net_settle(struct sim *sim)
             }
         }
     }
-    LIST_FOR (item, &sim->net.dials) { /* In a long run somebody may wait for minutes. */
+    /* In a long run, a connection attempt can be minutes away. */
+    LIST_FOR (item, &sim->net.dials) {
         struct sim_event *event = &CONTAINER_OF(item, struct sim_dial, link)->event;
         if (event->item.key > sim->now_ns + DIAL_MAX_NS) {
             sim_after(sim, event, prng_below(&sim->prng, NOTICE_MAX_NS));
@@ -96,7 +98,7 @@ void net_settle(struct sim *sim)
     }
 }
 
-/* Any connection between nodes with both ends open, or NULL. */
+/* Return a random open connection between two nodes, or NULL. */
 static struct sim_conn *conn_pick(struct sim *sim)
 {
     struct sim_conn *picked = NULL;

@@ -8,17 +8,17 @@
 
 enum { CHOSEN_MAX = 8, HURRY_MS = 20, BEHIND_MS = 10, OTHER_SHAPE_ONE_IN = 8, CANCEL_ONE_IN = 16 };
 
-/* The last configurations of one partition, the newest at the end. */
+/* The most recent replica sets of one partition, oldest first. */
 struct chosen {
     struct owners list[CHOSEN_MAX];
     unsigned count;
-    uint32_t joined; /* Bit i: node i has said so, in the newest one. */
+    uint32_t joined; /* Bit i: node i has caught up in the newest epoch. */
 };
 
 struct sim_owners {
     struct sim_event event, fetch;
-    uint64_t behind[SIM_NODES_MAX]; /* What it counted when it last fetched what it lacked. */
-    struct prng prng;               /* Of its own: what else a seed does stays as it was. */
+    uint64_t behind[SIM_NODES_MAX]; /* Each node's count of unknown epochs at its last fetch. */
+    struct prng prng;               /* Separate, so that other random choices are unaffected. */
     uint64_t epoch;
     struct chosen *partitions;
 };
@@ -51,7 +51,7 @@ bool owners_sim_move(const struct sim *sim)
     return sim->swarm.moves_gap_ns > 0;
 }
 
-/* The node's replicas, when it can be told something. */
+/* Return the quorum state of a node that is serving and not paused, or NULL. */
 static const struct quorum *serving(const struct sim *sim, unsigned node)
 {
     const struct sim_node *at = &sim->nodes[node];
@@ -60,7 +60,7 @@ static const struct quorum *serving(const struct sim *sim, unsigned node)
     return ready ? at->core->quorum : NULL;
 }
 
-/* "n1 n2 n3 2/2" */
+/* Append a replica set with R and W, as in "n1 n2 n3 2/2". */
 static void put_set(struct buf *out, const struct owner_set *set)
 {
     for (unsigned i = 0; i < set->count; i++) {
@@ -69,7 +69,7 @@ static void put_set(struct buf *out, const struct owner_set *set)
     buf_printf(out, "%u/%u", set->r, set->w);
 }
 
-/* What happened to a partition, in the trace. */
+/* Add a change of the replica set to the trace. */
 static void tell(struct sim *sim, unsigned partition, const struct owners *owners, const char *what)
 {
     struct buf text;
@@ -84,9 +84,9 @@ static void tell(struct sim *sim, unsigned partition, const struct owners *owner
     buf_release(&text);
 }
 
-/* -- Choosing. */
+/* -- Choosing replica sets. */
 
-/* Everybody else stands in, as far as there is room. */
+/* Make the other nodes fallbacks, up to the limit. */
 static void draw_fallbacks(struct owners *owners, unsigned nodes)
 {
     owners->fallbacks_count = 0;
@@ -111,7 +111,7 @@ static struct owners *choose(struct sim *sim, unsigned partition, const struct o
     return newest(sim, partition);
 }
 
-/* Who was an owner and is none now leaves; who leaves and is one again does not. */
+/* Mark as leaving every node that held the partition in `before` and is no longer a replica. */
 static void settle_leaving(struct owners *owners, const struct owners *before, unsigned nodes)
 {
     uint8_t count = 0;
@@ -127,7 +127,7 @@ static void settle_leaving(struct owners *owners, const struct owners *before, u
     owners->leaving_count = count;
 }
 
-/* Anybody, in any order. */
+/* Choose a random replica set in random order. */
 static void draw_set(struct sim *sim, struct owner_set *set)
 {
     struct prng *prng = &sim->owners->prng;
@@ -135,10 +135,11 @@ static void draw_set(struct sim *sim, struct owner_set *set)
     uint16_t nodes[SIM_NODES_MAX];
     unsigned count = MIN(shape->n, shape->nodes);
     if (prng_chance(prng, OTHER_SHAPE_ONE_IN)) {
-        /* Requests in one round bring their own R and W, which are made for no more than n. */
+        /* One-phase requests carry their own R and W, which are valid only up to N replicas. */
         bool own = sim->swarm.keys[KEY_QUORUM] + sim->swarm.keys[KEY_SLOPPY] > 0;
         count = 1 + (unsigned)prng_below(prng, MIN(shape->nodes, own ? shape->n : 5U));
-        /* What a single copy cannot read is lost, and then nothing can move. */
+        /* With faults, use two replicas or more: an unreadable single copy would block the
+         * handoff. */
         count = sim->swarm.faults_any ? MAX(count, MIN(shape->nodes, 2U)) : count;
         sim_mark(sim, MARK_MOVE_SHAPE);
     }
@@ -162,13 +163,14 @@ static bool same_set(const struct owner_set *a, const struct owner_set *b)
     return same;
 }
 
-/* Until its disk has forgotten it the partition counts in no quorum there. */
+/* Return whether a node of `set` may still be deleting its old copy, and so cannot join a
+ * quorum. */
 static bool still_drops(const struct sim *sim, unsigned partition, const struct owner_set *set)
 {
     for (unsigned i = 0; i < set->count; i++) {
         const struct quorum *quorum = serving(sim, set->members[i]);
         if (owners_leaves(newest(sim, partition), set->members[i])) {
-            return true; /* It may begin to, before it hears that it owns the partition again. */
+            return true; /* The cleanup may begin before the node learns of the new set. */
         }
         if (quorum != NULL && quorum_sync_reason(quorum, (uint16_t)partition) == SYNC_DROPPING) {
             return true;
@@ -194,10 +196,10 @@ static void begin_move(struct sim *sim, unsigned partition)
     sim->owners->partitions[partition].joined = 0;
     (void)choose(sim, partition, &next);
     sim_mark(sim, MARK_MOVE_BEGUN);
-    tell(sim, partition, &next, "begins to move");
+    tell(sim, partition, &next, "handoff begins");
 }
 
-/* The new owners alone, or the old ones again. */
+/* Finish a handoff with the new replicas, or with the old ones if `cancel` is set. */
 static void end_move(struct sim *sim, unsigned partition, bool cancel)
 {
     struct owners before = *newest(sim, partition), next = before;
@@ -207,10 +209,10 @@ static void end_move(struct sim *sim, unsigned partition, bool cancel)
     settle_leaving(&next, &before, sim->swarm.shape.nodes);
     (void)choose(sim, partition, &next);
     sim_mark(sim, cancel ? MARK_MOVE_CANCELLED : MARK_MOVE_ENDED);
-    tell(sim, partition, &next, cancel ? "stays" : "has moved");
+    tell(sim, partition, &next, cancel ? "stays" : "handoff finished");
 }
 
-/* All new owners have said, now or before, that they have joined. */
+/* Return whether every new replica has reported that it has caught up. */
 static bool have_joined(struct sim *sim, unsigned partition)
 {
     const struct owners *owners = newest(sim, partition);
@@ -265,7 +267,7 @@ static void advance(struct sim *sim, unsigned partition)
     }
 }
 
-/* -- Learning. */
+/* -- Delivering replica sets. */
 
 static void teach(struct sim *sim, unsigned node, unsigned partition, const struct owners *owners)
 {
@@ -310,7 +312,7 @@ static void owners_run(struct sim *sim, struct sim_event *event)
     sim_after(sim, event, gap_ns);
 }
 
-/* Who has met an epoch that it does not know asks for it. */
+/* Send the newest replica sets to each node that has seen an unknown epoch. */
 static void fetch_run(struct sim *sim, struct sim_event *event)
 {
     for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
@@ -361,8 +363,8 @@ bool owners_sim_settled(const struct sim *sim, char *words, size_t size)
             const struct owners *known = quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
             if (owners->old.count > 0 || owners->leaving_count > 0 || known == NULL ||
                 known->epoch != owners->epoch || known->leaving_count > 0) {
-                (void)snprintf(words, size, "partition %u still moves, or n%u has not heard", p,
-                               node + 1);
+                (void)snprintf(words, size, "the handoff of partition %u has not finished on n%u",
+                               p, node + 1);
                 return false;
             }
         }

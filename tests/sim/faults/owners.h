@@ -1,8 +1,8 @@
-/* tests/sim/faults/owners.h - the owners of partitions change while everything else goes on.
+/* tests/sim/faults/owners.h - changes the replica sets of partitions directly during a run.
  *
- * Who agrees on configurations is played here, as in model/move_model.py: they are chosen one after
- * the other, and each node learns of any of them at random moments, old ones too. What a step needs
- * is asked of the nodes themselves: quorum_joined and quorum_drained. */
+ * This module takes the place of the membership protocol, as in model/move_model.py. It chooses a
+ * sequence of replica sets per partition, and delivers them to nodes at random times and out of
+ * order. A handoff advances when the nodes report that their transfers have finished. */
 #pragma once
 
 #include "base/prng.h"
@@ -12,13 +12,16 @@
 struct sim;
 struct sim_owners;
 
+/* Allocate the module's state. */
 void owners_sim_init(struct sim *sim);
+
+/* Cancel the module's events and free its state. */
 void owners_sim_release(struct sim *sim);
-/* Begin, where the swarm wants it. */
+/* Record the initial replica sets, and schedule handoffs if the run has any. */
 void owners_sim_begin(struct sim *sim);
-/* All moves have ended, and every node knows. Else words about one that has not. */
+/* Return whether all handoffs have finished on all nodes. Otherwise describe one in `words`. */
 bool owners_sim_settled(const struct sim *sim, char *words, size_t size);
-/* How many own the partition once all has settled. */
+/* Return the size of the newest replica set of `partition`. */
 unsigned owners_sim_count(const struct sim *sim, unsigned partition);
-/* Owners change in this run. */
+/* Return whether this module changes replica sets in this run. */
 bool owners_sim_move(const struct sim *sim);

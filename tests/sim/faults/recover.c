@@ -10,19 +10,21 @@
 
 enum {
     MILLI = 1000000,
-    SHARE = 6,         /* Of so many runs one ends so. */
-    TURN_MS = 100,     /* An operator asks again after this. */
-    ANSWER_MS = 20000, /* And has it done by then. */
-    SETTLE_MS = 60000, /* All copies are made. */
+    SHARE = 6,         /* One run in SHARE ends with this scenario. */
+    TURN_MS = 100,     /* The operator's retry interval. */
+    ANSWER_MS = 20000, /* Time limit for an operator command. */
+    SETTLE_MS = 60000, /* Time limit for restoring the replicas. */
 };
 
-/* Owners that tests/sim/faults/owners.h hands out are no members' business. */
+/* Runs that use tests/sim/faults/owners.h are excluded, because their replica sets are in no
+ * configuration. */
 static bool is_drawn(struct sim *sim)
 {
     return sim->swarm.shape.nodes > 1 && !owners_sim_move(sim) && prng_chance(&sim->prng, SHARE);
 }
 
-/* n1 stays, and so few others that they are no majority of those who vote, which not all may. */
+/* Fail nodes until the rest, including n1, are no majority of the voters. Return the number
+ * failed. */
 static unsigned lose_most(struct sim *sim)
 {
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
@@ -36,7 +38,7 @@ static unsigned lose_most(struct sim *sim)
     unsigned stay = stay_max == 0 ? there : 1 + (unsigned)prng_below(&sim->prng, stay_max);
     for (unsigned i = sim->swarm.shape.nodes - 1; i > 0 && there - lost > stay; i--) {
         if (!member_has_left(sim, i)) {
-            trace_line(&sim->trace, sim->now_ns, "%s: is lost for good", sim->nodes[i].name);
+            trace_line(&sim->trace, sim->now_ns, "%s: failed permanently", sim->nodes[i].name);
             node_crash(sim, i, false /* power */);
             sim->nodes[i].left = true;
             lost++;
@@ -45,7 +47,7 @@ static unsigned lose_most(struct sim *sim)
     return lost;
 }
 
-/* An operator waits until `ringfort recover` names all of them. */
+/* Return whether n1 reports exactly the failed nodes as down. */
 static bool all_are_missed(const struct sim *sim)
 {
     const struct node *core = sim->nodes[0].core;
@@ -71,7 +73,7 @@ static bool has_copy(const struct sim *sim, const struct sim_key *key)
     return false;
 }
 
-/* Ask n1 again and again until it has said yes. */
+/* Send a command to n1 repeatedly until it succeeds. */
 static void ask(struct sim *sim, const struct bytes *args, size_t count, const char *what)
 {
     const struct command command = {.kind = COMMAND_OPERATOR, .must_fail = true};
@@ -80,7 +82,7 @@ static void ask(struct sim *sim, const struct bytes *args, size_t count, const c
 
     for (sim->granted = false; !sim->granted && sim->failed == CHECK_NONE;) {
         if (sim->now_ns >= until_ns) {
-            sim_fail(sim, CHECK_RECOVER, "%s is not done %d s later", what, ANSWER_MS / 1000);
+            sim_fail(sim, CHECK_RECOVER, "%s did not succeed within %d s", what, ANSWER_MS / 1000);
         } else if (client->open && client->count == 0) {
             client_send(sim, client, &command, args, count);
         } else if (!client->open && !client_is_waking(sim, client->index)) {
@@ -137,9 +139,9 @@ void recover_run(struct sim *sim)
             before[i] = workload->keys[i].audit_value[0];
             kept[i] = has_copy(sim, &workload->keys[i]);
         }
-        wait_until(sim, all_are_missed, "n1 does not know who is lost");
+        wait_until(sim, all_are_missed, "n1 has not detected the failed nodes");
         ask(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
-        wait_until(sim, is_settled, "who is left has not made the missing copies");
+        wait_until(sim, is_settled, "the survivors have not restored the missing replicas");
         audit_again(sim);
         for (unsigned i = 0; i < workload->keys_count && sim->failed == CHECK_NONE; i++) {
             const struct sim_key *key = &workload->keys[i];
@@ -147,12 +149,12 @@ void recover_run(struct sim *sim)
             if (key->class != KEY_EXPIRY && !key->vanished && now != before[i] &&
                 (kept[i] || now != 0)) {
                 sim_fail(sim, CHECK_RECOVER,
-                         "key %s showed value %" PRIu64 ", and %" PRIu64 " after a recover; a copy "
-                         "of it was left: %d",
+                         "key %s had value %" PRIu64 " before and %" PRIu64
+                         " after RF.RECOVER; a replica survived: %d",
                          key->name, before[i], now, kept[i]);
             }
         }
-        ask(sim, set, ARRAY_COUNT(set), "a write after a recover");
+        ask(sim, set, ARRAY_COUNT(set), "a write after RF.RECOVER");
         sim_mark(sim, MARK_RECOVERED);
     }
     mem_free(before);

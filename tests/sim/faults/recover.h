@@ -1,15 +1,16 @@
-/* tests/sim/faults/recover.h - half of the members or more are lost for good, and an operator has
- * the others go on (`ringfort recover`).
+/* tests/sim/faults/recover.h - fault: the cluster permanently loses its majority.
  *
- * The last thing that happens in a share of all runs, once replicas are alike and histories have
- * been judged. What had a copy left is then served by whoever is left, and nothing else is; they
- * make the missing copies anew, and take writes. */
+ * One run in six ends with this scenario, after all other checks. An operator forces a
+ * reconfiguration (`ringfort recover`). The survivors must serve exactly the keys that still have a
+ * replica, restore the missing replicas and accept writes. */
 #pragma once
 
 #include "tests/sim/world/client.h"
 
 struct sim;
 
+/* Run the scenario if the seed selects it. Fail the run if the survivors do not recover. */
 void recover_run(struct sim *sim);
-/* The reply to RF.RECOVER, or to the write that follows. Return false when it cannot be one. */
+/* Record the reply to RF.RECOVER or to the following write. Return false if the reply is
+ * invalid. */
 bool recover_on_reply(struct sim *sim, const struct resp_value *reply);

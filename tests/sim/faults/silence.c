@@ -7,12 +7,12 @@
 
 enum { FRAME_MAX = 256 << 20 };
 
-/* Something that was sent to a vnode while that was SYNCING; or, `ready`, a write that was sent to
- * it before: what comes of its first copy may be told later. */
+/* A request sent to a vnode that was catching up. With `ready`, a write sent before the catch-up
+ * began, which the vnode may acknowledge later. */
 struct asked {
     bool ready;
     uint16_t partition;
-    uint64_t boots, begun; /* Of the node, then: its processes, its full syncs. */
+    uint64_t boots, begun; /* The receiver's start count and transfer count at the time. */
 };
 
 static const struct quorum *quorum_at(const struct sim *sim, unsigned node)
@@ -28,7 +28,7 @@ static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
            sync_is_silent(quorum_sync_reason(quorum, partition));
 }
 
-/* Rises whenever a vnode is READY again, or begins anew. */
+/* Return a counter that rises whenever a vnode of `node` begins or ends a catch-up. */
 static uint64_t syncs_begun(const struct sim *sim, unsigned node)
 {
     struct quorum_stats stats;
@@ -36,8 +36,8 @@ static uint64_t syncs_begun(const struct sim *sim, unsigned node)
     return stats.syncs_begun + stats.syncs_ended + stats.scrub_healed + stats.scrub_called_off;
 }
 
-/* One request may ask twice, and the answer to its first question may still wait for a sync when
- * the second one comes. `question` is 0 for a write. */
+/* Return the map key of a request. `question` distinguishes repeated queries of one request, whose
+ * responses can overlap, and is 0 for a write. */
 static uint64_t asked_id(unsigned asker, unsigned node, uint64_t request, uint16_t question)
 {
     const uint64_t parts[4] = {asker, node, request, question};
@@ -67,9 +67,9 @@ static void check(struct sim *sim, unsigned node, unsigned asker, uint64_t reque
         map_get(&sim->invariants.asked, asked_id(asker, node, request, question));
     if (asked != NULL && !asked->ready && asked->boots == sim->nodes[node].boots &&
         is_syncing(sim, node, asked->partition) && asked->begun == syncs_begun(sim, node)) {
-        sim_fail(sim, CHECK_SILENCE, "n%u is SYNCING in partition %u and %s n%u", node + 1,
+        sim_fail(sim, CHECK_SILENCE, "n%u is catching up on partition %u but %s n%u", node + 1,
                  asked->partition,
-                 question != 0 ? "answers a question of" : "acknowledges a write of", asker + 1);
+                 question != 0 ? "answers a read from" : "acknowledges a write from", asker + 1);
     }
 }
 

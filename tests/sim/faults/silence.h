@@ -1,14 +1,13 @@
-/* tests/sim/faults/silence.h - a vnode that is SYNCING answers no question and acknowledges no
- * write.
+/* tests/sim/faults/silence.h - checks that a vnode answers no request while it is catching up.
  *
- * Such an answer is wrong even where this run's histories happen to survive it, so the frames
- * themselves are watched: what was asked of a vnode that was SYNCING then, and has been ever since,
- * must not be answered (quorum/syncing.c). */
+ * Such a response is a bug even if the client histories stay correct, so the checker inspects the
+ * frames. A vnode must not answer a read or acknowledge a write that was sent to it during its
+ * current catch-up. */
 #pragma once
 
 #include "node/node.h"
 
 struct sim;
 
-/* Node `from` sends these bytes: whole frames, over the connection `id`. */
+/* Inspect the complete frames that node `from` sends on connection `id`. */
 void silence_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes);

@@ -6,8 +6,8 @@ enum { AIMED_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 1
 
 static const uint64_t US = 1000, MS = 1000 * 1000, SECOND = 1000 * 1000 * 1000;
 
-/* R + W > N in every shape: the promise that is checked needs it. Those at the front are drawn more
- * often; {5,3,..} and {7,3,..} have nodes that own nothing of a partition and pass requests on. */
+/* Every shape has R + W > N, which the checked guarantees need. Repeated entries are chosen more
+ * often. Shapes with more nodes than N exercise forwarding. */
 static const struct shape SHAPES[] = {
     {3, 3, 2, 2}, {3, 3, 2, 2}, {3, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 2, 2}, {3, 3, 1, 3},
     {3, 3, 3, 1}, {5, 5, 3, 3}, {4, 4, 2, 3}, {1, 1, 1, 1}, {2, 2, 1, 2}, {2, 2, 2, 1},
@@ -15,7 +15,7 @@ static const struct shape SHAPES[] = {
     {3, 2, 2, 1}, {7, 7, 4, 4}, {4, 3, 3, 1},
 };
 
-/* Drawn now and then: each node talks to all others, so that these cost the most. */
+/* Large clusters are chosen rarely, because their cost is quadratic in the number of nodes. */
 static const struct shape LARGE[] = {
     {12, 3, 2, 2}, {8, 3, 2, 2}, {9, 3, 1, 3}, {10, 5, 3, 3}, {12, 5, 2, 4}, {11, 7, 4, 4},
 };
@@ -58,14 +58,14 @@ static void draw_load(struct swarm *swarm, struct prng *prng)
 {
     swarm->clients_count = 2 + (unsigned)prng_below(prng, 6);
     swarm->pipeline_max = (unsigned)PICK(prng, 1, 1, 1, 2, 4, 8);
-    /* Few keys: what matters happens when operations meet. */
+    /* Few keys make conflicts likely. */
     swarm->keys[KEY_PLAIN] = 1 + (unsigned)prng_below(prng, 3);
     swarm->keys[KEY_EXPIRY] = (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_CAUSAL] = (unsigned)prng_below(prng, 3);
     swarm->keys[KEY_QUORUM] = (unsigned)prng_below(prng, 2);
     swarm->ops_max = (unsigned)PICK(prng, 60, 150, 300, 500);
     swarm->once_max = ONCE_MAX;
-    if (prng_chance(prng, 16)) { /* More keys than one message of a state takes. */
+    if (prng_chance(prng, 16)) { /* More keys than fit in one anti-entropy message. */
         memset(swarm->keys, 0, sizeof(swarm->keys));
         swarm->keys[KEY_PLAIN] = swarm->keys[KEY_QUORUM] = 1;
         swarm->once_max = ONCE_MANY;
@@ -87,7 +87,7 @@ static void draw_load(struct swarm *swarm, struct prng *prng)
     swarm->locality = prng_chance(prng, 2);
     swarm->one_slot = prng_chance(prng, 2);
     if (swarm->database != 0) {
-        swarm->cluster_face_percent = 0; /* That face has database 0 only. */
+        swarm->cluster_face_percent = 0; /* Cluster mode has only database 0. */
     }
 }
 
@@ -98,7 +98,7 @@ static void draw_faults(struct swarm *swarm, struct prng *prng)
         swarm->faults[i] = prng_chance(prng, one_in);
         swarm->faults_any |= swarm->faults[i];
     }
-    if (prng_chance(prng, 12)) { /* A run without any: then nothing may fail. */
+    if (prng_chance(prng, 12)) { /* A run without faults, in which no command may fail. */
         memset(swarm->faults, 0, sizeof(swarm->faults));
         swarm->faults_any = false;
     }
@@ -121,7 +121,7 @@ static void draw_delays(struct swarm *swarm, struct prng *prng)
     uint64_t sync = PICK(prng, 20, 200, 5000) * US;
     swarm->disk_sync = (struct delay){sync / 4, sync, spike, one_in};
     swarm->disk_read = (struct delay){10 * US, PICK(prng, 50, 500, 10000) * US, spike, one_in};
-    if (prng_chance(prng, 12)) { /* So slow that much happens while a record is being read. */
+    if (prng_chance(prng, 12)) { /* Reads are so slow that much can happen during one. */
         swarm->disk_read = (struct delay){MS, 700 * MS, 1, 0};
         swarm->slow_reads = true;
     }
@@ -154,7 +154,7 @@ static void draw_limits(struct swarm *swarm, struct prng *prng)
     }
 }
 
-/* Nothing may fail: so no limit may be in the way either. */
+/* Remove the limits and delays that could fail a command in a run without faults. */
 static void calm(struct swarm *swarm)
 {
     swarm->requests_max = 1000;
@@ -165,8 +165,8 @@ static void calm(struct swarm *swarm)
     swarm->disk_read.low = MIN(swarm->disk_read.low, swarm->disk_read.high);
     swarm->peer_queue_max_bytes = 16 << 20;
     swarm->peer_alive_ms = 1000;
-    /* Who is still connecting at the first write misses it, and must find it in a log two seconds
-     * later: else it needs a full sync, and counts in no quorum meanwhile. */
+    /* A node that is still connecting misses the first writes and must find them in a dot log.
+     * Otherwise it needs a partition transfer and cannot join quorums meanwhile. */
     swarm->log_small = false;
     swarm->log_partition_max_bytes = 16 << 20;
 }
@@ -179,12 +179,12 @@ static void add_faults(struct swarm *swarm, uint32_t kinds)
     swarm->faults_any = swarm->faults_any || kinds != 0;
     bool bears_both = MIN(swarm->shape.w, swarm->shape.r) > 2;
     if (kinds != 0 && swarm->faults[FAULT_FORGET] && swarm->faults[FAULT_ROT] && !bears_both) {
-        /* Together they could damage more owners of a write than it can bear. */
+        /* Together the two faults could damage too many replicas of one write. */
         swarm->faults[(kinds >> FAULT_ROT & 1) != 0 ? FAULT_FORGET : FAULT_ROT] = false;
     }
 }
 
-/* What stays is as it was drawn: limits and delays do not follow. */
+/* Apply the limits of `options` without changing any other generated value. */
 static void cut_down(struct swarm *swarm, const struct swarm_options *options)
 {
     for (unsigned i = 0; i < FAULTS_COUNT; i++) {
@@ -201,8 +201,8 @@ static void cut_down(struct swarm *swarm, const struct swarm_options *options)
     }
 }
 
-/* Where there are nodes that own no copy. From a generator of its own, so that what else a seed
- * draws stays what it was. */
+/* Add sloppy keys if the cluster has fallback nodes. This function and those below use separate
+ * generators, so that adding one does not change what existing seeds generate. */
 static void draw_sloppy(struct swarm *swarm, enum aim aim)
 {
     struct prng prng;
@@ -213,7 +213,7 @@ static void draw_sloppy(struct swarm *swarm, enum aim aim)
     }
 }
 
-/* From a generator of its own, too. */
+/* Choose the share of TTL commands. */
 static void draw_touches(struct swarm *swarm, enum aim aim)
 {
     struct prng prng;
@@ -223,7 +223,7 @@ static void draw_touches(struct swarm *swarm, enum aim aim)
     }
 }
 
-/* In some runs every value is large, or every other one. */
+/* Choose the size from which values are stored in chunks. */
 static void draw_larges(struct swarm *swarm, enum aim aim)
 {
     struct prng prng;
@@ -232,7 +232,7 @@ static void draw_larges(struct swarm *swarm, enum aim aim)
     if (aim == AIM_LARGE) {
         swarm->large_value_bytes = PICK(&prng, 8, 20);
     } else if (swarm->keys[KEY_COUNTER] > 0) {
-        swarm->large_value_bytes = 1 << 20; /* What is large is no number. */
+        swarm->large_value_bytes = 1 << 20; /* A large value cannot be a counter. */
     }
 }
 
@@ -245,7 +245,7 @@ static void draw_counters(struct swarm *swarm, enum aim aim)
     }
 }
 
-/* FLUSHDB deletes keys of all classes: here are only those that may be deleted by anybody. */
+/* Enable FLUSHDB in some runs, and remove the key classes whose checkers do not allow it. */
 static void draw_flush(struct swarm *swarm, enum aim aim)
 {
     struct prng prng;
@@ -257,7 +257,7 @@ static void draw_flush(struct swarm *swarm, enum aim aim)
     }
 }
 
-/* More than half of the owners can agree that one copy is wrong, whatever it lacks. */
+/* Allow silent loss only if a majority of the replicas can always identify the faulty one. */
 static void draw_vanishing(struct swarm *swarm)
 {
     unsigned owners = MIN(swarm->shape.n, swarm->shape.nodes);
@@ -266,7 +266,7 @@ static void draw_vanishing(struct swarm *swarm)
                                   !swarm->faults[FAULT_FORGET] && !swarm->faults[FAULT_ROT];
 }
 
-/* With nothing else that disks lose, and nobody else who comes or goes. */
+/* Allow a clone only in runs without other data loss and without membership changes. */
 static void draw_clone(struct swarm *swarm, enum aim aim)
 {
     struct prng prng;
@@ -279,7 +279,7 @@ static void draw_clone(struct swarm *swarm, enum aim aim)
         !swarm->faults[FAULT_ROT] && !swarm->faults[FAULT_VANISH];
 }
 
-/* How who leaves goes. */
+/* Choose how nodes leave. */
 static void draw_leaving(struct swarm *swarm)
 {
     struct prng prng;
@@ -302,7 +302,7 @@ static void draw_moves(struct swarm *swarm, enum aim aim)
     }
 }
 
-/* More than a year ahead or behind, now and then: time to live means nothing then. */
+/* Choose the largest clock jump, up to a year, and whether the clocks are corrected later. */
 static void draw_clocks(struct swarm *swarm)
 {
     static const uint64_t MINUTES = 60 * 1000, YEAR = 366ULL * 24 * 3600 * 1000;
@@ -312,8 +312,8 @@ static void draw_clocks(struct swarm *swarm)
     swarm->clocks_set = swarm->faults[FAULT_CLOCK] && prng_chance(&prng, 2);
 }
 
-/* Some runs last for up to half an hour: the same commands and faults, spread over it, meet what is
- * done seldom, what waits for long, and what goes on while nobody asks for anything. */
+/* Stretch some runs to as much as half an hour, to exercise infrequent tasks, long timeouts and
+ * idle periods. */
 static void draw_length(struct swarm *swarm)
 {
     struct prng prng;
@@ -341,7 +341,7 @@ static struct shape draw_shape(struct prng *prng, uint64_t seed, enum aim aim)
     return shape;
 }
 
-/* In a share of all runs nodes join and leave, whatever faults were drawn. */
+/* Return whether nodes join and leave in this run. */
 static bool draw_members(const struct swarm_options *options)
 {
     struct prng prng;
@@ -349,7 +349,8 @@ static bool draw_members(const struct swarm_options *options)
     return options->aim == AIM_DRAWN && prng_chance(&prng, MEMBERS_ONE_IN);
 }
 
-/* Clocks are long soon. Where the simulator moves partitions itself, no configuration says so. */
+/* Choose a low threshold for actor GC. Actor GC needs configurations, so it is off when the
+ * simulator moves partitions directly. */
 static void draw_retiring(struct swarm *swarm, enum aim aim)
 {
     struct prng prng;
@@ -374,10 +375,10 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_faults(swarm, &prng);
     draw_delays(swarm, &prng);
     draw_limits(swarm, &prng);
-    struct prng forget; /* Of its own: what seeds stand for stays as it was. */
+    struct prng forget; /* Separate, so that other random choices are unaffected. */
     prng_init(&forget, options->seed ^ 0x464f52474554ULL);
     swarm->faults[FAULT_FORGET] = swarm->faults_any && prng_chance(&forget, 4);
-    /* Together they could damage more owners of a write than it can bear. */
+    /* Corruption and data loss together could damage too many replicas of one write. */
     prng_init(&forget, options->seed ^ 0x524f54ULL);
     swarm->faults[FAULT_ROT] =
         swarm->faults_any && !swarm->faults[FAULT_FORGET] && prng_chance(&forget, 4);
@@ -395,7 +396,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     }
     aim_apply(aim, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
-    aim = options->aim == AIM_MEMBERS ? AIM_DRAWN : aim; /* Who asks gets all kinds of keys. */
+    aim = options->aim == AIM_MEMBERS ? AIM_DRAWN : aim; /* --aim members uses all key classes. */
     draw_sloppy(swarm, aim);
     draw_touches(swarm, aim);
     draw_counters(swarm, aim);

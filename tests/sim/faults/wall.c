@@ -7,7 +7,11 @@
 #include "tests/sim/sim.h"
 
 enum { MILLI = 1000000, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
-enum { WAIT_MAX_MS = 10000, LOOK_MS = 250, TOLD_MS = 3000 /* What a node knows is no older. */ };
+enum {
+    WAIT_MAX_MS = 10000,
+    LOOK_MS = 250,
+    TOLD_MS = 3000 /* Maximum age of a peer's time report. */
+};
 
 static int compare(const void *a, const void *b)
 {
@@ -29,11 +33,13 @@ static int64_t median_ms(const struct sim *sim)
     return walls[(count - 1) / 2] + (walls[count / 2] - walls[(count - 1) / 2]) / 2;
 }
 
-/* The first member whom a node wrongly names, or does not name; false when there is none. */
+/* Find an observer `*by` that is wrong about the clock of `*whom`. Return false if there is
+ * none. */
 static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
 {
     int64_t median = median_ms(sim);
-    int64_t drift_ms = sim->swarm.wall_drift_ppm * TOLD_MS / 1000000; /* Since it was told. */
+    /* Drift since the last report. */
+    int64_t drift_ms = sim->swarm.wall_drift_ppm * TOLD_MS / 1000000;
     for (*by = 0; *by < sim->swarm.shape.nodes; (*by)++) {
         const struct node *core = sim->nodes[*by].core;
         for (*whom = 0; core != NULL && *whom < core->members_count; (*whom)++) {
@@ -59,8 +65,8 @@ void wall_check(struct sim *sim)
             const struct node_member *member = &sim->nodes[by].core->members[whom];
             sim_fail(sim, CHECK_WALL,
                      "n%u %s the wall clock of n%u, which is %" PRId64 " ms from the median",
-                     by + 1, member->wall_far ? "complains of" : "does not complain of", whom + 1,
-                     node_wall_ms(sim, whom) - median_ms(sim));
+                     by + 1, member->wall_far ? "reports a skew in" : "reports no skew in",
+                     whom + 1, node_wall_ms(sim, whom) - median_ms(sim));
             return;
         }
         sim_until(sim, sim->now_ns + (uint64_t)LOOK_MS * MILLI);

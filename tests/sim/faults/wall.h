@@ -1,9 +1,8 @@
-/* tests/sim/faults/wall.h - whoever has a wrong wall clock is named by everybody, and nobody else
- * is.
- */
+/* tests/sim/faults/wall.h - checks that every node reports exactly the skewed wall clocks. */
 #pragma once
 
 struct sim;
 
-/* All nodes are connected. Wait until they agree with what their clocks are; fail after a while. */
+/* Run until the skew reports of all nodes are correct. Fail the run after 10 s. The network must be
+ * healed. */
 void wall_check(struct sim *sim);

@@ -1,6 +1,6 @@
-/* tests/sim/gossip/mutants.c - the program ringfort-gossip-mutants: a failure detector with known
- * bugs, one at a time, against the claim of test_gossip that each must break. That no claim breaks
- * without a bug is what test_gossip itself shows. Exit status 0 when every bug was noticed. */
+/* tests/sim/gossip/mutants.c - mutation test of the failure detector (ringfort-gossip-mutants).
+ *
+ * Each gossip mutant must fail one named test of test_gossip. The exit status is 0 if all do. */
 #include "base/mutant.h"
 #include "tests/lib/unit.h"
 
@@ -23,7 +23,7 @@ static bool holds(const TTest *claim)
     return failed == 0;
 }
 
-/* Instead of a main function, the claims by their names. */
+/* Replace the unit test's main function with a lookup of tests by name. */
 #undef UNIT_MAIN
 #define UNIT_MAIN(...)                                                                             \
     static const TTest *find_claim(const char *name)                                               \
@@ -61,7 +61,7 @@ static const struct {
 };
 
 #define X(name, hazard, words) +1
-_Static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "a bug has no claim against it");
+_Static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "every gossip mutant needs a test");
 #undef X
 
 int main(void)

@@ -1,13 +1,11 @@
-/* tests/sim/gossip/report.c - the program ringfort-gossip: gossip alone, with as many members as
- * asked.
+/* tests/sim/gossip/report.c - measures gossip alone in large clusters (ringfort-gossip).
  *
  *     ringfort-gossip [--members N,...] [--seed S] [--calm SECONDS] [--split SECONDS]
  *
- * For each size a line of a table: rounds until a killed member is suspected, declared dead, and
- * known to be dead by all; messages and bytes that a member sends per second while nothing happens;
- * deaths of the living; seconds until all know all again after a split in halves. Beside them what
- * the papers say; and the rounds once more as a plot. Exit status 1 when a claim does not hold, 2
- * for bad usage. */
+ * For each cluster size, the program prints the rounds until a killed member is suspected, declared
+ * dead and known dead to all. It also prints the idle traffic per member, the false deaths and the
+ * time to recover from a split. A plot compares the rounds with the SWIM and Lifeguard papers. The
+ * exit status is 1 after a false death or a failure to converge, and 2 for a usage error. */
 #include "gossip/pace.h"
 #include "tests/lib/gossip_world.h"
 
@@ -18,23 +16,23 @@
 
 enum { SIZES_MAX = 16, KILLS = 5, PLOT_WIDTH = 80 };
 
-static const double SUSPECTED = 2.58; /* SWIM: e / (e - 1) rounds, and the one that fails. */
+static const double SUSPECTED = 2.58; /* SWIM: e / (e - 1) rounds, plus the failed probe. */
 
 struct arguments {
     unsigned sizes[SIZES_MAX], sizes_count;
     uint64_t seed;
-    unsigned calm_s;  /* So long nothing happens. */
-    unsigned split_s; /* 0: as long as a minute of CPU time allows, at most an hour. */
+    unsigned calm_s;  /* Duration of the fault-free measurement. */
+    unsigned split_s; /* Duration of the split; 0 picks up to an hour, by cluster size. */
 };
 
 struct line {
     unsigned members;
-    double shortest;                /* Rounds until a death is declared when four accuse in time. */
-    double suspected, dead, known;  /* Rounds after the death, the mean of some. */
-    double messages_s, bytes_s;     /* Sent by one member. */
-    uint64_t periods, false_deaths; /* Of members, without a fault. */
+    double shortest; /* Expected rounds until a death is declared, with four timely reports. */
+    double suspected, dead, known;  /* Mean rounds after a kill. */
+    double messages_s, bytes_s;     /* Sent per member and second. */
+    uint64_t periods, false_deaths; /* Fault-free probe periods; live members declared dead. */
     unsigned split_s;
-    double healed_s; /* Less than 0: never. */
+    double healed_s; /* Negative if the split never healed. */
     double cpu_s;
 };
 
@@ -54,7 +52,7 @@ static bool everybody_knows(const struct gossip_world *world)
     return true;
 }
 
-/* Nothing happens for a while: what does it cost, and does anybody die of it? */
+/* Measure the traffic of a cluster without faults. */
 static void measure_calm(struct gossip_world *world, struct line *line, unsigned calm_s)
 {
     uint64_t sent = world->sent;
@@ -105,12 +103,12 @@ static void measure(uint16_t members, const struct arguments *arguments, struct 
 {
     clock_t begin = clock();
     struct gossip_world world;
-    /* An hour of 1,000 members is 30 million messages. */
+    /* An hour with 1,000 members is 30 million messages. */
     unsigned split_s = arguments->split_s > 0 ? arguments->split_s : MIN(3600U, 400000U / members);
 
     gossip_world_init(&world, members, arguments->seed);
     world.pushes = true;
-    world.secret = ""; /* Most of the time would go into HMACs. */
+    world.secret = ""; /* HMACs would dominate the CPU time. */
     gossip_world_start_all(&world);
     gossip_world_run(&world, 60000);
     measure_calm(&world, line, arguments->calm_s);
@@ -131,7 +129,7 @@ static struct line report(uint16_t members, const struct arguments *arguments)
     struct line line = {.members = members};
 
     measure(members, arguments, &line);
-    /* A probe that fails takes its whole period; a suspicion with four words the shortest time. */
+    /* A failed probe takes a whole period, and four reports give the shortest suspicion timeout. */
     line.shortest =
         SUSPECTED + (double)pace_suspicion_ms(&PACE_USUAL, members, 4) / GOSSIP_PROBE_MS;
     printf("%7u %10.1f %6.1f %6.1f %8.1f %8.1f %10.0f %12llu %7llu %7u %8.1f %7.1f\n", members,
@@ -147,7 +145,7 @@ static void mark(char *row, double at, double scale, char letter)
     row[MIN((size_t)(at * scale), (size_t)PLOT_WIDTH - 1)] = letter;
 }
 
-/* What was measured in letters, what the papers say below it. */
+/* Plot the measured rounds, with the expected rounds on the line below. */
 static void plot(const struct line *lines, unsigned count)
 {
     double most = 1;
@@ -156,10 +154,9 @@ static void plot(const struct line *lines, unsigned count)
         most = MAX(most, MAX(lines[i].known, lines[i].shortest));
     }
     double scale = (PLOT_WIDTH - 1) / most;
-    printf(
-        "\nRounds after a death: s suspected, d dead, a known by all; below them the papers' s and "
-        "d.\n\n%7s 0%*.0f\n",
-        "members", PLOT_WIDTH - 1, most);
+    printf("\nRounds after a kill: s suspected, d dead, a known by all. Dotted lines show the "
+           "expected values.\n\n%7s  0%*.0f\n",
+           "members", PLOT_WIDTH - 1, most);
     for (unsigned i = 0; i < count; i++) {
         char measured[PLOT_WIDTH + 1] = {0}, expected[PLOT_WIDTH + 1] = {0};
         memset(measured, ' ', PLOT_WIDTH);
@@ -233,8 +230,8 @@ int main(int argc, char **argv)
         return 2;
     }
     printf(
-        "Rounds of %d ms. Expected: suspected after e / (e - 1) + 1 = 2.6 rounds (SWIM), dead as\n"
-        "in the column beside it when four accuse in time (Lifeguard), known O(log n) later.\n\n",
+        "A round is %d ms. A killed member should be suspected after 2.6 rounds (SWIM), declared\n"
+        "dead as in column (best) (Lifeguard), and known dead to all O(log n) rounds later.\n\n",
         GOSSIP_PROBE_MS);
     printf("%7s %10s %6s %6s %8s %8s %10s %12s %7s %7s %8s %7s\n", "members", "suspected", "dead",
            "(best)", "by all", "msg/s", "bytes/s", "periods", "false", "split s", "healed s",
@@ -247,8 +244,8 @@ int main(int argc, char **argv)
         periods += lines[i].periods;
         deaths += lines[i].false_deaths;
     }
-    printf("\n%llu periods of members without a fault, %llu false deaths\n",
-           (unsigned long long)periods, (unsigned long long)deaths);
+    printf("\n%llu fault-free probe periods, %llu false deaths\n", (unsigned long long)periods,
+           (unsigned long long)deaths);
     plot(lines, arguments.sizes_count);
     return holds ? 0 : 1;
 }

@@ -56,7 +56,7 @@ static void wake_run(struct sim *sim, struct sim_event *event)
     }
 }
 
-/* Watch over the oldest command in flight. */
+/* Restart the timeout of the oldest command in flight. */
 static void watch(struct sim *sim, struct sim_client *client)
 {
     if (client->count == 0) {
@@ -79,11 +79,11 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
         client_drop(sim, index);
         return;
     }
-    /* Who is paused answers when that has ended. */
+    /* The time limit starts when the node's pause ends. */
     uint64_t from_ns = MAX(client->commands[client->first].sent_ns,
                            MIN(sim->nodes[client->node].paused_until_ns, sim->now_ns));
     uint64_t waited_ms = (sim->now_ns - from_ns) / MILLI;
-    if (waited_ms < CLIENT_WAIT_MAX_MS) { /* It was sent before healing. */
+    if (waited_ms < CLIENT_WAIT_MAX_MS) { /* The timeout was set during the fault phase. */
         sim_after(sim, event, (CLIENT_WAIT_MAX_MS - waited_ms) * MILLI);
         return;
     }
@@ -139,8 +139,8 @@ void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 static void take_reply(struct sim *sim, struct sim_client *client, const struct resp_value *reply)
 {
     if (client->count == 0) {
-        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent a reply to no command: %.*s", client->index,
-                 client->node + 1, (int)MIN(reply->text.size, (size_t)80),
+        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent a reply without a command: %.*s",
+                 client->index, client->node + 1, (int)MIN(reply->text.size, (size_t)80),
                  reply->text.size > 0 ? (const char *)reply->text.data : "");
         return;
     }
@@ -167,12 +167,12 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
         }
     }
     if (err != OK && err != ERR_INCOMPLETE) {
-        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent bytes that are no RESP: %s", index,
-                 client->node + 1, err_text(err));
+        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent invalid RESP: %s", index, client->node + 1,
+                 err_text(err));
     }
 }
 
-/* The outcome of everything in flight stays unknown, as it was from the start. */
+/* Reset the client after its connection ended. Commands in flight keep an unknown outcome. */
 static void forget(struct sim *sim, struct sim_client *client)
 {
     client->open = client->connecting = false;

@@ -1,9 +1,8 @@
-/* tests/sim/world/client.h - simulated clients: connections, commands in flight, replies in order.
+/* tests/sim/world/client.h - simulated RESP clients.
  *
- * A client speaks RESP over one stream to one node at a time. Each reply must be the one to its
- * oldest command in flight; a reply too many, a malformed one or one of an impossible type fails
- * the run. Clients 0..clients_count-1 make the load; from CLIENTS_AUDIT on there is one per node,
- * for the audit after healing. */
+ * A client has one connection at a time. Each reply must match its oldest command in flight, and an
+ * extra, malformed or impossible reply fails the run. The first `swarm.clients_count` clients run
+ * the workload. Client CLIENTS_AUDIT + i audits node i after the faults end. */
 #pragma once
 
 #include "base/arena.h"
@@ -17,15 +16,15 @@ struct sim_client_events;
 enum {
     CLIENTS_AUDIT = SIM_CLIENTS_MAX,
     CLIENTS_MAX = SIM_CLIENTS_MAX + SIM_NODES_MAX,
-    COMMANDS_MAX = 16, /* In flight per client. */
+    COMMANDS_MAX = 16, /* Limit on commands in flight per client. */
     COMMAND_KEYS_MAX = 4,
-    CLIENT_WAIT_MAX_MS = 20000, /* After healing, a reply takes no longer. */
+    CLIENT_WAIT_MAX_MS = 20000, /* Time limit for a reply after the faults end. */
 };
 
 enum command_kind {
     COMMAND_SETUP, /* HELLO, SELECT */
     COMMAND_ECHO,
-    COMMAND_BAD, /* Must be refused. */
+    COMMAND_BAD, /* An invalid command, which must be rejected. */
     COMMAND_GET,
     COMMAND_SET,
     COMMAND_DEL,
@@ -41,7 +40,7 @@ enum command_kind {
     COMMAND_DBSIZE,
     COMMAND_KEYS,      /* KEYS * */
     COMMAND_OPERATOR,  /* See tests/sim/faults/recover.h. */
-    COMMAND_FALLBACKS, /* RF.FALLBACKS, of the DEL before. */
+    COMMAND_FALLBACKS, /* RF.FALLBACKS for the preceding DEL. */
     COMMAND_CAUSAL_GET,
     COMMAND_CAUSAL_SET,
     COMMAND_CAUSAL_DEL,
@@ -53,8 +52,8 @@ struct command {
     unsigned keys_count;
     unsigned keys[COMMAND_KEYS_MAX]; /* Index into the workload's keys. */
     size_t ops[COMMAND_KEYS_MAX];    /* Index into the key's history. */
-    uint64_t marker;                 /* ECHO: what must come back. */
-    bool must_fail;                  /* Its context is not one for this key. */
+    uint64_t marker;                 /* The number to echo, or the kind of a TTL command. */
+    bool must_fail;                  /* An -ERR reply is expected. */
     uint64_t sent_ns;
 };
 
@@ -63,13 +62,13 @@ struct sim_client {
     enum face face;
     bool open, connecting;
     bool resp3;
-    uint64_t conn; /* Id of its end. */
+    uint64_t conn; /* Id of the client's end of the connection. */
     struct resp_client parser;
     struct arena arena;
-    struct command commands[COMMANDS_MAX]; /* A ring. */
+    struct command commands[COMMANDS_MAX]; /* Ring buffer. */
     unsigned first, count;
     struct sim_client_events *events;
-    uint64_t done; /* Commands answered. */
+    uint64_t done; /* Number of replies received. */
 };
 
 struct sim_clients {
@@ -77,22 +76,34 @@ struct sim_clients {
     struct buf out;
 };
 
+/* Initialise all clients, disconnected. */
 void clients_init(struct sim *sim);
+
+/* Cancel the clients' events and free their memory. */
 void clients_release(struct sim *sim);
+
+/* Schedule the workload clients to connect within 100 ms. */
 void clients_begin(struct sim *sim);
 
-/* From the network. */
+/* Handle the opening of connection `conn` of client `index`, and send the setup commands. */
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn);
+
+/* Parse received bytes and pass each complete reply to the workload. */
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes);
+
+/* Handle a closed or refused connection. Commands in flight keep an unknown outcome. */
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn);
 
-/* Send one command and remember what its reply must look like. */
+/* Send `args` and queue a copy of `command` to match with the reply. The client must be connected
+ * and have fewer than COMMANDS_MAX commands in flight. */
 void client_send(struct sim *sim, struct sim_client *client, const struct command *command,
                  const struct bytes *args, size_t args_count);
-/* Close the connection, commands in flight or not, and connect again after a while. */
+/* Close the connection of client `index`, even with commands in flight, and reconnect later. */
 void client_drop(struct sim *sim, unsigned index);
-/* Wake the client up, to send its next command, after a while. */
+/* Schedule client `index` to connect or to send its next command after `delay_ns`. */
 void client_wake(struct sim *sim, unsigned index, uint64_t delay_ns);
+
+/* Return whether a wake-up of client `index` is scheduled. */
 bool client_is_waking(const struct sim *sim, unsigned index);
-/* Some client waits for a reply. */
+/* Return whether any client is waiting for a reply. */
 bool clients_busy(const struct sim *sim);

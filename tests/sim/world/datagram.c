@@ -26,7 +26,7 @@ static void datagram_run(struct sim *sim, struct sim_event *event)
     unsigned to = datagram->to;
 
     if (node_is_up(sim, to) && node_ready_ns(sim, to) > sim->now_ns) {
-        sim_at(sim, event, node_ready_ns(sim, to)); /* It waits in the socket. */
+        sim_at(sim, event, node_ready_ns(sim, to)); /* The datagram waits in the socket buffer. */
         return;
     }
     if (node_is_up(sim, to)) {

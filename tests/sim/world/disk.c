@@ -1,4 +1,4 @@
-/* tests/sim/world/disk.c - a node's disk: reads, scans and syncs take their time, and may fail. */
+/* tests/sim/world/disk.c - a simulated disk with slow and failing reads, scans and syncs. */
 #include <string.h>
 
 #include "base/mutant.h"
@@ -11,14 +11,14 @@
 
 enum { DISK_VALUE_MAX = 128 << 20, ANCHORS_OLD = 512, HISTORY_MAX = 2000 };
 
-/* A read or scan under way. */
+/* A read or scan in flight. */
 struct sim_request {
     struct list link;
     struct sim_event event;
     struct sim *sim;
     unsigned index;
     uint64_t id;
-    bool is_scan, is_early; /* is_early: done when it was asked for, only told of later. */
+    bool is_scan, is_early; /* is_early: the data is read at submission, not at completion. */
     enum storage_family family;
     struct bytes key;
     struct storage_range range;
@@ -30,8 +30,7 @@ struct sim_request {
     bool more;
 };
 
-/* The anchor on its way to the disk: of the last commit; of those that the running sync covers; in
- * the page cache; on the disk. */
+/* The stages of the commit marker: last commit, running sync, page cache and disk. */
 enum anchor_place {
     ANCHOR_COMMITTED,
     ANCHOR_SYNCING,
@@ -45,10 +44,10 @@ struct sim_disk {
     unsigned index;
     struct sim_event sync;
     struct anchor anchors[ANCHOR_PLACES];
-    struct anchor old[ANCHORS_OLD]; /* A ring of those that were written. */
+    struct anchor old[ANCHORS_OLD]; /* Ring buffer of earlier commit markers. */
     unsigned old_count;
     bool has_anchor;
-    struct witness witness; /* Outlives some ends of a process; the disk may have lost more. */
+    struct witness witness; /* The shared-memory commit marker, which may outlive the process. */
 };
 
 static uint64_t slowed(const struct sim *sim, const struct sim_node *node, uint64_t delay_ns)
@@ -66,7 +65,7 @@ static void request_free(struct sim *sim, struct sim_request *request)
     mem_free(request);
 }
 
-/* Do what was asked for. */
+/* Perform the read or scan, with any injected fault. */
 static void request_do(struct sim *sim, struct sim_request *request)
 {
     struct sim_node *node = &sim->nodes[request->index];
@@ -108,7 +107,7 @@ static void request_run(struct sim *sim, struct sim_event *at)
         event.type = EVENT_DISK_READ;
         event.bytes = buf_bytes(&request->value);
     }
-    list_remove(&request->link); /* The node may end over it. */
+    list_remove(&request->link); /* The node may exit while it handles the event. */
     node_deliver(sim, request->index, &event);
     request_free(sim, request);
 }
@@ -126,7 +125,7 @@ static struct sim_request *request_new(struct sim *sim, unsigned index, const st
     return request;
 }
 
-/* Done now or on a worker; told of at once or later. */
+/* Schedule the completion: at once for a cache hit, and after a disk delay for a miss. */
 static void request_begin(struct sim *sim, struct sim_request *request, bool miss)
 {
     struct sim_node *node = &sim->nodes[request->index];
@@ -170,8 +169,8 @@ static void sync_begin(struct sim *sim, struct sim_node *node)
     }
 }
 
-/* Every sync is followed by a write of the anchor, and now and then by a sync of it; the first one
- * always, since its name must be there. */
+/* Write the commit marker after a sync. The marker itself is synced the first time, so that the
+ * file exists, and at random afterwards. */
 static void anchor_write(struct sim *sim, struct sim_disk *disk, enum anchor_place from)
 {
     disk->anchors[ANCHOR_WRITTEN] = disk->anchors[from];
@@ -258,23 +257,23 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     if (loss.behind_hole > 0) {
         sim_mark(sim, MARK_HOLE);
         node->hole = true;
-        node->disk->witness = (struct witness){0}; /* Memory does not outlive a power failure. */
+        node->disk->witness = (struct witness){0}; /* A power failure clears shared memory. */
     }
     if (loss.lost > 0) {
         sim_mark(sim, MARK_COMMITS_LOST);
     }
-    /* A process that dies takes along what it had put and not committed. */
+    /* A dying process loses its uncommitted writes. */
     tombstones_on_loss(sim, index, power ? 0 : node->committed);
     node->committed = node->wanted = node->syncing = node->durable = 0;
     if (power && prng_chance(&sim->prng, 2)) {
         node->disk->anchors[ANCHOR_WRITTEN] = node->disk->anchors[ANCHOR_SYNCED];
     }
-    if (power) { /* What may be lost need not be outranked. */
+    if (power) { /* New timestamps need to exceed only the durable ones. */
         node->applied_max = node->durable_max;
     }
 }
 
-/* A number of the meta family, 0 if it is not there. */
+/* Return a number from the metadata column family, or 0 if it is missing. */
 static uint64_t meta_number(struct storage *storage, struct bytes name)
 {
     struct buf value;
@@ -287,7 +286,7 @@ static uint64_t meta_number(struct storage *storage, struct bytes name)
     return number;
 }
 
-/* The last anchor that was written no later than the commit. */
+/* Restore the last commit marker written at or before `commit`. Return false if there is none. */
 static bool anchor_turn_back(struct sim_disk *disk, uint64_t commit)
 {
     const struct anchor *best = NULL;

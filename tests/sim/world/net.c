@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DIAL_MAX_MS = 1000 }; /* PEER_CONNECT_MS of the shell, node/io/peer.h. */
+enum { DIAL_MAX_MS = 1000 }; /* PEER_CONNECT_MS in node/io/peer.h. */
 
 static void open_run(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
@@ -67,7 +67,7 @@ uint64_t net_connect(struct sim *sim, unsigned client, unsigned node, enum face 
     conn->ends[0].index = client;
     conn->ends[1].index = node;
     conn->ends[1].face = face;
-    if (!node_is_up(sim, node)) { /* Refused: the client is told, nobody else was there. */
+    if (!node_is_up(sim, node)) { /* The connection is refused. */
         end_close(sim, conn, 1);
         end_notice(sim, conn, 0, conn_latency(sim, conn));
         return conn->ends[0].id;
@@ -100,7 +100,7 @@ static void dial_run(struct sim *sim, struct sim_event *event)
     bool refused = to == NO_NODE || !node_is_up(sim, to);
     if (!refused && !dial->fails && (sim->net.blocked[from][to] || sim->net.blocked[to][from])) {
         uint64_t wait_ns = around(&sim->prng, 2 * sim->swarm.outage_ns);
-        dial->fails = true; /* No answer: time out. */
+        dial->fails = true; /* The attempt times out. */
         sim_after(sim, &dial->event, MIN(wait_ns, (uint64_t)DIAL_MAX_MS * 1000000));
         return;
     }
@@ -149,7 +149,7 @@ void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
         return;
     }
     struct sim_end *to = &conn->ends[1 - end];
-    if (!to->open && !to->opening) { /* Nobody is there: a reset comes back. */
+    if (!to->open && !to->opening) { /* The other end is closed, so a reset comes back. */
         if (!conn->silent && !sim_is_pending(&conn->ends[end].gone)) {
             end_notice(sim, conn, end, conn_latency(sim, conn));
         }
@@ -172,7 +172,7 @@ void net_close(struct sim *sim, uint64_t id)
     }
     end_close(sim, conn, end);
     struct sim_end *other = &conn->ends[1 - end];
-    if (other->open || other->opening) { /* What was sent before still arrives, then the end. */
+    if (other->open || other->opening) { /* Deliver the remaining bytes, then end-of-stream. */
         conn->streams[end].end = true;
         stream_kick(sim, conn, end);
     }

@@ -1,12 +1,11 @@
-/* tests/sim/world/net.h - a model of TCP between nodes and from clients to nodes.
+/* tests/sim/world/net.h - a model of TCP and UDP between nodes, and of TCP from clients.
  *
- * Each connection has two streams. Bytes of a stream arrive in order, cut anywhere, after delays;
- * streams overtake each other. A blocked direction stalls its streams until it is unblocked or the
- * connection is given up. An end may learn of a loss at once, much later, or when it sends.
+ * A connection has two streams. Each stream delivers its bytes in order, with random delays and
+ * splits. A blocked direction stalls until it is unblocked or the connection times out. An end may
+ * notice a lost connection at once, much later, or only when it sends.
  *
- *     end 0 (dialed)  --- streams[0] --->  end 1 (accepted)
- *                     <-- streams[1] ----
- */
+ *   end 0 (dialed) --- streams[0] ---> end 1 (accepted)
+ *                  <-- streams[1] ---- */
 #pragma once
 
 #include "base/list.h"
@@ -20,39 +19,58 @@ struct sim_conn;
 struct sim_net {
     struct map ends; /* Id of an open end -> its connection. */
     struct list conns;
-    struct list dials;                          /* Under way. */
-    struct list datagrams;                      /* So are these. */
+    struct list dials;                          /* Connection attempts in progress. */
+    struct list datagrams;                      /* Datagrams in flight. */
     bool blocked[SIM_NODES_MAX][SIM_NODES_MAX]; /* [from][to] */
     uint64_t slow_until_ns;
     unsigned slow_factor;
 };
 
+/* Initialise a network without connections. */
 void net_init(struct sim_net *net);
+
+/* Free all connections, connection attempts and datagrams. */
 void net_release(struct sim *sim);
 
-/* Effects of nodes. An id that is not open (any more) is ignored. */
+/* Connect node `from` to `address`. The node later gets EVENT_PEER_OPEN or EVENT_PEER_FAILED. */
 void net_dial(struct sim *sim, unsigned from, uint16_t member, const char *address);
+
+/* Send a copy of `bytes` from end `id`. An end that is not open is ignored. */
 void net_send(struct sim *sim, uint64_t id, struct bytes bytes);
+
+/* Close end `id`, if it is open. Bytes that were already sent still arrive. */
 void net_close(struct sim *sim, uint64_t id);
-/* UDP: lost, doubled, late, or played again long after, now and then. */
+/* Send a copy of a UDP datagram, which may be lost, duplicated, delayed or replayed much later. */
 void net_datagram(struct sim *sim, unsigned from, const char *address, struct bytes bytes);
+
+/* Free all datagrams in flight. */
 void net_datagrams_release(struct sim *sim);
-/* The end stops, or goes on, taking bytes. */
+/* Stop (`on`) or resume reading at end `id`. */
 void net_pause(struct sim *sim, uint64_t id, bool on);
 
-/* A client connects; answered by client_on_open or client_on_closed. Returns the id of its end. */
+/* Connect a client to a node and return the id of the client's end. The client later gets
+ * client_on_open or client_on_closed. */
 uint64_t net_connect(struct sim *sim, unsigned client, unsigned node, enum face face);
 
-/* All connections of a node end: its process died, or (silent) its machine did. */
+/* Close all connections of `node`. With `silent`, the machine is off and the other ends get no
+ * reset. */
 void net_node_gone(struct sim *sim, unsigned node, bool silent);
+
+/* Block (`on`) or unblock the traffic from node `from` to node `to`. */
 void net_block(struct sim *sim, unsigned from, unsigned to, bool on);
+
+/* Unblock all links and end any latency spike. */
 void net_heal(struct sim *sim);
-/* What is on its way arrives soon; within a second everybody notices which connections are lost. */
+/* Deliver the bytes in flight soon, and let every end notice a lost connection within a second. */
 void net_settle(struct sim *sim);
 
-/* Faults at one connection between nodes, chosen at random; nothing happens when there is none. */
+/* Reset a random connection between nodes, if there is one. */
 void net_reset_one(struct sim *sim);
+
+/* Break a random connection between nodes so that only one end notices at once. */
 void net_half_open_one(struct sim *sim);
+
+/* Stall one direction of a random connection between nodes until `until_ns`. */
 void net_stall_one(struct sim *sim, uint64_t until_ns);
-/* No bytes of a client are on their way to a node, not even of one that has left. */
+/* Return whether no client bytes are in flight to any node, including those of closed clients. */
 bool net_clients_quiet(const struct sim *sim);

@@ -10,7 +10,7 @@
 #include "tests/sim/faults/silence.h"
 #include "tests/sim/sim.h"
 
-static const int64_t WALL_START_MS = 1750000000000; /* Some day in 2025. */
+static const int64_t WALL_START_MS = 1750000000000; /* An arbitrary day in 2025. */
 
 struct sim_node_events {
     struct sim *sim;
@@ -37,7 +37,7 @@ int64_t node_wall_ms(const struct sim *sim, unsigned index)
     return WALL_START_MS + passed_ms + node->wall_offset_ms;
 }
 
-/* How far apart the clocks of nodes have been is what expiry may be inexact by. */
+/* Track the range of wall clock errors, which bounds the allowed inaccuracy of expiry. */
 static void note_wall(struct sim *sim, int64_t wall_ms)
 {
     int64_t error_ms = wall_ms - WALL_START_MS - (int64_t)(sim->now_ns / 1000000);
@@ -60,14 +60,14 @@ static uint64_t node_virtual_ns(const struct sim_node *node, uint64_t mono_ns)
            (elapsed % rate * 1000000 + rate - 1) / rate;
 }
 
-/* -- The options of a node: the run's shape and limits. */
+/* -- Node options. */
 
 static void options_of(const struct sim *sim, const struct sim_node *node, struct options *options)
 {
     const struct swarm *swarm = &sim->swarm;
     *options = *sim->options;
     unsigned initial = swarm->shape.nodes - swarm->late;
-    /* The others were taken in. */
+    /* A node that joined later gets no initial-members. */
     options->members_count =
         clone_member(sim, node->index) < initial && node->configuration.size == 0 ? initial : 0;
     for (unsigned i = 0; i < options->members_count; i++) {
@@ -114,8 +114,8 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
 
 /* -- Effects. */
 
-/* What came of carrying out effects. */
-/* So is joined, a key at a time where chunks are small, what only we have of a chunk's range. */
+/* Limit on consecutive timers that are due at once. A transfer with small chunks needs one per
+ * key. */
 enum { TIMERS_IN_VAIN_MAX = 256 };
 
 enum ending { GOES_ON, DISK_FAILED, STOPPED, JOINS_ANEW, FATAL };
@@ -164,10 +164,10 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
     case EFFECT_DISK_COMMIT:
         return disk_commit(sim, node->index, effect) ? GOES_ON : DISK_FAILED;
     case EFFECT_DISK_DAMAGED:
-        return FATAL; /* This disk has no damage that opens and cannot be read. */
+        return FATAL; /* The simulated disk never has this kind of corruption. */
     case EFFECT_LOG:
     case EFFECT_PAGE:
-    case EFFECT_PEER_LISTEN: /* Every node here has its port. */
+    case EFFECT_PEER_LISTEN: /* A simulated node is always listening. */
         break;
     case EFFECT_STOPPED:
         return STOPPED;
@@ -179,13 +179,13 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
     return GOES_ON;
 }
 
-/* The loop's turn goes on: what the node does now is written with what it did before. */
+/* Return whether the current loop iteration continues, so that new writes join its batch. */
 static bool turn_is_open(const struct sim *sim, const struct sim_node *node)
 {
     return node->turn_open && (node->turn_writes || sim->now_ns < node->turn_ns);
 }
 
-/* The process is gone, for whatever reason. */
+/* Clean up after the process has exited for any reason. */
 static void process_end(struct sim *sim, struct sim_node *node, bool power)
 {
     struct sim_node_events *events = node->events;
@@ -193,8 +193,8 @@ static void process_end(struct sim *sim, struct sim_node *node, bool power)
     node_free(node->core);
     node->core = NULL;
     node->state = MACHINE_DOWN;
-    /* The shell lets nothing leave before the turn's commit; here messages are on their way by
-     * then, so that an end between the two proves nothing. */
+    /* The real I/O layer sends nothing before the iteration's commit, but the simulator does. The
+     * shared-memory commit marker is therefore invalid after an exit within an iteration. */
     if (turn_is_open(sim, node) || sim->now_ns / 1000 % 2 == 0) {
         disk_witness_gone(sim, node->index);
     }
@@ -223,14 +223,16 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         node->left = member_has_left(sim, node->index);
         sim_mark(sim, MARK_STOP);
         trace_line(&sim->trace, sim->now_ns, "%s: stopped", node->name);
-        process_end(sim, node, prng_chance(&sim->prng, 2)); /* All it needs must be durable. */
+        /* A graceful shutdown must survive a power failure. */
+        process_end(sim, node, prng_chance(&sim->prng, 2));
         break;
     case JOINS_ANEW:
         member_joins_anew(sim, node->index, text);
         process_end(sim, node, false);
         break;
     case FATAL:
-        node->left = strstr(text, "has left this cluster") != NULL; /* Its own store says so. */
+        /* The node's store records its removal. */
+        node->left = strstr(text, "has left this cluster") != NULL;
         if (!node->left && !invariants_may_be_fatal(sim, node->index)) {
             sim_fail(sim, CHECK_FATAL, "%s: %s", node->name, text);
         }
@@ -255,24 +257,25 @@ static void timer_set(struct sim *sim, struct sim_node *node, uint64_t deadline_
         sim_cancel(sim, &node->events->timer);
         return;
     }
-    /* Loops round up to milliseconds. */
+    /* A real event loop rounds timers up to milliseconds. */
     uint64_t at = MAX(node_virtual_ns(node, deadline_ns), sim->now_ns);
     sim_at(sim, &node->events->timer, at + 1000 + prng_below(&sim->prng, 1000000));
 }
 
-/* A timer that leaves itself due makes a real loop spin. Some in a row may each do a part. */
+/* Detect a busy loop: too many consecutive timer events that leave the next timer due. */
 static void note_timer(struct sim *sim, struct sim_node *node, const struct event *event,
                        uint64_t deadline_ns)
 {
     bool in_vain = deadline_ns <= event->now_ns;
     node->timers_in_vain = in_vain ? node->timers_in_vain + 1 : 0;
     if (node->timers_in_vain > TIMERS_IN_VAIN_MAX) {
-        sim_fail(sim, CHECK_BUSY_LOOP, "n%u: %u timers in a row left the next one due at once",
+        sim_fail(sim, CHECK_BUSY_LOOP, "n%u: %u consecutive timer events left the next timer due",
                  node->index + 1, node->timers_in_vain);
     }
 }
 
-/* A turn in which nothing is to be written ends without an event, as most do. */
+/* Count an event toward the current loop iteration. An iteration without writes ends without
+ * EVENT_TURN. */
 static void turn_goes_on(struct sim *sim, struct sim_node *node, bool writes)
 {
     if (!turn_is_open(sim, node)) {
@@ -293,7 +296,7 @@ static void turn_goes_on(struct sim *sim, struct sim_node *node, bool writes)
     }
 }
 
-/* What a step wants. */
+/* Execute the effects of one step and schedule the node's timer. */
 static void after_step(struct sim *sim, unsigned index, const struct event *event,
                        const struct effects *effects)
 {
@@ -346,14 +349,14 @@ void node_set_owners(struct sim *sim, unsigned index, unsigned partition,
     after_step(sim, index, &event, &effects);
 }
 
-/* -- What happens to a node by itself. */
+/* -- Timers and other events of the machine. */
 
 static struct sim_node *of_event(struct sim_node_events *events)
 {
     return &events->sim->nodes[events->index];
 }
 
-/* Return true when the node is paused and the event has been put off. */
+/* If the node is paused, postpone `event` and return true. */
 static bool paused(struct sim *sim, const struct sim_node *node, struct sim_event *event)
 {
     if (node->paused_until_ns <= sim->now_ns) {
@@ -367,7 +370,8 @@ static void timer_run(struct sim *sim, struct sim_event *event)
 {
     struct sim_node *node = of_event(CONTAINER_OF(event, struct sim_node_events, timer));
     if (!paused(sim, node, event)) {
-        node->deadline_ns = UINT64_MAX; /* Whatever it wants next is new. */
+        /* The next deadline must be scheduled even if it is equal. */
+        node->deadline_ns = UINT64_MAX;
         struct event timer = {.type = EVENT_TIMER};
         node_deliver(sim, node->index, &timer);
     }
@@ -473,11 +477,11 @@ void node_stop(struct sim *sim, unsigned index)
 void node_disk_short(struct sim *sim, unsigned index, uint64_t until_ns)
 {
     struct sim_node *node = &sim->nodes[index];
-    static const uint64_t FREE[] = {0, 512 << 20, 2047 << 20}; /* The reserve has 2048 MB. */
+    static const uint64_t FREE[] = {0, 512 << 20, 2047 << 20}; /* The disk reserve is 2048 MB. */
     node->disk_short_until_ns = until_ns;
     node->disk_free = FREE[prng_below(&sim->prng, ARRAY_COUNT(FREE))];
     if (node_is_up(sim, index)) {
-        sim_after(sim, &node->events->stats, 0); /* The shell looks when much was written. */
+        sim_after(sim, &node->events->stats, 0); /* Report the free space at once. */
     }
 }
 
@@ -486,7 +490,7 @@ void node_pause(struct sim *sim, unsigned index, uint64_t until_ns)
     if (node_is_up(sim, index)) {
         sim_mark(sim, MARK_PAUSE);
         trace_line(&sim->trace, sim->now_ns, "%s: paused", sim->nodes[index].name);
-        /* What was put off to the end of an earlier pause stays there. */
+        /* Never shorten a pause, because events were postponed to its end. */
         sim->nodes[index].paused_until_ns = MAX(sim->nodes[index].paused_until_ns, until_ns);
     }
 }

@@ -1,7 +1,7 @@
-/* tests/sim/world/node.h - one simulated machine: its process, clocks and disk.
+/* tests/sim/world/node.h - a simulated machine: process, clocks and disk.
  *
- * The disk outlives the process. A killed process loses nothing it has committed; a machine that
- * loses power forgets what was not synced, all of it or all but a prefix. */
+ * The disk outlives the process. A killed process keeps all of its commits. A power failure loses
+ * some or all of the commits that were not synced. */
 #pragma once
 
 #include "base/list.h"
@@ -32,86 +32,113 @@ struct sim_node {
     /* Clocks. */
     uint64_t boot_at_ns, mono_base_ns;
     int64_t mono_ppm, wall_ppm, wall_offset_ms;
-    uint64_t applied_max, durable_max; /* Highest timestamps stored; and kept for certain. */
-    uint64_t collected;                /* Tombstones, as last seen in its counters. */
-    /* The loop. */
+    uint64_t applied_max, durable_max; /* Highest stored timestamp; highest durable one. */
+    uint64_t collected;                /* Last seen count of collected tombstones. */
+    /* Event loop. */
     struct sim_node_events *events; /* Timer, turn, start, sync, ... */
-    uint64_t deadline_ns;           /* By its own monotonic clock. */
+    uint64_t deadline_ns;           /* On the node's monotonic clock. */
     uint64_t paused_until_ns;
-    unsigned turn_left; /* Events until the turn ends, */
-    uint64_t turn_ns;   /* which it does then at the latest. */
-    unsigned timers_in_vain;
+    unsigned turn_left;      /* Events left in the current loop iteration. */
+    uint64_t turn_ns;        /* Latest end of the current loop iteration. */
+    unsigned timers_in_vain; /* Consecutive timer events that left the next timer due. */
     bool turn_open, turn_writes;
-    /* The disk. */
+    /* Disk. */
     struct sim_disk *disk;
-    struct list requests;                 /* Reads and scans under way. */
-    uint64_t syncing_max;                 /* Of applied_max, when the sync began. */
-    uint64_t committed, syncing, durable; /* syncing: 0 while no sync runs. */
-    uint64_t wanted;                      /* The last batch that a sync was asked for. */
+    struct list requests;                 /* Reads and scans in flight. */
+    uint64_t syncing_max;                 /* `applied_max` when the running sync began. */
+    uint64_t committed, syncing, durable; /* Commit numbers. `syncing` is 0 between syncs. */
+    uint64_t wanted;                      /* The last commit that needs a sync. */
     uint64_t disk_slow_until_ns;
     unsigned disk_slow_factor;
-    uint64_t disk_short_until_ns, disk_free; /* Until then so much is free. */
+    /* The disk has `disk_free` bytes free until that time. */
+    uint64_t disk_short_until_ns, disk_free;
     uint64_t read_error_until_ns, read_corrupt_until_ns;
-    bool reads_spoilt; /* Some read has failed or may have. */
-    bool vanished;     /* A record has, since the start. */
-    bool hole;         /* A power failure has once taken some commits and left later ones. */
-    bool damaged;      /* The disk lost what was synced, and the node has not healed since. */
-    bool amnesiac;     /* As it last said. */
+    bool reads_spoilt; /* A disk read has failed or may have failed. */
+    bool vanished;     /* A record was silently lost since the last start. */
+    bool hole;         /* A power failure has lost some commits but kept later ones. */
+    bool damaged;      /* The disk lost synced data, and the rebuild has not finished. */
+    bool amnesiac;     /* The node reported data loss in its last step. */
     uint32_t damaged_epoch;
-    bool left;                /* The cluster, for good. */
-    struct buf configuration; /* That it was taken in with. */
-    uint64_t healed_sequence; /* Damaged still, but no longer once this is durable; 0: not yet. */
+    bool left;                /* The node has permanently left the cluster. */
+    struct buf configuration; /* The configuration received on joining. */
+    /* The rebuild is finished once this commit is durable; 0 if unknown. */
+    uint64_t healed_sequence;
 };
 
-/* "n1" to "n9", then "nx10": members are numbered in the order of their names, and nodes here too.
- */
+/* Write the name of node `index`: "n1" to "n9", then "nx10". Names sort in index order, because
+ * members are numbered by name. */
 void node_name(unsigned index, char *out, size_t size);
+
+/* Initialise machine `index` with an empty disk and no process. */
 void node_init(struct sim *sim, unsigned index);
+
+/* End the machine's process and free its disk. */
 void node_release(struct sim *sim, unsigned index);
-/* Start the process now, or after a while. */
+/* Start the process of a machine that is down. */
 void node_start(struct sim *sim, unsigned index);
+
+/* Start the process after `delay_ns`, if the machine is down and still a member by then. */
 void node_start_after(struct sim *sim, unsigned index, uint64_t delay_ns);
-/* Die at once; `power`: what was not synced may be forgotten. Nothing for a node that is down. */
+/* Kill the process if it is running. With `power`, unsynced commits may be lost. */
 void node_crash(struct sim *sim, unsigned index, bool power);
-/* Begin an orderly stop. */
+/* Begin a graceful shutdown, unless the node is down, stopping or paused. */
 void node_stop(struct sim *sim, unsigned index);
-/* Its disk is nearly full, until then or until another call. */
+/* Make the disk nearly full until `until_ns`, replacing any earlier such fault. */
 void node_disk_short(struct sim *sim, unsigned index, uint64_t until_ns);
+
+/* Pause a running process until `until_ns`, as SIGSTOP would. */
 void node_pause(struct sim *sim, unsigned index, uint64_t until_ns);
-/* Hand one event to the core, at its own time, and carry out the effects. The node is up. */
+/* Set the times of `event`, pass it to the node, and execute the effects. The node must be up and
+ * not paused. */
 void node_deliver(struct sim *sim, unsigned index, struct event *event);
-/* Tell it of a configuration. It serves, and is not paused. */
+/* Give a new replica set for `partition` to a node that is serving and not paused. */
 void node_set_owners(struct sim *sim, unsigned index, unsigned partition,
                      const struct owners *owners);
+
+/* Return whether the process is running. */
 bool node_is_up(const struct sim *sim, unsigned index);
-/* When the node can take an event: now, or when its pause ends. */
+/* Return the virtual time at which the node can handle an event: now, or when its pause ends. */
 uint64_t node_ready_ns(const struct sim *sim, unsigned index);
+
+/* Return the node's wall clock in Unix milliseconds. */
 int64_t node_wall_ms(const struct sim *sim, unsigned index);
 
-/* A commit or sync has failed: the process ends, as the shell would end it. */
+/* End the process after a failed commit or sync, as the I/O layer does, and schedule a restart. */
 void node_disk_failed(struct sim *sim, unsigned index);
 
-/* tests/sim/world/disk.c: disk effects of a node. */
+/* Create an empty disk. The disk functions are in tests/sim/world/disk.c. */
 void disk_init(struct sim *sim, unsigned index);
+
+/* Free a disk that has no requests in flight. */
 void disk_release(struct sim *sim, unsigned index);
+
+/* Begin the read that `effect` requests. The node later gets EVENT_DISK_READ. */
 void disk_read(struct sim *sim, unsigned index, const struct effect *effect);
+
+/* Begin the scan that `effect` requests. The node later gets EVENT_DISK_SCAN. */
 void disk_scan(struct sim *sim, unsigned index, const struct effect *effect);
-/* Returns false when the commit failed: the process must end without carrying out anything more. */
+/* Commit the open batch and schedule a sync. Return false if the commit failed; the process must
+ * then exit without executing further effects. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect *effect);
-/* The node is down: lose something. Return what came of it: FORGET_ANCHOR instead of FORGET_COPY
- * when no older anchor is left. `copy`: what a start from it will say. */
+/* Lose data on the disk of a node that is down, and return the kind of loss. The kind becomes
+ * FORGET_ANCHOR if no rollback was possible. After a rollback, `copy` holds what the node will
+ * report at its next start. */
 enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struct recall *copy);
-/* What the file `anchor` says; NULL: there is none. */
+/* Return the contents of the commit marker file, or NULL if the file is missing. */
 const struct anchor *disk_anchor(const struct sim *sim, unsigned index);
-/* One gets the disk of another, as it is now. */
+/* Copy the current disk contents of node `from` to node `to`. */
 void disk_copy(struct sim *sim, unsigned from, unsigned to);
-/* What the last process noted of its last commit, and that the note is lost. */
+/* Return the shared-memory commit marker that the last process left. */
 const struct witness *disk_witness(const struct sim *sim, unsigned index);
+
+/* Clear the shared-memory commit marker. */
 void disk_witness_gone(struct sim *sim, unsigned index);
-/* A new process opens the store. */
+/* Reopen the store for a new process. */
 void disk_start(struct sim *sim, unsigned index);
-/* A commit or sync will fail soon. The node is up. */
+/* Make one of the next three commits or syncs of a running node fail. */
 void disk_fail_write(struct sim *sim, unsigned index);
+
+/* End all faults of the disk and complete its pending requests at once. */
 void disk_heal(struct sim *sim, unsigned index);
-/* The process is gone: forget its requests, and with `power` what was not synced. */
+/* Cancel the requests of a process that has exited. With `power`, also lose unsynced commits. */
 void disk_node_gone(struct sim *sim, unsigned index, bool power);

@@ -1,4 +1,4 @@
-/* tests/sim/world/reply.c - a client's replies: what each one says is noted, and checked. */
+/* tests/sim/world/reply.c - checks each reply and records it in the key's history. */
 #include <stdio.h>
 #include <string.h>
 
@@ -9,9 +9,9 @@
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
 
-enum { CLEAN_FROM_MS = 3000 }; /* By then every node serves, when nothing is wrong. */
+enum { CLEAN_FROM_MS = 3000 }; /* Without faults, every node is serving by this time. */
 
-/* What an error reply promises. */
+/* What an error reply says about the outcome of a write. */
 enum refusal {
     REFUSAL_CERTAIN, /* Nothing was applied. */
     REFUSAL_UNKNOWN,
@@ -32,7 +32,7 @@ static enum refusal classify(struct sim *sim, const struct command *command,
         {"BUSY", REFUSAL_CERTAIN, MARK_REPLY_BUSY},
         {"MISCONF", REFUSAL_CERTAIN, MARK_REPLY_NO_ROOM},
         {"CLUSTERDOWN", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
-        {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* Slots have moved. */
+        {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* The slot has moved. */
         {"CROSSSLOT", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
     };
     for (size_t i = 0; i < ARRAY_COUNT(WORDS); i++) {
@@ -51,16 +51,16 @@ static enum refusal classify(struct sim *sim, const struct command *command,
     return REFUSAL_NONSENSE;
 }
 
-/* Without faults only what the client asked for wrongly may be refused. */
+/* In a run without faults, fail on any error that the client did not cause. */
 static void check_clean(struct sim *sim, const struct sim_client *client,
                         const struct resp_value *reply)
 {
-    /* Whoever joins or leaves takes slots along, which each client is told once. */
+    /* A membership change moves slots, so -MOVED is expected. */
     bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
                     resp_is_error(reply, "MOVED");
     if (!sim->swarm.faults_any && !expected && !member_has_left(sim, client->node) &&
         sim->now_ns > (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
-        sim_fail(sim, CHECK_CLEAN, "client %u, no fault anywhere, and n%u says -%.*s",
+        sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
                  client->index, client->node + 1, (int)MIN(reply->text.size, (size_t)200),
                  (const char *)reply->text.data);
     }
@@ -108,8 +108,7 @@ static void op_done(struct sim *sim, const struct command *command, unsigned ind
     touch_done(sim, key, command->ops[index], result);
 }
 
-/* Nothing is there: was the last value that was written one that could expire, and its time over?
- */
+/* After a nil reply, count a coverage mark if the last written value has expired. */
 static void note_expired(struct sim *sim, const struct sim_key *key)
 {
     const struct history_op *last = NULL;
@@ -125,7 +124,7 @@ static void note_expired(struct sim *sim, const struct sim_key *key)
     }
 }
 
-/* A value or nil; returns false when the reply is neither. */
+/* Record a value or nil. Return false for any other reply. */
 static bool read_done(struct sim *sim, const struct command *command, unsigned index,
                       const struct resp_value *reply)
 {
@@ -158,7 +157,7 @@ static bool multi_done(struct sim *sim, const struct command *command,
     return true;
 }
 
-/* A write of a sloppy key says how many fallbacks it has counted. */
+/* Record a sloppy write, and check the number of fallbacks in its reply. */
 static bool sloppy_done(struct sim *sim, const struct command *command,
                         const struct resp_value *reply)
 {
@@ -189,7 +188,7 @@ static bool fallbacks_done(struct sim *sim, const struct command *command,
         return false;
     }
     const struct history_op *op = &key->history.ops[command->ops[0]];
-    if (op->status == HISTORY_DONE) { /* Else an earlier write is spoken of. */
+    if (op->status == HISTORY_DONE) { /* Otherwise the count refers to an earlier write. */
         hints_on_reply(sim, key->name, 0, op->invoke, (unsigned)reply->integer);
     }
     return true;
@@ -203,14 +202,14 @@ static bool mset_done(struct sim *sim, const struct command *command,
     }
     for (unsigned i = 0; i < command->keys_count; i++) {
         struct sim_key *key = &sim->workload.keys[command->keys[i]];
-        key->on_fallbacks = true; /* As far as is known. */
+        key->on_fallbacks = true; /* The reply does not say, so assume the worst. */
         key->forgotten = sim->forgotten;
         op_done(sim, command, i, LIN_ANY);
     }
     return true;
 }
 
-/* How many of them were there is told in one number. */
+/* Record a multi-key DEL. Its count gives per-key results only if it is none or all. */
 static bool mdel_done(struct sim *sim, const struct command *command,
                       const struct resp_value *reply)
 {
@@ -242,7 +241,7 @@ static bool echo_done(const struct command *command, const struct resp_value *re
     return reply->type == RESP_BULK && bytes_equal(reply->text, bytes_of(number));
 }
 
-/* Return false when this cannot be the reply to this command. */
+/* Record a successful reply. Return false if the reply is invalid for the command. */
 static bool on_success(struct sim *sim, struct sim_client *client, const struct command *command,
                        const struct resp_value *reply)
 {
@@ -255,7 +254,7 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
     case COMMAND_ECHO:
         return echo_done(command, reply);
     case COMMAND_BAD:
-    case COMMAND_INCR: /* Of keys that are counted. */
+    case COMMAND_INCR: /* Counter keys were handled above. */
         return false;
     case COMMAND_GET:
     case COMMAND_GETSET:
@@ -310,7 +309,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
         return;
     }
     switch (command->kind) {
-    case COMMAND_SETUP: /* Refused while the node is loading: try elsewhere. */
+    case COMMAND_SETUP: /* The node is still loading, so reconnect. */
         client_drop(sim, client->index);
         return;
     case COMMAND_ECHO:
@@ -330,7 +329,7 @@ void workload_on_reply(struct sim *sim, struct sim_client *client, const struct 
 {
     take(sim, client, command, reply);
     if (command->kind == COMMAND_OPERATOR) {
-        return; /* Who asks asks again. */
+        return; /* tests/sim/faults/recover.c retries by itself. */
     }
     if (client->index >= CLIENTS_AUDIT && command->kind != COMMAND_SETUP) {
         audit_on_reply(sim, client, command, reply);

@@ -20,8 +20,9 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
         [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",   [SYNC_DRAINING] = "DRAINING",
     };
 
-    (void)fprintf(out, "; %s%s", WORDS[transfer->reason], transfer->telling ? " (telling)" : "");
-    print_members(out, "has joined", transfer->joined, transfer->joined_count);
+    (void)fprintf(out, "; %s%s", WORDS[transfer->reason],
+                  transfer->telling ? " (sending its writes)" : "");
+    print_members(out, "copied from", transfer->joined, transfer->joined_count);
     if (transfer->sender != QUORUM_MEMBER_NONE) {
         print_members(out, "asks", &transfer->sender, 1);
     }
@@ -46,9 +47,9 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     if (partition->transfer != NULL) {
         print_transfer(out, partition->transfer);
     }
-    (void)fprintf(out, "%s%s%s; others syncing %x, of them empty %x\n",
-                  suspect->damaged ? "; damaged" : "", suspect->doubted ? "; doubted" : "",
-                  move->keeps ? "; keeps" : "", partition->others_syncing,
+    (void)fprintf(out, "%s%s%s; others catching up %x, of which empty %x\n",
+                  suspect->damaged ? "; corrupt" : "", suspect->doubted ? "; may lack records" : "",
+                  move->keeps ? "; retains data" : "", partition->others_syncing,
                   partition->others_forgot);
 }
 
@@ -72,7 +73,7 @@ void state_print(const struct sim *sim, FILE *out)
         const struct node *core = sim->nodes[i].core;
         const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
         if (quorum == NULL) {
-            (void)fprintf(out, "n%u does not serve\n", i + 1);
+            (void)fprintf(out, "n%u is not serving\n", i + 1);
             continue;
         }
         for (uint32_t p = 0; p < quorum->options.partitions_count; p++) {

@@ -1,6 +1,5 @@
-/* tests/sim/world/state.h - what nodes think of their partitions, for people who read a failing
- * run.
- */
+/* tests/sim/world/state.h - inspects the partition state of nodes, for checks and failure
+ * reports. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,9 +8,8 @@
 
 struct sim;
 
-/* One line for each partition of each node where anything is under way, or doubtful; and who owns
- * it. */
+/* Print one line for each partition of each node that is in a transfer, in a handoff or damaged. */
 void state_print(const struct sim *sim, FILE *out);
-/* Node i is up and knows what its copy of a partition is worth: `damaged` says whether it is whole.
- */
+/* Set `*damaged` to whether node `i` needs or is running a rebuild of `partition`. Return false if
+ * the node is down or has not loaded the partition. */
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged);

@@ -1,4 +1,4 @@
-/* tests/sim/world/stream.c - the two streams of a connection, and how its ends close. */
+/* tests/sim/world/stream.c - delivers the two streams of a connection and closes its ends. */
 #include "tests/sim/world/conn.h"
 
 #include <string.h>
@@ -17,7 +17,7 @@ bool conn_is_blocked(const struct sim *sim, const struct sim_conn *conn, unsigne
 {
     const struct sim_end *a = &conn->ends[from], *b = &conn->ends[1 - from];
     if (a->is_client || b->is_client) {
-        return false; /* Clients sit beside the node they talk to. */
+        return false; /* Network partitions do not affect clients. */
     }
     return sim->net.blocked[a->index][b->index];
 }
@@ -71,12 +71,12 @@ void end_close(struct sim *sim, struct sim_conn *conn, unsigned end)
     sim_cancel(sim, &at->open_event);
     sim_cancel(sim, &at->gone);
     sim_cancel(sim, &at->unblock);
-    stream_drop(&conn->streams[1 - end]); /* Nobody reads it any more. */
+    stream_drop(&conn->streams[1 - end]); /* The incoming stream has no reader now. */
     sim_cancel(sim, &conn->streams[1 - end].deliver);
     sim_cancel(sim, &conn->streams[1 - end].give_up);
 }
 
-/* The end learns that its connection is lost. */
+/* Close an end and notify its client or node. */
 static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
     struct sim_end *at = &conn->ends[end];
@@ -88,7 +88,7 @@ static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
         bool peer = !conn->ends[0].is_client;
         struct event event = {.type = peer ? EVENT_PEER_CLOSED : EVENT_CLIENT_CLOSED, .id = at->id};
         node_deliver(sim, at->index, &event);
-    } else if (end == 0) { /* The dial had succeeded, but nobody was told. */
+    } else if (end == 0) { /* The connection was lost before its open event. */
         struct event event = {.type = EVENT_PEER_FAILED, .member = at->member};
         node_deliver(sim, at->index, &event);
     }
@@ -199,7 +199,7 @@ static void hand_over(struct sim *sim, struct sim_conn *conn, unsigned from, str
     node_deliver(sim, to->index, &event);
 }
 
-/* Return true when nothing can be delivered now. Who ends the hindrance kicks the stream. */
+/* Return whether delivery must wait. The code that removes the obstacle calls stream_kick. */
 static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
 {
     struct sim_stream *stream = &conn->streams[from];
@@ -240,7 +240,7 @@ static void deliver_run(struct sim *sim, struct sim_conn *conn, unsigned from)
     }
     hand_over(sim, conn, from, (struct bytes){stream->bytes.data + stream->head, size});
     if (!conn->ends[1 - from].open) {
-        return; /* The receiver closed or died over it. */
+        return; /* The receiver closed the connection or exited. */
     }
     stream->head += size;
     if (stream_left(stream) == 0) {

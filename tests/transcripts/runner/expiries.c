@@ -10,7 +10,7 @@
 
 enum { KEYS = 12, STEPS = 60, APART_MS = 500, LIFE_MS = 3000 };
 
-/* A command, and what it says of a key that is not there. */
+/* Each command with its reply for a missing key. */
 static const char *const READS[][2] = {{"get", "(nil)"},     {"exists", "0"},   {"pttl", "-2"},
                                        {"getrange", "\"\""}, {"type", "none"},  {"getex", "(nil)"},
                                        {"mget", "[(nil)]"},  {"dump", "(nil)"}, {"keys", "[]"},
@@ -21,8 +21,8 @@ static unsigned below(struct prng *prng, unsigned limit)
     return (unsigned)prng_below(prng, limit);
 }
 
-/* Of a cluster that is not cut R = 1 is enough: then more are asked. Clocks are set further and
- * further ahead, or soon everybody would know of the latest. */
+/* Generate a script. Scripts without partitions use R = 1, because a read near the expiry queries
+ * more replicas. The skew keeps growing, or all nodes would soon know the latest time. */
 static void write_script(struct buf *script, unsigned seed)
 {
     struct prng prng;
@@ -52,7 +52,8 @@ static void write_script(struct buf *script, unsigned seed)
     }
 }
 
-/* Lines of the story: "[   12] n1 < command", "[   14] n1 > reply", and what nodes say. */
+/* Check the lines "[ 12] n1 < command" and "[ 14] n1 > reply" of a transcript, and count the
+ * replies that report a missing key. */
 static bool story_holds(struct buf *story, unsigned *gone_count)
 {
     bool gone[KEYS] = {false};
@@ -95,7 +96,7 @@ bool expiries_hold(unsigned seeds)
         write_script(&script, seed);
         holds = transcript_run(buf_bytes(&script), &story) && story_holds(&story, &gone_count);
         if (!holds) {
-            printf("seed %u: what had expired is there again\n%.*s", seed, (int)script.size,
+            printf("seed %u: an expired value reappeared\n%.*s", seed, (int)script.size,
                    (const char *)script.data);
         }
         buf_release(&script);

@@ -1,10 +1,10 @@
-/* tests/transcripts/runner/expiries.h - values expire while clocks differ: what is gone stays gone.
+/* tests/transcripts/runner/expiries.h - checks that an expired value never reappears.
  *
- * Random scripts of tests/lib/transcript.h: values that end soon are read through any node, whose
- * clocks differ by up to max-clock-drift-ms and are set, while the network fails. */
+ * Random scripts (tests/lib/transcript.h) read expiring values through random nodes, while links
+ * fail and wall clocks jump by up to max-clock-drift-ms. */
 #pragma once
 
 #include <stdbool.h>
 
-/* Seeds 1 to `seeds`. Print the first story that shows a value again, and return false. */
+/* Run seeds 1 to `seeds`. Print the first script in which a value reappears, and return false. */
 bool expiries_hold(unsigned seeds);

@@ -1,5 +1,6 @@
-/* tests/transcripts/runner/mutants.c - which bug transcripts-mutants and ringfort-crash-mutants
- * have: the one that RINGFORT_MUTANT names; none, when it is not set. */
+/* tests/transcripts/runner/mutants.c - enables the mutant that RINGFORT_MUTANT names, if it is set.
+ *
+ * The file is linked into transcripts-mutants and ringfort-crash-mutants. */
 #include "base/base.h"
 #include "base/mutant.h"
 

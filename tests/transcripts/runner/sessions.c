@@ -11,8 +11,8 @@
 
 enum { KEYS_MAX = 60, KEYS_FEW = 3, STEPS = 40, MSET_KEYS = 20 };
 enum { ASKS_MAX = 1 + STEPS + KEYS_MAX / MSET_KEYS };
-/* From one SET to the next: more than is counted in a story. From one time to live to the next, in
- * seconds: more than the clocks differ. */
+/* NUMBER_STEP separates the values of SETs, and exceeds the increments of a script. EXPIRY_STEP
+ * separates TTLs, in seconds, and exceeds the clock skew. */
 enum { NUMBER_STEP = 100, EXPIRY_STEP = 100000 };
 
 enum verb {
@@ -27,13 +27,13 @@ enum verb {
     VERB_GETEX,
     VERB_GETEX_PERSIST,
     VERB_MSET,
-    VERB_OTHER_INCR, /* By a client without a session. */
+    VERB_OTHER_INCR, /* Sent by a client without a session. */
 };
 
-/* A command: what the client must know to judge the reply. */
+/* A command, with the data needed to check its reply. */
 struct ask {
     enum verb verb;
-    unsigned key; /* MSET: the first one. */
+    unsigned key; /* For MSET, the first key. */
     unsigned number;
 };
 
@@ -43,8 +43,8 @@ struct wander {
     struct ask asks[ASKS_MAX];
     unsigned asks_count;
     unsigned nodes, keys;
-    unsigned written; /* The last number. */
-    unsigned dead;    /* Number of the node that is; 0: none. */
+    unsigned written; /* The number of the last command. */
+    unsigned dead;    /* The node that is down, or 0. */
 };
 
 static unsigned below(struct wander *wander, unsigned limit)
@@ -59,8 +59,7 @@ static unsigned one_alive(struct wander *wander)
     return node == wander->dead ? 1 + node % wander->nodes : node;
 }
 
-/* A node dies, or the dead one comes back: it hears the others then, and serves before it is asked.
- */
+/* Kill a node, or restart the dead node and give it time to reconnect. */
 static void kill_or_start(struct wander *wander)
 {
     struct buf *script = &wander->script;
@@ -129,7 +128,7 @@ static void write_ask(struct wander *wander, enum verb verb, unsigned key)
     }
 }
 
-/* Mostly too few owners to overlap; 2 and 2 are linearizable. */
+/* Append RF.WITH options. Most quorums do not overlap; only R = W = 2 is linearizable. */
 static void write_terms(struct wander *wander, unsigned node)
 {
     unsigned r = below(wander, 4) == 0 ? 2 : 1;
@@ -137,7 +136,7 @@ static void write_terms(struct wander *wander, unsigned node)
     buf_printf(&wander->script, "n%u rf.with r %u w %u ", node, r, 1 + below(wander, 2));
 }
 
-/* One command with the session, wherever it was left. */
+/* Append one command on a random node, with the session resumed before it and saved after it. */
 static void command(struct wander *wander, bool goes_on)
 {
     static const enum verb VERBS[] = {
@@ -154,7 +153,7 @@ static void command(struct wander *wander, bool goes_on)
     buf_printf(script, "n%u rf.session\nsave s\n", node);
 }
 
-/* Somebody else counts: the session may see that before most owners have it. */
+/* Append an increment by another client, which the session may see before most replicas have it. */
 static void count_elsewhere(struct wander *wander)
 {
     unsigned node = one_alive(wander);
@@ -164,7 +163,7 @@ static void count_elsewhere(struct wander *wander)
     write_ask(wander, VERB_OTHER_INCR, below(wander, wander->keys));
 }
 
-/* So many keys at once that a token cannot name them all. */
+/* Write more keys than a session token can list. */
 static void write_many(struct wander *wander)
 {
     for (unsigned from = 0; from < wander->keys; from += MSET_KEYS) {
@@ -206,12 +205,12 @@ static void write_script(struct wander *wander)
     }
 }
 
-/* What the client has to find of a key. */
+/* What the session knows about a key. */
 struct knowledge {
-    unsigned least;    /* The highest number that it wrote or read. */
-    unsigned late;     /* What an uncertain SET may write yet, 0: nothing. */
-    unsigned expiry;   /* The number that its time to live was set with, 0: it has none. */
-    bool expiry_vague; /* An uncertain command may change it yet, also after a SET. */
+    unsigned least;    /* The highest number written or read. */
+    unsigned late;     /* The lowest value that an uncertain SET may still write, or 0. */
+    unsigned expiry;   /* The number of the command that set the TTL, or 0 without a TTL. */
+    bool expiry_vague; /* An uncertain command may still change the TTL. */
 };
 
 static void learn_set(struct knowledge *key, unsigned number, const char *reply, bool keeps)
@@ -220,7 +219,7 @@ static void learn_set(struct knowledge *key, unsigned number, const char *reply,
         key->least = number * NUMBER_STEP;
         key->expiry = keeps ? key->expiry : 0;
     } else if (strncmp(reply, "-UNCERTAIN", 10) == 0 && key->late == 0) {
-        key->late = number * NUMBER_STEP; /* Later ones are higher. */
+        key->late = number * NUMBER_STEP; /* Later SETs write higher values. */
     }
 }
 
@@ -236,7 +235,7 @@ static bool learn_value(struct knowledge *key, const char *reply)
     return true;
 }
 
-/* Nothing is known of what an uncertain SET has left. */
+/* Return whether the TTL is known. An uncertain SET makes it unknown. */
 static bool expiry_is_known(const struct knowledge *key)
 {
     return key->least > 0 && key->late == 0 && !key->expiry_vague;
@@ -247,20 +246,20 @@ static bool ttl_holds(const struct knowledge *key, const char *reply)
     int ttl = 0;
 
     if (sscanf(reply, "%d", &ttl) != 1) {
-        return true; /* An error. */
+        return true; /* An error reply. */
     }
     unsigned number = ttl < 0 ? 0 : ((unsigned)ttl + EXPIRY_STEP / 2) / EXPIRY_STEP;
     return !expiry_is_known(key) || (ttl != -2 && number == key->expiry);
 }
 
-/* `applies` as the reply says. */
+/* Record a TTL update. `applies` is whether the reply reports a change. */
 static void learn_expiry(struct knowledge *key, unsigned number, const char *reply, bool applies)
 {
     key->expiry = applies ? number : key->expiry;
     key->expiry_vague = key->expiry_vague || strncmp(reply, "-UNCERTAIN", 10) == 0;
 }
 
-/* Return false when the reply shows less than is known. */
+/* Update the session's knowledge from a reply. Return false if the reply contradicts it. */
 static bool learn(struct knowledge *keys, const struct ask *ask, const char *reply)
 {
     struct knowledge *key = keys + ask->key;
@@ -309,11 +308,11 @@ static bool learn(struct knowledge *keys, const struct ask *ask, const char *rep
     return false;
 }
 
-/* Lines of the story: "[   12] n1 < command", "[   14] n1 > reply", and what nodes say. */
+/* Check the lines "[ 12] n1 < command" and "[ 14] n1 > reply" of the transcript. */
 static bool story_holds(struct wander *wander)
 {
     struct knowledge keys[KEYS_MAX] = {{0}};
-    const struct ask *ask = NULL; /* NULL: a command of the session itself. */
+    const struct ask *ask = NULL; /* NULL for RF.SESSION and RESET. */
     unsigned asked = 0;
 
     buf_put_u8(&wander->story, 0);

@@ -1,15 +1,14 @@
-/* tests/transcripts/runner/sessions.h - a client with a session wanders about a cluster whose
- * network fails.
+/* tests/transcripts/runner/sessions.h - randomised tests of session guarantees.
  *
- * Random scripts of tests/lib/transcript.h: it writes ever higher numbers, counts on, sets times to
- * live and reads, at another node each time and with R and W of 1 or 2, while others count. It must
- * never read less than it has written or read before. */
+ * In each random script (tests/lib/transcript.h), a client moves its session between nodes while
+ * links and nodes fail. The client writes increasing numbers, increments, sets TTLs and reads, with
+ * R and W of 1 or 2. It must never read less than it has already written or read. */
 #pragma once
 
 #include <stdbool.h>
 
-/* Seeds 1 to `seeds`. Print the first story that breaks the promise, and return false. */
+/* Run seeds 1 to `seeds`. Print the first script that violates the guarantee, and return false. */
 bool sessions_hold(unsigned seeds);
-/* Stories without faults, at default quorums: they are the same to the message and millisecond for
- * a client that has a session as for one that has none. */
+/* Return whether a session adds no message and no delay at the default quorums, in fault-free
+ * scripts for seeds 1 to `seeds`. Print the first difference. */
 bool sessions_are_free(unsigned seeds);

@@ -16,7 +16,7 @@ static const char *const AFTER_KEY[][2] = {
     {"getex", " ex 900"},  {"del", ""},  {"ttl", ""},         {"exists", ""},
 };
 
-/* The same commands for a seed, with a session that goes along to each node, or without. */
+/* Generate the commands of `seed`, with or without a session that follows the client. */
 static void write_script(struct buf *script, unsigned seed, bool has_session)
 {
     struct prng prng;
@@ -37,7 +37,7 @@ static void write_script(struct buf *script, unsigned seed, bool has_session)
     }
 }
 
-/* Leave out RF.SESSION, and its reply, which is the next line. */
+/* Copy a transcript without the RF.SESSION commands and their replies. */
 static void drop_sessions(struct buf *story, struct buf *out)
 {
     bool is_reply = false;
@@ -77,7 +77,7 @@ bool sessions_are_free(unsigned seeds)
         holds = tell(seed, true, &with) && tell(seed, false, &without) &&
                 bytes_equal(buf_bytes(&with), buf_bytes(&without));
         if (!holds) {
-            printf("seed %u: with default quorums a session changes the story\n%.*s\n--- "
+            printf("seed %u: with default quorums a session changes the transcript\n%.*s\n--- "
                    "without:\n%.*s",
                    seed, (int)with.size, (const char *)with.data, (int)without.size,
                    (const char *)without.data);

@@ -1,11 +1,11 @@
-/* tests/transcripts/runner/transcripts.c - does each story still go as it is written down?
+/* tests/transcripts/runner/transcripts.c - runs transcripts and compares their output.
  *
- *     transcripts FILE...            with UPDATE=1 in the environment: write down how it goes now
- *     transcripts --sessions N       N random stories of tests/transcripts/runner/sessions.h
- *     transcripts --expiries N       and of tests/transcripts/runner/expiries.h
+ *     transcripts FILE...       check the files, or rewrite their output if UPDATE=1 is set
+ *     transcripts --sessions N  run N random scripts of tests/transcripts/runner/sessions.h
+ *     transcripts --expiries N  run N random scripts of tests/transcripts/runner/expiries.h
  *
- * A file is a script (tests/lib/transcript.h), a line of four dashes, and the story. Every script
- * is run twice: the same script must tell the same story. */
+ * A file holds a script (tests/lib/transcript.h), a line of four dashes, and the expected output.
+ * Each script runs twice, to check that its output is deterministic. */
 #include "tests/lib/transcript.h"
 #include "tests/transcripts/runner/expiries.h"
 #include "tests/transcripts/runner/sessions.h"
@@ -44,7 +44,7 @@ static bool write_file(const char *path, struct bytes script, struct bytes story
     return fclose(file) == 0 && good;
 }
 
-/* Cut a file in two at the separator; without one, the story is empty. */
+/* Split a file at the separator. Without a separator, the expected output is empty. */
 static void split(struct bytes all, struct bytes *script, struct bytes *story)
 {
     size_t size = strlen(SEPARATOR);
@@ -72,7 +72,7 @@ static struct bytes line_next(struct bytes *text)
     return line;
 }
 
-/* The first lines that differ, with what came before them. */
+/* Print the first line that differs, after three lines of context. */
 static void print_difference(const char *path, struct bytes wanted, struct bytes got)
 {
     struct bytes before[3] = {{NULL, 0}};
@@ -81,7 +81,7 @@ static void print_difference(const char *path, struct bytes wanted, struct bytes
     for (;; number++) {
         struct bytes a = line_next(&wanted), b = line_next(&got);
         if (!bytes_equal(a, b)) {
-            printf("%s: line %u of the story\n", path, number);
+            printf("%s: line %u of the output differs\n", path, number);
             for (unsigned i = 0; i < 3; i++) {
                 printf("   %.*s\n", (int)before[i].size, (const char *)before[i].data);
             }
@@ -112,7 +112,7 @@ static bool check(const char *path, bool update)
         bool understood = transcript_run(script, &first);
         good = understood && transcript_run(script, &second) == understood;
         if (!bytes_equal(buf_bytes(&first), buf_bytes(&second)) && understood) {
-            printf("%s: told otherwise the second time\n", path);
+            printf("%s: the output differs between two runs\n", path);
             print_difference(path, buf_bytes(&first), buf_bytes(&second));
             good = false;
         } else if (!understood) {
@@ -148,8 +148,8 @@ int main(int argc, char **argv)
     }
     printf("COUNT transcripts %d\n", argc - 1);
     if (failed > 0) {
-        printf("%d of %d differ; if that is right: UPDATE=1 ctest -R transcripts, and explain each "
-               "line in the commit\n",
+        printf("%d of %d transcripts differ. If the change is intended, run UPDATE=1 ctest -R "
+               "transcripts and explain the difference in the commit.\n",
                failed, argc - 1);
     }
     return failed == 0 && argc > 1 ? EXIT_SUCCESS : EXIT_FAILURE;

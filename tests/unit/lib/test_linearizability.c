@@ -1,8 +1,7 @@
-/* tests/unit/lib/test_linearizability.c - the linearizability checker against a dumb one, known
- * anomalies, mutants.
+/* tests/unit/lib/test_linearizability.c - tests the linearizability checker.
  *
- * The dumb checker tries every order, and knows expiry as one more operation, which takes effect
- * once within its window. It shares no idea with lin.c but the definition. */
+ * The tests use known anomalies, mutants and a brute-force checker. The brute-force checker tries
+ * every order and models expiry as an extra operation. It shares no logic with lin.c. */
 #include "tests/lib/lin.h"
 
 #include <inttypes.h>
@@ -14,22 +13,22 @@
 #include "base/bytes.h"
 #include "base/prng.h"
 
-/* Faults that lin.c has when it is compiled here, in a copy of which nothing else knows. */
+/* Mutants of the private copy of lin.c that this file compiles. */
 #define MUTANT_LIST(X)                                                                             \
-    X(NO_REAL_TIME)         /* Return before invocation orders nothing. */                         \
-    X(UNKNOWN_IS_LOST)      /* A write without an answer never took effect. */                     \
-    X(UNKNOWN_IS_QUICK)     /* Or it did at once. */                                               \
-    X(UNKNOWN_TWICE)        /* It may do so again. */                                              \
-    X(NIL_IS_WILDCARD)      /* A GET of nil is always right. */                                    \
-    X(NO_DEL_RESULT)        /* So is the count of a DEL. */                                        \
-    X(MERGE_STATES)         /* Configurations are told apart without the state. */                 \
-    X(STOP_WHEN_QUIET)      /* Nothing is checked after a quiescent point. */                      \
-    X(CARRY_ONE_STATE)      /* Only one of its possible states is carried on. */                   \
-    X(EXPIRES_EARLY)        /* A value may vanish before its window. */                            \
-    X(EXPIRES_LATE)         /* Or after it. */                                                     \
-    X(EXPIRY_TAKES_NO_TIME) /* What follows an expiry may be earlier than it. */                   \
-    X(NO_ABSORBING)         /* Reduction 4 of lin.c forgets what it skipped. */                    \
-    X(NO_HAZARD)            /* Reductions make time pass. */
+    X(NO_REAL_TIME)         /* Real-time order is ignored. */                                      \
+    X(UNKNOWN_IS_LOST)      /* An unknown write never applies. */                                  \
+    X(UNKNOWN_IS_QUICK)     /* An unknown write applies at once. */                                \
+    X(UNKNOWN_TWICE)        /* An unknown write may apply twice. */                                \
+    X(NIL_IS_WILDCARD)      /* A GET of nil is always accepted. */                                 \
+    X(NO_DEL_RESULT)        /* The result of DEL is not checked. */                                \
+    X(MERGE_STATES)         /* Configuration states are not compared. */                           \
+    X(STOP_WHEN_QUIET)      /* The check stops at a quiescent point. */                            \
+    X(CARRY_ONE_STATE)      /* One state survives a quiescent point. */                            \
+    X(EXPIRES_EARLY)        /* A value may expire before its window. */                            \
+    X(EXPIRES_LATE)         /* A value may expire after its window. */                             \
+    X(EXPIRY_TAKES_NO_TIME) /* An expiry does not advance time. */                                 \
+    X(NO_ABSORBING)         /* Reduction 4 drops the blocks it skips. */                           \
+    X(NO_HAZARD)            /* Reductions ignore hazards. */
 
 enum lin_mutant {
     MUTANT_NONE,
@@ -83,8 +82,8 @@ enum { OPS_MAX = 7, EXPIRIES_MAX = 4, ITEMS_MAX = OPS_MAX + EXPIRIES_MAX };
 struct brute {
     const struct lin_op *ops;
     size_t count, items;
-    size_t subject[ITEMS_MAX]; /* The operation that an item is, or whose value it lets expire. */
-    size_t expiry[OPS_MAX];    /* Item of the expiry of this operation's value, or 0. */
+    size_t subject[ITEMS_MAX]; /* The operation that an item performs or expires. */
+    size_t expiry[OPS_MAX];    /* The item that expires the operation's value, or 0. */
     uint8_t seen[1 << ITEMS_MAX];
 };
 
@@ -175,7 +174,7 @@ static enum lin_verdict agree(const struct lin_op *ops, size_t count)
 {
     enum lin_verdict expected = brute_check(ops, count), found = check(ops, count);
     if (expected != found) {
-        printf("verdict %d, by trying every order %d:\n", (int)found, (int)expected);
+        printf("verdict %d, but brute force gives %d:\n", (int)found, (int)expected);
         print_all(ops, count);
     }
     ASSERT(expected == found);
@@ -188,10 +187,10 @@ static const struct anomaly {
     size_t count;
     struct lin_op ops[6];
 } anomalies[] = {
-    {"nothing happened", LIN_OK, 0, {{0}}},
-    {"a key is nil at first", LIN_NOT, 2, {S(1, 5, 6), G(1, 0, 1)}},
+    {"an empty history", LIN_OK, 0, {{0}}},
+    {"a key starts as nil", LIN_NOT, 2, {S(1, 5, 6), G(1, 0, 1)}},
     {"a stale read", LIN_NOT, 3, {S(1, 0, 1), S(2, 2, 3), G(1, 4, 5)}},
-    {"an old value beside a write", LIN_OK, 3, {S(1, 0, 1), S(2, 2, 6), G(1, 3, 5)}},
+    {"an old value during a write", LIN_OK, 3, {S(1, 0, 1), S(2, 2, 6), G(1, 3, 5)}},
     {"new, then old", LIN_NOT, 4, {S(1, 0, 1), S(2, 2, 9), G(2, 3, 4), G(1, 5, 6)}},
     {"old, then new", LIN_OK, 4, {S(1, 0, 1), S(2, 2, 9), G(1, 3, 4), G(2, 5, 6)}},
     {"two readers disagree on the order",
@@ -200,49 +199,58 @@ static const struct anomaly {
      {S(1, 0, 9), S(2, 0, 9), G(1, 1, 2), G(2, 3, 4), G(1, 5, 6)}},
     {"a lost update", LIN_NOT, 3, {S(1, 0, 1), GS(2, 1, 2, 5), GS(3, 1, 3, 6)}},
     {"a chain of updates", LIN_OK, 3, {S(1, 0, 1), GS(3, 2, 2, 6), GS(2, 1, 3, 5)}},
-    {"an update in a circle", LIN_NOT, 2, {GS(1, 2, 0, 9), GS(2, 1, 0, 9)}},
+    {"a cycle of updates", LIN_NOT, 2, {GS(1, 2, 0, 9), GS(2, 1, 0, 9)}},
     {"a resurrected delete", LIN_NOT, 4, {S(1, 0, 1), D(1, 2, 3), G(0, 4, 5), G(1, 6, 7)}},
-    {"a delete that removed nothing, truly", LIN_OK, 3, {S(1, 0, 1), D(1, 2, 5), D(0, 3, 6)}},
+    {"one of two concurrent deletes removes the value",
+     LIN_OK,
+     3,
+     {S(1, 0, 1), D(1, 2, 5), D(0, 3, 6)}},
     {"two deletes of one value", LIN_NOT, 3, {S(1, 0, 1), D(1, 2, 5), D(1, 3, 6)}},
-    {"a delete denies what it removed", LIN_NOT, 3, {S(1, 0, 1), D(0, 2, 3), G(0, 4, 5)}},
-    {"a delete of nothing claims one", LIN_NOT, 1, {D(1, 0, 1)}},
-    {"a DEL takes what a concurrent SET wrote", LIN_OK, 2, {S(1, 0, 9), D(1, 1, 2)}},
-    {"two DELs cannot both do so", LIN_NOT, 3, {S(1, 0, 9), D(1, 1, 2), D(1, 3, 4)}},
-    {"a count that nobody knows", LIN_OK, 2, {D(LIN_ANY, 0, 1), G(0, 2, 3)}},
+    {"a delete reports 0 but removes a value", LIN_NOT, 3, {S(1, 0, 1), D(0, 2, 3), G(0, 4, 5)}},
+    {"a delete of nil reports 1", LIN_NOT, 1, {D(1, 0, 1)}},
+    {"a DEL removes the value of a concurrent SET", LIN_OK, 2, {S(1, 0, 9), D(1, 1, 2)}},
+    {"two DELs remove the value of one concurrent SET",
+     LIN_NOT,
+     3,
+     {S(1, 0, 9), D(1, 1, 2), D(1, 3, 4)}},
+    {"a DEL with an unknown result", LIN_OK, 2, {D(LIN_ANY, 0, 1), G(0, 2, 3)}},
     {"read from the future", LIN_NOT, 2, {G(1, 0, 1), S(1, 2, 3)}},
     {"read out of thin air", LIN_NOT, 1, {G(7, 0, 1)}},
     {"an unknown SET takes effect late", LIN_OK, 4, {US(1, 0), S(2, 1, 2), G(2, 3, 4), G(1, 5, 6)}},
-    {"an unknown SET never does", LIN_OK, 3, {US(1, 0), S(2, 1, 2), G(2, 3, 4)}},
-    {"an unknown SET does twice",
+    {"an unknown SET never takes effect", LIN_OK, 3, {US(1, 0), S(2, 1, 2), G(2, 3, 4)}},
+    {"an unknown SET takes effect twice",
      LIN_NOT,
      5,
      {US(1, 0), G(1, 1, 2), S(2, 3, 4), G(2, 5, 6), G(1, 7, 8)}},
     {"an unknown SET before its invocation", LIN_NOT, 2, {US(1, 5), G(1, 0, 1)}},
     {"an unknown DEL takes effect late", LIN_OK, 4, {S(1, 0, 1), UD(2), G(1, 3, 4), G(0, 5, 6)}},
-    {"an unknown DEL does twice",
+    {"an unknown DEL takes effect twice",
      LIN_NOT,
      5,
      {UD(0), S(1, 1, 2), G(0, 3, 4), S(2, 5, 6), G(0, 7, 8)}},
-    {"two unknown DELs do once each",
+    {"two unknown DELs take effect once each",
      LIN_OK,
      6,
      {UD(0), S(1, 1, 2), G(0, 3, 4), S(2, 5, 6), G(0, 7, 8), UD(3)}},
-    {"a DEL takes what an unknown SET wrote", LIN_OK, 2, {US(1, 0), D(1, 1, 2)}},
-    {"two DELs take the same of it", LIN_NOT, 3, {US(1, 0), D(1, 1, 2), D(1, 3, 4)}},
+    {"a DEL removes the value of an unknown SET", LIN_OK, 2, {US(1, 0), D(1, 1, 2)}},
+    {"two DELs remove the value of one unknown SET",
+     LIN_NOT,
+     3,
+     {US(1, 0), D(1, 1, 2), D(1, 3, 4)}},
     {"a value is read until it expires", LIN_OK, 3, {SE(1, 0, 1, 5, 7), G(1, 6, 6), G(0, 8, 9)}},
     {"a value outlives its window", LIN_NOT, 2, {SE(1, 0, 1, 5, 7), G(1, 8, 9)}},
-    {"a value vanishes too early", LIN_NOT, 2, {SE(1, 0, 1, 5, 7), G(0, 2, 4)}},
+    {"a value expires too early", LIN_NOT, 2, {SE(1, 0, 1, 5, 7), G(0, 2, 4)}},
     {"an expired value returns", LIN_NOT, 3, {SE(1, 0, 1, 5, 9), G(0, 6, 6), G(1, 7, 7)}},
-    {"a DEL finds it expired", LIN_OK, 2, {SE(1, 0, 1, 5, 9), D(0, 6, 7)}},
-    {"a write outlives the window it replaced",
+    {"a DEL finds the value expired", LIN_OK, 2, {SE(1, 0, 1, 5, 9), D(0, 6, 7)}},
+    {"a new value expires with the TTL of the old one",
      LIN_NOT,
      3,
      {SE(1, 0, 1, 5, 7), S(2, 2, 3), G(0, 8, 9)}},
-    {"written when it has expired, it still replaces",
+    {"a write that is already expired still replaces the value",
      LIN_OK,
      3,
      {S(1, 0, 1), SE(2, 2, 9, 3, 4), G(0, 8, 9)}},
-    {"two windows are in order too",
+    {"expiry windows constrain the order",
      LIN_NOT,
      3,
      {SE(1, 0, 1, 50, 60),
@@ -264,7 +272,7 @@ static void known_anomalies_are_told_from_what_only_looks_like_one(void)
     printf("COUNT checker_anomalies %zu\n", ARRAY_COUNT(anomalies));
 }
 
-/* Which kinds of operation an exhaustive run tries at each place. */
+/* The kinds of operation that the exhaustive test tries at each position. */
 enum { ALL_SET, ALL_UNKNOWN_SET, ALL_UNKNOWN_DEL, ALL_DEL, ALL_GET = ALL_DEL + 3 };
 
 struct all {
@@ -272,7 +280,7 @@ struct all {
     size_t count, writers_max, compared, found[3];
 };
 
-/* Give operation `at` and those after it every kind and result, for the times that are set. */
+/* Try every kind and result for the operations from index `at` on, keeping their times. */
 static void all_kinds(struct all *all, size_t at, size_t writers)
 {
     if (at == all->count) {
@@ -303,7 +311,7 @@ static void all_kinds(struct all *all, size_t at, size_t writers)
     }
 }
 
-/* Every order of the invocations (in order of index) and returns; `open` is a set of operations. */
+/* Try every interleaving of invocations and returns. `open` is the set of operations in flight. */
 static void all_times(struct all *all, size_t invoked, unsigned open, uint64_t now)
 {
     if (invoked == all->count && open == 0) {
@@ -334,14 +342,13 @@ static void all_small_histories_are_judged_as_by_trying_every_order(void)
     }
 }
 
-/* A random history of a true register, for up to `clients` operations at once. Every operation
- * takes effect at a random point of its interval; values expire at a random point of their window.
- */
+/* Parameters of a random linearizable history. Each operation takes effect at a random point of its
+ * interval, and each value expires at a random point of its window. */
 struct world {
     struct prng prng;
-    uint64_t range;   /* Times are below it. */
-    uint64_t longest; /* Of an operation. */
-    uint64_t ttl;     /* An expiry's window begins less than this after the invocation. */
+    uint64_t range;   /* Upper bound on invocation times. */
+    uint64_t longest; /* Upper bound on the duration of an operation. */
+    uint64_t ttl;     /* Upper bound on the time from an invocation to its expiry window. */
     uint64_t unknown_one_in, expires_one_in, dels_in_8, sets_in_8, getsets_in_8;
     size_t expiries_max;
 };
@@ -367,12 +374,12 @@ static void world_op(struct world *w, struct lin_op *op, uint64_t value, struct 
     if (prng_chance(prng, w->unknown_one_in)) {
         op->ret = LIN_NEVER;
         point->key = op->invoke + prng_below(prng, 2 * w->longest);
-        /* One in two never takes effect. */
+        /* Half of the unknown operations never take effect. */
         point->key = prng_chance(prng, 2) ? LIN_NEVER : point->key;
     }
 }
 
-/* Fill `ops` with their true results. */
+/* Generate `count` operations with correct results. */
 static void world_run(struct world *w, struct lin_op *ops, size_t count)
 {
     struct keys order = {.items = ARENA_ARRAY(&arena, struct key, 2 * count)};
@@ -401,7 +408,7 @@ static void world_run(struct world *w, struct lin_op *ops, size_t count)
     }
 }
 
-/* Make one small change, which may make the history wrong. */
+/* Make one small change, which may make the history non-linearizable. */
 static void disturb(struct prng *prng, struct lin_op *ops, size_t count)
 {
     struct lin_op *op = &ops[prng_below(prng, count)];
@@ -415,7 +422,7 @@ static void disturb(struct prng *prng, struct lin_op *ops, size_t count)
     } else {
         op->invoke += prng_below(prng, MIN(op->ret - op->invoke, 8) + 1);
     }
-    /* No value of this number was written. */
+    /* Replace reads of values that were never written with nil. */
     for (size_t i = 0; i < count; i++) {
         bool reads = ops[i].kind == LIN_GET || ops[i].kind == LIN_GETSET;
         if (reads && ops[i].result - 1 < count && ops[ops[i].result - 1].value == 0) {
@@ -424,7 +431,7 @@ static void disturb(struct prng *prng, struct lin_op *ops, size_t count)
     }
 }
 
-/* History `number` of an endless sequence; return its length. */
+/* Generate the random history with seed `number`, and return its length. */
 static size_t random_history(uint64_t number, struct lin_op *ops)
 {
     struct world w = {.expiries_max = EXPIRIES_MAX};
@@ -472,7 +479,7 @@ static uint64_t now_us(void)
     return (uint64_t)at.tv_sec * 1000000 + (uint64_t)at.tv_nsec / 1000;
 }
 
-/* Each with some 20 operations at once. */
+/* Each case has about 20 concurrent operations. */
 static const struct long_case {
     const char *name;
     struct world world;
@@ -519,7 +526,7 @@ static void long_histories_are_judged_without_giving_up(void)
     }
 }
 
-/* Whether the mutant shows: by an anomaly above, or one of the random histories. */
+/* Return whether a known anomaly or a random history exposes the current mutant. */
 static bool mutant_is_killed(void)
 {
     struct lin_report report;
