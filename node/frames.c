@@ -10,14 +10,14 @@ static void on_phase(struct node *node, struct connection *connection, uint16_t 
 {
     struct node_member *member = &node->members[connection->member];
     enum phase phase = (enum phase)MIN(flags & SAYS_PHASE, PHASE_SERVING);
-    bool amnesiac = (flags & SAYS_AMNESIAC) != 0;
+    bool rebuilding = (flags & SAYS_AMNESIAC) != 0;
 
-    if (amnesiac != member->amnesiac) {
-        member->amnesiac = amnesiac;
+    if (rebuilding != member->rebuilding) {
+        member->rebuilding = rebuilding;
         node->view_dirty = true;
         node_log(node, LOG_INFO, "%s %s", member->ring.name,
-                 amnesiac ? "is amnesiac: it serves nothing until it has caught up"
-                          : "has caught up");
+                 rebuilding ? "is amnesiac: it serves nothing until it has caught up"
+                            : "has caught up");
     }
     if (phase != member->phase) {
         member->phase = phase;
@@ -230,7 +230,7 @@ static size_t consume_frames(struct node *node, struct connection *connection, s
     }
 }
 
-void peers_on_bytes(struct node *node, const struct event *event)
+void peers_on_bytes(struct node *node, const struct connection_bytes *event)
 {
     struct connection *connection = peers_find(node, event->id);
     struct bytes in = event->bytes;

@@ -21,8 +21,8 @@ void clients_free(struct clients *clients);
 #define CLIENTS_OWN_ADDRESS "127.255.82.70"
 enum { CLIENTS_OWN_MORE = 8 };
 
-void clients_on_open(struct clients *clients, struct now now, uint64_t client, enum face face,
-                     const char *address);
+void clients_on_open(struct clients *clients, struct now now, uint64_t client,
+                     enum listener_mode listener_mode, const char *address);
 void clients_on_bytes(struct clients *clients, struct now now, uint64_t client, struct bytes bytes);
 /* Replies that the client has not read: as EVENT_CLIENT_BLOCKED tells. */
 void clients_on_blocked(struct clients *clients, struct now now, uint64_t client,
@@ -47,7 +47,8 @@ void clients_on_listeners(struct clients *clients, struct now now, uint64_t toke
 uint64_t clients_listeners(const struct clients *clients, enum channel_kind kind,
                            struct bytes channel);
 /* Something was published on another node. */
-void clients_on_published(struct clients *clients, struct now now, const struct letter *letter);
+void clients_on_published(struct clients *clients, struct now now,
+                          const struct publication *publication);
 /* io.may_publish may have another answer now. */
 void clients_on_room(struct clients *clients, struct now now);
 /* What the notify-keyspace-events of the other nodes ask for: it is published here too. */

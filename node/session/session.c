@@ -19,7 +19,7 @@ enum {
     PIPELINE_SLICE_NS = 10 * 1000 * 1000, /* A pipeline yields to the loop after this long. */
 };
 
-struct session *session_new(struct clients *clients, uint64_t id, enum face face,
+struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address)
 {
     struct session *session = mem_alloc_zero(1, sizeof(*session));
@@ -27,7 +27,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum face face
     session->clients = clients;
     session->id = id;
     session->number = clients->number_next++;
-    session->face = face;
+    session->listener_mode = listener_mode;
     session->resp = 2;
     list_init(&session->unauthenticated_link);
     list_init(&session->delayed_link);
@@ -48,7 +48,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum face face
     resp_parser_init(&session->parser);
     buf_init(&session->in, (size_t)clients->options->max_request_bytes + IN_SLACK_SIZE);
     list_push_back(&clients->all, &session->link);
-    if (face == FACE_CLUSTER) {
+    if (listener_mode == LISTENER_CLUSTER) {
         migrations_on_open(clients);
     }
     return session;
@@ -164,7 +164,7 @@ void session_detach(struct session *session)
     clients->sessions_count--;
     clients->paused_count -= session->paused;
     clients->monitors_count -= session->monitor;
-    clients->cluster_count -= session->face == FACE_CLUSTER;
+    clients->cluster_count -= session->listener_mode == LISTENER_CLUSTER;
 }
 
 void session_kill(struct session *session)
@@ -199,17 +199,18 @@ void session_push(struct session *session, struct bytes bytes)
     }
 }
 
-void session_publish(struct session *session, struct bytes kept, const struct letter *letter)
+void session_publish(struct session *session, struct bytes kept,
+                     const struct publication *publication)
 {
     static const struct bytes END = {(const uint8_t *)"\r\n", 2};
     const struct clients_io *io = &session->clients->io;
-    size_t more = letter->share != NULL ? letter->message.size + END.size : 0;
+    size_t more = publication->share != NULL ? publication->message.size + END.size : 0;
 
     ASSERT(!session->dead);
     make_way(session, kept.size + more);
     io->push(io->context, session->id, kept, more);
-    if (letter->share != NULL) {
-        io->pass(io->context, session->id, letter->share, letter->message);
+    if (publication->share != NULL) {
+        io->pass(io->context, session->id, publication->share, publication->message);
         io->send(io->context, session->id, END);
     }
 }

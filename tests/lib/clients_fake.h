@@ -130,13 +130,14 @@ static inline void fake_io_pass(void *context, uint64_t client, struct share *sh
     fake_io_send(context, client, bytes);
 }
 
-static inline uint64_t fake_io_publish(void *context, const struct letter *letter)
+static inline uint64_t fake_io_publish(void *context, const struct publication *publication)
 {
     struct fake *fake = context;
     fake->published++;
-    buf_printf(&fake->other_nodes, "%d:%.*s=%.*s ", (int)letter->kind, (int)letter->channel.size,
-               letter->channel.data, (int)letter->message.size, letter->message.data);
-    return letter->message.size >= FAKE_LARGE ? ++fake->large_number : 0;
+    buf_printf(&fake->other_nodes, "%d:%.*s=%.*s ", (int)publication->kind,
+               (int)publication->channel.size, publication->channel.data,
+               (int)publication->message.size, publication->message.data);
+    return publication->message.size >= FAKE_LARGE ? ++fake->large_number : 0;
 }
 
 static inline bool fake_io_may_publish(void *context, size_t size, uint64_t last)
@@ -420,7 +421,7 @@ static inline void fake_io_stamp(void *context, const struct stamp_query *query,
 }
 
 /* Each channel has as many listeners elsewhere as `elsewhere` says. */
-static inline void fake_io_listeners(void *context, const struct listeners_query *query,
+static inline void fake_io_listeners(void *context, const struct subscribers_query *query,
                                      uint64_t token)
 {
     struct fake *fake = context;
@@ -590,7 +591,7 @@ static inline void fake_start(struct fake *fake)
         .list = fake_io_list,
         .count = fake_io_count,
         .stamp = fake_io_stamp,
-        .listeners = fake_io_listeners,
+        .count_subscribers = fake_io_listeners,
         .view = fake_io_view,
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,
@@ -629,9 +630,9 @@ static inline void fake_free(struct fake *fake)
     mem_free(fake);
 }
 
-static inline void fake_open(struct fake *fake, uint64_t client, enum face face)
+static inline void fake_open(struct fake *fake, uint64_t client, enum listener_mode listener_mode)
 {
-    clients_on_open(fake->clients, fake->now, client, face, "127.0.0.1:50000");
+    clients_on_open(fake->clients, fake->now, client, listener_mode, "127.0.0.1:50000");
 }
 
 static inline void fake_send_bytes(struct fake *fake, uint64_t client, struct bytes bytes)
@@ -668,11 +669,11 @@ static inline const char *fake_ask(struct fake *fake, uint64_t client, const cha
 }
 
 /* A fake that serves, with client 1 on this face. */
-static inline struct fake *fake_ready(enum face face)
+static inline struct fake *fake_ready(enum listener_mode listener_mode)
 {
     struct fake *fake = fake_new(1);
     fake_start(fake);
-    fake_open(fake, 1, face);
+    fake_open(fake, 1, listener_mode);
     return fake;
 }
 

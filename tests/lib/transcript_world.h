@@ -56,15 +56,15 @@ struct world_node {
     struct storage *storage;
     char name[8], member[8], address[24], secret[32]; /* `member` is the node-name option. */
     struct storage *copy;                             /* Backup of the store, or NULL. */
-    struct anchor copied_anchor;
+    struct commit_marker copied_anchor;
     uint64_t boot, deadline_ns, sync_ns, scan_ns, read_ns;
     uint64_t turn_ns;  /* Events are handled at multiples of this time, or at once if 0. */
     uint64_t timer_ns; /* Time of the last timer event. */
     uint64_t paused_until_ns;
     uint64_t committed, durable, syncing;
-    struct anchor anchors[3]; /* Commit markers: last commit, running sync, file. */
+    struct commit_marker anchors[3]; /* Commit markers: last commit, running sync, file. */
     bool has_anchor;
-    struct witness witness; /* The shared-memory commit marker for the next start. */
+    struct last_commit last_commit; /* The shared-memory commit marker for the next start. */
     int64_t skew_ms;
     bool turn_open, serving;
     bool deaf;  /* The node gets no replica set changes. */
@@ -139,8 +139,8 @@ struct happening *world_add(struct world *world, enum happening_type type, unsig
 
 /* -- transcript_client.c */
 /* Send a client command and print it. The reply is printed when it arrives. */
-void world_command(struct world *world, unsigned node, enum face face, const struct bytes *args,
-                   size_t count);
+void world_command(struct world *world, unsigned node, enum listener_mode listener_mode,
+                   const struct bytes *args, size_t count);
 
 /* Handle bytes that a node sends to client `id`, and print each complete reply. */
 void world_client_bytes(struct world *world, unsigned node, uint64_t id, struct bytes bytes);

@@ -14,7 +14,7 @@ static bool can_be_shown(const struct view *view, unsigned index)
     const struct view_member *member = view->members + index;
 
     /* Clients could not use an unknown one. */
-    return member->live && !member->stops && !member->amnesiac && member->cluster_port != 0;
+    return member->live && !member->stops && !member->rebuilding && member->cluster_port != 0;
 }
 
 unsigned slot_primary(const struct view *view, unsigned slot)
@@ -58,7 +58,7 @@ int slot_beyond(const struct view *view, unsigned slot)
         place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
     for (unsigned i = place_owners_count(place); i-- > 0;) {
         const struct view_member *member = view->members + owners[i];
-        bool away = !member->live && !member->ended && !member->stops && !member->amnesiac;
+        bool away = !member->live && !member->ended && !member->stops && !member->rebuilding;
         if (away && member->cluster_port != 0) {
             first = owners[i];
             count++;
@@ -91,7 +91,7 @@ static unsigned run_end(const struct view *view, unsigned first)
 /* True, answered, where there is no cluster to be seen. */
 static bool refused_here(struct invocation *in)
 {
-    if (in->session->face == FACE_PLAIN) {
+    if (in->session->listener_mode == LISTENER_STANDALONE) {
         reply_error(&in->reply, "ERR This instance has cluster support disabled");
         return true;
     }
@@ -103,21 +103,21 @@ static bool refused_here(struct invocation *in)
 static const struct {
     const char *name, *instead;
 } REFUSED[] = {
-    {"cluster|failover", "nothing to do: each owner of a slot reads and writes it"},
-    {"cluster|forget", "use RF.REMOVE for a member that is dead, RF.LEAVE for one that is alive"},
+    {"cluster|failover", "no failover is needed, because every replica accepts reads and writes"},
+    {"cluster|forget", "use RF.REMOVE for a dead node, or RF.LEAVE for a live one"},
     {"cluster|meet", "use RF.JOIN, or 'ringfort join'"},
-    {"cluster|replicate", "use RF.SETN to keep more copies of every key"},
+    {"cluster|replicate", "use RF.SETN to change the replication factor"},
     {"cluster|reset", "use RF.LEAVE"},
-    {"cluster|bumpepoch", "they agree on a configuration by themselves"},
-    {"cluster|saveconfig", "they keep their configuration by themselves"},
-    {"cluster|set-config-epoch", "they agree on a configuration by themselves"},
+    {"cluster|bumpepoch", "epochs advance automatically"},
+    {"cluster|saveconfig", "the configuration is saved automatically"},
+    {"cluster|set-config-epoch", "epochs advance automatically"},
 };
 
 /* Slots are the ring's to give: refuse whatever would move them. */
 enum run run_cluster_refused(struct invocation *in)
 {
     const char *name = in->command->name;
-    const char *instead = "use RF.REBALANCE to give a member another share";
+    const char *instead = "use RF.REBALANCE to change node weights";
 
     if (refused_here(in)) {
         return RUN_REPLIED;
@@ -128,7 +128,7 @@ enum run run_cluster_refused(struct invocation *in)
         }
     }
     reply_error_printf(&in->reply,
-                       "ERR CLUSTER %s is not possible: members and slots are managed by the ring; "
+                       "ERR CLUSTER %s is not possible: Ringfort manages nodes and slots itself; "
                        "%s",
                        strchr(name, '|') + 1, instead);
     return RUN_REPLIED;
@@ -207,8 +207,8 @@ bool command_knows_nobody(struct invocation *in, const struct view *view)
     }
     if (nobody) {
         /* redis-py 4 looks for the word itself, without the prefix. */
-        reply_error(&in->reply, "CLUSTERDOWN this node answers CLUSTERDOWN until it has met enough "
-                                "others after its start: ask one of them");
+        reply_error(&in->reply, "CLUSTERDOWN this node has not reached enough peers since it "
+                                "started (CLUSTERDOWN); try another node");
     }
     return nobody;
 }
@@ -307,7 +307,7 @@ enum run run_cluster_shards(struct invocation *in)
         reply_integer(reply, 0);
         reply_bulk_text(reply, "health");
         bool there = member->live && member->cluster_port != 0; /* Clients go to who is online. */
-        reply_bulk_text(reply, !there ? "fail" : member->amnesiac ? "loading" : "online");
+        reply_bulk_text(reply, !there ? "fail" : member->rebuilding ? "loading" : "online");
     }
     return RUN_REPLIED;
 }
@@ -328,7 +328,7 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
     buf_printf(text, "%s %s:%u@%u%s%s %smaster%s%s - %lld %lld %llu %s", member->id,
                member->cluster_ip, member->cluster_port, known ? member->peer_port : 0,
                named ? "," : "", named ? member->cluster_host : "", member->self ? "myself," : "",
-               (member->live || member->self) && !member->amnesiac ? "" : ",fail",
+               (member->live || member->self) && !member->rebuilding ? "" : ",fail",
                known ? "" : ",noaddr", /* Clients skip it then; port 0 is an error to them. */
                (long long)ping_ms, (long long)pong_ms, (unsigned long long)view->configuration,
                member->connected || member->self ? "connected" : "disconnected");

@@ -10,7 +10,7 @@
 
 static bool refused_here(struct invocation *in)
 {
-    if (in->session->face == FACE_PLAIN) {
+    if (in->session->listener_mode == LISTENER_STANDALONE) {
         reply_error(&in->reply, "ERR This instance has cluster support disabled");
         return true;
     }
@@ -103,7 +103,7 @@ enum run run_cluster_myshardid(struct invocation *in)
 
 static bool member_takes_over(const struct view_member *member)
 {
-    return !member->self && member->live && !member->stops && !member->amnesiac &&
+    return !member->self && member->live && !member->stops && !member->rebuilding &&
            member->cluster_port != 0 && member->standing != STANDING_GONE;
 }
 
@@ -158,7 +158,8 @@ static bool is_early_to_hint(const struct session *session, const struct view *v
 
 bool command_is_sent_on(struct invocation *in)
 {
-    if (in->session->face != FACE_CLUSTER || transaction_replies(in->session) != NULL) {
+    if (in->session->listener_mode != LISTENER_CLUSTER ||
+        transaction_replies(in->session) != NULL) {
         return false; /* What has begun is done here. */
     }
     const struct view *view = clients_view(in->clients);

@@ -50,7 +50,8 @@ static bool may_join(struct invocation *in)
     for (uint32_t i = 1; i < in->argc; i++) {
         cost += pubsub_cost(in->argv[i]);
         if (in->argv[i].size > KEY_USER_MAX) {
-            reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
+            reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
+                               KEY_USER_MAX);
             return false;
         }
     }
@@ -74,10 +75,11 @@ static bool wants_invalidations(struct invocation *in)
 {
     for (uint32_t i = 1; i < in->argc; i++) {
         if (bytes_equal(in->argv[i], BYTES_LITERAL("__redis__:invalidate"))) {
-            reply_error_printf(&in->reply,
-                               "ERR __redis__:invalidate tells nothing: CLIENT TRACKING is not in "
-                               "Ringfort %s",
-                               RINGFORT_VERSION);
+            reply_error_printf(
+                &in->reply,
+                "ERR __redis__:invalidate never receives messages: CLIENT TRACKING is not in "
+                "Ringfort %s",
+                RINGFORT_VERSION);
             return true;
         }
     }
@@ -137,16 +139,17 @@ bool publish_waits(const struct invocation *in)
 enum run run_publish(struct invocation *in)
 {
     if (in->argv[1].size > KEY_USER_MAX) {
-        reply_error_printf(&in->reply, "ERR a channel is longer than %d bytes", KEY_USER_MAX);
+        reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
+                           KEY_USER_MAX);
         return RUN_REPLIED;
     }
-    struct letter letter = {
+    struct publication publication = {
         .kind = in->command->variant, .channel = in->argv[1], .message = in->argv[2]};
-    if (letter.channel.size + letter.message.size > LETTER_LARGE) {
-        letter.share = session_share(in->session, &letter.message);
+    if (publication.channel.size + publication.message.size > PUBLICATION_LARGE_SIZE) {
+        publication.share = session_share(in->session, &publication.message);
     }
-    uint32_t receivers = pubsub_publish(in->clients, in->session, &letter);
-    share_drop(letter.share);
+    uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
+    share_drop(publication.share);
     in->reply = call_reply(in->call); /* Whoever listens to itself has been told before. */
     reply_integer(&in->reply, receivers);
     return RUN_REPLIED;
@@ -210,7 +213,7 @@ static void on_listeners(struct call *call, const uint64_t *others)
 enum run run_pubsub_numsub(struct invocation *in)
 {
     struct call *call = in->call;
-    struct listeners_query query = {
+    struct subscribers_query query = {
         .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
 
     call->variant = in->command->variant;
@@ -219,12 +222,12 @@ enum run run_pubsub_numsub(struct invocation *in)
         buf_put_bytes(&call->request, query.names[i]);
     }
     if (call->request.size > NUMSUB_SIZE_MAX) {
-        reply_error(&in->reply, "ERR the names of these channels are too long together; ask for "
-                                "fewer at a time");
+        reply_error(&in->reply,
+                    "ERR the channel names are too long in total; send fewer at a time");
         return RUN_REPLIED;
     }
     call->on_listeners = on_listeners;
-    if (query.names_count == 0 || in->session->face == FACE_CLUSTER ||
+    if (query.names_count == 0 || in->session->listener_mode == LISTENER_CLUSTER ||
         clients_view(in->clients)->members_count < 2) {
         on_listeners(call, arena_alloc_zero(&in->clients->arena,
                                             (query.names_count + 1) * sizeof(uint64_t)));

@@ -26,10 +26,10 @@ void hints_sim_init(struct sim *sim);
 void hints_sim_release(struct sim *sim);
 
 /* Record and check a hint that `node` writes to its disk. */
-void hints_on_put(struct sim *sim, unsigned node, const struct effect *effect);
+void hints_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect);
 
 /* Check that `node` may delete this hint. */
-void hints_on_delete(struct sim *sim, unsigned node, const struct effect *effect);
+void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect);
 /* Record which hints survived on the disk of a node that is starting. */
 void hints_on_start(struct sim *sim, unsigned node);
 /* Check that the hint counters of an exiting node balance, and add them to the coverage marks. */

@@ -50,10 +50,10 @@ void invariants_init(struct sim *sim);
 /* Free the checker state. */
 void invariants_release(struct sim *sim);
 /* Check a record, hint or log segment that `node` writes to its disk. */
-void invariants_on_put(struct sim *sim, unsigned node, const struct effect *effect);
+void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect);
 
 /* Check the deletion of a record or hint from the disk of `node`. */
-void invariants_on_delete(struct sim *sim, unsigned node, const struct effect *effect);
+void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect);
 /* Return the first stored form of `dot`, or NULL if it was never stored. The checker owns the
  * result. */
 const struct sim_dot *invariants_dot(const struct sim *sim, unsigned partition, struct dot dot);

@@ -140,9 +140,9 @@ static struct line report(uint16_t members, const struct arguments *arguments)
     return line;
 }
 
-static void mark(char *row, double at, double scale, char letter)
+static void mark(char *row, double at, double scale, char packet)
 {
-    row[MIN((size_t)(at * scale), (size_t)PLOT_WIDTH - 1)] = letter;
+    row[MIN((size_t)(at * scale), (size_t)PLOT_WIDTH - 1)] = packet;
 }
 
 /* Plot the measured rounds, with the expected rounds on the line below. */

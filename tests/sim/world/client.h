@@ -59,7 +59,7 @@ struct command {
 
 struct sim_client {
     unsigned index, node;
-    enum face face;
+    enum listener_mode listener_mode;
     bool open, connecting;
     bool resp3;
     uint64_t conn; /* Id of the client's end of the connection. */

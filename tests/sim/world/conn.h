@@ -10,7 +10,7 @@ struct sim_end {
     unsigned index; /* Node index or client index. */
     uint64_t id;
     uint16_t member;
-    enum face face;
+    enum listener_mode listener_mode;
     bool opening, open; /* Before and after the open event is delivered. */
     bool paused;        /* The end is not reading. */
     bool blocked;       /* The node was notified that its send queue is full. */

@@ -50,7 +50,8 @@ void net_pause(struct sim *sim, uint64_t id, bool on);
 
 /* Connect a client to a node and return the id of the client's end. The client later gets
  * client_on_open or client_on_closed. */
-uint64_t net_connect(struct sim *sim, unsigned client, unsigned node, enum face face);
+uint64_t net_connect(struct sim *sim, unsigned client, unsigned node,
+                     enum listener_mode listener_mode);
 
 /* Close all connections of `node`. With `silent`, the machine is off and the other ends get no
  * reset. */

@@ -57,7 +57,7 @@ struct sim_node {
     bool vanished;     /* A record was silently lost since the last start. */
     bool hole;         /* A power failure has lost some commits but kept later ones. */
     bool damaged;      /* The disk lost synced data, and the rebuild has not finished. */
-    bool amnesiac;     /* The node reported data loss in its last step. */
+    bool rebuilding;   /* The node reported data loss in its last step. */
     uint32_t damaged_epoch;
     bool left;                /* The node has permanently left the cluster. */
     struct buf configuration; /* The configuration received on joining. */
@@ -113,23 +113,23 @@ void disk_init(struct sim *sim, unsigned index);
 void disk_release(struct sim *sim, unsigned index);
 
 /* Begin the read that `effect` requests. The node later gets EVENT_DISK_READ. */
-void disk_read(struct sim *sim, unsigned index, const struct effect *effect);
+void disk_read(struct sim *sim, unsigned index, const struct effect_disk_read *effect);
 
 /* Begin the scan that `effect` requests. The node later gets EVENT_DISK_SCAN. */
-void disk_scan(struct sim *sim, unsigned index, const struct effect *effect);
+void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *effect);
 /* Commit the open batch and schedule a sync. Return false if the commit failed; the process must
  * then exit without executing further effects. */
-bool disk_commit(struct sim *sim, unsigned index, const struct effect *effect);
+bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect);
 /* Lose data on the disk of a node that is down, and return the kind of loss. The kind becomes
  * FORGET_ANCHOR if no rollback was possible. After a rollback, `copy` holds what the node will
  * report at its next start. */
 enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struct recall *copy);
 /* Return the contents of the commit marker file, or NULL if the file is missing. */
-const struct anchor *disk_anchor(const struct sim *sim, unsigned index);
+const struct commit_marker *disk_anchor(const struct sim *sim, unsigned index);
 /* Copy the current disk contents of node `from` to node `to`. */
 void disk_copy(struct sim *sim, unsigned from, unsigned to);
 /* Return the shared-memory commit marker that the last process left. */
-const struct witness *disk_witness(const struct sim *sim, unsigned index);
+const struct last_commit *disk_witness(const struct sim *sim, unsigned index);
 
 /* Clear the shared-memory commit marker. */
 void disk_witness_gone(struct sim *sim, unsigned index);
