@@ -1,7 +1,7 @@
 #include "ring/flow.h"
 
 enum { FLOW_NOWHERE = UINT16_MAX };
-static const int32_t flow_far = INT32_MAX;
+static const int32_t flow_unreachable = INT32_MAX;
 
 void flow_init(struct flow *flow, unsigned nodes_count, uint32_t *loads, const uint32_t *low,
                const uint32_t *high)
@@ -39,10 +39,11 @@ uint32_t *flow_edges(struct flow *flow, unsigned from, unsigned to, unsigned cos
 {
     ASSERT(from < flow->nodes_count);
     ASSERT(to < flow->nodes_count);
+    ASSERT(cost_index < FLOW_COSTS_COUNT);
     return &flow->edges[((size_t)from * flow->nodes_count + to) * FLOW_COSTS_COUNT + cost_index];
 }
 
-/* The lowest cost index of an edge from -> to, or FLOW_COSTS_COUNT when there is none. */
+/* Return the lowest cost index of an edge from -> to, or FLOW_COSTS_COUNT if there is no edge. */
 static unsigned flow_cheapest(struct flow *flow, unsigned from, unsigned to)
 {
     const uint32_t *edges = flow_edges(flow, from, to, 0);
@@ -54,17 +55,17 @@ static unsigned flow_cheapest(struct flow *flow, unsigned from, unsigned to)
     return cost_index;
 }
 
-/* Distances from the nodes whose load is above give_above[node] (Bellman, Ford, with a queue). An
- * edge is as long as its cost, and by one step out of very many longer: of the cheapest paths the
- * one with the fewest steps wins. Such a path never wants one unit twice. */
+/* Compute distances from the nodes whose load exceeds give_above[node] (queue-based Bellman-Ford).
+ * An edge's length is its cost plus a small constant, so the cheapest path with the fewest steps
+ * wins. Such a path never moves the same unit twice. */
 static void flow_search(struct flow *flow, const uint32_t *give_above)
 {
-    unsigned n = flow->nodes_count, room = n + 1, head = 0, tail = 0;
+    unsigned n = flow->nodes_count, capacity = n + 1, head = 0, tail = 0;
     int32_t scale = (int32_t)n + 1;
 
     for (unsigned i = 0; i < n; i++) {
         bool gives = flow->loads[i] > give_above[i];
-        flow->distance[i] = gives ? 0 : flow_far;
+        flow->distance[i] = gives ? 0 : flow_unreachable;
         flow->parent[i] = FLOW_NOWHERE;
         flow->queued[i] = gives;
         if (gives) {
@@ -73,7 +74,7 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
     }
     while (head != tail) {
         unsigned from = flow->queue[head];
-        head = (head + 1) % room;
+        head = (head + 1) % capacity;
         flow->queued[from] = false;
         for (unsigned to = 0; to < n; to++) {
             unsigned cost_index = flow_cheapest(flow, from, to);
@@ -90,19 +91,19 @@ static void flow_search(struct flow *flow, const uint32_t *give_above)
             if (!flow->queued[to]) {
                 flow->queued[to] = true;
                 flow->queue[tail] = (uint16_t)to;
-                tail = (tail + 1) % room;
+                tail = (tail + 1) % capacity;
             }
         }
     }
 }
 
-/* The nearest node whose load is below take_below[node], or FLOW_NOWHERE. */
+/* Return the nearest node whose load is below take_below[node], or FLOW_NOWHERE. */
 static unsigned flow_nearest(const struct flow *flow, const uint32_t *take_below)
 {
     unsigned best = FLOW_NOWHERE;
 
     for (unsigned i = 0; i < flow->nodes_count; i++) {
-        if (flow->loads[i] < take_below[i] && flow->distance[i] != flow_far &&
+        if (flow->loads[i] < take_below[i] && flow->distance[i] != flow_unreachable &&
             (best == FLOW_NOWHERE || flow->distance[i] < flow->distance[best])) {
             best = i;
         }
@@ -139,7 +140,7 @@ unsigned flow_path(struct flow *flow, struct flow_step *steps)
     }
     if (above) {
         flow_search(flow, flow->high);
-        if (below) { /* One step cures two. */
+        if (below) { /* Prefer a path that fixes both of its ends. */
             to = flow_nearest(flow, flow->low);
         }
         to = to != FLOW_NOWHERE ? to : flow_nearest(flow, flow->high);

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-/* Find `name` among the members of `place`, or return -1. Not hot: only place_moves asks. */
+/* Return the index of the member named `name`, or -1. Only place_moves calls this linear search. */
 static int place_find(const struct place *place, const char *name)
 {
     for (unsigned m = 0; m < place->members_count; m++) {
@@ -30,10 +30,10 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
 
     unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, members_count - plan.owners_count);
     size_t vnodes = (size_t)partitions_count * plan.owners_count;
-    size_t stand_ins = (size_t)partitions_count * fallbacks_count;
+    size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
         .owners = mem_alloc_zero(vnodes, sizeof(uint16_t)),
-        .fallbacks = mem_alloc_zero(MAX(stand_ins, (size_t)1), sizeof(uint16_t)),
+        .fallbacks = mem_alloc_zero(MAX(fallbacks_total, (size_t)1), sizeof(uint16_t)),
         .names = mem_alloc_zero(members_count, sizeof(place->names[0])),
         .partitions_count = partitions_count,
         .members_count = members_count,
@@ -44,7 +44,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
         place->owners[i] = (uint16_t)(plan.members[plan.owners[i]] - members);
     }
     plan_fallbacks(&plan, place->fallbacks, fallbacks_count);
-    for (size_t i = 0; i < stand_ins; i++) {
+    for (size_t i = 0; i < fallbacks_total; i++) {
         place->fallbacks[i] = (uint16_t)(plan.members[place->fallbacks[i]] - members);
     }
     for (unsigned m = 0; m < members_count; m++) {
@@ -91,7 +91,7 @@ int place_index_of(const struct place *place, uint32_t partition, unsigned membe
     return -1;
 }
 
-bool place_is_owner(const struct place *place, uint32_t partition, unsigned member)
+bool place_is_replica(const struct place *place, uint32_t partition, unsigned member)
 {
     return place_index_of(place, partition, member) >= 0;
 }
@@ -104,7 +104,9 @@ void place_loads(const struct place *place, uint32_t *loads, uint32_t *primaries
     }
     for (uint32_t p = 0; p < place->partitions_count; p++) {
         const uint16_t *owners = place_owners(place, p);
+        ASSERT(place->owners_count > 0);
         for (unsigned i = 0; i < place->owners_count; i++) {
+            ASSERT(owners[i] < place->members_count);
             loads[owners[i]]++;
         }
         if (primaries != NULL) {
@@ -126,7 +128,7 @@ uint32_t place_moves(const struct place *old, const struct place *new)
         const uint16_t *owners = place_owners(new, p);
         for (unsigned i = 0; i < new->owners_count; i++) {
             int before = of[owners[i]];
-            moves += before < 0 || !place_is_owner(old, p, (unsigned)before);
+            moves += before < 0 || !place_is_replica(old, p, (unsigned)before);
         }
     }
     mem_free(of);

@@ -1,4 +1,4 @@
-/* tests/lib/change_fake.h - configurations to begin with, and what is asked of their members. */
+/* tests/lib/change_fake.h - initial configurations and change requests for the tests of ring/. */
 #pragma once
 
 #include "ring/change.h"
@@ -9,7 +9,7 @@
 
 enum { PARTITIONS = 128, STEPS_MAX = 400 };
 
-/* Members n1, n2 ... share all partitions, and nothing was ever changed. */
+/* Return a first configuration in which members n1, n2, ... share all partitions. */
 static inline void first(struct configuration *made, unsigned members_count, uint8_t n)
 {
     struct ring_member ring[CONFIGURATION_MEMBERS_MAX];
@@ -22,7 +22,7 @@ static inline void first(struct configuration *made, unsigned members_count, uin
     for (unsigned i = 0; i < members_count; i++) {
         struct configured_member *member = &made->members[i];
         *member = (struct configured_member){
-            .ring = {.weight = 1}, .standing = STANDING_ACTIVE, .replaces = CONFIGURATION_NOBODY};
+            .ring = {.weight = 1}, .status = MEMBER_ACTIVE, .replaces = CONFIGURATION_NO_MEMBER};
         snprintf(member->ring.name, sizeof(member->ring.name), "n%u", i + 1);
         ring[i] = member->ring;
     }
@@ -35,7 +35,7 @@ static inline void first(struct configuration *made, unsigned members_count, uin
                partition->new.count * sizeof(uint16_t));
     }
     place_release(&place);
-    configuration_settle(made);
+    configuration_set_baseline(made);
 }
 
 struct members {
@@ -43,10 +43,10 @@ struct members {
     uint32_t epochs[CONFIGURATION_MEMBERS_MAX];
 };
 
-/* About member n`number`. */
-static inline struct change_wish wish_of(enum change_kind kind, unsigned number)
+/* Return a request about member n`number`. */
+static inline struct change_request wish_of(enum change_kind kind, unsigned number)
 {
-    struct change_wish wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
+    struct change_request wish = {.kind = kind, .force = true, .member = {.ring = {.weight = 1}}};
 
     snprintf(wish.member.ring.name, sizeof(wish.member.ring.name), "n%u", number);
     return wish;

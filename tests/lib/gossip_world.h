@@ -36,7 +36,7 @@ struct gossip_world {
     uint64_t push_at_ns;
     /* Settings for nodes that start later. */
     const char *secret, *cluster;
-    struct gossip_pace pace; /* PACE_USUAL by default. */
+    struct gossip_timing timing; /* Initially TIMING_DEFAULTS. */
     /* Optional hook for each datagram. Returning false drops the datagram. */
     bool (*on_send)(struct gossip_world *world, uint16_t from, uint16_t to, struct bytes datagram);
     void *context;

@@ -1,7 +1,6 @@
-/* tests/lib/storage_contract.h - contract tests for every implementation of storage.h.
- *
- * Each test is a function that takes an empty store. The unit test of each implementation includes
- * this file, and adds its own tests for crashes, faults and threads. */
+/* tests/lib/storage_contract.h - the tests that every implementation of storage/storage.h must
+ * pass. Each function checks one guarantee on an empty store. The unit test of each implementation
+ * includes this file, and adds its own tests of crashes, faults and threads. */
 #pragma once
 
 #include <stdio.h>
@@ -26,7 +25,7 @@
     X(scanned_entries_outlive_the_next_commit)                                                     \
     X(counters_count)
 
-/* Read `key` into the cleared `buf` and return the status. */
+/* Run a get and return its result, with the value in `buf`. */
 static inline enum err contract_get(struct storage *storage, enum storage_family family,
                                     struct bytes key, struct buf *buf)
 {
@@ -54,7 +53,7 @@ static inline void contract_commit(struct storage *storage)
     ASSERT(storage_commit(storage) == OK);
 }
 
-/* Scan `range` and compare its keys with the space-separated list `keys`. */
+/* Scan the data family from `from` to `to`, and expect the given space-separated keys. */
 static inline void contract_scan(struct storage *storage, struct storage_range range,
                                  const char *keys, bool more_expected)
 {
@@ -94,7 +93,7 @@ static inline void put_is_seen_after_commit_and_not_before(struct storage *stora
     contract_put(storage, "k", "w");
     contract_expect(storage, bytes_of("k"), "v");
     contract_commit(storage);
-    contract_commit(storage); /* An empty commit. */
+    contract_commit(storage); /* Of nothing. */
     contract_expect(storage, bytes_of("k"), "w");
     ASSERT(storage_sync(storage) == OK);
     ASSERT(storage_sync(storage) == OK);
@@ -261,8 +260,7 @@ static inline void scan_stops_at_entries_max(struct storage *storage)
     range.entries_max = 2;
     contract_scan(storage, range, "b d", true);
     range.entries_max = 3;
-    /* The key "h" exists but is outside the range. */
-    contract_scan(storage, range, "b d f", false);
+    contract_scan(storage, range, "b d f", false); /* "h" exists but is outside the range. */
     range.to = bytes_of("");
     contract_scan(storage, range, "b d f", true);
     range.entries_max = 4;
@@ -273,9 +271,10 @@ static inline void scan_stops_once_bytes_max_is_passed(struct storage *storage)
 {
     contract_fill(storage);
     struct storage_range range = contract_range("", "");
-    range.bytes_max = 1; /* A scan returns at least one entry, however large. */
+    /* A scan returns at least one entry, or a large one could never be read. */
+    range.bytes_max = 1;
     contract_scan(storage, range, "b", true);
-    range.bytes_max = 3; /* Entry "b" reaches the limit but does not exceed it. */
+    range.bytes_max = 3; /* "b" reaches the limit without exceeding it. */
     contract_scan(storage, range, "b d", true);
     range.bytes_max = 8;
     contract_scan(storage, range, "b d f", true);
@@ -293,7 +292,7 @@ static inline void pages_of_a_scan_make_the_whole(struct storage *storage)
 
     arena_init(&arena, 1024);
     for (uint32_t i = 0; i < KEYS; i++) {
-        be32_set(key, (i * 7919) % KEYS); /* Insert out of order. */
+        be32_set(key, (i * 7919) % KEYS); /* In no order. */
         storage_put(storage, STORAGE_LOG, (struct bytes){key, 4}, (struct bytes){key, i % 5});
     }
     contract_commit(storage);
@@ -308,7 +307,7 @@ static inline void pages_of_a_scan_make_the_whole(struct storage *storage)
             ASSERT(entries[i].key.size == 4);
             ASSERT(be32_at(entries[i].key.data) == next++);
         }
-        /* With the trailing zero, this is the next possible key. */
+        /* Appending a zero byte gives the next possible key. */
         memcpy(from, entries[count - 1].key.data, 4);
         range.from = (struct bytes){from, 5};
     }

@@ -1,0 +1,47 @@
+/* ring/change_request.h - operator requests to change the cluster, and their effect on a
+ * configuration.
+ *
+ * A request states a desired result, not an action. Applying it is therefore idempotent, and the
+ * requester can tell from any later configuration whether it was applied. ring/change.h then moves
+ * the data. Compatible requests merge into one change. A second change of N, or of the same
+ * member's weight, waits until the first has finished. Pure. */
+#pragma once
+
+#include "ring/configuration.h"
+
+enum change_kind {
+    CHANGE_NONE, /* Only continue the change in progress. */
+    CHANGE_JOIN,
+    CHANGE_LEAVE,
+    CHANGE_REMOVE, /* The member is dead and will not return. */
+    CHANGE_PAUSE,  /* Stop moving data until CHANGE_RESUME. */
+    CHANGE_RESUME,
+    CHANGE_CANCEL,      /* Restore the state from before the current change. */
+    CHANGE_WEIGHTS,     /* Change member weights. */
+    CHANGE_REPLICATION, /* Change N, R and W. */
+};
+
+struct change_request {
+    enum change_kind kind;
+    bool follows;            /* The request was already accepted; only report its progress. */
+    bool force;              /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
+    uint64_t capacity_bytes; /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
+    char replaces[64];       /* JOIN: name of the member to replace, or empty. */
+    /* JOIN: every field except epoch and status. LEAVE, REMOVE: only the name. */
+    struct configured_member member;
+    uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
+    struct configured_replication replication;   /* REPLICATION. */
+};
+
+/* Return a static message that explains why `request` is invalid, or NULL if it is valid. */
+const char *change_request_error(const struct configuration *now,
+                                 const struct change_request *request);
+/* Return a static message that names the change that `request` must wait for, or NULL. */
+const char *change_request_blocker(const struct configuration *now,
+                                   const struct change_request *request);
+/* Apply a valid, unblocked request to `next`, which must have space for one more member. Return
+ * false if the request was already applied. */
+bool change_request_apply(struct configuration *next, const struct change_request *request);
+/* Return whether `now` reflects `request`. The resulting data movement may still be in progress. */
+bool change_request_is_applied(const struct configuration *now,
+                               const struct change_request *request);
