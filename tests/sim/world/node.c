@@ -278,7 +278,7 @@ static void note_timer(struct sim *sim, struct sim_node *node, const struct even
 }
 
 /* Count an event toward the current loop iteration. An iteration without writes ends without
- * EVENT_TURN. */
+ * EVENT_BATCH_END. */
 static void turn_goes_on(struct sim *sim, struct sim_node *node, bool writes)
 {
     if (!turn_is_open(sim, node)) {
