@@ -63,7 +63,7 @@ class Checker:
         listed = subprocess.run(["ctest", "--test-dir", build, "-N"], capture_output=True, text=True, check=True)
         self.tests = set(re.findall(r"^ +Test +#\d+: (\w+)$", listed.stdout, re.MULTILINE))
         self.dev = (ROOT / "dev").read_text()
-        profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*aim\.c", name))
+        profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*profile\.c", name))
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
         self.scripts = set(re.findall(r'^@script\("([\w-]+)"', self.sources["tests/chaos/scripts.py"], re.MULTILINE))
 

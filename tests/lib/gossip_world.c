@@ -64,7 +64,7 @@ static void on_moved(void *context, uint16_t member, struct bytes address)
     struct gossip_world *world = node->world;
 
     ASSERT(bytes_equal(address, bytes_of(world->nodes[member].address)));
-    if (member != world->heard_from) {
+    if (member != world->delivering_from) {
         world->found |= 1ULL << (world->count * node->number + member) % 64;
     }
 }
@@ -110,7 +110,7 @@ static void deliver(struct gossip_world *world, struct packet *packet)
         return;
     }
     if (node->gossip != NULL) {
-        world->heard_from = packet->from;
+        world->delivering_from = packet->from;
         gossip_on_datagram(node->gossip, world->now_ns, world->nodes[packet->from].address,
                            (struct bytes){packet->data, packet->size});
         set_timer(node);

@@ -41,7 +41,7 @@ struct gossip_world {
     bool (*on_send)(struct gossip_world *world, uint16_t from, uint16_t to, struct bytes datagram);
     void *context;
     uint64_t sent, bytes;
-    uint16_t heard_from; /* Sender of the datagram being delivered. */
+    uint16_t delivering_from; /* Sender of the datagram being delivered. */
     uint64_t found; /* Bit (count * i + j) % 64: node i learned j's address from a third node. */
     /* Set by gossip_world_watch. */
     uint16_t watched;

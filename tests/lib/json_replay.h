@@ -24,8 +24,8 @@ struct replica {
     struct segments segments;
     struct bytes records[KEYS]; /* Empty if the key is not stored. */
     struct durable durable;
-    struct clock told[NODES]; /* The last durable version vector that each node reported. */
-    bool told_valid[NODES];
+    struct clock reported[NODES]; /* The last durable version vector that each node reported. */
+    bool reported_valid[NODES];
     uint64_t epoch;
     bool used;
 };
@@ -103,7 +103,7 @@ static inline void replica_release(struct replica *replica)
         clock_release(&replica->durable.clock);
         dotlog_release(&replica->durable.log);
         for (unsigned i = 0; i < NODES; i++) {
-            clock_release(&replica->told[i]);
+            clock_release(&replica->reported[i]);
         }
         *replica = (struct replica){0};
     }
@@ -133,7 +133,7 @@ static inline void replica_crash(struct replay *replay, struct replica *replica)
     for (size_t at = 0; dotlog_next(&replica->durable.log, &at, &entry);) {
         log_dot(replay, replica, entry.dot, entry.key);
     }
-    memset(replica->told_valid, 0, sizeof(replica->told_valid));
+    memset(replica->reported_valid, 0, sizeof(replica->reported_valid));
     replica->epoch++;
 }
 
@@ -294,8 +294,8 @@ static inline void act_collect(struct replay *replay, struct replica *replica, c
         unsigned node = node_of(json_array_get(owners, i));
         self = replica == &replay->replicas[node] ? i : self;
         partition_unsee(&replica->partition, i);
-        if (replica->told_valid[node]) {
-            partition_seen(&replica->partition, i, &replica->told[node]);
+        if (replica->reported_valid[node]) {
+            partition_seen(&replica->partition, i, &replica->reported[node]);
         }
     }
     ASSERT(self < count);
@@ -328,9 +328,9 @@ static inline void act_seen(struct replica *replica, const json_t *line)
 {
     unsigned of = node_of(member(line, "of"));
 
-    clock_release(&replica->told[of]);
-    clock_of(member(line, "told"), &replica->told[of]);
-    replica->told_valid[of] = true;
+    clock_release(&replica->reported[of]);
+    clock_of(member(line, "told"), &replica->reported[of]);
+    replica->reported_valid[of] = true;
 }
 
 /* Replay one line of the trace. Return false if the C code disagrees with the action. */
@@ -360,7 +360,7 @@ static inline bool act(struct replay *replay, struct replica *replica, const jso
     } else if (strcmp(action, "seen") == 0) {
         act_seen(replica, line);
     } else if (strcmp(action, "unsee") == 0) {
-        memset(replica->told_valid, 0, sizeof(replica->told_valid));
+        memset(replica->reported_valid, 0, sizeof(replica->reported_valid));
     } else if (strcmp(action, "sync") == 0) {
         replica_sync(replica);
     } else if (strcmp(action, "crash") == 0) {

@@ -350,7 +350,7 @@ static void remove_helped(struct search *s, const struct config *c, const struct
 
 /* Linearize a step that observed nil when a value is present, by placing an expiry, an unknown DEL
  * or a block before it. */
-static void vanish_before(struct search *s, const struct config *c, const struct step *step)
+static void clear_before(struct search *s, const struct config *c, const struct step *step)
 {
     if (c->state >= FIRST && step_of(s, c->state)->not_before <= s->now) {
         struct config next = *c;
@@ -405,10 +405,10 @@ static void apply(struct search *s, const struct config *c, const struct step *s
         /* A GETSET of nil absorbs no other writes, but a DEL before it would. */
         uint64_t displaced = s->complete & ~c->linear & ~c->absorbable;
         if (c->state == NIL && step->makes != KEEP && displaced != 0) {
-            vanish_before(s, c, step);
+            clear_before(s, c, step);
         }
     } else if (step->observes == NIL && free) {
-        vanish_before(s, c, step);
+        clear_before(s, c, step);
     }
 }
 
@@ -541,21 +541,21 @@ static bool advance(struct search *s)
 
 /* Apply reduction 3 to unread writes of unknown outcome that have expired and that no DEL can have
  * removed. Such writes can only act as deletes, and are interchangeable. */
-static void retire_expired(struct search *s)
+static void drop_expired(struct search *s)
 {
     for (uint64_t left = s->complete; left != 0; left &= left - 1) {
         struct step *step = &s->steps[s->slots[lowest(left)]];
         uint64_t bit = UINT64_C(1) << lowest(left);
-        bool retires = step->ret == NONE && step->not_after < MIN(s->now, s->removes_from);
-        for (size_t i = 0; i < s->live.count && retires; i++) {
-            retires = s->live.items[i].time >= MAX(step->invoke, step->not_before);
+        bool drops = step->ret == NONE && step->not_after < MIN(s->now, s->removes_from);
+        for (size_t i = 0; i < s->live.count && drops; i++) {
+            drops = s->live.items[i].time >= MAX(step->invoke, step->not_before);
         }
-        for (size_t i = 0; i < s->live.count && retires; i++) {
+        for (size_t i = 0; i < s->live.count && drops; i++) {
             struct config *c = &s->live.items[i];
             c->removes += (c->linear & bit) != 0;
             c->linear &= ~bit;
         }
-        if (retires) {
+        if (drops) {
             s->expired++;
             slot_close(s, step);
             s->complete &= ~bit;
@@ -570,7 +570,7 @@ static void explain_return(struct search *s, struct step *step)
 {
     s->due = UINT64_C(1) << step->slot;
     survey(s);
-    retire_expired(s);
+    drop_expired(s);
     s->work.count = s->work.at = s->next.count = 0;
     for (size_t i = 0; i < s->live.count; i++) {
         if (settle(s, &s->live.items[i])) {

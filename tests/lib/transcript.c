@@ -18,9 +18,9 @@ struct line {
     size_t count;
 };
 
-static bool line_is(const struct line *line, const char *verb, size_t count)
+static bool line_is(const struct line *line, const char *command, size_t count)
 {
-    return line->count == count && bytes_equal(line->words[0], bytes_of(verb));
+    return line->count == count && bytes_equal(line->words[0], bytes_of(command));
 }
 
 static bool number_of(struct bytes word, int64_t least, int64_t most, int64_t *out)
@@ -82,7 +82,7 @@ static void init_process(struct world *world, unsigned index)
     node->sync_ns = 2 * MS;
     node->scan_ns = node->read_ns = MS / 10;
     buf_init(&node->written, SIZE_MAX);
-    for (unsigned listener_mode = 0; listener_mode < WORLD_FACES; listener_mode++) {
+    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
         resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
     }
     for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
@@ -185,7 +185,7 @@ static bool do_save(struct world *world, const struct line *line)
 }
 
 /* Expand "k~1500" to "k" padded with "~" to 1500 bytes. */
-static struct bytes lengthened(struct world *world, struct bytes word)
+static struct bytes padded(struct world *world, struct bytes word)
 {
     int64_t size;
 
@@ -230,7 +230,7 @@ static bool do_command(struct world *world, const struct line *line)
             }
             args[i] = *token;
         }
-        args[i] = lengthened(world, args[i]);
+        args[i] = padded(world, args[i]);
     }
     uint64_t until_ns = world->now_ns + REPLY_MAX_MS * MS;
     world_command(world, node, listener_mode, args, count);
@@ -251,7 +251,7 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
     bool up = it->core != NULL;
 
     if (line_is(line, "start", 2) && !up) {
-        tell(world, "%s starts", it->name);
+        print_line(world, "%s starts", it->name);
         world_start(world, node);
         return true;
     }
@@ -261,21 +261,21 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
     }
     bool kill = line_is(line, "kill", 2);
     if ((kill || line_is(line, "crash", 2)) && up) {
-        tell(world, kill ? "%s is killed" : "%s loses power", it->name);
+        print_line(world, kill ? "%s is killed" : "%s loses power", it->name);
         world_end(world, node, !kill);
         return true;
     }
     if (line_is(line, "kill", 3) && bytes_equal(line->words[2], bytes_of("noted")) && up) {
-        struct last_commit last = {it->anchors[0].commit, it->anchors[0].hash};
-        tell(world, "%s is killed; its last commit is noted", it->name);
+        struct last_commit last = {it->markers[0].commit, it->markers[0].hash};
+        print_line(world, "%s is killed; its last commit is noted", it->name);
         it->last_commit = it->turn_open ? (struct last_commit){0} : last;
         world_end(world, node, false);
         return true;
     }
     if (line_is(line, "crash", 3) && bytes_equal(line->words[2], BYTES_LITERAL("hole")) && up) {
         uint64_t later = memory_unsynced(it->storage) - 1;
-        tell(world, "%s loses power, and of %llu commits that were not synced the first one",
-             it->name, (unsigned long long)later + 1);
+        print_line(world, "%s loses power, and of %llu commits that were not synced the first one",
+                   it->name, (unsigned long long)later + 1);
         world_end(world, node, false);
         (void)memory_crash(it->storage, MEMORY_CRASH_HOLE, (later - 1) << 32);
         return true;
@@ -289,18 +289,18 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         return true;
     }
     if (line_is(line, "learn", 2) && up && world->owners.epoch > 0) {
-        tell(world, "%s learns of epoch %u", it->name, (unsigned)world->owners.epoch);
+        print_line(world, "%s learns of epoch %u", it->name, (unsigned)world->owners.epoch);
         it->deaf = false;
-        world_set_owners(world, node, &world->owners);
+        world_set_replicas(world, node, &world->owners);
         return true;
     }
     if (line_is(line, "wipe", 2)) {
-        tell(world, "%s loses power and its disk", it->name);
+        print_line(world, "%s loses power and its disk", it->name);
         if (up) {
             world_end(world, node, true);
         }
         memory_wipe(it->storage);
-        it->has_anchor = false;
+        it->has_marker = false;
         return true;
     }
     return false;
@@ -308,7 +308,7 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
 
 /* Start a clone of `node`, named like n2'. The clone connects to peers, but no peer connects to
  * it. */
-static void start_twin(struct world *world, unsigned node)
+static void start_clone(struct world *world, unsigned node)
 {
     struct world_node *it = &world->nodes[node], *copy = &world->nodes[world->nodes_count];
 
@@ -317,11 +317,11 @@ static void start_twin(struct world *world, unsigned node)
     (void)snprintf(copy->member, sizeof(copy->member), "n%u", node + 1);
     init_process(world, world->nodes_count++);
     world_disk_restore(copy, it);
-    tell(world, "%s, a copy of %s, starts beside it", copy->name, it->name);
+    print_line(world, "%s, a copy of %s, starts beside it", copy->name, it->name);
     world_start(world, world->nodes_count - 1);
 }
 
-static void lose_pieces(struct storage *storage)
+static void lose_chunks(struct storage *storage)
 {
     struct bytes key;
 
@@ -338,7 +338,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     struct world_node *it = &world->nodes[node];
 
     if (line_is(line, "copy", 2)) {
-        tell(world, "the directory of %s is copied", it->name);
+        print_line(world, "the directory of %s is copied", it->name);
         world_disk_copy(it);
         return true;
     }
@@ -346,49 +346,49 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     bool store = line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("store"));
     if (line_is(line, "restore", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor")) &&
         it->core == NULL && it->copy != NULL) {
-        tell(world, "%s has the file anchor of an earlier moment", it->name);
-        it->anchors[2] = it->copied_anchor;
+        print_line(world, "%s has the file anchor of an earlier moment", it->name);
+        it->markers[2] = it->copied_marker;
         return true;
     }
     if ((all || store) && it->core == NULL && it->copy != NULL) {
-        struct commit_marker commit_marker = it->anchors[2];
-        tell(world, "%s is given the copy of its %s", it->name, all ? "directory" : "store");
+        struct commit_marker commit_marker = it->markers[2];
+        print_line(world, "%s is given the copy of its %s", it->name, all ? "directory" : "store");
         world_disk_restore(it, it);
-        it->anchors[2] = store ? commit_marker : it->anchors[2];
+        it->markers[2] = store ? commit_marker : it->markers[2];
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("anchor"))) {
-        tell(world, "%s loses its file anchor", it->name);
-        it->has_anchor = false;
+        print_line(world, "%s loses its file anchor", it->name);
+        it->has_marker = false;
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("sums"))) {
-        tell(world, "%s is of an older version, which kept no sums", it->name);
+        print_line(world, "%s is of an older version, which kept no sums", it->name);
         return it->core == NULL && world_disk_age(it);
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("pieces"))) {
-        tell(world, "%s loses the pieces of its large values", it->name);
-        lose_pieces(it->storage);
+        print_line(world, "%s loses the pieces of its large values", it->name);
+        lose_chunks(it->storage);
         return true;
     }
     static const struct {
-        const char *verb, *words;
+        const char *command, *words;
         enum memory_corruption rot;
-    } ROTS[] = {{"spoil", "damaged", MEMORY_CORRUPT_BIT},
-                {"vanish", "gone", MEMORY_CORRUPT_LOST},
-                {"tear", "in a block that cannot be read", MEMORY_CORRUPT_UNREADABLE}};
-    for (unsigned i = 0; i < ARRAY_COUNT(ROTS); i++) {
-        if (line_is(line, ROTS[i].verb, 3)) {
+    } DAMAGES[] = {{"spoil", "damaged", MEMORY_CORRUPT_BIT},
+                   {"vanish", "gone", MEMORY_CORRUPT_LOST},
+                   {"tear", "in a block that cannot be read", MEMORY_CORRUPT_UNREADABLE}};
+    for (unsigned i = 0; i < ARRAY_COUNT(DAMAGES); i++) {
+        if (line_is(line, DAMAGES[i].command, 3)) {
             bool flush = bytes_equal(line->words[2], BYTES_LITERAL("*"));
             struct bytes key = flush ? key_encode_clear(&world->step, KEY_DATABASE_ALL, 0)
                                      : key_encode(&world->step, 0, line->words[2]);
-            tell(world, "the record of %s on the disk of %s is %s", key_words(world, key), it->name,
-                 ROTS[i].words);
-            return memory_corrupt(it->storage, STORAGE_DATA, key, ROTS[i].rot, 0);
+            print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
+                       it->name, DAMAGES[i].words);
+            return memory_corrupt(it->storage, STORAGE_DATA, key, DAMAGES[i].rot, 0);
         }
     }
     if (line_is(line, "twin", 2) && world->nodes_count < WORLD_NODES_MAX) {
-        start_twin(world, node);
+        start_clone(world, node);
         return true;
     }
     return false;
@@ -406,39 +406,39 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         return true;
     }
     if (line_is(line, "sync", 3) && number_of(line->words[2], 0, 100000, &value)) {
-        tell(world, "a sync of %s takes %lld ms", it->name, (long long)value);
+        print_line(world, "a sync of %s takes %lld ms", it->name, (long long)value);
         it->sync_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "scan", 3) && number_of(line->words[2], 0, 100000, &value)) {
-        tell(world, "a scan of %s takes %lld ms", it->name, (long long)value);
+        print_line(world, "a scan of %s takes %lld ms", it->name, (long long)value);
         it->scan_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "read", 3) && number_of(line->words[2], 0, 100000, &value)) {
-        tell(world, "reading a record of %s takes %lld ms", it->name, (long long)value);
+        print_line(world, "reading a record of %s takes %lld ms", it->name, (long long)value);
         it->read_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "busy", 3) && number_of(line->words[2], 1, 1000, &value)) {
-        tell(world, "a turn of %s takes %lld ms", it->name, (long long)value);
+        print_line(world, "a turn of %s takes %lld ms", it->name, (long long)value);
         it->turn_ns = (uint64_t)value * MS;
         return true;
     }
     if (line_is(line, "pause", 3) && number_of(line->words[2], 1, 100000, &value)) {
-        tell(world, "%s stands still for %lld ms", it->name, (long long)value);
+        print_line(world, "%s stands still for %lld ms", it->name, (long long)value);
         world_pause(world, node, world->now_ns + (uint64_t)value * MS);
         return true;
     }
     if (line_is(line, "free", 3) && number_of(line->words[2], 0, 100000, &value)) {
-        tell(world, "the disk of %s has %lld MB left", it->name, (long long)value);
+        print_line(world, "the disk of %s has %lld MB left", it->name, (long long)value);
         const struct shell_stats stats = {.disk_free_bytes = (uint64_t)value << 20};
         struct event event = {.type = EVENT_STATS, .stats = &stats};
         world_deliver(world, node, &event);
         return true;
     }
     if (line_is(line, "stall", 2)) {
-        tell(world, "the store of %s is far behind", it->name);
+        print_line(world, "the store of %s is far behind", it->name);
         const struct shell_stats stats = {.disk_free_bytes = UINT64_MAX,
                                           .storage.write_stopped = true};
         struct event event = {.type = EVENT_STATS, .stats = &stats};
@@ -446,7 +446,7 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
         return true;
     }
     if (line_is(line, "skew", 3) && number_of(line->words[2], -1000000, 1000000, &value)) {
-        tell(world, "the wall clock of %s is off by %lld ms", it->name, (long long)value);
+        print_line(world, "the wall clock of %s is off by %lld ms", it->name, (long long)value);
         it->skew_ms = value;
         return true;
     }
@@ -460,28 +460,28 @@ static bool do_pair(struct world *world, const struct line *line, unsigned a, un
     int64_t value;
 
     if (line_is(line, "cut", 3)) {
-        tell(world, "%s and %s cannot reach each other", x, y);
+        print_line(world, "%s and %s cannot reach each other", x, y);
         world->cut[a][b] = world->cut[b][a] = true;
         return true;
     }
     if (line_is(line, "heal", 3)) {
-        tell(world, "%s and %s can reach each other", x, y);
+        print_line(world, "%s and %s can reach each other", x, y);
         world_net_heal(world, a, b);
         return true;
     }
     if (line_is(line, "reset", 3)) {
-        tell(world, "the connections of %s and %s are reset", x, y);
+        print_line(world, "the connections of %s and %s are reset", x, y);
         world_net_reset(world, a, b);
         return true;
     }
     bool block = line_is(line, "block", 3);
     if (block || line_is(line, "unblock", 3)) {
-        tell(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
+        print_line(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
         world_net_block(world, a, b, block);
         return true;
     }
     if (line_is(line, "delay", 4) && number_of(line->words[3], 0, 100000, &value)) {
-        tell(world, "between %s and %s it takes %lld ms", x, y, (long long)value);
+        print_line(world, "between %s and %s it takes %lld ms", x, y, (long long)value);
         world->delay_ns[a][b] = world->delay_ns[b][a] = (uint64_t)value * MS;
         return true;
     }
@@ -528,7 +528,7 @@ static void add_fallbacks(const struct world *world, struct owners *owners)
 }
 
 /* Run the `owners` command, which sets the replicas of partition 0. */
-static bool do_owners(struct world *world, const struct line *line)
+static bool do_replicas(struct world *world, const struct line *line)
 {
     struct owners owners = {.epoch = MAX(world->owners.epoch, (uint64_t)1) + 1};
     struct options *options = world->options;
@@ -551,12 +551,12 @@ static bool do_owners(struct world *world, const struct line *line)
     if (!owners_are_sound(&owners, world->nodes_count)) {
         return false;
     }
-    tell(world, "epoch %u: %s", (unsigned)owners.epoch,
-         owners.old.count > 0 ? "old and new owners count" : "the new owners are alone");
+    print_line(world, "epoch %u: %s", (unsigned)owners.epoch,
+               owners.old.count > 0 ? "old and new owners count" : "the new owners are alone");
     world->owners = owners;
     for (unsigned i = 0; i < world->nodes_count; i++) {
         if (world->nodes[i].core != NULL && !world->nodes[i].deaf) {
-            world_set_owners(world, i, &owners);
+            world_set_replicas(world, i, &owners);
         }
     }
     return true;
@@ -575,11 +575,11 @@ static bool do_lost(struct world *world, const struct line *line)
     if (place < 0) {
         return false;
     }
-    tell(world, "%s is given up for good", world->nodes[node].name);
+    print_line(world, "%s is given up for good", world->nodes[node].name);
     owners->lost |= (uint8_t)(1U << place);
     for (unsigned i = 0; i < world->nodes_count; i++) {
         if (world->nodes[i].core != NULL) {
-            world_set_owners(world, i, owners);
+            world_set_replicas(world, i, owners);
         }
     }
     return true;
@@ -630,17 +630,17 @@ static bool do_line(struct world *world, struct line line)
         return do_lost(world, &line);
     }
     if (line_is(&line, "owners", line.count)) {
-        return do_owners(world, &line);
+        return do_replicas(world, &line);
     }
     if (line_is(&line, "load", line.count) || line_is(&line, "burst", line.count)) {
         return do_load(world, &line);
     }
     if (line_is(&line, "disk", 1)) {
-        tell_disks(world);
+        print_disks(world);
         return true;
     }
     if (line_is(&line, "reads", 1)) {
-        tell_reads(world);
+        print_reads(world);
         return true;
     }
     if (line_is(&line, "save", 2)) {

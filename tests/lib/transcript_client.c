@@ -8,7 +8,7 @@ static const char *client_name(struct world *world, unsigned index, unsigned lis
 }
 
 /* Return the listener that client `id` is connected to. */
-static unsigned face_of(const struct world *world, unsigned index, uint64_t id)
+static unsigned listener_of(const struct world *world, unsigned index, uint64_t id)
 {
     return world->nodes[index].clients[LISTENER_CLUSTER].id == id ? LISTENER_CLUSTER
                                                                   : LISTENER_STANDALONE;
@@ -16,7 +16,7 @@ static unsigned face_of(const struct world *world, unsigned index, uint64_t id)
 
 void world_client_bytes(struct world *world, unsigned index, uint64_t id, struct bytes bytes)
 {
-    unsigned listener_mode = face_of(world, index, id);
+    unsigned listener_mode = listener_of(world, index, id);
     struct world_client *client = &world->nodes[index].clients[listener_mode];
     struct resp_value reply;
 
@@ -26,18 +26,18 @@ void world_client_bytes(struct world *world, unsigned index, uint64_t id, struct
     enum err err = resp_client_feed(&client->parser, bytes);
     while (err == OK && resp_client_next(&client->parser, &world->step, &reply) == OK) {
         client->waiting -= client->waiting > 0;
-        tell_reply(world, client_name(world, index, listener_mode), &reply);
+        print_reply(world, client_name(world, index, listener_mode), &reply);
     }
     ASSERT(err == OK);
 }
 
 void world_client_closed(struct world *world, unsigned index, uint64_t id)
 {
-    unsigned listener_mode = face_of(world, index, id);
+    unsigned listener_mode = listener_of(world, index, id);
     struct world_client *client = &world->nodes[index].clients[listener_mode];
 
     if (client->open && client->waiting > 0) {
-        tell(world, "%s > (closed)", client_name(world, index, listener_mode));
+        print_line(world, "%s > (closed)", client_name(world, index, listener_mode));
     }
     client->open = false;
     client->waiting = 0;
@@ -49,22 +49,22 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
 {
     struct world_node *node = &world->nodes[index];
     struct world_client *client = &node->clients[listener_mode];
-    struct buf bytes, words;
+    struct buf bytes, text;
 
     buf_init(&bytes, SIZE_MAX);
-    buf_init(&words, SIZE_MAX);
+    buf_init(&text, SIZE_MAX);
     for (size_t i = 0; i < count; i++) {
-        struct bytes word = word_shown(args[i]);
+        struct bytes word = strip_padding(args[i]);
         bool token = word.size >= 48;
-        buf_printf(&words, " %.*s", token ? 9 : (int)word.size,
+        buf_printf(&text, " %.*s", token ? 9 : (int)word.size,
                    token ? "<context>" : (const char *)word.data);
     }
     /* Encode first, because printing resets the arena of `args`. */
     resp_client_command(&bytes, args, count);
-    tell(world, "%s <%.*s", client_name(world, index, listener_mode), (int)words.size,
-         (char *)words.data);
+    print_line(world, "%s <%.*s", client_name(world, index, listener_mode), (int)text.size,
+               (char *)text.data);
     if (node->core == NULL) {
-        tell(world, "%s > (refused)", client_name(world, index, listener_mode));
+        print_line(world, "%s > (refused)", client_name(world, index, listener_mode));
     } else {
         if (!client->open) {
             client->open = true;
@@ -81,5 +81,5 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
         world_deliver(world, index, &event);
     }
     buf_release(&bytes);
-    buf_release(&words);
+    buf_release(&text);
 }

@@ -12,8 +12,8 @@ void world_disk_sync(struct world *world, unsigned index)
 
     if (node->syncing == 0 && node->committed > node->durable) {
         node->syncing = node->committed;
-        node->anchors[1] = node->anchors[0];
-        (void)world_add(world, HAPPENING_SYNCED, index, world->now_ns + node->sync_ns);
+        node->markers[1] = node->markers[0];
+        (void)world_add(world, SCHEDULED_SYNCED, index, world->now_ns + node->sync_ns);
         if (node->written.size > 0) {
             buf_put_u8(&node->written, '|'); /* Later writes belong to the next sync. */
         }
@@ -28,15 +28,15 @@ void world_disk_synced(struct world *world, unsigned index)
     enum err err = storage_sync(node->storage);
     ASSERT(err == OK);
     node->durable = node->syncing;
-    node->anchors[2] = node->anchors[1];
-    node->has_anchor = true;
+    node->markers[2] = node->markers[1];
+    node->has_marker = true;
     node->syncing = 0;
     const uint8_t *end =
         node->written.size > 0 ? memchr(node->written.data, '|', node->written.size) : NULL;
     if (end != NULL) {
         size_t size = (size_t)(end - node->written.data);
         if (size > 0) {
-            tell(world, "%s synced:%.*s", node->name, (int)size, (char *)node->written.data);
+            print_line(world, "%s synced:%.*s", node->name, (int)size, (char *)node->written.data);
         }
         buf_consume(&node->written, size + 1);
     }
@@ -84,7 +84,7 @@ void world_disk_copy(struct world_node *node)
     node->copy = memory_new();
     memory_reopen(node->copy);
     copy_all(node->storage, node->copy);
-    node->copied_anchor = node->anchors[2];
+    node->copied_marker = node->markers[2];
 }
 
 void world_disk_restore(struct world_node *node, const struct world_node *from)
@@ -94,8 +94,8 @@ void world_disk_restore(struct world_node *node, const struct world_node *from)
     memory_wipe(node->storage);
     memory_reopen(node->storage);
     copy_all(from->copy, node->storage);
-    node->anchors[2] = from->copied_anchor;
-    node->has_anchor = true;
+    node->markers[2] = from->copied_marker;
+    node->has_marker = true;
 }
 
 bool world_disk_age(struct world_node *node)
@@ -115,50 +115,50 @@ bool world_disk_age(struct world_node *node)
     return err == OK;
 }
 
-void world_disk_read(struct world *world, const struct happening *happening)
+void world_disk_read(struct world *world, const struct scheduled *scheduled)
 {
-    struct event event = {.type = EVENT_DISK_READ, .disk_read = {.id = happening->id}};
+    struct event event = {.type = EVENT_DISK_READ, .disk_read = {.id = scheduled->id}};
     struct buf value;
 
     buf_init(&value, SIZE_MAX);
     event.disk_read.err =
-        storage_get(world->nodes[happening->node].storage, happening->range.family,
-                    happening->bytes, STORAGE_TIER_ALL, &value);
+        storage_get(world->nodes[scheduled->node].storage, scheduled->range.family,
+                    scheduled->bytes, STORAGE_TIER_ALL, &value);
     event.disk_read.value = buf_bytes(&value);
-    world_deliver(world, happening->node, &event);
+    world_deliver(world, scheduled->node, &event);
     buf_release(&value);
 }
 
-void world_disk_scan(struct world *world, struct happening *happening)
+void world_disk_scan(struct world *world, struct scheduled *scheduled)
 {
-    struct event event = {.type = EVENT_DISK_SCAN, .disk_scan = {.id = happening->id}};
+    struct event event = {.type = EVENT_DISK_SCAN, .disk_scan = {.id = scheduled->id}};
     struct storage_entry *entries = NULL;
 
     event.disk_scan.err =
-        storage_scan(world->nodes[happening->node].storage, &happening->range, &happening->arena,
+        storage_scan(world->nodes[scheduled->node].storage, &scheduled->range, &scheduled->arena,
                      &entries, &event.disk_scan.entries_count, &event.disk_scan.more);
     event.disk_scan.entries = entries;
-    world_deliver(world, happening->node, &event);
+    world_deliver(world, scheduled->node, &event);
 }
 
 void world_disk_request(struct world *world, unsigned index, const struct effect *effect)
 {
     bool read = effect->type == EFFECT_DISK_READ;
     uint64_t took_ns = read ? world->nodes[index].read_ns : world->nodes[index].scan_ns;
-    struct happening *happening =
-        world_add(world, read ? HAPPENING_READ : HAPPENING_SCAN, index, world->now_ns + took_ns);
+    struct scheduled *scheduled =
+        world_add(world, read ? SCHEDULED_READ : SCHEDULED_SCAN, index, world->now_ns + took_ns);
 
     if (read) {
-        happening->id = effect->disk_read.id;
-        happening->range.family = effect->disk_read.family;
-        happening->bytes = arena_copy_bytes(&happening->arena, effect->disk_read.key);
+        scheduled->id = effect->disk_read.id;
+        scheduled->range.family = effect->disk_read.family;
+        scheduled->bytes = arena_copy_bytes(&scheduled->arena, effect->disk_read.key);
         return;
     }
     ASSERT(effect->type == EFFECT_DISK_SCAN);
-    happening->id = effect->disk_scan.id;
-    happening->range = effect->disk_scan.range;
-    happening->range.from = arena_copy_bytes(&happening->arena, effect->disk_scan.range.from);
-    happening->range.to = arena_copy_bytes(&happening->arena, effect->disk_scan.range.to);
+    scheduled->id = effect->disk_scan.id;
+    scheduled->range = effect->disk_scan.range;
+    scheduled->range.from = arena_copy_bytes(&scheduled->arena, effect->disk_scan.range.from);
+    scheduled->range.to = arena_copy_bytes(&scheduled->arena, effect->disk_scan.range.to);
 }
 
 void world_disk_write(struct world *world, struct world_node *node, const struct effect *effect)
@@ -173,6 +173,6 @@ void world_disk_write(struct world *world, struct world_node *node, const struct
         storage_delete(node->storage, family, key);
     }
     if (family == STORAGE_DATA) {
-        buf_printf(&node->written, " %s%s", put ? "" : "nothing of ", key_words(world, key));
+        buf_printf(&node->written, " %s%s", put ? "" : "nothing of ", format_key(world, key));
     }
 }

@@ -67,15 +67,16 @@ static int took_compare(const void *a, const void *b)
     return (x->took_ns > y->took_ns) - (x->took_ns < y->took_ns);
 }
 
-static void tell_load(struct world *world, struct load *load)
+static void print_load(struct world *world, struct load *load)
 {
     size_t count = load->begun;
 
     qsort(load->requests, count, sizeof(load->requests[0]), took_compare);
-    tell(world, "%zu requests: half took %u ms, 99 %% up to %u ms, all up to %u ms; %zu failed",
-         count, (unsigned)(load->requests[count / 2].took_ns / MS),
-         (unsigned)(load->requests[count * 99 / 100].took_ns / MS),
-         (unsigned)(load->requests[count - 1].took_ns / MS), load->failed);
+    print_line(world,
+               "%zu requests: half took %u ms, 99 %% up to %u ms, all up to %u ms; %zu failed",
+               count, (unsigned)(load->requests[count / 2].took_ns / MS),
+               (unsigned)(load->requests[count * 99 / 100].took_ns / MS),
+               (unsigned)(load->requests[count - 1].took_ns / MS), load->failed);
 }
 
 void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count, unsigned count,
@@ -102,6 +103,6 @@ void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count
     }
     world->quiet = false;
     world->load = NULL;
-    tell_load(world, &load);
+    print_load(world, &load);
     mem_free(load.requests);
 }

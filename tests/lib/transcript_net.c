@@ -18,16 +18,16 @@ void world_net_dial(struct world *world, unsigned from, unsigned to)
 {
     bool cut = world->cut[from][to];
     uint64_t delay_ns = cut ? DIAL_TIMEOUT_NS : 2 * world->delay_ns[from][to];
-    struct happening *happening =
-        world_add(world, HAPPENING_DIALED, from, world->now_ns + delay_ns);
+    struct scheduled *scheduled =
+        world_add(world, SCHEDULED_DIALED, from, world->now_ns + delay_ns);
 
-    happening->other = to;
+    scheduled->other = to;
 }
 
 /* Complete a connection attempt: accepted, refused or timed out. */
-void world_net_dialed(struct world *world, const struct happening *happening)
+void world_net_dialed(struct world *world, const struct scheduled *scheduled)
 {
-    unsigned from = happening->node, to = happening->other;
+    unsigned from = scheduled->node, to = scheduled->other;
     struct event open = {.type = EVENT_PEER_FAILED, .peer_failed = {.member = (uint16_t)to}};
 
     if (world->cut[from][to] || world->nodes[to].core == NULL) {
@@ -63,26 +63,26 @@ void world_net_dialed(struct world *world, const struct happening *happening)
 /* Return `at_ns`, delayed if needed to keep the bytes of a connection in order. */
 static uint64_t behind_ns(const struct world *world, uint64_t end, uint64_t at_ns)
 {
-    for (const struct happening *it = world->happenings; it != NULL; it = it->next) {
-        bool before = it->type == HAPPENING_BYTES && it->id == end && it->at_ns != UINT64_MAX;
+    for (const struct scheduled *it = world->queue; it != NULL; it = it->next) {
+        bool before = it->type == SCHEDULED_BYTES && it->id == end && it->at_ns != UINT64_MAX;
         at_ns = before ? MAX(at_ns, it->at_ns) : at_ns;
     }
     return at_ns;
 }
 
 /* Schedule an event at the other end. The event is held while the link is cut. */
-static struct happening *world_net_add(struct world *world, enum happening_type type,
+static struct scheduled *world_net_add(struct world *world, enum scheduled_type type,
                                        const struct world_link *link, unsigned side)
 {
     unsigned from = link->ends[side], to = link->ends[1 - side];
     uint64_t end = link->id * 2 + (1 - side);
     uint64_t at_ns = behind_ns(world, end, world->now_ns + world->delay_ns[from][to]);
-    struct happening *happening =
+    struct scheduled *scheduled =
         world_add(world, type, to, world->cut[from][to] ? UINT64_MAX : at_ns);
 
-    happening->other = from;
-    happening->id = end;
-    return happening;
+    scheduled->other = from;
+    scheduled->id = end;
+    return scheduled;
 }
 
 /* Rewrite frames so that the receiver treats the newest message types and reasons as unknown. */
@@ -127,12 +127,12 @@ void world_net_send(struct world *world, unsigned from, uint64_t end, struct byt
         return;
     }
     ASSERT(link->ends[side] == from);
-    tell_frames(world, from, link->ends[1 - side], bytes);
+    print_frames(world, from, link->ends[1 - side], bytes);
     if (link->open[1 - side]) {
-        struct happening *happening = world_net_add(world, HAPPENING_BYTES, link, side);
+        struct scheduled *scheduled = world_net_add(world, SCHEDULED_BYTES, link, side);
         bool older = world->nodes[link->ends[1 - side]].older;
-        happening->bytes =
-            arena_copy_bytes(&happening->arena, older ? as_older(world, bytes) : bytes);
+        scheduled->bytes =
+            arena_copy_bytes(&scheduled->arena, older ? as_older(world, bytes) : bytes);
     }
 }
 
@@ -144,7 +144,7 @@ void world_net_close(struct world *world, unsigned from, uint64_t end)
     if (link != NULL && link->open[side]) {
         ASSERT(link->ends[side] == from);
         link->open[side] = false;
-        (void)world_net_add(world, HAPPENING_CLOSED, link, side);
+        (void)world_net_add(world, SCHEDULED_CLOSED, link, side);
     }
 }
 
@@ -154,8 +154,8 @@ void world_net_reset(struct world *world, unsigned a, unsigned b)
         bool between = (link->ends[0] == a && link->ends[1] == b) ||
                        (link->ends[0] == b && link->ends[1] == a);
         for (unsigned side = 0; between && side < 2; side++) {
-            struct happening *closed =
-                world_add(world, HAPPENING_CLOSED, link->ends[side], world->now_ns);
+            struct scheduled *closed =
+                world_add(world, SCHEDULED_CLOSED, link->ends[side], world->now_ns);
             closed->other = link->ends[1 - side];
             closed->id = link->id * 2 + side;
         }
@@ -173,18 +173,18 @@ void world_net_node_gone(struct world *world, unsigned node)
     }
 }
 
-bool world_net_arrives(struct world *world, const struct happening *happening)
+bool world_net_arrives(struct world *world, const struct scheduled *scheduled)
 {
-    struct world_link *link = link_of(world, happening->id);
-    unsigned side = (unsigned)(happening->id % 2);
+    struct world_link *link = link_of(world, scheduled->id);
+    unsigned side = (unsigned)(scheduled->id % 2);
 
     if (link == NULL || !link->open[side]) {
         return false;
     }
-    if (happening->type == HAPPENING_CLOSED) {
+    if (scheduled->type == SCHEDULED_CLOSED) {
         link->open[side] = false;
     }
-    return link->boots[side] == world->nodes[happening->node].boot;
+    return link->boots[side] == world->nodes[scheduled->node].boot;
 }
 
 void world_net_block(struct world *world, unsigned a, unsigned b, bool on)
@@ -205,29 +205,29 @@ void world_net_block(struct world *world, unsigned a, unsigned b, bool on)
 
 void world_net_heal(struct world *world, unsigned a, unsigned b)
 {
-    struct happening **at = &world->happenings, *held = NULL, **last = &held;
+    struct scheduled **at = &world->queue, *held = NULL, **last = &held;
 
     world->cut[a][b] = world->cut[b][a] = false;
     while (*at != NULL) {
-        struct happening *happening = *at;
-        bool between = (happening->node == a && happening->other == b) ||
-                       (happening->node == b && happening->other == a);
-        if (happening->at_ns == UINT64_MAX && between) {
-            *at = happening->next;
-            happening->next = NULL;
-            *last = happening;
-            last = &happening->next;
+        struct scheduled *scheduled = *at;
+        bool between = (scheduled->node == a && scheduled->other == b) ||
+                       (scheduled->node == b && scheduled->other == a);
+        if (scheduled->at_ns == UINT64_MAX && between) {
+            *at = scheduled->next;
+            scheduled->next = NULL;
+            *last = scheduled;
+            last = &scheduled->next;
         } else {
-            at = &happening->next;
+            at = &scheduled->next;
         }
     }
     while (held != NULL) {
-        struct happening *happening = held;
+        struct scheduled *scheduled = held;
         held = held->next;
-        happening->at_ns =
-            world_seen_ns(&world->nodes[happening->node],
-                          behind_ns(world, happening->id, world->now_ns + world->delay_ns[a][b]));
-        world_insert(world, happening);
+        scheduled->at_ns =
+            world_seen_ns(&world->nodes[scheduled->node],
+                          behind_ns(world, scheduled->id, world->now_ns + world->delay_ns[a][b]));
+        world_insert(world, scheduled);
     }
 }
 

@@ -11,15 +11,15 @@
 
 /* -- Event queue. */
 
-void world_insert(struct world *world, struct happening *happening)
+void world_insert(struct world *world, struct scheduled *scheduled)
 {
-    struct happening **at = &world->happenings;
+    struct scheduled **at = &world->queue;
 
-    while (*at != NULL && (*at)->at_ns <= happening->at_ns) {
+    while (*at != NULL && (*at)->at_ns <= scheduled->at_ns) {
         at = &(*at)->next;
     }
-    happening->next = *at;
-    *at = happening;
+    scheduled->next = *at;
+    *at = scheduled;
 }
 
 uint64_t world_seen_ns(const struct world_node *node, uint64_t at_ns)
@@ -30,33 +30,33 @@ uint64_t world_seen_ns(const struct world_node *node, uint64_t at_ns)
     return node->turn_ns == 0 ? at_ns : (at_ns + node->turn_ns - 1) / node->turn_ns * node->turn_ns;
 }
 
-struct happening *world_add(struct world *world, enum happening_type type, unsigned node,
+struct scheduled *world_add(struct world *world, enum scheduled_type type, unsigned node,
                             uint64_t at_ns)
 {
-    struct happening *happening = mem_alloc_zero(1, sizeof(*happening));
+    struct scheduled *scheduled = mem_alloc_zero(1, sizeof(*scheduled));
 
-    happening->type = type;
-    happening->node = node;
-    happening->at_ns = at_ns == UINT64_MAX ? at_ns : world_seen_ns(&world->nodes[node], at_ns);
-    happening->boot = world->nodes[node].boot;
-    arena_init(&happening->arena, 256);
-    world_insert(world, happening);
-    return happening;
+    scheduled->type = type;
+    scheduled->node = node;
+    scheduled->at_ns = at_ns == UINT64_MAX ? at_ns : world_seen_ns(&world->nodes[node], at_ns);
+    scheduled->boot = world->nodes[node].boot;
+    arena_init(&scheduled->arena, 256);
+    world_insert(world, scheduled);
+    return scheduled;
 }
 
-static void happening_free(struct happening *happening)
+static void scheduled_free(struct scheduled *scheduled)
 {
-    arena_release(&happening->arena);
-    mem_free(happening);
+    arena_release(&scheduled->arena);
+    mem_free(scheduled);
 }
 
 void world_pause(struct world *world, unsigned index, uint64_t until_ns)
 {
     struct world_node *node = &world->nodes[index];
-    struct happening *put_off = NULL, **end = &put_off;
+    struct scheduled *deferred = NULL, **end = &deferred;
 
     until_ns = MAX(until_ns, node->paused_until_ns);
-    for (struct happening **at = &world->happenings; *at != NULL;) {
+    for (struct scheduled **at = &world->queue; *at != NULL;) {
         if ((*at)->node != index || (*at)->at_ns >= until_ns) {
             at = &(*at)->next;
             continue;
@@ -68,11 +68,11 @@ void world_pause(struct world *world, unsigned index, uint64_t until_ns)
     }
     node->paused_until_ns = until_ns;
     node->deadline_ns = MAX(node->deadline_ns, until_ns);
-    while (put_off != NULL) {
-        struct happening *happening = put_off;
-        put_off = put_off->next;
-        happening->at_ns = world_seen_ns(node, happening->at_ns);
-        world_insert(world, happening);
+    while (deferred != NULL) {
+        struct scheduled *scheduled = deferred;
+        deferred = deferred->next;
+        scheduled->at_ns = world_seen_ns(node, scheduled->at_ns);
+        world_insert(world, scheduled);
     }
 }
 
@@ -83,12 +83,12 @@ static void on_log(struct world *world, struct world_node *node, const struct ef
     note_actor(world, effect->text);
     node->serving = node->serving || strncmp(effect->text, "serving", 7) == 0;
     if (effect->level >= LOG_INFO) {
-        tell(world, "%s: %s", node->name, effect->text);
+        print_line(world, "%s: %s", node->name, effect->text);
     }
 }
 
 /* Execute one effect. Return false if the process has exited. */
-static bool carry_out(struct world *world, unsigned index, const struct effect *effect)
+static bool execute_effect(struct world *world, unsigned index, const struct effect *effect)
 {
     struct world_node *node = &world->nodes[index];
 
@@ -125,27 +125,27 @@ static bool carry_out(struct world *world, unsigned index, const struct effect *
         enum err err = storage_commit(node->storage);
         ASSERT(err == OK);
         node->committed = effect->disk_commit.sequence;
-        node->anchors[0] = *effect->disk_commit.commit_marker;
+        node->markers[0] = *effect->disk_commit.commit_marker;
         world_disk_sync(world, index);
         return true;
     }
     case EFFECT_DISK_CORRUPT:
-        tell(world, "%s: the store is damaged", node->name);
+        print_line(world, "%s: the store is damaged", node->name);
         world_end(world, index, false);
         return false;
     case EFFECT_LOG:
         on_log(world, node, &effect->log);
         return true;
     case EFFECT_REJOIN:
-        tell(world, "%s begins anew by way of %s", node->name, effect->rejoin.address);
+        print_line(world, "%s begins anew by way of %s", node->name, effect->rejoin.address);
         world_end(world, index, false);
         return false;
     case EFFECT_STOPPED:
-        tell(world, "%s stops", node->name);
+        print_line(world, "%s stops", node->name);
         world_end(world, index, false);
         return false;
     case EFFECT_FATAL:
-        tell(world, "%s stops: %s", node->name, effect->fatal.text);
+        print_line(world, "%s stops: %s", node->name, effect->fatal.text);
         world_end(world, index, false);
         return false;
     }
@@ -170,10 +170,10 @@ static void after_step(struct world *world, unsigned index, bool turn,
         node->turn_open = false;
     } else if (!node->turn_open) {
         node->turn_open = true; /* The iteration ends after all events of this instant. */
-        (void)world_add(world, HAPPENING_TURN, index, world->now_ns);
+        (void)world_add(world, SCHEDULED_TURN, index, world->now_ns);
     }
     for (size_t i = 0; i < effects->count; i++) {
-        if (!carry_out(world, index, &effects->items[i])) {
+        if (!execute_effect(world, index, &effects->items[i])) {
             return;
         }
     }
@@ -192,7 +192,7 @@ void world_deliver(struct world *world, unsigned index, struct event *event)
     after_step(world, index, event->type == EVENT_BATCH_END, &effects);
 }
 
-void world_set_owners(struct world *world, unsigned index, const struct owners *owners)
+void world_set_replicas(struct world *world, unsigned index, const struct owners *owners)
 {
     struct world_node *node = &world->nodes[index];
     struct now now = {world->now_ns,
@@ -229,14 +229,14 @@ void world_start(struct world *world, unsigned index)
     node->turn_open = node->serving = false;
     buf_clear(&node->written);
     memory_reopen(node->storage);
-    node->gets_told = 0;
-    node->scans_told = 0;
+    node->gets_printed = 0;
+    node->scans_printed = 0;
     prng_init(&prng, index * 1000 + node->boot);
     for (size_t i = 0; i < ARRAY_COUNT(seed); i++) {
         seed[i] = prng_next(&prng);
     }
     event.start.seed = (const uint8_t *)seed;
-    event.start.commit_marker = node->has_anchor ? &node->anchors[2] : NULL;
+    event.start.commit_marker = node->has_marker ? &node->markers[2] : NULL;
     struct last_commit last_commit = node->last_commit;
     event.start.last_commit = &last_commit;
     node->last_commit = (struct last_commit){0};
@@ -251,7 +251,7 @@ void world_end(struct world *world, unsigned index, bool power)
 
     ASSERT(node->core != NULL);
     world_net_node_gone(world, index);
-    for (unsigned listener_mode = 0; listener_mode < WORLD_FACES; listener_mode++) {
+    for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
         world_client_closed(world, index, node->clients[listener_mode].id);
     }
     node_free(node->core);
@@ -268,7 +268,7 @@ void world_release(struct world *world)
         if (node->core != NULL) {
             node_free(node->core);
         }
-        for (unsigned listener_mode = 0; listener_mode < WORLD_FACES; listener_mode++) {
+        for (unsigned listener_mode = 0; listener_mode < WORLD_LISTENERS; listener_mode++) {
             resp_client_release(&node->clients[listener_mode].parser);
         }
         storage_close(node->storage);
@@ -277,10 +277,10 @@ void world_release(struct world *world)
         }
         buf_release(&node->written);
     }
-    while (world->happenings != NULL) {
-        struct happening *happening = world->happenings;
-        world->happenings = happening->next;
-        happening_free(happening);
+    while (world->queue != NULL) {
+        struct scheduled *scheduled = world->queue;
+        world->queue = scheduled->next;
+        scheduled_free(scheduled);
     }
     world_net_release(world);
     arena_release(&world->memory);
@@ -290,36 +290,36 @@ void world_release(struct world *world)
 
 /* -- Time. */
 
-static void happen(struct world *world, struct happening *happening)
+static void run_scheduled(struct world *world, struct scheduled *scheduled)
 {
     struct event event = {.type = EVENT_BATCH_END};
 
-    switch (happening->type) {
-    case HAPPENING_TURN:
-        world_deliver(world, happening->node, &event);
+    switch (scheduled->type) {
+    case SCHEDULED_TURN:
+        world_deliver(world, scheduled->node, &event);
         return;
-    case HAPPENING_SYNCED:
-        world_disk_synced(world, happening->node);
+    case SCHEDULED_SYNCED:
+        world_disk_synced(world, scheduled->node);
         return;
-    case HAPPENING_READ:
-        world_disk_read(world, happening);
+    case SCHEDULED_READ:
+        world_disk_read(world, scheduled);
         return;
-    case HAPPENING_SCAN:
-        world_disk_scan(world, happening);
+    case SCHEDULED_SCAN:
+        world_disk_scan(world, scheduled);
         return;
-    case HAPPENING_DIALED:
-        world_net_dialed(world, happening);
+    case SCHEDULED_DIALED:
+        world_net_dialed(world, scheduled);
         return;
-    case HAPPENING_BYTES:
-    case HAPPENING_CLOSED:
-        if (happening->type == HAPPENING_BYTES) {
+    case SCHEDULED_BYTES:
+    case SCHEDULED_CLOSED:
+        if (scheduled->type == SCHEDULED_BYTES) {
             event = (struct event){.type = EVENT_PEER_BYTES,
-                                   .peer_bytes = {.id = happening->id, .bytes = happening->bytes}};
+                                   .peer_bytes = {.id = scheduled->id, .bytes = scheduled->bytes}};
         } else {
-            event = (struct event){.type = EVENT_PEER_CLOSED, .peer_closed = {.id = happening->id}};
+            event = (struct event){.type = EVENT_PEER_CLOSED, .peer_closed = {.id = scheduled->id}};
         }
-        if (world_net_arrives(world, happening)) {
-            world_deliver(world, happening->node, &event);
+        if (world_net_arrives(world, scheduled)) {
+            world_deliver(world, scheduled->node, &event);
         }
         return;
     }
@@ -343,16 +343,16 @@ void world_step(struct world *world)
 {
     unsigned index = 0;
     uint64_t timer_ns = next_timer(world, &index);
-    struct happening *happening = world->happenings;
+    struct scheduled *scheduled = world->queue;
 
-    if (happening != NULL && happening->at_ns != UINT64_MAX && happening->at_ns <= timer_ns) {
-        world->happenings = happening->next;
-        world->now_ns = MAX(world->now_ns, happening->at_ns);
-        struct world_node *node = &world->nodes[happening->node];
-        if (node->core != NULL && node->boot == happening->boot) {
-            happen(world, happening);
+    if (scheduled != NULL && scheduled->at_ns != UINT64_MAX && scheduled->at_ns <= timer_ns) {
+        world->queue = scheduled->next;
+        world->now_ns = MAX(world->now_ns, scheduled->at_ns);
+        struct world_node *node = &world->nodes[scheduled->node];
+        if (node->core != NULL && node->boot == scheduled->boot) {
+            run_scheduled(world, scheduled);
         }
-        happening_free(happening);
+        scheduled_free(scheduled);
     } else if (timer_ns != UINT64_MAX) {
         struct event event = {.type = EVENT_TIMER};
         world->now_ns = MAX(world->now_ns, timer_ns);
@@ -367,8 +367,8 @@ void world_run(struct world *world, uint64_t at_ns)
 
     for (;;) {
         uint64_t next_ns = next_timer(world, &index);
-        if (world->happenings != NULL) {
-            next_ns = MIN(next_ns, world->happenings->at_ns);
+        if (world->queue != NULL) {
+            next_ns = MIN(next_ns, world->queue->at_ns);
         }
         if (next_ns > at_ns) {
             break;

@@ -6,8 +6,8 @@
  *     transcript_client.c  clients
  *     transcript_disk.c    disks
  *     transcript_load.c    the load and burst commands
- *     transcript_words.c  formats peer messages
- *     transcript_tell.c  prints lines, replies and disk contents */
+ *     transcript_format.c  formats peer messages
+ *     transcript_print.c  prints lines, replies and disk contents */
 #pragma once
 
 #include "base/arena.h"
@@ -17,26 +17,26 @@
 #include "quorum/owners.h"
 #include "tests/lib/resp_client.h"
 
-enum { WORLD_NODES_MAX = 9, WORLD_FACES = 2, WORLD_ACTORS_MAX = 64, WORLD_SAVED_MAX = 8 };
+enum { WORLD_NODES_MAX = 9, WORLD_LISTENERS = 2, WORLD_ACTORS_MAX = 64, WORLD_SAVED_MAX = 8 };
 
 static const uint64_t MS = 1000000;                       /* Nanoseconds per millisecond. */
 static const int64_t WORLD_WALL_START_MS = 1750000000000; /* An arbitrary day in 2025. */
 
-enum happening_type {
-    HAPPENING_TURN,
-    HAPPENING_SYNCED,
-    HAPPENING_READ,
-    HAPPENING_SCAN,
-    HAPPENING_DIALED,
-    HAPPENING_BYTES,
-    HAPPENING_CLOSED,
+enum scheduled_type {
+    SCHEDULED_TURN,
+    SCHEDULED_SYNCED,
+    SCHEDULED_READ,
+    SCHEDULED_SCAN,
+    SCHEDULED_DIALED,
+    SCHEDULED_BYTES,
+    SCHEDULED_CLOSED,
 };
 
 /* An event scheduled for a node. The event is dropped if the node's process has exited. */
-struct happening {
-    struct happening *next; /* Sorted by time, then by insertion order. */
+struct scheduled {
+    struct scheduled *next; /* Sorted by time, then by insertion order. */
     uint64_t at_ns, boot;
-    enum happening_type type;
+    enum scheduled_type type;
     unsigned node, other;
     uint64_t id;
     struct storage_range range;
@@ -56,21 +56,21 @@ struct world_node {
     struct storage *storage;
     char name[8], member[8], address[24], secret[32]; /* `member` is the node-name option. */
     struct storage *copy;                             /* Backup of the store, or NULL. */
-    struct commit_marker copied_anchor;
+    struct commit_marker copied_marker;
     uint64_t boot, deadline_ns, sync_ns, scan_ns, read_ns;
     uint64_t turn_ns;  /* Events are handled at multiples of this time, or at once if 0. */
     uint64_t timer_ns; /* Time of the last timer event. */
     uint64_t paused_until_ns;
     uint64_t committed, durable, syncing;
-    struct commit_marker anchors[3]; /* Commit markers: last commit, running sync, file. */
-    bool has_anchor;
+    struct commit_marker markers[3]; /* Commit markers: last commit, running sync, file. */
+    bool has_marker;
     struct last_commit last_commit; /* The shared-memory commit marker for the next start. */
     int64_t skew_ms;
     bool turn_open, serving;
     bool deaf;  /* The node gets no replica set changes. */
     bool older; /* The node does not know the newest message types. */
-    struct world_client clients[WORLD_FACES];
-    uint64_t gets_told, scans_told;
+    struct world_client clients[WORLD_LISTENERS];
+    uint64_t gets_printed, scans_printed;
     struct buf written; /* The keys written since the last sync, as text. */
 };
 
@@ -88,7 +88,7 @@ struct world {
     unsigned nodes_count;
     struct options *options; /* Options shared by all nodes. */
     uint64_t now_ns, origin_ns, link_last, client_last;
-    struct happening *happenings;
+    struct scheduled *queue;
     struct world_link *links;
     uint64_t delay_ns[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool cut[WORLD_NODES_MAX][WORLD_NODES_MAX];
@@ -124,17 +124,17 @@ void world_pause(struct world *world, unsigned node, uint64_t until_ns);
 /* Set the times of `event`, pass it to a running node, and execute the effects. */
 void world_deliver(struct world *world, unsigned node, struct event *event);
 /* Give a running node the replica set of partition 0. */
-void world_set_owners(struct world *world, unsigned node, const struct owners *owners);
+void world_set_replicas(struct world *world, unsigned node, const struct owners *owners);
 /* Run all events up to virtual time `at_ns`. */
 void world_run(struct world *world, uint64_t at_ns);
 /* Run the next event or timer. */
 void world_step(struct world *world);
 /* Queue an event after all others of the same or an earlier time. The queue takes ownership. */
-void world_insert(struct world *world, struct happening *happening);
+void world_insert(struct world *world, struct scheduled *scheduled);
 
 /* Queue a new event for `node` and return it for the caller to fill in. The queue owns the
  * event. */
-struct happening *world_add(struct world *world, enum happening_type type, unsigned node,
+struct scheduled *world_add(struct world *world, enum scheduled_type type, unsigned node,
                             uint64_t at_ns);
 
 /* -- transcript_client.c */
@@ -164,10 +164,10 @@ void world_disk_write(struct world *world, struct world_node *node, const struct
 void world_disk_request(struct world *world, unsigned node, const struct effect *effect);
 
 /* Perform a scheduled read and deliver the result. */
-void world_disk_read(struct world *world, const struct happening *happening);
+void world_disk_read(struct world *world, const struct scheduled *scheduled);
 
 /* Perform a scheduled scan and deliver the result. */
-void world_disk_scan(struct world *world, struct happening *happening);
+void world_disk_scan(struct world *world, struct scheduled *scheduled);
 /* Begin a sync of the node's commits, unless one is running or nothing is unsynced. */
 void world_disk_sync(struct world *world, unsigned node);
 
@@ -187,7 +187,7 @@ void world_disk_restore(struct world_node *node, const struct world_node *from);
 void world_net_dial(struct world *world, unsigned from, unsigned to);
 
 /* Complete a connection attempt and notify the nodes. */
-void world_net_dialed(struct world *world, const struct happening *happening);
+void world_net_dialed(struct world *world, const struct scheduled *scheduled);
 
 /* Print the frames in `bytes` and send them from connection end `end`. */
 void world_net_send(struct world *world, unsigned from, uint64_t end, struct bytes bytes);
@@ -198,7 +198,7 @@ void world_net_close(struct world *world, unsigned from, uint64_t end);
 void world_net_node_gone(struct world *world, unsigned node);
 /* Return whether the receiving end of an event is still open. A close event also closes that
  * end. */
-bool world_net_arrives(struct world *world, const struct happening *happening);
+bool world_net_arrives(struct world *world, const struct scheduled *scheduled);
 /* Close the connections between `a` and `b`. Bytes in flight are lost. */
 void world_net_reset(struct world *world, unsigned a, unsigned b);
 /* Notify node `a` that its send queue to `b` is full (`on`) or has drained. Bytes still pass. */
@@ -210,36 +210,36 @@ void world_net_heal(struct world *world, unsigned a, unsigned b);
 /* Free all connections. */
 void world_net_release(struct world *world);
 
-/* -- transcript_words.c */
+/* -- transcript_format.c */
 /* Print one line for each message in `bytes`. */
-void tell_frames(struct world *world, unsigned from, unsigned to, struct bytes bytes);
+void print_frames(struct world *world, unsigned from, unsigned to, struct bytes bytes);
 /* Return the client key of a storage key, or "?" if it is invalid. The text lasts for one line. */
-const char *key_words(struct world *world, struct bytes key);
+const char *format_key(struct world *world, struct bytes key);
 /* Return `word` without the padding that the script added, as in "k~". */
-struct bytes word_shown(struct bytes word);
+struct bytes strip_padding(struct bytes word);
 /* Append dots, as in " (n1,1) (n2,1)". */
-void dots_words(struct world *world, struct buf *out, const struct dot *dots, uint32_t count);
+void format_dots(struct world *world, struct buf *out, const struct dot *dots, uint32_t count);
 
 /* Append a version: its dot, value, flags and expiry. */
-void version_words(struct world *world, struct buf *out, const struct version *version);
+void format_version(struct world *world, struct buf *out, const struct version *version);
 
 /* Append a version vector, as in " n1:1-3 n2:1". */
-void clock_words(struct world *world, struct buf *out, const struct clock *clock);
+void format_clock(struct world *world, struct buf *out, const struct clock *clock);
 
-/* -- transcript_tell.c */
+/* -- transcript_print.c */
 /* Print one timestamped line unless world->quiet is set. Printing resets world->step. */
-void tell(struct world *world, const char *format, ...) PRINTF_LIKE(2, 3);
+void print_line(struct world *world, const char *format, ...) PRINTF_LIKE(2, 3);
 
 /* Print a reply to `client`, and remember any context in it. */
-void tell_reply(struct world *world, const char *client, const struct resp_value *reply);
+void print_reply(struct world *world, const char *client, const struct resp_value *reply);
 
 /* Print the records and the log size of every node. */
-void tell_disks(struct world *world);
+void print_disks(struct world *world);
 /* Print each node's number of reads and scans since the last call. */
-void tell_reads(struct world *world);
+void print_reads(struct world *world);
 /* Return the name of an actor: its node's name, with one apostrophe per earlier actor of that
  * node. */
-const char *actor_words(struct world *world, uint64_t actor);
+const char *format_actor(struct world *world, uint64_t actor);
 /* Register the actor that a log line mentions, if any. */
 void note_actor(struct world *world, const char *text);
 /* Convert Unix milliseconds to milliseconds since the start of the transcript. */

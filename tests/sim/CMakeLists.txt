@@ -1,4 +1,4 @@
-# Tests of the simulator; its programs are made in cmake/tests.cmake.
+# Simulator tests. cmake/tests.cmake builds the programs.
 if(TARGET ringfort-sim)
   add_test(NAME sim_smoke COMMAND ringfort-sim --seed 1 --runs 60)
   add_test(NAME sim_deterministic COMMAND ringfort-sim --seed 5000 --runs 10 --verify)
@@ -35,7 +35,7 @@ if(TARGET ringfort-sim)
   set_tests_properties(sim_regression_unreached_mark_fails PROPERTIES
     PASS_REGULAR_EXPRESSION "none of 2 runs reached the coverage mark.*2 runs, 0 failed.*status 1")
 
-  # Of the known bugs those that a few seeds find, one of each checker; `./dev sim --mutants` hunts all.
+  # A sample of mutants that a few seeds kill. `./dev sim --mutants` runs all of them.
   add_test(NAME sim_mutants COMMAND ringfort-sim-mutants --runs 150 --minutes 8 --jobs 1
     --mutants=notfound_wins,forget_early,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint)
   set_tests_properties(sim_smoke sim_deterministic sim_mutants PROPERTIES TIMEOUT 600)

@@ -29,7 +29,7 @@ struct campaign {
     const char *program;
     const struct sim_arguments *arguments;
     struct worker *workers;
-    time_t begun, until, told;
+    time_t begun, until, printed;
     unsigned failures;
 };
 
@@ -85,13 +85,13 @@ static struct sim_totals totals_of(const struct campaign *campaign)
     return totals;
 }
 
-static void tell_progress(struct campaign *campaign)
+static void print_progress(struct campaign *campaign)
 {
     time_t now = time(NULL);
-    if (now < campaign->told + PROGRESS_S) {
+    if (now < campaign->printed + PROGRESS_S) {
         return;
     }
-    campaign->told = now;
+    campaign->printed = now;
     struct sim_totals totals = totals_of(campaign);
     (void)printf("%5ld s, %ld s left: %" PRIu64 " seeds, %" PRIu64
                  " failed, %.0f seeds per CPU hour, %.0f x real time\n",
@@ -115,7 +115,7 @@ static void append(const char *path, const char *text)
 }
 
 /* Print `text` and append it to the failures file. */
-static void tell_failure(const struct campaign *campaign, const char *text)
+static void report_failure(const struct campaign *campaign, const char *text)
 {
     (void)printf("%s", text);
     (void)fflush(stdout);
@@ -124,7 +124,7 @@ static void tell_failure(const struct campaign *campaign, const char *text)
 
 static void on_failure(struct campaign *campaign, uint64_t seed, const struct sim_result *failure)
 {
-    char command[REPLAY_SIZE], text[2 * REPLAY_SIZE + sizeof(failure->words)];
+    char command[REPLAY_SIZE], text[2 * REPLAY_SIZE + sizeof(failure->detail)];
     struct swarm swarm;
     struct sim_run_options options = options_of(campaign, seed);
     swarm_draw(&swarm, &options.swarm);
@@ -132,12 +132,12 @@ static void on_failure(struct campaign *campaign, uint64_t seed, const struct si
     (void)snprintf(text, sizeof(text),
                    "SEED=%" PRIu64 " nodes %u shape %u,%u,%u FAILED %s: %s\n  replay: %s\n", seed,
                    swarm.shape.nodes, swarm.shape.n, swarm.shape.r, swarm.shape.w,
-                   check_words(failure->failed), failure->words, command);
-    tell_failure(campaign, text);
+                   check_name(failure->failed), failure->detail, command);
+    report_failure(campaign, text);
     unsigned trials = minimise(&options, failure->failed);
     sim_replay_command(&options, campaign->program, command);
     (void)snprintf(text, sizeof(text), "  minimised in %u runs: %s\n", trials, command);
-    tell_failure(campaign, text);
+    report_failure(campaign, text);
 }
 
 /* Handle the exit of a worker. Return true if the worker was restarted. */
@@ -184,7 +184,7 @@ int campaign_run(const char *program, const struct sim_arguments *arguments)
         .workers = trial_shared(arguments->jobs * sizeof(struct worker)),
         .begun = time(NULL),
     };
-    campaign.told = campaign.begun;
+    campaign.printed = campaign.begun;
     campaign.until = campaign.begun + (time_t)(arguments->minutes * 60);
     (void)printf("first seed: %" PRIu64 " on\n", arguments->run.swarm.seed);
     for (unsigned i = 0; i < arguments->jobs; i++) {
@@ -200,7 +200,7 @@ int campaign_run(const char *program, const struct sim_arguments *arguments)
         } else {
             (void)poll(NULL, 0, POLL_MS);
         }
-        tell_progress(&campaign);
+        print_progress(&campaign);
     }
     struct sim_totals totals = totals_of(&campaign);
     return totals_print(&totals, arguments->marks) ? 0 : 1;

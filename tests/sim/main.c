@@ -18,7 +18,7 @@ enum { FAILED_MAX = 5 };
 /* The seed and replay command of the current run, for the crash handler. */
 static char replay_lines[REPLAY_SIZE + 64];
 
-static void say_seed(const char *program, const struct sim_run_options *options)
+static void prepare_replay_lines(const char *program, const struct sim_run_options *options)
 {
     char command[REPLAY_SIZE];
     struct swarm swarm;
@@ -64,7 +64,7 @@ static void verify(const struct sim_run_options *options, struct sim_result *res
     sim_run(options, &ignored, &again);
     if (again.hash != result->hash || again.events != result->events) {
         result->failed = CHECK_DETERMINISM;
-        (void)snprintf(result->words, sizeof(result->words),
+        (void)snprintf(result->detail, sizeof(result->detail),
                        "hash %016" PRIx64 " after %" PRIu64 " events, then %016" PRIx64
                        " after %" PRIu64,
                        result->hash, result->events, again.hash, again.events);
@@ -91,7 +91,7 @@ static void run_seed(const struct sim_run_options *options, bool twice, struct s
         traced.trace = true;
         sim_run(&traced, &ignored, &again);
     }
-    (void)fprintf(stderr, "FAILED %s: %s\n%s", check_words(result.failed), result.words,
+    (void)fprintf(stderr, "FAILED %s: %s\n%s", check_name(result.failed), result.detail,
                   replay_lines);
 }
 
@@ -114,7 +114,7 @@ static int run_seeds(const char *program, const struct sim_arguments *arguments)
     coverage_watch(arguments->required_mark);
     for (uint64_t i = 0; i < runs && totals.failed < FAILED_MAX && coverage_hits() == 0; i++) {
         run.swarm.seed = arguments->run.swarm.seed + i;
-        say_seed(program, &run);
+        prepare_replay_lines(program, &run);
         run_seed(&run, arguments->verify, &totals);
     }
     totals.cpu_s = totals_cpu_seconds();

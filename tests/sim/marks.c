@@ -1,9 +1,9 @@
 #include "tests/sim/marks.h"
 
 static const struct {
-    const char *name, *words;
+    const char *name, *description;
 } MARKS[] = {
-#define X(name, words) {#name, words},
+#define X(name, description) {#name, description},
     MARK_LIST(X)
 #undef X
 };
@@ -14,8 +14,8 @@ const char *mark_name(enum mark mark)
     return MARKS[mark].name;
 }
 
-const char *mark_words(enum mark mark)
+const char *mark_description(enum mark mark)
 {
     ASSERT(mark < MARKS_COUNT);
-    return MARKS[mark].words;
+    return MARKS[mark].description;
 }

@@ -29,7 +29,7 @@
     X(LINK_CUT, "one link blocked both ways")                                                      \
     X(LINK_CUT_ONE_WAY, "one link blocked one way")                                                \
     X(HEAL, "network healed between faults")                                                       \
-    X(TAKEN_FOR_DEAD, "gossip reported suspect or dead members when the faults ended")             \
+    X(MEMBER_SUSPECTED, "gossip reported suspect or dead members when the faults ended")           \
     X(DIAL_REFUSED, "connection refused")                                                          \
     X(DIAL_TIMEOUT, "connection attempt timed out")                                                \
     X(RESET, "connection reset at both ends")                                                      \
@@ -43,15 +43,15 @@
     X(CLOCK_JUMP, "wall clock jumped")                                                             \
     X(CLOCK_FAR_AHEAD, "wall clock jumped over a month ahead")                                     \
     X(CLOCK_FAR_BEHIND, "wall clock jumped over a month back")                                     \
-    X(CLOCK_NAMED, "node detected that its wall clock is skewed")                                  \
+    X(SKEW_DETECTED, "node detected that its wall clock is skewed")                                \
     X(CLOCKS_SET, "all wall clocks corrected after the faults")                                    \
     X(DISK_SLOW, "disk slowed down")                                                               \
     X(DISK_MISS, "read missed the block cache")                                                    \
     X(READ_ERROR, "disk read failed")                                                              \
     X(READ_CORRUPT, "disk read returned corrupt bytes")                                            \
-    X(ROT, "bit flipped in a stored record")                                                       \
-    X(VANISH, "stored record silently lost")                                                       \
-    X(ROT_HEALED, "corrupt replica rebuilt")                                                       \
+    X(CORRUPTION, "bit flipped in a stored record")                                                \
+    X(SILENT_LOSS, "stored record silently lost")                                                  \
+    X(CORRUPTION_REBUILT, "corrupt replica rebuilt")                                               \
     X(COMMIT_ERROR, "commit or sync failed")                                                       \
     X(RECOVERED, "forced reconfiguration removed the lost members")                                \
     X(JOIN, "node joined")                                                                         \
@@ -68,7 +68,7 @@
     X(REPLY_UNCERTAIN, "-UNCERTAIN")                                                               \
     X(REPLY_LOADING, "-LOADING")                                                                   \
     X(REPLY_BUSY, "-BUSY")                                                                         \
-    X(REPLY_NO_ROOM, "-MISCONF: a disk is nearly full")                                            \
+    X(REPLY_DISK_FULL, "-MISCONF: a disk is nearly full")                                          \
     X(REPLY_OTHER, "other error reply")                                                            \
     X(REPLY_USAGE, "invalid command rejected")                                                     \
     X(CONTEXT_STALE, "causal write with an old context")                                           \
@@ -79,9 +79,9 @@
     X(CONTEXT_FULL, "more siblings than a context can name")                                       \
     X(SIBLINGS, "causal read returned siblings")                                                   \
     X(EXPIRED, "a value was read as expired")                                                      \
-    X(TOUCHED, "TTL updated")                                                                      \
-    X(RAISED, "request with its own R and W")                                                      \
-    X(SETTLED_UNREAD, "replicas converged before any read")                                        \
+    X(TTL_UPDATED, "TTL updated")                                                                  \
+    X(QUORUM_RAISED, "request with its own R and W")                                               \
+    X(CONVERGED_UNREAD, "replicas converged before any read")                                      \
     X(PIPELINED, "several commands in flight on one connection")                                   \
     X(FORWARDED, "request forwarded to a replica")                                                 \
     X(WRITE_BACK, "read waited for a write-back")                                                  \
@@ -89,40 +89,40 @@
     X(BUSY_REFUSAL, "overloaded replica rejected a request")                                       \
     X(NO_QUORUM, "operation rejected for lack of a quorum")                                        \
     X(UNCERTAIN, "operation ended with an unknown outcome")                                        \
-    X(DELTA_DUPLICATE, "replicated write received twice")                                          \
+    X(WRITE_DUPLICATE, "replicated write received twice")                                          \
     X(REPAIR, "read repair applied")                                                               \
-    X(ASK, "replicas queried again about unreported dots")                                         \
-    X(STATE_JOINED, "anti-entropy response merged")                                                \
+    X(REQUERY, "replicas queried again about unreported dots")                                     \
+    X(STATE_MERGED, "anti-entropy response merged")                                                \
     X(LOG_TRUNCATED, "dot log truncated at its size limit")                                        \
-    X(CLEARED, "FLUSHDB succeeded")                                                                \
+    X(FLUSHED, "FLUSHDB succeeded")                                                                \
     X(TOMBSTONE_COLLECTED, "tombstone collected")                                                  \
     X(VERSION_EXPIRED, "expired version became a tombstone")                                       \
     X(CACHE_MISS, "key was not in the cache")                                                      \
     X(CORRUPT_RECORD, "corrupt record detected")                                                   \
     X(HINT_STORED, "hint stored")                                                                  \
     X(HINT_DELETE, "hint stored for a delete")                                                     \
-    X(HINT_JOINED, "hint merged into a later hint")                                                \
+    X(HINT_MERGED, "hint merged into a later hint")                                                \
     X(HINT_RECOVERED, "hint reloaded after a restart")                                             \
     X(HINT_REFUSED, "hint rejected: hint storage is full")                                         \
     X(HINT_DELIVERED, "hint delivered")                                                            \
     X(SLOPPY_WRITE, "write succeeded with a sloppy quorum")                                        \
     X(UNREADABLE, "operation rejected: the record is quarantined")                                 \
-    X(SYNC_BEGUN, "vnode began to catch up")                                                       \
-    X(SYNC_ENDED, "partition transfer finished")                                                   \
-    X(SYNC_CHUNK, "transfer chunk merged")                                                         \
-    X(SYNC_AGAIN, "transfer chunk requested again")                                                \
-    X(FORGET_TAIL, "disk lost its last synced commits")                                            \
-    X(FORGET_COPY, "disk replaced by an older copy")                                               \
-    X(FORGET_STORE, "store deleted")                                                               \
-    X(FORGET_ANCHOR, "commit marker deleted")                                                      \
-    X(FORGET_ALL, "disk wiped")                                                                    \
+    X(TRANSFER_BEGUN, "vnode began to catch up")                                                   \
+    X(TRANSFER_ENDED, "partition transfer finished")                                               \
+    X(TRANSFER_CHUNK, "transfer chunk merged")                                                     \
+    X(TRANSFER_CHUNK_RETRY, "transfer chunk requested again")                                      \
+    X(DATA_LOSS_TAIL, "disk lost its last synced commits")                                         \
+    X(DATA_LOSS_ROLLBACK, "disk replaced by an older copy")                                        \
+    X(DATA_LOSS_STORE, "store deleted")                                                            \
+    X(DATA_LOSS_MARKER, "commit marker deleted")                                                   \
+    X(DATA_LOSS_ALL, "disk wiped")                                                                 \
     X(CLONE, "clone ran beside its original")                                                      \
-    X(AMNESIAC, "node failed the durability check")                                                \
-    X(HEALED, "node rebuilt after data loss")                                                      \
-    X(ADOPTED, "orphaned write added to a version vector")                                         \
-    X(FOLDED, "counter sums of a node's earlier actors compacted")                                 \
-    X(CLOCK_CLOSED, "actor GC shortened a version vector")                                         \
-    X(SYNC_REFUSED, "request rejected by a vnode that is catching up")                             \
+    X(DATA_LOSS_DETECTED, "node failed the durability check")                                      \
+    X(DATA_LOSS_REBUILT, "node rebuilt after data loss")                                           \
+    X(ORPHAN_RESOLVED, "orphaned write added to a version vector")                                 \
+    X(COUNTER_COMPACTED, "counter sums of a node's earlier actors compacted")                      \
+    X(ACTORS_COLLECTED, "actor GC shortened a version vector")                                     \
+    X(CATCH_UP_REFUSED, "request rejected by a vnode that is catching up")                         \
     X(MOVE_BEGUN, "handoff began")                                                                 \
     X(MOVE_SHAPE, "handoff also changed N, R or W")                                                \
     X(MOVE_RETURN, "leaving replica rejoined before its cleanup")                                  \
@@ -133,12 +133,12 @@
     X(EPOCH_REFUSED, "message from an older epoch rejected")                                       \
     X(EPOCH_BEHIND, "message from an unknown newer epoch received")                                \
     X(LARGE_VALUE, "large value stored in chunks")                                                 \
-    X(PIECE_FETCHED, "chunk of a large value fetched from another node")                           \
+    X(CHUNK_FETCHED, "chunk of a large value fetched from another node")                           \
     X(STAMP_READ, "key read to choose an MSET timestamp")                                          \
     X(STAMP_REFUSED, "write rejected because its timestamp is too old")
 
 enum mark {
-#define X(name, words) MARK_##name,
+#define X(name, description) MARK_##name,
     MARK_LIST(X)
 #undef X
         MARKS_COUNT,
@@ -152,4 +152,4 @@ struct marks {
 const char *mark_name(enum mark mark);
 
 /* Return the mark's description as a static string. */
-const char *mark_words(enum mark mark);
+const char *mark_description(enum mark mark);

@@ -12,7 +12,7 @@
 
 #include "base/mutant.h"
 #include "tests/sim/options.h"
-#include "tests/sim/stories.h"
+#include "tests/sim/transcripts.h"
 #include "tests/sim/trial.h"
 
 #ifndef RINGFORT_MUTANTS
@@ -37,100 +37,100 @@ enum mutant mutant_on = MUTANT_none;
 enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
 static const struct {
-    const char *name, *hazard, *words;
+    const char *name, *hazard, *guard;
 } MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "", "no mutant"},
-#define X(mutant, hazard, words) [MUTANT_##mutant] = {#mutant, hazard, words},
+#define X(mutant, hazard, guard) [MUTANT_##mutant] = {#mutant, hazard, guard},
                           MUTANT_LIST(X)
 #undef X
 };
 
 /* The fault profile of each mutant that random runs expose too rarely. */
-static const enum aim AIMS[MUTANTS_END] = {
-    [MUTANT_ack_twice] = AIM_RESEND,
-    [MUTANT_configuration_unkept] = AIM_MEMBERS,
-    [MUTANT_turned_forward] = AIM_MEMBERS,
-    [MUTANT_moves_overlap] = AIM_MEMBERS,
-    [MUTANT_pairwise] = AIM_HOLES,
-    [MUTANT_joined_first_only] = AIM_PIPELINE,
-    [MUTANT_sync_one] = AIM_MOVES,
-    [MUTANT_sync_unfenced] = AIM_MOVES,
-    [MUTANT_no_joint] = AIM_MOVES,
-    [MUTANT_no_drain] = AIM_MOVES,
-    [MUTANT_no_fence] = AIM_MOVES,
-    [MUTANT_joint_reads_old] = AIM_MOVES,
-    [MUTANT_joint_writes_old] = AIM_MOVES,
-    [MUTANT_forget_undrained] = AIM_MOVES,
-    [MUTANT_sync_by_clock] = AIM_MOVES,
-    [MUTANT_return_reuses_dots] = AIM_MOVES,
-    [MUTANT_dropped_log_returns] = AIM_MOVES,
-    [MUTANT_rank_by_arrival] = AIM_TIES,
-    [MUTANT_blind_del] = AIM_DELETES,
-    [MUTANT_no_tombstone] = AIM_DELETES,
-    [MUTANT_residual_lost] = AIM_DELETES,
-    [MUTANT_sync_counts_while_syncing] = AIM_LOGS,
-    [MUTANT_sync_serves_reads] = AIM_LOGS,
-    [MUTANT_chunk_live_clock] = AIM_LOGS,
-    [MUTANT_chunk_early_clock] = AIM_LOGS,
-    [MUTANT_sync_skips_own_keys] = AIM_OLD,
-    [MUTANT_sync_late_delta] = AIM_LOGS,
-    [MUTANT_sync_cursor_early] = AIM_LOGS,
-    [MUTANT_sync_overtakes_load] = AIM_LOGS,
-    [MUTANT_digest_omits] = AIM_CLOCKS,
-    [MUTANT_reuse_actor] = AIM_CRASH,
-    [MUTANT_retire_one_away] = AIM_RETIRE,
-    [MUTANT_retire_unsettled] = AIM_RETIRE,
-    [MUTANT_retire_hinted] = AIM_RETIRE,
-    [MUTANT_retire_writes_on] = AIM_RETIRE,
-    [MUTANT_retire_unfilled] = AIM_RETIRE,
-    [MUTANT_witness_unread] = AIM_CRASH,
-    [MUTANT_ack_unsynced] = AIM_CRASH,
-    [MUTANT_unsynced_reads] = AIM_BLACKOUT,
-    [MUTANT_collect_volatile_clock] = AIM_BLACKOUT,
-    [MUTANT_not_found_on_error] = AIM_UNREADABLE,
-    [MUTANT_count_open_batch] = AIM_UNREADABLE,
-    [MUTANT_numbers_restart] = AIM_RESTART,
-    [MUTANT_expiry_lost] = AIM_EXPIRY,
-    [MUTANT_hint_acked_unsynced] = AIM_SLOPPY,
-    [MUTANT_hint_dropped_before_ack] = AIM_SLOPPY,
-    [MUTANT_hint_lost_on_restart] = AIM_SLOPPY,
-    [MUTANT_hint_never_delivered] = AIM_SLOPPY,
-    [MUTANT_hint_overwrites] = AIM_SLOPPY,
-    [MUTANT_hint_before_durable] = AIM_SLOPPY,
-    [MUTANT_hint_join_loses_dot] = AIM_SLOPPY,
-    [MUTANT_hint_counts_in_strict] = AIM_STRICT,
-    [MUTANT_delete_leaves_no_hint] = AIM_SLOPPY,
-    [MUTANT_no_adoption] = AIM_FORGET,
-    [MUTANT_anchor_ignored] = AIM_FORGET,
-    [MUTANT_peers_forget_commit] = AIM_FORGET,
-    [MUTANT_amnesiac_keeps_actor] = AIM_FORGET,
-    [MUTANT_amnesiac_serves] = AIM_FORGET,
-    [MUTANT_amnesiac_joins_one] = AIM_FORGET,
-    [MUTANT_epoch_not_noted] = AIM_FORGET,
-    [MUTANT_stale_epoch_ack] = AIM_FORGET,
-    [MUTANT_clean_actor_unheard] = AIM_FORGET,
-    [MUTANT_sync_skips_unreadable] = AIM_ROT,
-    [MUTANT_heal_untold] = AIM_HEAL,
-    [MUTANT_heal_claims] = AIM_HEAL,
-    [MUTANT_heal_forgets_all] = AIM_HEAL,
-    [MUTANT_chunk_forgotten_clock] = AIM_HEAL,
-    [MUTANT_checksum_ignored] = AIM_UNREADABLE,
-    [MUTANT_sums_ignored] = AIM_VANISH,
-    [MUTANT_vanished_is_gone] = AIM_VANISH,
-    [MUTANT_siblings_untold] = AIM_VANISH,
-    [MUTANT_siblings_unasked] = AIM_VANISH,
-    [MUTANT_silence_ends_siblings] = AIM_VANISH,
-    [MUTANT_anchor_before_sync] = AIM_BLACKOUT,
-    [MUTANT_checkpoint_unsynced] = AIM_BLACKOUT,
-    [MUTANT_power_doubted] = AIM_BLACKOUT,
-    [MUTANT_counter_outlives_delete] = AIM_COUNT,
-    [MUTANT_counter_new_rank] = AIM_COUNT,
-    [MUTANT_counter_folds_others] = AIM_COUNT,
-    [MUTANT_counter_continues] = AIM_COUNT,
-    [MUTANT_counter_older_too] = AIM_COUNT,
+static const enum profile PROFILES[MUTANTS_END] = {
+    [MUTANT_ack_twice] = PROFILE_RESEND,
+    [MUTANT_configuration_unkept] = PROFILE_MEMBERS,
+    [MUTANT_turned_forward] = PROFILE_MEMBERS,
+    [MUTANT_moves_overlap] = PROFILE_MEMBERS,
+    [MUTANT_pairwise] = PROFILE_HOLES,
+    [MUTANT_joined_first_only] = PROFILE_PIPELINE,
+    [MUTANT_sync_one] = PROFILE_HANDOFF,
+    [MUTANT_sync_unfenced] = PROFILE_HANDOFF,
+    [MUTANT_no_joint] = PROFILE_HANDOFF,
+    [MUTANT_no_drain] = PROFILE_HANDOFF,
+    [MUTANT_no_fence] = PROFILE_HANDOFF,
+    [MUTANT_joint_reads_old] = PROFILE_HANDOFF,
+    [MUTANT_joint_writes_old] = PROFILE_HANDOFF,
+    [MUTANT_forget_undrained] = PROFILE_HANDOFF,
+    [MUTANT_sync_by_clock] = PROFILE_HANDOFF,
+    [MUTANT_return_reuses_dots] = PROFILE_HANDOFF,
+    [MUTANT_dropped_log_returns] = PROFILE_HANDOFF,
+    [MUTANT_rank_by_arrival] = PROFILE_TIES,
+    [MUTANT_blind_del] = PROFILE_DELETES,
+    [MUTANT_no_tombstone] = PROFILE_DELETES,
+    [MUTANT_residual_lost] = PROFILE_DELETES,
+    [MUTANT_sync_counts_while_syncing] = PROFILE_LOGS,
+    [MUTANT_sync_serves_reads] = PROFILE_LOGS,
+    [MUTANT_chunk_live_clock] = PROFILE_LOGS,
+    [MUTANT_chunk_early_clock] = PROFILE_LOGS,
+    [MUTANT_sync_skips_own_keys] = PROFILE_STALE_DISK,
+    [MUTANT_sync_late_delta] = PROFILE_LOGS,
+    [MUTANT_sync_cursor_early] = PROFILE_LOGS,
+    [MUTANT_sync_overtakes_load] = PROFILE_LOGS,
+    [MUTANT_digest_omits] = PROFILE_VERSION_VECTORS,
+    [MUTANT_reuse_actor] = PROFILE_CRASH,
+    [MUTANT_retire_one_away] = PROFILE_ACTOR_GC,
+    [MUTANT_retire_unsettled] = PROFILE_ACTOR_GC,
+    [MUTANT_retire_hinted] = PROFILE_ACTOR_GC,
+    [MUTANT_retire_writes_on] = PROFILE_ACTOR_GC,
+    [MUTANT_retire_unfilled] = PROFILE_ACTOR_GC,
+    [MUTANT_witness_unread] = PROFILE_CRASH,
+    [MUTANT_ack_unsynced] = PROFILE_CRASH,
+    [MUTANT_unsynced_reads] = PROFILE_BLACKOUT,
+    [MUTANT_collect_volatile_clock] = PROFILE_BLACKOUT,
+    [MUTANT_not_found_on_error] = PROFILE_UNREADABLE,
+    [MUTANT_count_open_batch] = PROFILE_UNREADABLE,
+    [MUTANT_numbers_restart] = PROFILE_RESTART,
+    [MUTANT_expiry_lost] = PROFILE_EXPIRY,
+    [MUTANT_hint_acked_unsynced] = PROFILE_SLOPPY,
+    [MUTANT_hint_dropped_before_ack] = PROFILE_SLOPPY,
+    [MUTANT_hint_lost_on_restart] = PROFILE_SLOPPY,
+    [MUTANT_hint_never_delivered] = PROFILE_SLOPPY,
+    [MUTANT_hint_overwrites] = PROFILE_SLOPPY,
+    [MUTANT_hint_before_durable] = PROFILE_SLOPPY,
+    [MUTANT_hint_join_loses_dot] = PROFILE_SLOPPY,
+    [MUTANT_hint_counts_in_strict] = PROFILE_STRICT,
+    [MUTANT_delete_leaves_no_hint] = PROFILE_SLOPPY,
+    [MUTANT_no_adoption] = PROFILE_DATA_LOSS,
+    [MUTANT_anchor_ignored] = PROFILE_DATA_LOSS,
+    [MUTANT_peers_forget_commit] = PROFILE_DATA_LOSS,
+    [MUTANT_amnesiac_keeps_actor] = PROFILE_DATA_LOSS,
+    [MUTANT_amnesiac_serves] = PROFILE_DATA_LOSS,
+    [MUTANT_amnesiac_joins_one] = PROFILE_DATA_LOSS,
+    [MUTANT_epoch_not_noted] = PROFILE_DATA_LOSS,
+    [MUTANT_stale_epoch_ack] = PROFILE_DATA_LOSS,
+    [MUTANT_clean_actor_unheard] = PROFILE_DATA_LOSS,
+    [MUTANT_sync_skips_unreadable] = PROFILE_REBUILD_ERRORS,
+    [MUTANT_heal_untold] = PROFILE_CORRUPTION,
+    [MUTANT_heal_claims] = PROFILE_CORRUPTION,
+    [MUTANT_heal_forgets_all] = PROFILE_CORRUPTION,
+    [MUTANT_chunk_forgotten_clock] = PROFILE_CORRUPTION,
+    [MUTANT_checksum_ignored] = PROFILE_UNREADABLE,
+    [MUTANT_sums_ignored] = PROFILE_SILENT_LOSS,
+    [MUTANT_vanished_is_gone] = PROFILE_SILENT_LOSS,
+    [MUTANT_siblings_untold] = PROFILE_SILENT_LOSS,
+    [MUTANT_siblings_unasked] = PROFILE_SILENT_LOSS,
+    [MUTANT_silence_ends_siblings] = PROFILE_SILENT_LOSS,
+    [MUTANT_anchor_before_sync] = PROFILE_BLACKOUT,
+    [MUTANT_checkpoint_unsynced] = PROFILE_BLACKOUT,
+    [MUTANT_power_doubted] = PROFILE_BLACKOUT,
+    [MUTANT_counter_outlives_delete] = PROFILE_COUNTERS,
+    [MUTANT_counter_new_rank] = PROFILE_COUNTERS,
+    [MUTANT_counter_folds_others] = PROFILE_COUNTERS,
+    [MUTANT_counter_continues] = PROFILE_COUNTERS,
+    [MUTANT_counter_older_too] = PROFILE_COUNTERS,
 };
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
-static const bool HAS_STORY[MUTANTS_END] = {
+static const bool HAS_TRANSCRIPT[MUTANTS_END] = {
     [MUTANT_ack_twice] = true,
     [MUTANT_forward_ageless] = true,
     [MUTANT_forward_age_guessed] = true,
@@ -238,18 +238,18 @@ struct mutants {
     bool wanted[MUTANTS_END];
     unsigned total, killed, active;
     uint64_t runs_max;
-    time_t begun, told;
+    time_t begun, printed;
 };
 
-static enum check try_seed(const struct mutants *mutants, enum mutant mutant, enum aim aim,
+static enum check try_seed(const struct mutants *mutants, enum mutant mutant, enum profile profile,
                            uint64_t seed)
 {
     struct marks marks = {{0}};
     struct sim_run_options options = mutants->arguments->run;
     struct sim_result result;
     options.swarm.seed = seed;
-    if (options.swarm.aim == AIM_DRAWN) {
-        options.swarm.aim = aim;
+    if (options.swarm.profile == PROFILE_RANDOM) {
+        options.swarm.profile = profile;
     }
     mutant_on = mutant;
     trial_watch();
@@ -267,16 +267,16 @@ static void hunt(const struct mutants *mutants, enum mutant mutant, double secon
 {
     struct hunt *hunt = &mutants->hunts[mutant];
     uint64_t seed = mutants->arguments->run.swarm.seed;
-    if (HAS_STORY[mutant] && stories_differ(mutants->program, MUTANTS[mutant].name)) {
-        hunt->check = CHECK_STORY;
+    if (HAS_TRANSCRIPT[mutant] && transcripts_differ(mutants->program, MUTANTS[mutant].name)) {
+        hunt->check = CHECK_TRANSCRIPT;
         return;
     }
     while (hunt->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
         uint64_t at = seed + hunt->seeds++;
-        enum check check = try_seed(mutants, mutant, AIMS[mutant], at);
+        enum check check = try_seed(mutants, mutant, PROFILES[mutant], at);
         if (check != CHECK_NONE &&
             (mutant == MUTANT_none ||
-             try_seed(mutants, MUTANT_none, AIMS[mutant], at) == CHECK_NONE)) {
+             try_seed(mutants, MUTANT_none, PROFILES[mutant], at) == CHECK_NONE)) {
             hunt->check = check;
             return;
         }
@@ -297,11 +297,11 @@ static void start(struct mutants *mutants, enum mutant mutant, double seconds)
     mutants->active++;
 }
 
-static void tell_progress(struct mutants *mutants, unsigned waiting)
+static void print_progress(struct mutants *mutants, unsigned waiting)
 {
     time_t now = time(NULL);
-    if (now >= mutants->told + PROGRESS_S) {
-        mutants->told = now;
+    if (now >= mutants->printed + PROGRESS_S) {
+        mutants->printed = now;
         (void)fprintf(stderr, "%5ld s: %u of %u killed, %u to go\n", (long)(now - mutants->begun),
                       mutants->killed, mutants->total, waiting);
     }
@@ -366,11 +366,11 @@ static void round_of(struct mutants *mutants, double seconds)
             finish_one(mutants);
         }
         start(mutants, mutant, 1 + share);
-        tell_progress(mutants, --waiting);
+        print_progress(mutants, --waiting);
     }
     while (mutants->active > 0) {
         finish_one(mutants);
-        tell_progress(mutants, 0);
+        print_progress(mutants, 0);
     }
 }
 
@@ -382,9 +382,9 @@ static void print_table(const struct mutants *mutants)
         const struct hunt *hunt = &mutants->hunts[mutant];
         if (mutants->wanted[mutant]) {
             (void)printf("%-24s %-6s %-10s %-30s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
-                         MUTANTS[mutant].hazard, aim_word(AIMS[mutant]),
-                         hunt->check == CHECK_NONE ? "SURVIVED" : check_words(hunt->check),
-                         hunt->seeds, MUTANTS[mutant].words);
+                         MUTANTS[mutant].hazard, profile_name(PROFILES[mutant]),
+                         hunt->check == CHECK_NONE ? "SURVIVED" : check_name(hunt->check),
+                         hunt->seeds, MUTANTS[mutant].guard);
         }
     }
     (void)printf("killed %u of %u in %ld s\n", mutants->killed, mutants->total,
@@ -396,18 +396,18 @@ static void print_table(const struct mutants *mutants)
  * name. */
 static bool choose(struct mutants *mutants, const char *names)
 {
-    char words[1024];
-    (void)snprintf(words, sizeof(words), "%s", names == NULL ? "" : names);
+    char guard[1024];
+    (void)snprintf(guard, sizeof(guard), "%s", names == NULL ? "" : names);
     for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
         mutants->wanted[mutant] = names == NULL;
     }
-    for (char *rest = names == NULL ? NULL : words, *word; (word = strsep(&rest, ",")) != NULL;) {
+    for (char *rest = names == NULL ? NULL : guard, *name; (name = strsep(&rest, ",")) != NULL;) {
         enum mutant mutant = MUTANT_none + 1;
-        while (mutant < MUTANTS_END && strcmp(word, MUTANTS[mutant].name) != 0) {
+        while (mutant < MUTANTS_END && strcmp(name, MUTANTS[mutant].name) != 0) {
             mutant++;
         }
         if (mutant == MUTANTS_END) {
-            (void)fprintf(stderr, "unknown mutant '%s'; see base/mutant.h for the list\n", word);
+            (void)fprintf(stderr, "unknown mutant '%s'; see base/mutant.h for the list\n", name);
             return false;
         }
         mutants->wanted[mutant] = true;
@@ -417,11 +417,11 @@ static bool choose(struct mutants *mutants, const char *names)
 }
 
 /* Return whether any selected mutant has a transcript. */
-static bool has_story(const struct mutants *mutants)
+static bool has_transcript(const struct mutants *mutants)
 {
     bool found = false;
     for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
-        found |= mutants->wanted[mutant] && HAS_STORY[mutant];
+        found |= mutants->wanted[mutant] && HAS_TRANSCRIPT[mutant];
     }
     return found;
 }
@@ -437,8 +437,7 @@ static bool baseline_passes(struct mutants *mutants)
     const struct hunt *hunt = &mutants->hunts[MUTANT_none];
     if (hunt->check != CHECK_NONE) {
         (void)printf("without a mutant, seed %" PRIu64 " fails: %s\n",
-                     mutants->arguments->run.swarm.seed + hunt->seeds - 1,
-                     check_words(hunt->check));
+                     mutants->arguments->run.swarm.seed + hunt->seeds - 1, check_name(hunt->check));
     }
     return hunt->check == CHECK_NONE;
 }
@@ -452,7 +451,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
         .hunts = trial_shared(sizeof(struct hunt) * MUTANTS_END),
         .runs_max = arguments->runs_given ? arguments->runs : UINT64_MAX,
         .begun = time(NULL),
-        .told = time(NULL),
+        .printed = time(NULL),
     };
     if (!choose(&mutants, arguments->mutant_names)) {
         return 2;
@@ -460,7 +459,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
     if (!baseline_passes(&mutants)) {
         return 1;
     }
-    if (has_story(&mutants) && stories_differ(argv[0], "")) {
+    if (has_transcript(&mutants) && transcripts_differ(argv[0], "")) {
         (void)printf("a transcript in tests/transcripts fails without a mutant\n");
         return 1;
     }

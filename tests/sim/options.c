@@ -23,7 +23,8 @@ static const char USAGE[] =
     "  --failures FILE   where --minutes appends failing seeds (default sim-failures.txt)\n"
     "  --nodes K         cluster size, 1..12; requires --shape\n"
     "  --shape n,r,w     replication settings: n 1..7, r and w 1..n, r + w > n\n"
-    "  --aim NAME        use one fault profile in every run (see tests/sim/README.md): resend,\n"
+    "  --aim NAME        use one fault profile in every run (docs/internals/simulator.md): "
+    "resend,\n"
     "                    holes, ties, crash, blackout, restart, deletes, unreadable, expiry,\n"
     "                    sloppy, strict, logs, clocks, forget, old, members, moves, count, rot,\n"
     "                    heal, vanish, clone, pipeline, siblings, large, retire, msets\n"
@@ -103,15 +104,15 @@ static bool shape_fits(struct shape *shape)
 
 static bool parse_kinds(const char *text, uint32_t *out)
 {
-    char words[256];
-    (void)snprintf(words, sizeof(words), "%s", text);
-    for (char *rest = words, *word; (word = strsep(&rest, ",")) != NULL;) {
+    char list[256];
+    (void)snprintf(list, sizeof(list), "%s", text);
+    for (char *rest = list, *name; (name = strsep(&rest, ",")) != NULL;) {
         enum fault_kind kind = 0;
-        while (kind < FAULTS_COUNT && strcmp(word, fault_word(kind)) != 0) {
+        while (kind < FAULTS_COUNT && strcmp(name, fault_name(kind)) != 0) {
             kind++;
         }
         if (kind == FAULTS_COUNT) {
-            (void)fprintf(stderr, "unknown fault '%s'; see the list under --with\n", word);
+            (void)fprintf(stderr, "unknown fault '%s'; see the list under --with\n", name);
             return false;
         }
         *out |= 1U << kind;
@@ -119,13 +120,13 @@ static bool parse_kinds(const char *text, uint32_t *out)
     return true;
 }
 
-static bool parse_aim(const char *word, enum aim *out)
+static bool parse_profile(const char *name, enum profile *out)
 {
-    *out = aim_of(word);
-    if (*out == AIMS_COUNT) {
-        (void)fprintf(stderr, "unknown fault profile '%s'; see the list under --aim\n", word);
+    *out = profile_by_name(name);
+    if (*out == PROFILES_COUNT) {
+        (void)fprintf(stderr, "unknown fault profile '%s'; see the list under --aim\n", name);
     }
-    return *out != AIMS_COUNT;
+    return *out != PROFILES_COUNT;
 }
 
 static bool parse_minutes(const char *text, double *out)
@@ -175,7 +176,7 @@ static bool parse_one(int c, struct sim_arguments *out)
     case 'h':
         return parse_shape(optarg, &swarm->shape);
     case 'i':
-        return parse_aim(optarg, &swarm->aim);
+        return parse_profile(optarg, &swarm->profile);
     case 'W':
         return parse_kinds(optarg, &swarm->with);
     case 'w':
@@ -262,7 +263,7 @@ static void add_kinds(char out[REPLAY_SIZE], const char *option, uint32_t kinds)
 {
     for (unsigned i = 0; i < FAULTS_COUNT; i++) {
         if ((kinds >> i & 1) != 0) {
-            add(out, "%s%s", option, fault_word(i));
+            add(out, "%s%s", option, fault_name(i));
             option = ",";
         }
     }
@@ -278,8 +279,8 @@ void sim_replay_command(const struct sim_run_options *options, const char *progr
         add(out, " --nodes %u --shape %u,%u,%u", swarm->shape.nodes, swarm->shape.n, swarm->shape.r,
             swarm->shape.w);
     }
-    if (swarm->aim != AIM_DRAWN) {
-        add(out, " --aim %s", aim_word(swarm->aim));
+    if (swarm->profile != PROFILE_RANDOM) {
+        add(out, " --aim %s", profile_name(swarm->profile));
     }
     add_kinds(out, " --with ", swarm->with);
     add_kinds(out, " --without ", swarm->without);

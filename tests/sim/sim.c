@@ -8,13 +8,13 @@
 #include "node/env/state.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/check.h"
-#include "tests/sim/check/quiet.h"
-#include "tests/sim/check/steps.h"
+#include "tests/sim/check/consensus.h"
+#include "tests/sim/check/idle.h"
+#include "tests/sim/check/reconfiguration.h"
+#include "tests/sim/check/skew.h"
 #include "tests/sim/check/totals.h"
-#include "tests/sim/check/votes.h"
-#include "tests/sim/faults/cut.h"
+#include "tests/sim/faults/net_partition.h"
 #include "tests/sim/faults/recover.h"
-#include "tests/sim/faults/wall.h"
 #include "tests/sim/world/state.h"
 
 enum {
@@ -27,15 +27,15 @@ enum {
 /* The current run. Only the crash handler uses it. */
 static struct sim *running;
 
-const char *check_words(enum check check)
+const char *check_name(enum check check)
 {
-    static const char *const WORDS[] = {
-#define X(name, words) words,
+    static const char *const NAMES[] = {
+#define X(name, detail) detail,
         CHECK_LIST(X)
 #undef X
     };
     ASSERT(check < CHECKS_COUNT);
-    return WORDS[check];
+    return NAMES[check];
 }
 
 /* -- Event queue. */
@@ -77,9 +77,9 @@ void sim_fail(struct sim *sim, enum check check, const char *format, ...)
     sim->failed = check;
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(sim->words, sizeof(sim->words), format, args);
+    (void)vsnprintf(sim->detail, sizeof(sim->detail), format, args);
     va_end(args);
-    trace_line(&sim->trace, sim->now_ns, "FAILED %s: %s", check_words(check), sim->words);
+    trace_line(&sim->trace, sim->now_ns, "FAILED %s: %s", check_name(check), sim->detail);
 }
 
 void sim_explain(struct sim *sim, const char *text, size_t size)
@@ -125,7 +125,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     net_init(&sim->net);
     invariants_init(sim);
     hints_sim_init(sim);
-    owners_sim_init(sim);
+    replica_moves_init(sim);
     workload_init(sim);
     clients_init(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -137,7 +137,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     members_begin(sim);
     clients_begin(sim);
     faults_begin(sim);
-    owners_sim_begin(sim);
+    replica_moves_begin(sim);
 }
 
 static void end(struct sim *sim)
@@ -151,10 +151,10 @@ static void end(struct sim *sim)
     clients_release(sim);
     workload_release(sim);
     hints_sim_release(sim);
-    owners_sim_release(sim);
+    replica_moves_release(sim);
     invariants_release(sim);
     sim_cancel(sim, &sim->fault);
-    cut_end(sim);
+    net_partition_end(sim);
     ASSERT(heap_first(&sim->queue) == NULL);
     heap_release(&sim->queue);
     mem_free(sim->options);
@@ -184,23 +184,23 @@ static void drain(struct sim *sim)
 
 /* Record whether any node considers a member suspect or dead, so that wait_all_alive is known to be
  * exercised. */
-static void note_taken_for_dead(struct sim *sim)
+static void note_suspected(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
         if (core != NULL && core->gossip != NULL && !node_hears_all(core)) {
-            sim_mark(sim, MARK_TAKEN_FOR_DEAD);
+            sim_mark(sim, MARK_MEMBER_SUSPECTED);
         }
     }
 }
 
 /* Run until every node reports all members as alive. */
-static void hear_all(struct sim *sim)
+static void wait_all_alive(struct sim *sim)
 {
     uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MAX_MS * MILLI;
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->failed == CHECK_NONE;) {
-        bool hears = sim->nodes[i].core != NULL && node_hears_all(sim->nodes[i].core);
-        if (hears || member_has_left(sim, i)) {
+        bool all_alive = sim->nodes[i].core != NULL && node_hears_all(sim->nodes[i].core);
+        if (all_alive || member_has_left(sim, i)) {
             i++;
         } else if (sim->now_ns < until_ns) {
             sim_until(sim, sim->now_ns + 250 * MILLI);
@@ -232,11 +232,11 @@ static void settle(struct sim *sim)
 {
     /* Only the periodic replica comparison finds a record that was silently lost before a
      * restart. */
-    uint64_t max_ms = (sim->swarm.faults[FAULT_VANISH] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
+    uint64_t max_ms = (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
     uint64_t until_ns = sim->now_ns + max_ms * MILLI;
     unsigned damaged_min = damaged_replicas(sim);
-    char words[sizeof(sim->words)];
-    while (sim->failed == CHECK_NONE && !invariants_converged(sim, words, sizeof(words))) {
+    char detail[sizeof(sim->detail)];
+    while (sim->failed == CHECK_NONE && !invariants_converged(sim, detail, sizeof(detail))) {
         unsigned damaged = damaged_replicas(sim);
         if (damaged < damaged_min) {
             damaged_min = damaged;
@@ -244,7 +244,7 @@ static void settle(struct sim *sim)
         }
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_CONVERGENCE, "%d s after the faults ended: %s",
-                     (int)(max_ms / 1000), words);
+                     (int)(max_ms / 1000), detail);
             invariants_explain(sim);
             return;
         }
@@ -257,13 +257,13 @@ static void settle(struct sim *sim)
 static void converge(struct sim *sim)
 {
     if (prng_chance(&sim->prng, 2)) {
-        sim_mark(sim, MARK_SETTLED_UNREAD);
+        sim_mark(sim, MARK_CONVERGED_UNREAD);
     } else {
         audit_run(sim);
     }
     settle(sim);
-    hear_all(sim);
-    wall_check(sim);
+    wait_all_alive(sim);
+    skew_check(sim);
     sim->converged = sim->failed == CHECK_NONE;
     sim->converged_ns = sim->now_ns;
     sim->converged_stamp = sim->stamp;
@@ -273,14 +273,14 @@ static void converge(struct sim *sim)
 /* Run the checks of Paxos and of reconfiguration that need no nodes. */
 static void check_ring(struct sim *sim, uint64_t seed)
 {
-    char words[200];
+    char detail[200];
 
-    if (!votes_agree(seed)) {
+    if (!consensus_check(seed)) {
         sim_fail(sim, CHECK_CONFIGURATION,
-                 "Paxos chose two values for one configuration (tests/sim/check/votes.c)");
+                 "Paxos chose two values for one configuration (tests/sim/check/consensus.c)");
     }
-    if (!steps_keep_all(seed, words, sizeof(words))) {
-        sim_fail(sim, CHECK_CONFIGURATION, "%s (tests/sim/check/steps.c)", words);
+    if (!reconfiguration_check(seed, detail, sizeof(detail))) {
+        sim_fail(sim, CHECK_CONFIGURATION, "%s (tests/sim/check/reconfiguration.c)", detail);
     }
 }
 
@@ -293,7 +293,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
     check_ring(sim, options->swarm.seed);
     sim_until(sim, sim->swarm.load_ns);
     if (sim->failed == CHECK_NONE) {
-        note_taken_for_dead(sim);
+        note_suspected(sim);
         faults_heal(sim);
         clone_end(sim);
         drain(sim);
@@ -302,7 +302,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
     if (sim->failed == CHECK_NONE) {
         check_run(sim);
     }
-    quiet_run(sim);
+    idle_check(sim);
     if (sim->failed == CHECK_NONE) {
         recover_run(sim);
     }
@@ -313,7 +313,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         .virtual_ns = sim->now_ns,
         .ops = sim->workload.done,
     };
-    (void)snprintf(result->words, sizeof(result->words), "%s", sim->words);
+    (void)snprintf(result->detail, sizeof(result->detail), "%s", sim->detail);
     if (sim->failed != CHECK_NONE) {
         trace_print(&sim->trace, stderr, TRACE_TAIL);
         if (sim->trace.on) {

@@ -14,7 +14,7 @@
 #include "tests/sim/check/invariants.h"
 #include "tests/sim/faults/clone.h"
 #include "tests/sim/faults/members.h"
-#include "tests/sim/faults/owners.h"
+#include "tests/sim/faults/replica_moves.h"
 #include "tests/sim/faults/swarm.h"
 #include "tests/sim/marks.h"
 #include "tests/sim/trace.h"
@@ -33,44 +33,44 @@ struct sim_event {
     X(NONE, "passed")                                                                              \
     X(LINEARIZABLE, "linearizable")                                                                \
     X(GAVE_UP, "checker gave up")                                                                  \
-    X(GHOST, "value never written")                                                                \
-    X(SILENCE, "no replies while catching up")                                                     \
+    X(UNWRITTEN_VALUE, "value never written")                                                      \
+    X(CATCH_UP, "no replies while catching up")                                                    \
     X(CAUSAL, "causal siblings")                                                                   \
     X(QUORUM, "quorum keys")                                                                       \
     X(COUNTER, "increments count once")                                                            \
     X(REPLY, "one reply per command, in order")                                                    \
-    X(AMNESIA, "no false report of data loss")                                                     \
+    X(DATA_LOSS, "no false report of data loss")                                                   \
     X(DOT, "dot issued twice")                                                                     \
-    X(KEPT, "no version lost")                                                                     \
-    X(FUTURE, "version vectors hold issued dots")                                                  \
+    X(VERSION_LOST, "no version lost")                                                             \
+    X(UNISSUED_DOT, "version vectors hold issued dots")                                            \
     X(TOMBSTONE, "tombstone GC is safe")                                                           \
     X(HINT, "hinted handoff")                                                                      \
     X(CONFIGURATION, "one configuration per number")                                               \
     X(CONVERGENCE, "replicas converge")                                                            \
     X(GOSSIP, "live nodes are reported alive")                                                     \
-    X(WALL, "clock skew is detected")                                                              \
-    X(TWINS, "duplicate node ids are rejected")                                                    \
+    X(SKEW, "clock skew is detected")                                                              \
+    X(DUPLICATE_ID, "duplicate node ids are rejected")                                             \
     X(LIVENESS, "liveness after faults")                                                           \
     X(CLEAN, "no errors without faults")                                                           \
     X(FATAL, "unexpected fatal error")                                                             \
     X(BUSY_LOOP, "busy loop")                                                                      \
     X(HEDGES, "hedge budget")                                                                      \
     X(ASSERTION, "assertion or crash")                                                             \
-    X(QUIET, "idle cluster does no work")                                                          \
+    X(IDLE, "idle cluster does no work")                                                           \
     X(RECOVER, "forced reconfiguration")                                                           \
     X(HANG, "run timed out")                                                                       \
-    X(STORY, "transcript differs")                                                                 \
+    X(TRANSCRIPT, "transcript differs")                                                            \
     X(DETERMINISM, "determinism")
 
 enum check {
-#define X(name, words) CHECK_##name,
+#define X(name, detail) CHECK_##name,
     CHECK_LIST(X)
 #undef X
         CHECKS_COUNT,
 };
 
 /* Return the name that a failing run prints for `check`, as a static string. */
-const char *check_words(enum check check);
+const char *check_name(enum check check);
 
 struct sim {
     struct swarm swarm;
@@ -84,7 +84,7 @@ struct sim {
     struct trace trace;
     struct marks marks;
     int64_t wall_low_ms, wall_high_ms;      /* Lowest and highest wall clock error seen so far. */
-    bool healed;                            /* The fault phase has ended. */
+    bool faults_ended;                      /* The fault phase has ended. */
     bool converged;                         /* The replicas have converged. */
     uint64_t converged_ns, converged_stamp; /* When the replicas converged. */
     bool granted; /* The last operator command of tests/sim/faults/recover.c succeeded. */
@@ -99,13 +99,13 @@ struct sim {
         unsigned of;               /* Index of the original node. */
         uint64_t boots, committed; /* The original's counters when it was cloned. */
     } clone;
-    unsigned forgotten; /* Number of disks that have lost synced data. */
+    unsigned data_losses; /* Number of disks that have lost synced data. */
     /* Per partition, bit i: node i has had a corrupt record. */
-    uint16_t rotten[SIM_PARTITIONS_MAX];
+    uint16_t corrupt[SIM_PARTITIONS_MAX];
     /* Per partition, bit i: node i last reported its replica as damaged. */
-    uint16_t ill[SIM_PARTITIONS_MAX];
+    uint16_t damaged_last[SIM_PARTITIONS_MAX];
     /* W replicas were damaged at once; see data_loss_update. */
-    bool beyond_help[SIM_PARTITIONS_MAX];
+    bool unrecoverable[SIM_PARTITIONS_MAX];
     struct {
         struct sim_event event;
         /* Next node to join, next node to leave, number of nodes that left. */
@@ -114,7 +114,7 @@ struct sim {
         bool leaving;      /* A leave or remove is in progress. */
         unsigned turn;     /* Index of the next cluster-wide change. */
     } members;
-    struct sim_owners *owners;
+    struct replica_moves *moves;
     struct sim_event fault;
     struct {
         struct sim_event event;
@@ -124,13 +124,13 @@ struct sim {
     /* The fault kinds enabled in this run. */
     unsigned fault_kinds[FAULTS_COUNT], fault_kinds_count;
     enum check failed;
-    char words[600];
+    char detail[600];
 };
 
 /* The outcome of one run. */
 struct sim_result {
     enum check failed;
-    char words[600];
+    char detail[600];
     uint64_t hash, events;
     uint64_t virtual_ns;
     uint64_t ops;

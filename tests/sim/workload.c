@@ -7,7 +7,7 @@
 #include "quorum/key.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
-#include "tests/sim/check/touch.h"
+#include "tests/sim/check/ttl.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -93,8 +93,8 @@ uint64_t workload_value(struct sim *sim, unsigned key, struct bytes text)
         good = text.data[at + i] == 'a' + (value + i) % 26;
     }
     if (!good) {
-        sim_fail(sim, CHECK_GHOST, "key %s returned %.*s, which was never written to it", name,
-                 (int)MIN(text.size, (size_t)60), (const char *)text.data);
+        sim_fail(sim, CHECK_UNWRITTEN_VALUE, "key %s returned %.*s, which was never written to it",
+                 name, (int)MIN(text.size, (size_t)60), (const char *)text.data);
         return 0;
     }
     return value;
@@ -165,19 +165,19 @@ static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *ke
     return keep;
 }
 
-void workload_on_vanish(struct sim *sim, unsigned node, struct bytes stored)
+void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored)
 {
     struct sim_key *key = key_of(sim, stored);
     if (key != NULL) {
         key->missed = key->missed || !others_keep(sim, node, key, stored);
-        key->vanished = true;
+        key->silently_lost = true;
     }
 }
 
-bool workload_has_vanished(struct sim *sim, struct bytes stored)
+bool workload_is_silently_lost(struct sim *sim, struct bytes stored)
 {
-    const struct sim_key *key = sim->swarm.faults[FAULT_VANISH] ? key_of(sim, stored) : NULL;
-    return key != NULL && key->vanished;
+    const struct sim_key *key = sim->swarm.faults[FAULT_SILENT_LOSS] ? key_of(sim, stored) : NULL;
+    return key != NULL && key->silently_lost;
 }
 
 /* -- Commands. */
@@ -193,7 +193,7 @@ static size_t begin_op(struct sim *sim, const struct sim_client *client, unsigne
         .expiry_ms = expiry_ms,
         .client = client->index,
     };
-    touch_begun(sim, &sim->workload.keys[key], &op);
+    ttl_op_begun(sim, &sim->workload.keys[key], &op);
     return history_add(&sim->workload.keys[key].history, &op);
 }
 
@@ -227,7 +227,7 @@ static void begin_args(struct sim *sim, struct args *args, unsigned key, const c
             args_add(args, "yes");
         }
     } else if (percent(&sim->prng, sim->swarm.raised_percent)) {
-        sim_mark(sim, MARK_RAISED);
+        sim_mark(sim, MARK_QUORUM_RAISED);
         args_add(args, "RF.WITH");
         args_add(args, "R");
         args_add(args, raised(sim, sim->swarm.shape.r, args->numbers[1], sizeof(args->numbers[1])));
@@ -258,7 +258,7 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     struct command command = {.kind = COMMAND_DEL};
     struct args args;
     bool alone = client->count == 0;
-    bool expire = sim->swarm.touch_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
+    bool expire = sim->swarm.ttl_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
                   prng_chance(&sim->prng, 4);
     begin_args(sim, &args, key, expire ? "EXPIRE" : "DEL");
     if (expire) {
@@ -267,9 +267,9 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     add_key(&command, key, begin_op(sim, client, key, LIN_DEL, 0, 0));
     client_send(sim, client, &command, args.items, args.count);
     if (sim->workload.keys[key].class == KEY_SLOPPY && alone) {
-        const struct bytes words[] = {BYTES_LITERAL("RF.FALLBACKS")};
+        const struct bytes fallbacks_args[] = {BYTES_LITERAL("RF.FALLBACKS")};
         command.kind = COMMAND_FALLBACKS; /* Ask how many fallbacks the delete counted. */
-        client_send(sim, client, &command, words, ARRAY_COUNT(words));
+        client_send(sim, client, &command, fallbacks_args, ARRAY_COUNT(fallbacks_args));
     }
 }
 
@@ -295,13 +295,13 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     if (get) {
         args_add(&args, "GET");
     }
-    if (sim->swarm.touch_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2)) {
-        if (touch_follows(sim, to)) {
+    if (sim->swarm.ttl_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2)) {
+        if (ttl_is_tracked(sim, to)) {
             (void)snprintf(args.numbers[0], sizeof(args.numbers[0]), "%" PRIu64,
-                           touch_length_ms(value));
+                           ttl_for_value_ms(value));
             args_add(&args, "PX");
         }
-        args_add(&args, touch_follows(sim, to) ? args.numbers[0] : "KEEPTTL");
+        args_add(&args, ttl_is_tracked(sim, to) ? args.numbers[0] : "KEEPTTL");
     }
     add_key(&command, key,
             begin_op(sim, client, key, get ? LIN_GETSET : LIN_SET, value, expiry_ms));
@@ -433,8 +433,8 @@ static void send_once(struct sim *sim, struct sim_client *client, enum key_class
         send_set(sim, client, workload->keys_count - 1);
     } else if (workload->once_count > 0) {
         unsigned back = (unsigned)prng_below(&sim->prng, workload->once_count);
-        if (sim->swarm.touch_percent > 0 && percent(&sim->prng, sim->swarm.touch_percent)) {
-            touch_send(sim, client, workload->keys_count - 1 - back);
+        if (sim->swarm.ttl_percent > 0 && percent(&sim->prng, sim->swarm.ttl_percent)) {
+            ttl_send(sim, client, workload->keys_count - 1 - back);
         } else {
             send_get(sim, client, workload->keys_count - 1 - back, false);
         }
@@ -480,8 +480,8 @@ static void send_one(struct sim *sim, struct sim_client *client)
         break;
     }
     bool plain = workload->keys[key].class == KEY_PLAIN;
-    if (swarm->touch_percent > 0 && plain && percent(&sim->prng, swarm->touch_percent)) {
-        touch_send(sim, client, key);
+    if (swarm->ttl_percent > 0 && plain && percent(&sim->prng, swarm->ttl_percent)) {
+        ttl_send(sim, client, key);
         return;
     }
     if (!write) {
@@ -504,7 +504,7 @@ void workload_on_wake(struct sim *sim, struct sim_client *client)
         audit_on_wake(sim, client);
         return;
     }
-    if (sim->healed || workload->started >= sim->swarm.ops_max ||
+    if (sim->faults_ended || workload->started >= sim->swarm.ops_max ||
         client->count >= MIN(sim->swarm.pipeline_max, (unsigned)COMMANDS_MAX)) {
         return;
     }

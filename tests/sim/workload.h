@@ -16,16 +16,16 @@ enum {
 struct sim_key {
     char name[24];
     enum key_class class;
-    bool once;     /* The key is written at most once. */
-    bool vanished; /* A disk has silently lost the key's record. */
+    bool once;          /* The key is written at most once. */
+    bool silently_lost; /* A disk has silently lost the key's record. */
     /* Other replicas may have lacked the lost record. The only remaining guarantees are that no
      * value is invented and that the replicas converge. */
     bool missed;
     bool deleted;            /* A write-once sloppy key was deleted. */
     bool on_fallbacks;       /* The last write counted fallback nodes. */
-    unsigned forgotten;      /* The run's count of data losses at the last write. */
+    unsigned data_losses;    /* The run's count of data losses at the last write. */
     struct history history;  /* Unused for causal keys. */
-    struct history expiries; /* TTL history of some plain keys; see tests/sim/check/touch.h. */
+    struct history expiries; /* TTL history of some plain keys; see tests/sim/check/ttl.h. */
     struct causal causal;
     bool audited[SIM_NODES_MAX]; /* The audit has read the key through node i. */
     /* The value id that the audit read through node i, or the sibling count of a causal key. */
@@ -51,10 +51,10 @@ void workload_init(struct sim *sim);
 /* Free the keys and their histories. */
 void workload_release(struct sim *sim);
 /* Record that the disk of `node` silently lost the record with storage key `stored`. */
-void workload_on_vanish(struct sim *sim, unsigned node, struct bytes stored);
+void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored);
 
 /* Return whether any disk has silently lost the record with storage key `stored`. */
-bool workload_has_vanished(struct sim *sim, struct bytes stored);
+bool workload_is_silently_lost(struct sim *sim, struct bytes stored);
 /* Send the next command of a connected client, if its limits allow one. */
 void workload_on_wake(struct sim *sim, struct sim_client *client);
 

@@ -1,4 +1,4 @@
-# Stories of a cluster in virtual time: NAME.txt is a script and what it tells.
+# Transcripts: each NAME.txt is a script for a simulated cluster, followed by its expected output.
 file(GLOB TRANSCRIPTS CONFIGURE_DEPENDS */*.txt)
 file(GLOB RUNNER_FILES CONFIGURE_DEPENDS runner/*.c)
 list(FILTER RUNNER_FILES EXCLUDE REGEX "/mutants\\.c$")
@@ -6,12 +6,12 @@ add_executable(transcripts ${RUNNER_FILES})
 target_link_libraries(transcripts PRIVATE rf_testlib rf_node_pure rf_storage_memory m)
 add_test(NAME transcripts COMMAND transcripts ${TRANSCRIPTS})
 
-# A runner that never differs proves nothing.
-add_test(NAME transcript_alarm COMMAND transcripts ${CMAKE_CURRENT_SOURCE_DIR}/runner/alarm/wrong.txt)
-set_tests_properties(transcript_alarm PROPERTIES
-  ENVIRONMENT UPDATE=0 PASS_REGULAR_EXPRESSION "wrong.txt: line 3 of the story")
+# Negative test: the runner must report a wrong transcript.
+add_test(NAME transcript_negative COMMAND transcripts ${CMAKE_CURRENT_SOURCE_DIR}/runner/negative/wrong.txt)
+set_tests_properties(transcript_negative PROPERTIES
+  ENVIRONMENT UPDATE=0 PASS_REGULAR_EXPRESSION "wrong.txt: line 3 of the output differs")
 
-# The same stories with the known bugs of base/mutant.h: `./dev sim --mutants` asks which of them a story notices.
+# The runner with the mutants of base/mutant.h. `./dev sim --mutants` uses it too.
 add_executable(transcripts-mutants ${RUNNER_FILES} runner/mutants.c)
 set_target_properties(transcripts-mutants PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 target_link_libraries(transcripts-mutants PRIVATE rf_mutants)
@@ -19,16 +19,16 @@ add_test(NAME transcript_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_CURRENT_SOUR
          $<TARGET_FILE:transcripts-mutants> ${CMAKE_CURRENT_SOURCE_DIR})
 busy(20 transcript_mutants)
 
-# What RF.SESSION promises, in random stories; and a bug that breaks it must be found by them.
+# Random scripts check session guarantees and expiry. Each negative test enables a mutant that they must detect.
 add_test(NAME sessions COMMAND transcripts --sessions 100)
-add_test(NAME sessions_alarm COMMAND transcripts-mutants --sessions 40)
-set_tests_properties(sessions_alarm PROPERTIES
+add_test(NAME sessions_negative COMMAND transcripts-mutants --sessions 40)
+set_tests_properties(sessions_negative PROPERTIES
   ENVIRONMENT RINGFORT_MUTANT=session_forgets PASS_REGULAR_EXPRESSION "a session has read less than before")
-add_test(NAME sessions_free_alarm COMMAND transcripts-mutants --sessions 1)
-set_tests_properties(sessions_free_alarm PROPERTIES
-  ENVIRONMENT RINGFORT_MUTANT=session_asks_all PASS_REGULAR_EXPRESSION "a session changes the story")
+add_test(NAME sessions_free_negative COMMAND transcripts-mutants --sessions 1)
+set_tests_properties(sessions_free_negative PROPERTIES
+  ENVIRONMENT RINGFORT_MUTANT=session_asks_all PASS_REGULAR_EXPRESSION "a session changes the transcript")
 add_test(NAME expiries COMMAND transcripts --expiries 100)
-add_test(NAME expiries_alarm COMMAND transcripts-mutants --expiries 60)
-set_tests_properties(expiries_alarm PROPERTIES
-  ENVIRONMENT RINGFORT_MUTANT=expiry_asks_once PASS_REGULAR_EXPRESSION "what had expired is there again")
-set_tests_properties(transcripts PROPERTIES COST 30) # Or it would be the last, alone.
+add_test(NAME expiries_negative COMMAND transcripts-mutants --expiries 60)
+set_tests_properties(expiries_negative PROPERTIES
+  ENVIRONMENT RINGFORT_MUTANT=expiry_asks_once PASS_REGULAR_EXPRESSION "an expired value reappeared")
+set_tests_properties(transcripts PROPERTIES COST 30) # Start this long test early.

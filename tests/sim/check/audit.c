@@ -47,7 +47,7 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     int64_t expected = 0;
     bool loose = !sim->converged || sim->swarm.keys[KEY_EXPIRY] > 0;
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
-        loose = loose || sim->workload.keys[i].vanished;
+        loose = loose || sim->workload.keys[i].silently_lost;
         expected += sim->workload.keys[i].audit_value[node] != 0;
     }
     if (reply->type != RESP_INTEGER) {
@@ -84,7 +84,7 @@ bool audit_on_keys(struct sim *sim, const struct sim_client *client, const struc
     for (unsigned i = 0; i < sim->workload.keys_count; i++) {
         const struct sim_key *key = &sim->workload.keys[i];
         bool listed = lists(reply, key->name);
-        bool loose = key->class == KEY_EXPIRY || key->vanished || !sim->converged;
+        bool loose = key->class == KEY_EXPIRY || key->silently_lost || !sim->converged;
         if (listed != (key->audit_value[node] != 0) && !loose) {
             sim_fail(sim, CHECK_CONVERGENCE, "KEYS of n%u %s %s, which has %s value", node + 1,
                      listed ? "lists" : "does not list", key->name, listed ? "no" : "a");
@@ -165,7 +165,7 @@ void audit_run(struct sim *sim)
         client_wake(sim, CLIENTS_AUDIT + i, 0);
     }
     /* Corrupt replicas are rebuilt one at a time, which takes longer. */
-    uint64_t max_ms = sim->swarm.faults[FAULT_ROT] ? 2 * AUDIT_MAX_MS : AUDIT_MAX_MS;
+    uint64_t max_ms = sim->swarm.faults[FAULT_CORRUPTION] ? 2 * AUDIT_MAX_MS : AUDIT_MAX_MS;
     uint64_t until_ns = sim->now_ns + max_ms * MILLI;
     while (sim->failed == CHECK_NONE && !audit_done(sim) && sim->now_ns < until_ns) {
         sim_until(sim, sim->now_ns + 10 * MILLI);

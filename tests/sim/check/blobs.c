@@ -12,55 +12,55 @@
 enum {
     PAGE_BYTES = 256 << 20,
     PAGE_ENTRIES = 1 << 20,
-    PIECE_KEY_SIZE = BLOB_ID_SIZE + 4,
-    PIECE_HASH_SIZE = 8,
+    CHUNK_KEY_SIZE = BLOB_ID_SIZE + 4,
+    CHUNK_HASH_SIZE = 8,
     NAME_SIZE_MAX = 32, /* Longest key name plus value id. */
 };
 
-static uint32_t pieces_of(const struct blob_ref *ref)
+static uint32_t chunks_of(const struct blob_ref *ref)
 {
     return (uint32_t)((ref->size - 1) / ref->piece_size) + 1;
 }
 
 /* Return the index of the first chunk that `node` lacks, or the chunk count if it has all. */
-static uint32_t missing_piece(struct sim *sim, unsigned node, const struct blob_ref *ref)
+static uint32_t missing_chunk(struct sim *sim, unsigned node, const struct blob_ref *ref)
 {
-    uint8_t key[PIECE_KEY_SIZE];
+    uint8_t key[CHUNK_KEY_SIZE];
     uint32_t index = 0;
-    struct buf piece;
+    struct buf chunk;
 
-    buf_init(&piece, SIZE_MAX);
+    buf_init(&chunk, SIZE_MAX);
     memcpy(key, ref->id, BLOB_ID_SIZE);
-    for (; index < pieces_of(ref); index++) {
+    for (; index < chunks_of(ref); index++) {
         be32_set(key + BLOB_ID_SIZE, index);
-        buf_clear(&piece);
+        buf_clear(&chunk);
         if (storage_get(sim->nodes[node].storage, STORAGE_BLOB, (struct bytes){key, sizeof(key)},
-                        STORAGE_TIER_ALL, &piece) != OK) {
+                        STORAGE_TIER_ALL, &chunk) != OK) {
             break;
         }
     }
-    buf_release(&piece);
+    buf_release(&chunk);
     return index;
 }
 
 /* Append the contents of a chunk to `out`. Return false if the chunk is missing. */
-static bool read_piece(struct sim *sim, unsigned node, const struct blob_ref *ref, uint32_t index,
+static bool read_chunk(struct sim *sim, unsigned node, const struct blob_ref *ref, uint32_t index,
                        struct buf *out)
 {
-    uint8_t key[PIECE_KEY_SIZE];
-    struct buf piece;
+    uint8_t key[CHUNK_KEY_SIZE];
+    struct buf chunk;
 
     memcpy(key, ref->id, BLOB_ID_SIZE);
     be32_set(key + BLOB_ID_SIZE, index);
-    buf_init(&piece, SIZE_MAX);
+    buf_init(&chunk, SIZE_MAX);
     bool there = storage_get(sim->nodes[node].storage, STORAGE_BLOB,
-                             (struct bytes){key, sizeof(key)}, STORAGE_TIER_ALL, &piece) == OK;
+                             (struct bytes){key, sizeof(key)}, STORAGE_TIER_ALL, &chunk) == OK;
     if (there) {
-        ASSERT(piece.size > PIECE_HASH_SIZE);
+        ASSERT(chunk.size > CHUNK_HASH_SIZE);
         buf_put_bytes(out,
-                      (struct bytes){piece.data + PIECE_HASH_SIZE, piece.size - PIECE_HASH_SIZE});
+                      (struct bytes){chunk.data + CHUNK_HASH_SIZE, chunk.size - CHUNK_HASH_SIZE});
     }
-    buf_release(&piece);
+    buf_release(&chunk);
     return there;
 }
 
@@ -74,8 +74,8 @@ uint64_t blobs_value_id(struct sim *sim, unsigned node, const struct version *ve
     }
     buf_init(&text, SIZE_MAX);
     uint32_t index = 0;
-    while (text.size < NAME_SIZE_MAX && index < pieces_of(&ref) &&
-           read_piece(sim, node, &ref, index, &text)) {
+    while (text.size < NAME_SIZE_MAX && index < chunks_of(&ref) &&
+           read_chunk(sim, node, &ref, index, &text)) {
         index++;
     }
     uint64_t value = workload_value_id(sim, buf_bytes(&text));
@@ -91,10 +91,10 @@ void blobs_on_version(struct sim *sim, unsigned node, const struct version *vers
         return;
     }
     sim_mark(sim, MARK_LARGE_VALUE);
-    uint32_t missing = missing_piece(sim, node, &ref);
-    if (missing < pieces_of(&ref)) {
+    uint32_t missing = missing_chunk(sim, node, &ref);
+    if (missing < chunks_of(&ref)) {
         sim_fail(sim, CHECK_DOT, "n%u stores a large value without chunk %u of %u", node + 1,
-                 missing, pieces_of(&ref));
+                 missing, chunks_of(&ref));
     }
 }
 
@@ -132,7 +132,7 @@ void blobs_on_start(struct sim *sim, unsigned node)
     ASSERT(err == OK);
 }
 
-bool blobs_are_named(struct sim *sim, char *words, size_t words_size)
+bool blobs_are_referenced(struct sim *sim, char *detail, size_t detail_size)
 {
     struct arena *scratch = &sim->invariants.scratch;
 
@@ -159,14 +159,14 @@ bool blobs_are_named(struct sim *sim, char *words, size_t words_size)
             for (uint32_t k = 0; k < object.versions_count; k++) {
                 bool large = version_blob(&object.versions[k], &ref);
                 /* Adjacent versions can share one value, whose chunks count once. */
-                named += large && be64_at(ref.id) != last ? pieces_of(&ref) : 0;
+                named += large && be64_at(ref.id) != last ? chunks_of(&ref) : 0;
                 last = large ? be64_at(ref.id) : last;
             }
         }
         size_t kept = memory_keys(sim->nodes[i].storage, STORAGE_BLOB);
         /* The chunks of a silently lost record remain until the next start. */
-        if (kept != named && (kept < named || !sim->nodes[i].vanished)) {
-            (void)snprintf(words, words_size,
+        if (kept != named && (kept < named || !sim->nodes[i].silently_lost)) {
+            (void)snprintf(detail, detail_size,
                            "n%u stores %zu chunks of large values, but its records refer to %zu",
                            i + 1, kept, named);
             return false;

@@ -16,5 +16,5 @@ void blobs_on_version(struct sim *sim, unsigned node, const struct version *vers
 /* Delete the chunks that have no metadata record, as node/io/blob_files.h does at startup. */
 void blobs_on_start(struct sim *sim, unsigned node);
 /* Return whether every node holds exactly the chunks that its records refer to. If not, describe
- * the difference in `words`. */
-bool blobs_are_named(struct sim *sim, char *words, size_t words_size);
+ * the difference in `detail`. */
+bool blobs_are_referenced(struct sim *sim, char *detail, size_t detail_size);

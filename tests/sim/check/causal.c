@@ -295,7 +295,7 @@ static bool is_replaced(const struct causal *causal, const struct causal_read *r
 }
 
 static void fail_read(struct sim *sim, unsigned key, const struct causal_read *read,
-                      const char *words, uint64_t value)
+                      const char *detail, uint64_t value)
 {
     char shown[200];
     struct buf text;
@@ -307,7 +307,7 @@ static void fail_read(struct sim *sim, unsigned key, const struct causal_read *r
              "key %s through n%u, logical time %" PRIu64 "..%" PRIu64
              "%s, returned {%.*s}: %s %" PRIu64,
              sim->workload.keys[key].name, read->node + 1, read->invoke, read->ret,
-             read->audit ? " (audit)" : "", (int)text.size, (const char *)text.data, words, value);
+             read->audit ? " (audit)" : "", (int)text.size, (const char *)text.data, detail, value);
     buf_release(&text);
 }
 
@@ -318,10 +318,10 @@ static bool knowledge_is_lost(const struct sim *sim, unsigned key)
 {
     uint16_t slot = slot_of(bytes_of(sim->workload.keys[key].name));
     unsigned partition = slot_partition(slot, sim->swarm.partitions);
-    unsigned rotten = (unsigned)__builtin_popcount(sim->rotten[partition]);
+    unsigned corrupt = (unsigned)__builtin_popcount(sim->corrupt[partition]);
 
-    return sim->beyond_help[partition] || (sim->swarm.log_small && rotten > 1) ||
-           rotten >= sim->swarm.shape.n;
+    return sim->unrecoverable[partition] || (sim->swarm.log_small && corrupt > 1) ||
+           corrupt >= sim->swarm.shape.n;
 }
 
 static void check_read(struct sim *sim, unsigned key, const struct causal_read *read)
@@ -350,16 +350,16 @@ static void check_read(struct sim *sim, unsigned key, const struct causal_read *
          * permanently if the replicas that knew of the replacement discarded their version vectors
          * after data loss, cloning or corruption. */
         const uint64_t *marks = sim->marks.counts;
-        bool forgotten = sim->clone.made || marks[MARK_AMNESIAC] > 0 || marks[MARK_ROT] > 0 ||
-                         marks[MARK_ROT_HEALED] > 0;
-        bool replaces =
-            (before && !knowledge_is_lost(sim, key)) || (shown && read->audit && !forgotten);
+        bool vectors_discarded = sim->clone.made || marks[MARK_DATA_LOSS_DETECTED] > 0 ||
+                                 marks[MARK_CORRUPTION] > 0 || marks[MARK_CORRUPTION_REBUILT] > 0;
+        bool replaces = (before && !knowledge_is_lost(sim, key)) ||
+                        (shown && read->audit && !vectors_discarded);
         for (uint32_t j = 0; replaces && j < write->replaced.count; j++) {
             if (set_has(&read->shown, write->replaced.values[j])) {
-                char words[80];
-                (void)snprintf(words, sizeof(words), "write %" PRIu64 "%s replaced", write->value,
+                char detail[80];
+                (void)snprintf(detail, sizeof(detail), "write %" PRIu64 "%s replaced", write->value,
                                before ? ", acknowledged," : "");
-                fail_read(sim, key, read, words, write->replaced.values[j]);
+                fail_read(sim, key, read, detail, write->replaced.values[j]);
                 return;
             }
         }
@@ -384,7 +384,7 @@ static void check_ranks(struct sim *sim, unsigned key)
     }
 }
 
-void causal_forget_reads(struct sim_key *key, uint64_t until)
+void causal_ignore_reads(struct sim_key *key, uint64_t until)
 {
     for (size_t i = 0; i < key->causal.reads_count; i++) {
         struct causal_read *read = &key->causal.reads[i];

@@ -65,4 +65,4 @@ void causal_on_error(struct sim *sim, const struct command *command, bool refuse
 /* Check every read of `key`, and fail the run at the first violation. */
 void causal_check(struct sim *sim, unsigned key);
 /* Exclude the reads that began at or before logical time `until` from the check. */
-void causal_forget_reads(struct sim_key *key, uint64_t until);
+void causal_ignore_reads(struct sim_key *key, uint64_t until);

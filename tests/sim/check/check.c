@@ -6,7 +6,7 @@
 #include "tests/sim/check/counter.h"
 #include "tests/sim/sim.h"
 
-enum { WORDS_MAX = 1 << 20, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
+enum { TEXT_SIZE_MAX = 1 << 20, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
 
 static struct history_clocks clocks_of(const struct sim *sim)
 {
@@ -28,7 +28,7 @@ static void check_register(struct sim *sim, const struct sim_key *key,
     enum lin_verdict verdict = history_check(history, &clocks, &arena, &report);
     if (verdict != LIN_OK) {
         struct buf text;
-        buf_init(&text, WORDS_MAX);
+        buf_init(&text, TEXT_SIZE_MAX);
         history_print(history, report.failed, &text);
         sim_fail(sim, verdict == LIN_NOT ? CHECK_LINEARIZABLE : CHECK_GAVE_UP,
                  "%s %s is not linearizable at operation %zu of %zu", of, key->name, report.failed,
@@ -78,7 +78,7 @@ static void check_quorum(struct sim *sim, const struct sim_key *key)
  * from replicas, so it does not restore a write that survives only in a hint. */
 static bool may_be_lost(const struct sim *sim, const struct sim_key *key)
 {
-    return key->on_fallbacks && sim->forgotten - key->forgotten >= sim->swarm.shape.w;
+    return key->on_fallbacks && sim->data_losses - key->data_losses >= sim->swarm.shape.w;
 }
 
 /* Check a write-once key with a sloppy quorum. Only the final state is guaranteed: an acknowledged
@@ -123,7 +123,7 @@ static void check_cloned(struct sim *sim, unsigned index)
         op->result = early && op->kind != LIN_SET && op->kind != LIN_DEL ? LIN_ANY : op->result;
     }
     if (key->class == KEY_CAUSAL) {
-        causal_forget_reads(key, sim->converged_stamp);
+        causal_ignore_reads(key, sim->converged_stamp);
         causal_check(sim, index);
     } else if (key->class == KEY_COUNTER && !counter_is_reset(key)) {
         counter_check(sim, index);

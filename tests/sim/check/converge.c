@@ -18,8 +18,8 @@ enum {
 };
 
 /* Return whether the replicas of `partition` are ready and have equal version vectors. If not,
- * describe the problem in `words`. Bit i of `*owners` is set if node i is a replica. */
-static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, char *words,
+ * describe the problem in `detail`. Bit i of `*owners` is set if node i is a replica. */
+static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, char *detail,
                          size_t size)
 {
     const struct clock *first = NULL;
@@ -32,11 +32,11 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
         const struct node *core = sim->nodes[i].core;
         const struct quorum *quorum = core == NULL ? NULL : node_quorum(core);
         if (quorum == NULL) {
-            (void)snprintf(words, size, "n%u is not serving", i + 1);
+            (void)snprintf(detail, size, "n%u is not serving", i + 1);
             return false;
         }
         if (quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_NONE) {
-            (void)snprintf(words, size, "partition %u is still catching up on n%u", partition,
+            (void)snprintf(detail, size, "partition %u is still catching up on n%u", partition,
                            i + 1);
             return false;
         }
@@ -47,12 +47,12 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
         }
         *owners |= 1U << i;
         if (!invariants_clock_is_true(sim, partition, clock)) {
-            sim_fail(sim, CHECK_FUTURE,
+            sim_fail(sim, CHECK_UNISSUED_DOT,
                      "the version vector of partition %u on n%u has unissued dots", partition,
                      i + 1);
         }
         if (first != NULL && !clock_equal(first, clock)) {
-            (void)snprintf(words, size, "version vectors of partition %u differ on n%u and n%u",
+            (void)snprintf(detail, size, "version vectors of partition %u differ on n%u and n%u",
                            partition, first_node + 1, i + 1);
             return false;
         }
@@ -60,9 +60,9 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
         first_node = i;
     }
     unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers);
-    wanted = owners_sim_move(sim) ? owners_sim_count(sim, partition) : wanted;
+    wanted = replica_moves_enabled(sim) ? replica_moves_count(sim, partition) : wanted;
     if (first != NULL && (unsigned)__builtin_popcount(*owners) != wanted) {
-        (void)snprintf(words, size,
+        (void)snprintf(detail, size,
                        "partition %u is stored on nodes %x (bit mask), expected %u nodes",
                        partition, *owners, wanted);
         return false;
@@ -92,9 +92,9 @@ static bool clocks_are_close(const struct sim *sim)
     return sim->wall_high_ms - sim->wall_low_ms < CLOSE_MS;
 }
 
-/* Hash the records of `node`. Return false, with a message in `words`, if the node stores something
- * that should be gone. */
-static bool contents_of(struct sim *sim, unsigned node, struct contents *out, char *words,
+/* Hash the records of `node`. Return false, with a message in `detail`, if the node stores
+ * something that should be gone. */
+static bool contents_of(struct sim *sim, unsigned node, struct contents *out, char *detail,
                         size_t size)
 {
     struct storage_entry *entries = NULL;
@@ -115,14 +115,14 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
         ASSERT(partition < PARTITIONS_MAX);
         err = object_decode(entries[i].value, key, scratch, &object);
         if (err != OK) {
-            (void)snprintf(words, size, "n%u holds a corrupt record", node + 1);
+            (void)snprintf(detail, size, "n%u holds a corrupt record", node + 1);
             return false;
         }
         const struct clock *clock =
             quorum_clock(node_quorum(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
             if (!clock_has(clock, object.residual[j])) {
-                (void)snprintf(words, size, "n%u has a residual dot of %.*s that never arrived",
+                (void)snprintf(detail, size, "n%u has a residual dot of %.*s that never arrived",
                                node + 1, (int)MIN(key.size, (size_t)40),
                                (const char *)key.data + 8);
                 return false;
@@ -131,12 +131,12 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
         for (uint32_t j = 0; j < object.versions_count; j++) {
             uint8_t kind = object.versions[j].kind;
             if (!clock_has(clock, object.versions[j].dot)) {
-                (void)snprintf(words, size, "n%u has an orphaned write of %.*s", node + 1,
+                (void)snprintf(detail, size, "n%u has an orphaned write of %.*s", node + 1,
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
             if (kind == VERSION_TOMBSTONE || kind == VERSION_CLEAR) {
-                (void)snprintf(words, size, "n%u still holds a tombstone of %.*s", node + 1,
+                (void)snprintf(detail, size, "n%u still holds a tombstone of %.*s", node + 1,
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
@@ -193,7 +193,7 @@ void invariants_explain(struct sim *sim)
 }
 
 /* Return whether all dot logs are empty, as they must be once all replicas have every write. */
-static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size)
+static bool logs_are_empty(const struct sim *sim, char *detail, size_t detail_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         struct quorum_stats stats;
@@ -202,7 +202,7 @@ static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         if (stats.log_entries > 0) {
-            (void)snprintf(words, words_size, "the log of n%u still has %" PRIu64 " dots", i + 1,
+            (void)snprintf(detail, detail_size, "the log of n%u still has %" PRIu64 " dots", i + 1,
                            stats.log_entries);
             return false;
         }
@@ -212,18 +212,18 @@ static bool logs_are_empty(const struct sim *sim, char *words, size_t words_size
 
 /* Return whether no replica was rebuilt without an injected fault. Such a rebuild would hide a
  * replication bug. */
-static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_size)
+static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t detail_size)
 {
-    for (unsigned i = 0; i < sim->swarm.shape.nodes && !sim->swarm.faults[FAULT_VANISH]; i++) {
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && !sim->swarm.faults[FAULT_SILENT_LOSS]; i++) {
         struct quorum_stats stats;
         if (member_has_left(sim, i)) {
             continue;
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         bool noticed =
-            stats.corrupt_records > 0 || (sim->swarm.faults[FAULT_ROT] && stats.doubts > 0);
+            stats.corrupt_records > 0 || (sim->swarm.faults[FAULT_CORRUPTION] && stats.doubts > 0);
         if (stats.scrub_damaged > 0 && !noticed) {
-            (void)snprintf(words, words_size,
+            (void)snprintf(detail, detail_size,
                            "the replica comparison on n%u found a difference without a fault",
                            i + 1);
             return false;
@@ -234,7 +234,7 @@ static bool nothing_was_healed(const struct sim *sim, char *words, size_t words_
 
 /* Return whether actor GC has removed all unused actors beyond the allowed number. A startup
  * integrity check can delay actor GC by ten minutes, so runs with one are exempt. */
-static bool clocks_are_short(const struct sim *sim, char *words, size_t words_size)
+static bool clocks_are_short(const struct sim *sim, char *detail, size_t detail_size)
 {
     unsigned there = 0, most = sim->swarm.retire_actors;
 
@@ -250,8 +250,9 @@ static bool clocks_are_short(const struct sim *sim, char *words, size_t words_si
         unsigned actors =
             member_has_left(sim, i) ? 0 : quorum_actors(node_quorum(sim->nodes[i].core));
         if (actors > there + most) {
-            (void)snprintf(words, words_size, "version vectors on n%u have %u actors for %u nodes",
-                           i + 1, actors, there);
+            (void)snprintf(detail, detail_size,
+                           "version vectors on n%u have %u actors for %u nodes", i + 1, actors,
+                           there);
             return false;
         }
     }
@@ -259,12 +260,12 @@ static bool clocks_are_short(const struct sim *sim, char *words, size_t words_si
 }
 
 /* Every node reports a quorum for every partition, whether or not it is a replica. */
-static bool quorums_are_reported(const struct sim *sim, char *words, size_t words_size)
+static bool quorums_are_reported(const struct sim *sim, char *detail, size_t detail_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         for (unsigned p = 0; p < sim->swarm.partitions && !member_has_left(sim, i); p++) {
             if (!quorum_partition_reachable(node_quorum(sim->nodes[i].core), (uint16_t)p)) {
-                (void)snprintf(words, words_size, "n%u reports no quorum for partition %u", i + 1,
+                (void)snprintf(detail, detail_size, "n%u reports no quorum for partition %u", i + 1,
                                p);
                 return false;
             }
@@ -273,21 +274,22 @@ static bool quorums_are_reported(const struct sim *sim, char *words, size_t word
     return true;
 }
 
-bool invariants_converged(struct sim *sim, char *words, size_t words_size)
+bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
 {
     unsigned owners[PARTITIONS_MAX];
     struct contents contents[SIM_NODES_MAX];
-    if (!members_settled(sim, words, words_size) || !owners_sim_settled(sim, words, words_size) ||
-        !hints_are_gone(sim, words, words_size)) {
+    if (!members_settled(sim, detail, detail_size) ||
+        !replica_moves_settled(sim, detail, detail_size) ||
+        !hints_are_gone(sim, detail, detail_size)) {
         return false;
     }
     for (unsigned partition = 0; partition < sim->swarm.partitions; partition++) {
-        if (!clocks_agree(sim, partition, &owners[partition], words, words_size)) {
+        if (!clocks_agree(sim, partition, &owners[partition], detail, detail_size)) {
             return false;
         }
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        if (!member_has_left(sim, i) && !contents_of(sim, i, &contents[i], words, words_size)) {
+        if (!member_has_left(sim, i) && !contents_of(sim, i, &contents[i], detail, detail_size)) {
             return false;
         }
     }
@@ -297,13 +299,15 @@ bool invariants_converged(struct sim *sim, char *words, size_t words_size)
             bool owner = (owners[partition] >> i & 1) != 0;
             uint64_t wanted = owner ? contents[first].hashes[partition] : 0;
             if (!member_has_left(sim, i) && contents[i].hashes[partition] != wanted) {
-                (void)snprintf(words, words_size, "records of partition %u differ on n%u and n%u",
+                (void)snprintf(detail, detail_size, "records of partition %u differ on n%u and n%u",
                                partition, first + 1, i + 1);
                 return false;
             }
         }
     }
-    return blobs_are_named(sim, words, words_size) && logs_are_empty(sim, words, words_size) &&
-           nothing_was_healed(sim, words, words_size) && clocks_are_short(sim, words, words_size) &&
-           quorums_are_reported(sim, words, words_size);
+    return blobs_are_referenced(sim, detail, detail_size) &&
+           logs_are_empty(sim, detail, detail_size) &&
+           nothing_was_rebuilt(sim, detail, detail_size) &&
+           clocks_are_short(sim, detail, detail_size) &&
+           quorums_are_reported(sim, detail, detail_size);
 }

@@ -5,7 +5,7 @@
 
 #include "tests/sim/sim.h"
 
-enum { AMOUNT_MAX = 9, WORDS_MAX = 1 << 20 };
+enum { AMOUNT_MAX = 9, TEXT_SIZE_MAX = 1 << 20 };
 
 /* In a counter's history, LIN_GETSET is an INCRBY of `value`, and SET and DEL reset the counter. A
  * result is the returned number plus one, and 0 is nil. */
@@ -21,9 +21,9 @@ static bool adds(const struct history_op *op)
 }
 
 /* Send PERSIST, or EXPIRE with a TTL longer than any run. Neither may change the sum. */
-static void send_touch(struct sim *sim, struct sim_client *client, unsigned key)
+static void send_ttl_update(struct sim *sim, struct sim_client *client, unsigned key)
 {
-    struct command command = {.kind = COMMAND_TOUCH, .keys_count = 1, .keys[0] = key};
+    struct command command = {.kind = COMMAND_TTL_UPDATE, .keys_count = 1, .keys[0] = key};
     bool persist = prng_chance(&sim->prng, 3);
     const struct bytes args[] = {bytes_of(persist ? "PERSIST" : "EXPIRE"),
                                  bytes_of(sim->workload.keys[key].name), bytes_of("1000000000")};
@@ -40,8 +40,8 @@ void counter_send(struct sim *sim, struct sim_client *client, unsigned key)
     /* Odd keys are never reset, so a reset cannot hide a lost increment there. */
     bool reset = write && key % 2 == 0 && percent(&sim->prng, sim->swarm.delete_percent / 2);
     bool set = reset && prng_chance(&sim->prng, 2);
-    if (write && !reset && percent(&sim->prng, sim->swarm.touch_percent)) {
-        send_touch(sim, client, key);
+    if (write && !reset && percent(&sim->prng, sim->swarm.ttl_percent)) {
+        send_ttl_update(sim, client, key);
         return;
     }
     uint64_t amount = 1 + prng_below(&sim->prng, AMOUNT_MAX);
@@ -92,15 +92,15 @@ bool counter_on_reply(struct sim *sim, const struct command *command,
     return good;
 }
 
-static void fail(struct sim *sim, const struct sim_key *key, size_t index, const char *words,
+static void fail(struct sim *sim, const struct sim_key *key, size_t index, const char *detail,
                  uint64_t bound)
 {
     const struct history_op *op = &key->history.ops[index];
     struct buf text;
-    buf_init(&text, WORDS_MAX);
+    buf_init(&text, TEXT_SIZE_MAX);
     history_print(&key->history, index, &text);
     sim_fail(sim, CHECK_COUNTER, "key %s: operation %zu returned %" PRIu64 ", %s %" PRIu64,
-             key->name, index, op->result == 0 ? 0 : op->result - 1, words, bound);
+             key->name, index, op->result == 0 ? 0 : op->result - 1, detail, bound);
     sim_explain(sim, (const char *)text.data, text.size);
     buf_release(&text);
 }

@@ -119,7 +119,7 @@ static bool is_carried(const struct sim *sim, const struct sim_hint *dropped, st
 void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_delete *effect)
 {
     struct sim_hint *hint = map_get(&sim->hints.by_name, name_of(node, effect->key));
-    if (clone_has_two(sim, node)) {
+    if (clone_is_duplicated(sim, node)) {
         return; /* The hint may have been cloned with the disk. */
     }
     if (hint == NULL) {
@@ -127,7 +127,7 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
         return;
     }
     hint->gone = true;
-    if (members_or_owners_move(sim) || clone_has_two(sim, hint->target)) {
+    if (members_replicas_change(sim) || clone_is_duplicated(sim, hint->target)) {
         return; /* The hint may have gone to another replica. */
     }
     const struct sim_node *target = &sim->nodes[hint->target];
@@ -175,7 +175,7 @@ void hints_on_stats(struct sim *sim, unsigned node, const struct quorum_stats *s
         enum mark mark;
     } REACHED[] = {
         {stats->hints_stored, MARK_HINT_STORED},   {stats->hints_delivered, MARK_HINT_DELIVERED},
-        {stats->hints_joined, MARK_HINT_JOINED},   {stats->hints_recovered, MARK_HINT_RECOVERED},
+        {stats->hints_joined, MARK_HINT_MERGED},   {stats->hints_recovered, MARK_HINT_RECOVERED},
         {stats->hints_refused, MARK_HINT_REFUSED}, {stats->sloppy_writes, MARK_SLOPPY_WRITE},
     };
     for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
@@ -216,12 +216,12 @@ void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t s
     }
 }
 
-bool hints_are_gone(struct sim *sim, char *words, size_t words_size)
+bool hints_are_gone(struct sim *sim, char *detail, size_t detail_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         uint64_t count = memory_keys(sim->nodes[i].storage, STORAGE_HINT);
         if (count > 0 && !member_has_left(sim, i)) {
-            (void)snprintf(words, words_size, "n%u still stores %" PRIu64 " hints", i + 1, count);
+            (void)snprintf(detail, detail_size, "n%u still stores %" PRIu64 " hints", i + 1, count);
             return false;
         }
     }

@@ -38,5 +38,5 @@ void hints_on_stats(struct sim *sim, unsigned node, const struct quorum_stats *s
  * the value id, or 0 for a delete that began at logical time `stamp`. */
 void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t stamp,
                     unsigned fallbacks);
-/* Return whether no node stores a hint. Otherwise describe the problem in `words`. */
-bool hints_are_gone(struct sim *sim, char *words, size_t words_size);
+/* Return whether no node stores a hint. Otherwise describe the problem in `detail`. */
+bool hints_are_gone(struct sim *sim, char *detail, size_t detail_size);

@@ -52,7 +52,8 @@ uint64_t invariants_timestamp(const struct sim *sim, uint64_t value)
 
 /* Return whether `version` is the tombstone of an expired counter, which reuses the timestamp of
  * the version that it ends. */
-static bool is_reaped(const struct sim *sim, uint64_t key_hash, const struct version *version)
+static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
+                               const struct version *version)
 {
     const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
     while (dot != NULL && dot->timestamp != version->timestamp) {
@@ -110,7 +111,7 @@ static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
                (version->flags & VERSION_TOUCHED) == 0 && version->kind <= VERSION_STRING;
     if (own && mset == 0 && version->timestamp <= sim->nodes[node].applied_max &&
-        !is_reaped(sim, key_hash, version)) {
+        !is_expired_counter(sim, key_hash, version)) {
         sim_fail(sim, CHECK_DOT,
                  "n%u gives its write the timestamp %" PRIx64 " although it has stored %" PRIx64,
                  node + 1, version->timestamp, sim->nodes[node].applied_max);
@@ -174,7 +175,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         .flags = version->flags,
         .is_tombstone = version->kind == VERSION_TOMBSTONE,
         .expires = version->expiry_ms != 0,
-        .of_two = clone_has_two(sim, node),
+        .of_duplicate = clone_is_duplicated(sim, node),
     };
     struct sim_dot *first = map_get(&invariants->dots, id);
     if (first == NULL) {
@@ -186,7 +187,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         return;
     }
     first->expires |= now.expires;
-    first->of_two |= now.of_two;
+    first->of_duplicate |= now.of_duplicate;
     bool same = first->key_hash == now.key_hash && first->timestamp == now.timestamp &&
                 first->flags == now.flags;
     if (first->is_tombstone != now.is_tombstone) {
@@ -281,29 +282,29 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.busy_refusals, MARK_BUSY_REFUSAL},
         {stats.no_quorum, MARK_NO_QUORUM},
         {stats.uncertain, MARK_UNCERTAIN},
-        {stats.deltas_duplicate, MARK_DELTA_DUPLICATE},
+        {stats.deltas_duplicate, MARK_WRITE_DUPLICATE},
         {stats.repairs_applied, MARK_REPAIR},
-        {stats.asks, MARK_ASK},
-        {stats.states_joined, MARK_STATE_JOINED},
+        {stats.asks, MARK_REQUERY},
+        {stats.states_joined, MARK_STATE_MERGED},
         {stats.log_truncated, MARK_LOG_TRUNCATED},
         {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
         {stats.versions_expired, MARK_VERSION_EXPIRED},
         {stats.cache_misses, MARK_CACHE_MISS},
         {stats.corrupt_records, MARK_CORRUPT_RECORD},
         {stats.unreadable, MARK_UNREADABLE},
-        {stats.syncs_begun, MARK_SYNC_BEGUN},
-        {stats.syncs_ended, MARK_SYNC_ENDED},
-        {stats.scrub_healed, MARK_ROT_HEALED},
-        {stats.sync_chunks, MARK_SYNC_CHUNK},
-        {stats.sync_chunks_again, MARK_SYNC_AGAIN},
-        {stats.sync_refusals, MARK_SYNC_REFUSED},
-        {stats.adopted, MARK_ADOPTED},
-        {stats.folded, MARK_FOLDED},
-        {stats.clocks_closed, MARK_CLOCK_CLOSED},
+        {stats.syncs_begun, MARK_TRANSFER_BEGUN},
+        {stats.syncs_ended, MARK_TRANSFER_ENDED},
+        {stats.scrub_healed, MARK_CORRUPTION_REBUILT},
+        {stats.sync_chunks, MARK_TRANSFER_CHUNK},
+        {stats.sync_chunks_again, MARK_TRANSFER_CHUNK_RETRY},
+        {stats.sync_refusals, MARK_CATCH_UP_REFUSED},
+        {stats.adopted, MARK_ORPHAN_RESOLVED},
+        {stats.folded, MARK_COUNTER_COMPACTED},
+        {stats.clocks_closed, MARK_ACTORS_COLLECTED},
         {stats.drops_keys, MARK_MOVE_DROPPED},
         {stats.epochs_refused, MARK_EPOCH_REFUSED},
         {stats.epochs_behind, MARK_EPOCH_BEHIND},
-        {stats.blob_pieces_fetched, MARK_PIECE_FETCHED},
+        {stats.blob_pieces_fetched, MARK_CHUNK_FETCHED},
         {stats.stamps_read, MARK_STAMP_READ},
         {stats.stamps_refused, MARK_STAMP_REFUSED},
     };
@@ -314,7 +315,8 @@ void invariants_on_end(struct sim *sim, unsigned node)
         sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
                  stats.hedges, stats.asking);
     }
-    if (stats.doubts > 0 && !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH]) {
+    if (stats.doubts > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
+        !sim->swarm.faults[FAULT_SILENT_LOSS]) {
         sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
                  node + 1);
     }
@@ -324,9 +326,10 @@ void invariants_on_end(struct sim *sim, unsigned node)
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || clock_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
     }
-    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_FORGET] &&
-                      !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH] &&
-                      !sim->clone.made && !closed && !members_or_owners_move(sim);
+    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
+                      !sim->swarm.faults[FAULT_CORRUPTION] &&
+                      !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
+                      !members_replicas_change(sim);
     if (stats.syncs_begun > 0 && logs_whole) {
         sim_fail(sim, CHECK_CONVERGENCE,
                  "n%u needed a partition transfer although no log was truncated", node + 1);
@@ -335,5 +338,5 @@ void invariants_on_end(struct sim *sim, unsigned node)
 
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node)
 {
-    return sim->nodes[node].reads_spoilt;
+    return sim->nodes[node].reads_failed;
 }

@@ -27,7 +27,7 @@ struct sim_dot {
     uint32_t known; /* Bit i: node i had the dot when a newer tombstone arrived. */
     uint8_t flags;
     bool is_tombstone, expires;
-    bool of_two; /* Stored by a clone or by its original. */
+    bool of_duplicate; /* Stored by a clone or by its original. */
 };
 
 struct sim_invariants {
@@ -36,7 +36,7 @@ struct sim_invariants {
     struct map msets;      /* Timestamp -> first value id of the MSET that has it. */
     struct map issued;     /* Hash of (partition, actor) -> highest stored counter. */
     struct map tombstones; /* See tests/sim/check/tombstones.c. */
-    struct map asked;      /* See tests/sim/faults/silence.c. */
+    struct map asked;      /* See tests/sim/check/catch_up.c. */
     struct place *place;
     uint64_t *timestamps; /* Indexed by value id. */
     uint64_t timestamps_count;
@@ -69,8 +69,8 @@ void invariants_on_end(struct sim *sim, unsigned node);
 /* Return whether a disk fault justifies a fatal error on `node`. */
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node);
 /* Return whether all replicas have the same version vectors and records, and no tombstones, hints
- * or log entries. Otherwise describe the first difference in `words`. Defined in
+ * or log entries. Otherwise describe the first difference in `detail`. Defined in
  * tests/sim/check/converge.c. */
-bool invariants_converged(struct sim *sim, char *words, size_t words_size);
+bool invariants_converged(struct sim *sim, char *detail, size_t detail_size);
 /* Print the records of every node if tracing is on. */
 void invariants_explain(struct sim *sim);

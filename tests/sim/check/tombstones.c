@@ -13,12 +13,12 @@
 #include "tests/sim/sim.h"
 
 /* The state of one key on one node: its tombstone, its last collected tombstone and its value. */
-struct tomb {
+struct key_state {
     unsigned node;
-    bool held, forgotten;
+    bool held, collected;
     uint64_t epoch; /* Partition epoch at the collection. A returning replica starts empty. */
-    struct dot dot, forgotten_dot;
-    uint64_t timestamp, forgotten_timestamp;
+    struct dot dot, collected_dot;
+    uint64_t timestamp, collected_timestamp;
     bool shows; /* The node stores the plain value `value`. */
     struct dot value;
     uint64_t value_timestamp;
@@ -64,25 +64,28 @@ static const struct clock *clock_of(const struct sim *sim, unsigned node, unsign
 
 /* Return whether only a clone or its original had `dot` when a newer tombstone arrived. The other
  * process does not report the dot, so the tombstone can be collected and the write can reappear. */
-static bool is_of_one(const struct sim *sim, unsigned partition, const struct sim_dot *dot)
+static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
+                                 const struct sim_dot *dot)
 {
-    if (dot == NULL || (!dot->of_two && !clone_wrote(sim, dot->node, dot->boots, dot->committed))) {
+    if (dot == NULL ||
+        (!dot->of_duplicate && !clone_wrote(sim, dot->node, dot->boots, dot->committed))) {
         return false;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        const struct clock *clock = clone_has_two(sim, i) ? NULL : clock_of(sim, i, partition);
+        const struct clock *clock =
+            clone_is_duplicated(sim, i) ? NULL : clock_of(sim, i, partition);
         if (clock != NULL && (dot->known >> i & 1) != 0 && clock_has(clock, dot->dot)) {
             return false;
         }
     }
     coverage_count("write_held_by_one_clone",
-                   dot->of_two && !clone_wrote(sim, dot->node, dot->boots, dot->committed));
+                   dot->of_duplicate && !clone_wrote(sim, dot->node, dot->boots, dot->committed));
     return true;
 }
 
 /* Record which older dots a node has when `tombstone` arrives. `before` is its previous state. */
 static void note_known(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
-                       const struct tomb *before, const struct version *tombstone)
+                       const struct key_state *before, const struct version *tombstone)
 {
     const struct clock *own = clock_of(sim, node, partition);
     for (struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
@@ -95,17 +98,17 @@ static void note_known(struct sim *sim, unsigned node, unsigned partition, uint6
     }
 }
 
-static void check_forgotten(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
-                            const struct tomb *tomb, const struct object *object)
+static void check_collection(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
+                             const struct key_state *state, const struct object *object)
 {
     const struct owners *owners =
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
         bool owns = owner_set_index(&owners->old, i) >= 0 || owner_set_index(&owners->new, i) >= 0;
         /* The report may have come from the other process. */
-        owns = owns && !clone_has_two(sim, i);
+        owns = owns && !clone_is_duplicated(sim, i);
         const struct clock *clock = owns ? clock_of(sim, i, partition) : NULL;
-        if (clock != NULL && !clock_has(clock, tomb->dot) &&
+        if (clock != NULL && !clock_has(clock, state->dot) &&
             quorum_owners(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
                 owners->epoch) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
@@ -118,8 +121,8 @@ static void check_forgotten(struct sim *sim, unsigned node, unsigned partition, 
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
         const struct clock *issuer = clock_of(sim, dot->node, partition);
         if ((dot->flags & VERSION_CAUSAL) == 0 && same_boot && issuer != NULL &&
-            !is_of_one(sim, partition, dot) &&
-            is_below(dot->timestamp, dot->dot, tomb->timestamp, tomb->dot) &&
+            !is_held_by_one_clone(sim, partition, dot) &&
+            is_below(dot->timestamp, dot->dot, state->timestamp, state->dot) &&
             clock_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u collects a tombstone newer than (%" PRIx64 ", %" PRIu64
@@ -130,32 +133,32 @@ static void check_forgotten(struct sim *sim, unsigned node, unsigned partition, 
 }
 
 /* Check that a stored value is removed only if a newer write of the key exists. */
-static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct tomb *tomb,
+static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct key_state *state,
                        const struct object *object)
 {
     /* A node that becomes a replica again starts empty. */
-    bool moves = members_or_owners_move(sim);
+    bool moves = members_replicas_change(sim);
     const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
-    bool kept = !tomb->shows || (moves && object->versions_count == 0);
+    bool kept = !state->shows || (moves && object->versions_count == 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        kept = kept || dot_equal(object->versions[i].dot, tomb->value);
+        kept = kept || dot_equal(object->versions[i].dot, state->value);
     }
     for (; dot != NULL && !kept; dot = dot->next_of_key) {
-        kept = dot->timestamp >= tomb->value_timestamp && !dot_equal(dot->dot, tomb->value);
+        kept = dot->timestamp >= state->value_timestamp && !dot_equal(dot->dot, state->value);
     }
     if (!kept) {
-        sim_fail(sim, CHECK_KEPT,
+        sim_fail(sim, CHECK_VERSION_LOST,
                  "n%u drops (%" PRIx64 ", %" PRIu64 "), which nothing has replaced", node + 1,
-                 tomb->value.actor, tomb->value.counter);
+                 state->value.actor, state->value.counter);
     }
-    tomb->shows = false;
+    state->shows = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) == 0 &&
             version->expiry_ms == 0) {
-            tomb->shows = true;
-            tomb->value = version->dot;
-            tomb->value_timestamp = version->timestamp;
+            state->shows = true;
+            state->value = version->dot;
+            state->value_timestamp = version->timestamp;
         }
     }
 }
@@ -170,17 +173,17 @@ static bool was_collected(struct sim *sim, unsigned node)
     return collected;
 }
 
-static struct tomb *tomb_of(struct sim *sim, unsigned node, uint64_t key_hash)
+static struct key_state *state_of(struct sim *sim, unsigned node, uint64_t key_hash)
 {
     const uint64_t name[2] = {node, key_hash};
     uint64_t id = hash_xxh3((struct bytes){(const uint8_t *)name, sizeof(name)});
-    struct tomb *tomb = map_get(&sim->invariants.tombstones, id);
-    if (tomb == NULL) {
-        tomb = arena_alloc_zero(&sim->invariants.arena, sizeof(*tomb));
-        tomb->node = node;
-        (void)map_set(&sim->invariants.tombstones, id, tomb);
+    struct key_state *state = map_get(&sim->invariants.tombstones, id);
+    if (state == NULL) {
+        state = arena_alloc_zero(&sim->invariants.arena, sizeof(*state));
+        state->node = node;
+        (void)map_set(&sim->invariants.tombstones, id, state);
     }
-    return tomb;
+    return state;
 }
 
 /* Return whether `version` is an MSET value that may arrive after a newer tombstone was collected.
@@ -199,9 +202,9 @@ static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint6
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     const struct clock *own = clock_of(sim, node, partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes && dot->node == node && own != NULL; i++) {
-        const struct tomb *tomb = tomb_of(sim, i, key_hash);
-        if (owner_set_index(&owners->new, i) >= 0 && tomb->held && clock_has(own, tomb->dot) &&
-            is_below(version->timestamp, version->dot, tomb->timestamp, tomb->dot)) {
+        const struct key_state *state = state_of(sim, i, key_hash);
+        if (owner_set_index(&owners->new, i) >= 0 && state->held && clock_has(own, state->dot) &&
+            is_below(version->timestamp, version->dot, state->timestamp, state->dot)) {
             return false;
         }
     }
@@ -212,34 +215,37 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
                           const struct object *object)
 {
     uint64_t key_hash = hash_xxh3(key);
-    struct tomb *tomb = tomb_of(sim, node, key_hash);
+    struct key_state *state = state_of(sim, node, key_hash);
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
     uint64_t epoch = quorum_owners(quorum, partition)->epoch;
-    tomb->committed = sim->nodes[node].committed;
-    if (quorum_sync_reason(quorum, partition) == SYNC_DROPPING || workload_has_vanished(sim, key)) {
-        tomb->held = tomb->forgotten = tomb->shows = false; /* The node dropped or lost the key. */
+    state->committed = sim->nodes[node].committed;
+    if (quorum_sync_reason(quorum, partition) == SYNC_DROPPING ||
+        workload_is_silently_lost(sim, key)) {
+        state->held = state->collected = state->shows =
+            false; /* The node dropped or lost the key. */
         return;
     }
     /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
-    bool heals =
-        reason == SYNC_DAMAGED || (reason == SYNC_AMNESIAC && sim->swarm.faults[FAULT_ROT]);
-    if (heals || sim->swarm.flush_percent > 0) { /* FLUSHDB deletes keys without a dot per key. */
-        tomb->shows = false;
+    bool rebuilds =
+        reason == SYNC_DAMAGED || (reason == SYNC_AMNESIAC && sim->swarm.faults[FAULT_CORRUPTION]);
+    if (rebuilds ||
+        sim->swarm.flush_percent > 0) { /* FLUSHDB deletes keys without a dot per key. */
+        state->shows = false;
     }
-    check_kept(sim, node, key_hash, tomb, object);
+    check_kept(sim, node, key_hash, state, object);
     bool collected = was_collected(sim, node), still = false, outranked = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        still = still || dot_equal(version->dot, tomb->dot);
+        still = still || dot_equal(version->dot, state->dot);
         outranked =
-            outranked || is_below(tomb->timestamp, tomb->dot, version->timestamp, version->dot);
-        if (tomb->forgotten && !heals && tomb->epoch == epoch &&
+            outranked || is_below(state->timestamp, state->dot, version->timestamp, version->dot);
+        if (state->collected && !rebuilds && state->epoch == epoch &&
             (version->flags & VERSION_CAUSAL) == 0 &&
-            !is_of_one(sim, partition, invariants_dot(sim, partition, version->dot)) &&
-            is_below(version->timestamp, version->dot, tomb->forgotten_timestamp,
-                     tomb->forgotten_dot) &&
+            !is_held_by_one_clone(sim, partition, invariants_dot(sim, partition, version->dot)) &&
+            is_below(version->timestamp, version->dot, state->collected_timestamp,
+                     state->collected_dot) &&
             !comes_late(sim, node, partition, key_hash, version)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u stores (%" PRIx64 ", %" PRIu64
@@ -249,21 +255,21 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     }
     /* FLUSHDB also removes tombstones, without leaving a version of this key. */
     bool cleared = sim->swarm.flush_percent > 0;
-    if (tomb->held && !still && !outranked && collected && !cleared) {
-        check_forgotten(sim, node, partition, key_hash, tomb, object);
-        tomb->forgotten = true;
-        tomb->epoch = epoch;
-        tomb->forgotten_dot = tomb->dot;
-        tomb->forgotten_timestamp = tomb->timestamp;
+    if (state->held && !still && !outranked && collected && !cleared) {
+        check_collection(sim, node, partition, key_hash, state, object);
+        state->collected = true;
+        state->epoch = epoch;
+        state->collected_dot = state->dot;
+        state->collected_timestamp = state->timestamp;
     }
-    tomb->held = false;
+    state->held = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->kind == VERSION_TOMBSTONE) {
-            note_known(sim, node, partition, key_hash, tomb, version);
-            tomb->held = true;
-            tomb->dot = version->dot;
-            tomb->timestamp = version->timestamp;
+            note_known(sim, node, partition, key_hash, state, version);
+            state->held = true;
+            state->dot = version->dot;
+            state->timestamp = version->timestamp;
         }
     }
 }
@@ -271,10 +277,10 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed)
 {
     MAP_FOR (i, &sim->invariants.tombstones) {
-        struct tomb *tomb = sim->invariants.tombstones.slots[i].value;
-        if (tomb->node == node && tomb->committed >= committed) {
-            tomb->held = tomb->forgotten = tomb->shows = false;
-            tomb->timestamp = 0;
+        struct key_state *state = sim->invariants.tombstones.slots[i].value;
+        if (state->node == node && state->committed >= committed) {
+            state->held = state->collected = state->shows = false;
+            state->timestamp = 0;
         }
     }
 }

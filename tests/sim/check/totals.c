@@ -62,7 +62,7 @@ static void print_marks(const struct sim_totals *totals)
     (void)printf("%-22s %12s  %s\n", "mark", "count", "meaning");
     for (enum mark mark = 0; mark < MARKS_COUNT; mark++) {
         (void)printf("%-22s %12" PRIu64 "  %s\n", mark_name(mark), totals->marks.counts[mark],
-                     mark_words(mark));
+                     mark_description(mark));
     }
 }
 

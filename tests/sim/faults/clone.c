@@ -23,7 +23,7 @@ unsigned clone_member(const struct sim *sim, unsigned index)
     return clone_is(sim, index) ? sim->clone.of : index;
 }
 
-bool clone_has_two(const struct sim *sim, unsigned index)
+bool clone_is_duplicated(const struct sim *sim, unsigned index)
 {
     return sim->clone.made && clone_member(sim, index) == sim->clone.of;
 }
@@ -33,14 +33,14 @@ bool clone_wrote(const struct sim *sim, unsigned index, uint64_t boots, uint64_t
     bool since = boots > sim->clone.boots ||
                  (boots == sim->clone.boots && committed >= sim->clone.committed);
 
-    return clone_has_two(sim, index) && (clone_is(sim, index) || since);
+    return clone_is_duplicated(sim, index) && (clone_is(sim, index) || since);
 }
 
 unsigned clone_reached(struct sim *sim, unsigned index)
 {
     unsigned copy = sim->swarm.shape.nodes;
 
-    return clone_has_two(sim, index) && !sim->healed && node_is_up(sim, copy) &&
+    return clone_is_duplicated(sim, index) && !sim->faults_ended && node_is_up(sim, copy) &&
                    prng_chance(&sim->prng, CLIENTS_ONE_IN)
                ? copy
                : index;
@@ -64,7 +64,7 @@ static void make(struct sim *sim)
     const struct sim_node *original = &sim->nodes[of];
 
     if (original->core == NULL || original->core->state != NODE_SERVING || original->durable == 0 ||
-        !forget_has_room(sim)) {
+        !data_loss_is_tolerable(sim)) {
         return;
     }
     sim->clone.made = true;
@@ -87,7 +87,7 @@ static void make(struct sim *sim)
     node_start_after(sim, copy, around(&sim->prng, sim->swarm.outage_ns));
 }
 
-void clone_strike(struct sim *sim)
+void clone_inject(struct sim *sim)
 {
     unsigned copy = sim->swarm.shape.nodes;
 
@@ -99,7 +99,7 @@ void clone_strike(struct sim *sim)
     }
 }
 
-static bool is_told(const struct sim *sim, unsigned index)
+static bool is_rejected(const struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
 
@@ -118,7 +118,7 @@ static bool serves(const struct sim *sim, unsigned index)
     const struct node *core = sim->nodes[index].core;
 
     return core != NULL && core->state == NODE_SERVING && !core->memory.rebuilding &&
-           !is_told(sim, index);
+           !is_rejected(sim, index);
 }
 
 /* Check that both processes detect the duplicate within MEET_MS and then stop serving. */
@@ -130,11 +130,12 @@ static void check_both_are_refused(struct sim *sim, unsigned copy)
     sim_until(sim, sim->now_ns + SETTLE_MS * 1000000ULL); /* Let stopped nodes restart. */
     for (unsigned waited = 0; waited < MEET_MS && !met; waited += LOOK_MS) {
         sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
-        met = is_told(sim, of) && is_told(sim, copy);
+        met = is_rejected(sim, of) && is_rejected(sim, copy);
     }
     if (!met) {
-        sim_fail(sim, CHECK_TWINS, "n%u and its clone ran for %u s without both being rejected",
-                 of + 1, MEET_MS / 1000);
+        sim_fail(sim, CHECK_DUPLICATE_ID,
+                 "n%u and its clone ran for %u s without both being rejected", of + 1,
+                 MEET_MS / 1000);
     }
     for (unsigned waited = 0; waited < REFUSED_MS; waited += LOOK_MS) {
         sim_until(sim, sim->now_ns + LOOK_MS * 1000000ULL);
@@ -142,7 +143,7 @@ static void check_both_are_refused(struct sim *sim, unsigned copy)
             return; /* One process is shutting down, so the other may serve. */
         }
         if (serves(sim, of) || serves(sim, copy)) {
-            sim_fail(sim, CHECK_TWINS, "n%u serves although its node id is duplicated",
+            sim_fail(sim, CHECK_DUPLICATE_ID, "n%u serves although its node id is duplicated",
                      (serves(sim, of) ? of : copy) + 1);
         }
     }

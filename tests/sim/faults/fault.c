@@ -4,8 +4,8 @@
 #include "base/hash.h"
 #include "quorum/key.h"
 #include "storage/memory.h"
-#include "tests/sim/faults/cut.h"
-#include "tests/sim/faults/forget.h"
+#include "tests/sim/faults/data_loss.h"
+#include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
 
 enum { MILLI = 1000000 };
@@ -91,7 +91,7 @@ static void slow_disk(struct sim *sim)
     }
 }
 
-static void spoil_reads(struct sim *sim)
+static void fail_reads(struct sim *sim)
 {
     struct sim_node *node = &sim->nodes[pick_node(sim)];
     if (prng_chance(&sim->prng, 2)) {
@@ -99,42 +99,41 @@ static void spoil_reads(struct sim *sim)
     } else {
         node->read_corrupt_until_ns = outage_end(sim);
     }
-    node->reads_spoilt = true;
+    node->reads_failed = true;
 }
 
 /* Flip a bit in a stored record, or silently remove the record. Each key is corrupted on only one
  * node per run, so fewer than W replicas are damaged. Only one node per run loses records, because
  * the replica comparison needs the others to agree. */
-static void rot(struct sim *sim, bool vanishes)
+static void damage_record(struct sim *sim, bool silent)
 {
     struct sim_node *node = &sim->nodes[sim->swarm.seed % sim->swarm.shape.nodes];
     struct bytes key;
     uint64_t random = prng_next(&sim->prng);
-    if (!memory_pick(node->storage, STORAGE_DATA, random, &key) ||
-        (vanishes && key_is_clear(key))) {
+    if (!memory_pick(node->storage, STORAGE_DATA, random, &key) || (silent && key_is_clear(key))) {
         return;
     }
-    if (!vanishes && members_have_one_copy(sim, invariants_partition(sim, key))) {
+    if (!silent && members_have_one_copy(sim, invariants_partition(sim, key))) {
         return; /* During a membership change a partition can have a single replica. */
     }
-    if (!vanishes) {
+    if (!silent) {
         node = &sim->nodes[hash_seeded(key, sim->swarm.seed) % sim->swarm.shape.nodes];
     }
     if (!memory_corrupt(node->storage, STORAGE_DATA, key,
-                        vanishes ? MEMORY_CORRUPT_LOST : MEMORY_CORRUPT_BIT, random >> 20)) {
+                        silent ? MEMORY_CORRUPT_LOST : MEMORY_CORRUPT_BIT, random >> 20)) {
         return;
     }
-    sim_mark(sim, vanishes ? MARK_VANISH : MARK_ROT);
+    sim_mark(sim, silent ? MARK_SILENT_LOSS : MARK_CORRUPTION);
     trace_line(&sim->trace, sim->now_ns, "n%u: a record %s", node->index + 1,
-               vanishes ? "vanishes" : "rots");
-    if (vanishes) {
-        workload_on_vanish(sim, node->index, key);
-        node->vanished = true;
+               silent ? "vanishes" : "rots");
+    if (silent) {
+        workload_on_silent_loss(sim, node->index, key);
+        node->silently_lost = true;
     } else {
-        sim->rotten[invariants_partition(sim, key)] |= (uint16_t)(1U << node->index);
-        forget_note(sim);
+        sim->corrupt[invariants_partition(sim, key)] |= (uint16_t)(1U << node->index);
+        data_loss_update(sim);
     }
-    node->reads_spoilt = true;
+    node->reads_failed = true;
 }
 
 static void fail_write(struct sim *sim, unsigned node, bool may_stop_one)
@@ -144,7 +143,7 @@ static void fail_write(struct sim *sim, unsigned node, bool may_stop_one)
     }
 }
 
-static void strike(struct sim *sim, enum fault_kind kind)
+static void inject(struct sim *sim, enum fault_kind kind)
 {
     bool may_stop_one = out_of_service(sim) < sim->swarm.down_max;
     switch (kind) {
@@ -170,7 +169,7 @@ static void strike(struct sim *sim, enum fault_kind kind)
         }
         break;
     case FAULT_PARTITION:
-        cut_strike(sim);
+        net_partition_inject(sim);
         break;
     case FAULT_LINK:
         cut_link(sim);
@@ -196,7 +195,7 @@ static void strike(struct sim *sim, enum fault_kind kind)
         slow_disk(sim);
         break;
     case FAULT_DISK_READ:
-        spoil_reads(sim);
+        fail_reads(sim);
         break;
     case FAULT_DISK_COMMIT:
         fail_write(sim, pick_node(sim), may_stop_one);
@@ -204,15 +203,15 @@ static void strike(struct sim *sim, enum fault_kind kind)
     case FAULT_CLIENT:
         client_drop(sim, (unsigned)prng_below(&sim->prng, sim->swarm.clients_count));
         break;
-    case FAULT_FORGET:
-        forget_strike(sim);
+    case FAULT_DATA_LOSS:
+        data_loss_inject(sim);
         break;
-    case FAULT_ROT:
-    case FAULT_VANISH:
-        rot(sim, kind == FAULT_VANISH);
+    case FAULT_CORRUPTION:
+    case FAULT_SILENT_LOSS:
+        damage_record(sim, kind == FAULT_SILENT_LOSS);
         break;
     case FAULT_CLONE:
-        clone_strike(sim);
+        clone_inject(sim);
         break;
     case FAULTS_COUNT:
         break;
@@ -221,17 +220,17 @@ static void strike(struct sim *sim, enum fault_kind kind)
 
 static void fault_run(struct sim *sim, struct sim_event *event)
 {
-    if (sim->healed) {
+    if (sim->faults_ended) {
         return;
     }
     bool cuts = sim->swarm.faults[FAULT_PARTITION] || sim->swarm.faults[FAULT_LINK];
     if (cuts && prng_chance(&sim->prng, 3)) {
         sim_mark(sim, MARK_HEAL);
         trace_line(&sim->trace, sim->now_ns, "network healed");
-        cut_end(sim);
+        net_partition_end(sim);
         net_heal(sim);
     } else {
-        strike(sim,
+        inject(sim,
                (enum fault_kind)sim->fault_kinds[prng_below(&sim->prng, sim->fault_kinds_count)]);
     }
     sim_after(sim, event, around(&sim->prng, sim->swarm.faults_gap_ns));
@@ -240,7 +239,7 @@ static void fault_run(struct sim *sim, struct sim_event *event)
 void faults_begin(struct sim *sim)
 {
     for (unsigned i = 0; i < FAULTS_COUNT; i++) {
-        if (sim->swarm.faults[i] && (i < FAULT_FORGET || forget_is_possible(sim))) {
+        if (sim->swarm.faults[i] && (i < FAULT_DATA_LOSS || data_loss_is_possible(sim))) {
             sim->fault_kinds[sim->fault_kinds_count++] = i;
         }
     }
@@ -266,14 +265,14 @@ static void set_clocks(struct sim *sim)
 void faults_heal(struct sim *sim)
 {
     trace_line(&sim->trace, sim->now_ns, "all faults end");
-    sim->healed = true;
+    sim->faults_ended = true;
     sim->swarm.net.spike_one_in = sim->swarm.client_net.spike_one_in = 0;
     sim->swarm.disk_sync.spike_one_in = sim->swarm.disk_read.spike_one_in = 0;
     if (sim->swarm.slow_reads) {
         sim->swarm.disk_read = (struct delay){.low = MILLI / 100, .high = MILLI};
     }
     sim_cancel(sim, &sim->fault);
-    cut_end(sim);
+    net_partition_end(sim);
     net_heal(sim);
     net_settle(sim);
     set_clocks(sim);

@@ -23,9 +23,9 @@ static bool serves(const struct sim *sim, unsigned index)
            sim->nodes[index].paused_until_ns <= sim->now_ns;
 }
 
-bool members_or_owners_move(const struct sim *sim)
+bool members_replicas_change(const struct sim *sim)
 {
-    return sim->swarm.late + sim->swarm.leavers > 0 || owners_sim_move(sim);
+    return sim->swarm.late + sim->swarm.leavers > 0 || replica_moves_enabled(sim);
 }
 
 bool member_has_left(const struct sim *sim, unsigned index)
@@ -58,7 +58,7 @@ struct bytes member_configuration(struct sim *sim, unsigned index)
     return err == OK ? (struct bytes){NULL, 0} : buf_bytes(&sim->nodes[index].configuration);
 }
 
-void member_joins_anew(struct sim *sim, unsigned index, const char *address)
+void member_rejoins(struct sim *sim, unsigned index, const char *address)
 {
     struct buf *configuration = &sim->nodes[index].configuration;
 
@@ -75,26 +75,26 @@ void member_joins_anew(struct sim *sim, unsigned index, const char *address)
 }
 
 /* Submit a change about node `about` to a random node. Return whether the change was committed. */
-static bool ask(struct sim *sim, struct change_request *wish, unsigned about,
+static bool ask(struct sim *sim, struct change_request *change, unsigned about,
                 struct change_result *result)
 {
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
 
     *result = (struct change_result){0};
-    (void)snprintf(wish->member.ring.name, sizeof(wish->member.ring.name), "%s",
+    (void)snprintf(change->member.ring.name, sizeof(change->member.ring.name), "%s",
                    sim->nodes[about].name);
-    (void)snprintf(wish->member.address, sizeof(wish->member.address), "%s",
+    (void)snprintf(change->member.address, sizeof(change->member.address), "%s",
                    sim->nodes[about].address);
-    wish->member.ring.weight = 1;
+    change->member.ring.weight = 1;
     if (!serves(sim, index)) {
         return false;
     }
-    operator_change(sim->nodes[index].core, wish, result);
+    operator_change(sim->nodes[index].core, change, result);
     return result->problem == NULL && result->agreed;
 }
 
 /* Return whether every member is serving and is registered with its current store epoch. */
-static bool all_are_named(const struct sim *sim)
+static bool all_are_registered(const struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
@@ -132,7 +132,7 @@ bool members_agree(const struct sim *sim)
 }
 
 /* Return whether there are at least three voters, so that the loss of one leaves a majority. */
-static bool three_vote(const struct sim *sim)
+static bool has_three_voters(const struct sim *sim)
 {
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
 
@@ -147,7 +147,7 @@ static bool three_vote(const struct sim *sim)
 }
 
 /* Return whether every acknowledged write survives one lost disk plus one corrupt record. */
-static bool bears_two(const struct sim *sim)
+static bool survives_two_faults(const struct sim *sim)
 {
     unsigned first = first_late(sim), w = sim->swarm.shape.w;
 
@@ -158,8 +158,10 @@ static bool bears_two(const struct sim *sim)
  * after the faults have ended. */
 static bool leaver_dies(const struct sim *sim)
 {
-    return sim->swarm.leaver_dies && (!sim->swarm.faults[FAULT_ROT] || bears_two(sim)) &&
-           (sim->nodes[sim->members.leaver].left || (!sim->healed && forget_is_possible(sim)));
+    return sim->swarm.leaver_dies &&
+           (!sim->swarm.faults[FAULT_CORRUPTION] || survives_two_faults(sim)) &&
+           (sim->nodes[sim->members.leaver].left ||
+            (!sim->faults_ended && data_loss_is_possible(sim)));
 }
 
 static bool is_replaced(const struct sim *sim)
@@ -175,20 +177,20 @@ static bool lose_leaver(struct sim *sim)
     if (sim->nodes[leaver].left) {
         return true;
     }
-    if (!all_are_named(sim) || !three_vote(sim) || !forget_has_room(sim)) {
+    if (!all_are_registered(sim) || !has_three_voters(sim) || !data_loss_is_tolerable(sim)) {
         return false;
     }
     trace_line(&sim->trace, sim->now_ns, "%s: failed permanently", sim->nodes[leaver].name);
     node_crash(sim, leaver, false /* power */);
     sim->nodes[leaver].left = true;
     sim->members.leaving = true; /* No other disk may fail until the data is replicated again. */
-    sim->forgotten++;
+    sim->data_losses++;
     return true;
 }
 
 static void join_step(struct sim *sim, unsigned index)
 {
-    struct change_request wish = {.kind = CHANGE_JOIN};
+    struct change_request change = {.kind = CHANGE_JOIN};
     struct change_result result;
     bool replaces = is_replaced(sim) && index + 1 == sim->swarm.shape.nodes;
 
@@ -196,10 +198,10 @@ static void join_step(struct sim *sim, unsigned index)
         if (leaver_dies(sim) && !lose_leaver(sim)) {
             return;
         }
-        (void)snprintf(wish.replaces, sizeof(wish.replaces), "%s",
+        (void)snprintf(change.replaces, sizeof(change.replaces), "%s",
                        sim->nodes[sim->members.leaver].name);
     }
-    if (ask(sim, &wish, index, &result)) {
+    if (ask(sim, &change, index, &result)) {
         buf_put_bytes(&sim->nodes[index].configuration, result.configuration);
         sim_mark(sim, replaces ? MARK_REPLACED : MARK_JOIN);
         trace_line(&sim->trace, sim->now_ns, "%s: joined", sim->nodes[index].name);
@@ -212,19 +214,19 @@ static void join_step(struct sim *sim, unsigned index)
  * nodes might lack a majority. */
 static void leave_step(struct sim *sim)
 {
-    struct change_request wish = {.kind = CHANGE_LEAVE, .force = true};
+    struct change_request change = {.kind = CHANGE_LEAVE, .force = true};
     struct change_result result;
     unsigned leaver = sim->members.leaver;
 
-    sim->members.leaving = sim->members.leaving || all_are_named(sim);
+    sim->members.leaving = sim->members.leaving || all_are_registered(sim);
     if (!sim->members.leaving || (leaver_dies(sim) && !lose_leaver(sim))) {
         return;
     }
     if (sim->nodes[leaver].left) {
-        wish.kind = CHANGE_REMOVE;
+        change.kind = CHANGE_REMOVE;
     }
-    if (ask(sim, &wish, leaver, &result) && result.done) {
-        sim_mark(sim, wish.kind == CHANGE_REMOVE ? MARK_REMOVED : MARK_LEAVE);
+    if (ask(sim, &change, leaver, &result) && result.done) {
+        sim_mark(sim, change.kind == CHANGE_REMOVE ? MARK_REMOVED : MARK_LEAVE);
         trace_line(&sim->trace, sim->now_ns, "%s: has left", sim->nodes[leaver].name);
         sim->members.leaving = false;
         sim->members.left++;
@@ -236,10 +238,10 @@ static void leave_step(struct sim *sim)
 static const struct {
     enum change_kind kind;
     bool other; /* Use other_shape, not the initial N, R and W. */
-} TURNS[] = {{CHANGE_WEIGHTS, false},    {CHANGE_PAUSE, false},  {CHANGE_RESUME, false},
-             {CHANGE_REPLICATION, true}, {CHANGE_CANCEL, false}, {CHANGE_REPLICATION, false}};
+} CHANGES[] = {{CHANGE_WEIGHTS, false},    {CHANGE_PAUSE, false},  {CHANGE_RESUME, false},
+               {CHANGE_REPLICATION, true}, {CHANGE_CANCEL, false}, {CHANGE_REPLICATION, false}};
 
-enum { TURNS_BESIDE = 3 }; /* This many changes may overlap with joins. */
+enum { CHANGES_CONCURRENT = 3 }; /* This many changes may overlap with joins. */
 
 /* Return the shape with N and W raised by one, or with R raised if N is at its maximum. */
 static struct configured_replication other_shape(const struct shape *shape)
@@ -251,25 +253,25 @@ static struct configured_replication other_shape(const struct shape *shape)
                                            (uint8_t)(shape->w + more)};
 }
 
-static struct change_request turn_wish(const struct sim *sim)
+static struct change_request next_change(const struct sim *sim)
 {
     const struct shape *shape = &sim->swarm.shape;
-    struct change_request wish = {.kind = TURNS[sim->members.turn].kind};
+    struct change_request change = {.kind = CHANGES[sim->members.turn].kind};
 
-    if (wish.kind == CHANGE_WEIGHTS) {
-        wish.weights[0] = 2; /* n1 never leaves. */
-    } else if (wish.kind == CHANGE_REPLICATION) {
-        wish.replication = TURNS[sim->members.turn].other
-                               ? other_shape(shape)
-                               : (struct configured_replication){
-                                     (uint8_t)shape->n, (uint8_t)shape->r, (uint8_t)shape->w};
+    if (change.kind == CHANGE_WEIGHTS) {
+        change.weights[0] = 2; /* n1 never leaves. */
+    } else if (change.kind == CHANGE_REPLICATION) {
+        change.replication = CHANGES[sim->members.turn].other
+                                 ? other_shape(shape)
+                                 : (struct configured_replication){
+                                       (uint8_t)shape->n, (uint8_t)shape->r, (uint8_t)shape->w};
     }
-    return wish;
+    return change;
 }
 
-static void turn_step(struct sim *sim)
+static void change_step(struct sim *sim)
 {
-    const struct change_request wish = turn_wish(sim), cancel = {.kind = CHANGE_CANCEL};
+    const struct change_request change = next_change(sim), cancel = {.kind = CHANGE_CANCEL};
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
     struct node *core = sim->nodes[index].core;
     struct change_result result;
@@ -278,37 +280,38 @@ static void turn_step(struct sim *sim)
         return;
     }
     /* Wait for other changes to finish, because the cancel would also undo a join. */
-    if (wish.kind == CHANGE_REPLICATION &&
+    if (change.kind == CHANGE_REPLICATION &&
         !change_request_is_applied(&core->topology.known, &cancel) &&
-        !change_request_is_applied(&core->topology.known, &wish)) {
+        !change_request_is_applied(&core->topology.known, &change)) {
         return;
     }
-    operator_change(core, &wish, &result);
-    bool last = sim->members.turn + 1 == ARRAY_COUNT(TURNS);
+    operator_change(core, &change, &result);
+    bool last = sim->members.turn + 1 == ARRAY_COUNT(CHANGES);
     if (result.agreed && (!last || result.done)) {
         trace_line(&sim->trace, sim->now_ns, "members: change of kind %d committed",
-                   (int)wish.kind);
+                   (int)change.kind);
         sim->members.turn++;
-        if (wish.kind == CHANGE_CANCEL) {
+        if (change.kind == CHANGE_CANCEL) {
             sim_mark(sim, MARK_CHANGE_CANCELLED);
         }
     }
 }
 
-static bool is_set(const struct configuration *known, const struct configured_set *told,
+static bool is_set(const struct configuration *known, const struct configured_set *configured,
                    const struct owner_set *counted)
 {
     uint8_t r = 0, w = 0;
 
-    if (told->count > 0) {
-        configuration_quorums(known, told, &r, &w);
+    if (configured->count > 0) {
+        configuration_quorums(known, configured, &r, &w);
     }
-    return told->count == counted->count && r == counted->r && w == counted->w &&
-           memcmp(told->members, counted->members, told->count * sizeof(told->members[0])) == 0;
+    return configured->count == counted->count && r == counted->r && w == counted->w &&
+           memcmp(configured->members, counted->members,
+                  configured->count * sizeof(configured->members[0])) == 0;
 }
 
 /* Check that the replica sets a node uses match its configuration of the same epoch. */
-static void check_owners(struct sim *sim, unsigned index)
+static void check_replica_sets(struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
     const struct configuration *known = &core->topology.known;
@@ -332,10 +335,10 @@ static void members_run(struct sim *sim, struct sim_event *event)
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (serves(sim, i)) {
-            check_owners(sim, i);
+            check_replica_sets(sim, i);
         }
     }
-    if (!joins && !leaves && sim->members.turn == ARRAY_COUNT(TURNS)) {
+    if (!joins && !leaves && sim->members.turn == ARRAY_COUNT(CHANGES)) {
         return;
     }
     if (joins) {
@@ -344,8 +347,8 @@ static void members_run(struct sim *sim, struct sim_event *event)
     if (leaves && (!joins || (sim->swarm.at_once && !is_replaced(sim)))) {
         leave_step(sim);
     }
-    if ((!joins && !leaves) || (sim->swarm.at_once && sim->members.turn < TURNS_BESIDE)) {
-        turn_step(sim);
+    if ((!joins && !leaves) || (sim->swarm.at_once && sim->members.turn < CHANGES_CONCURRENT)) {
+        change_step(sim);
     }
     sim_after(sim, event, ASK_MS * MILLI);
 }
@@ -353,14 +356,14 @@ static void members_run(struct sim *sim, struct sim_event *event)
 void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes)
 {
     static const uint8_t key[16] = "configuration";
-    struct configuration told;
+    struct configuration configured;
     uint8_t hash[16];
     uint64_t low;
 
-    enum err err = configuration_decode(bytes, &told);
+    enum err err = configuration_decode(bytes, &configured);
     ASSERT(err == OK);
-    uint64_t number = told.number;
-    configuration_release(&told);
+    uint64_t number = configured.number;
+    configuration_release(&configured);
     hash_siphash128(bytes, key, hash);
     memcpy(&low, hash, sizeof(low));
     void *now = (void *)(uintptr_t)(low | 1); /* NOLINT: the map stores a number. */
@@ -416,13 +419,13 @@ bool members_can_lose_one(const struct sim *sim)
     if (sim->swarm.leavers > 0 && first_late(sim) - sim->swarm.leavers < 2) {
         return false; /* No other node in initial-members would remain. */
     }
-    return !sim->members.leaving && all_are_named(sim) && three_vote(sim);
+    return !sim->members.leaving && all_are_registered(sim) && has_three_voters(sim);
 }
 
-bool members_settled(struct sim *sim, char *words, size_t words_size)
+bool members_settled(struct sim *sim, char *detail, size_t detail_size)
 {
     if (sim_is_pending(&sim->members.event)) {
-        (void)snprintf(words, words_size,
+        (void)snprintf(detail, detail_size,
                        "%u nodes have joined or left, expected %u; next change %u",
                        sim->members.next - first_late(sim) + sim->members.left,
                        sim->swarm.late + sim->swarm.leavers, sim->members.turn);
@@ -436,7 +439,7 @@ bool members_settled(struct sim *sim, char *words, size_t words_size)
         const struct topology *topology = core == NULL ? NULL : &core->topology;
         if (topology == NULL || topology->in_force != topology->known.number ||
             change_moving(&topology->known) + change_copies_left(&topology->known) > 0) {
-            (void)snprintf(words, words_size,
+            (void)snprintf(detail, detail_size,
                            "n%u knows configuration %u and uses %u; %u partitions are moving and "
                            "%u copies remain",
                            i + 1, topology == NULL ? 0 : (unsigned)topology->known.number,

@@ -19,8 +19,8 @@ void members_begin(struct sim *sim);
 /* Cancel the pending changes and free their state. */
 void members_release(struct sim *sim);
 /* Return whether replica sets change in this run, through membership changes or through
- * tests/sim/faults/owners.h. */
-bool members_or_owners_move(const struct sim *sim);
+ * tests/sim/faults/replica_moves.h. */
+bool members_replicas_change(const struct sim *sim);
 /* Check that a configuration stored by `node` equals all others with the same number. */
 void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes);
 /* Return whether node `index` may start: it is an initial or accepted member and has not left. */
@@ -30,7 +30,7 @@ bool member_may_run(const struct sim *sim, unsigned index);
 struct bytes member_configuration(struct sim *sim, unsigned index);
 /* Handle a node that lost its store and rejoins through the member with client address `address`.
  * If that member is ready, its configuration is used at the node's next start. */
-void member_joins_anew(struct sim *sim, unsigned index, const char *address);
+void member_rejoins(struct sim *sim, unsigned index, const char *address);
 /* Return whether node `index` has permanently left the cluster. */
 bool member_has_left(const struct sim *sim, unsigned index);
 /* Return whether every node's configuration has the current store epochs. If a majority lost data
@@ -42,5 +42,5 @@ bool members_can_lose_one(const struct sim *sim);
 /* Return whether the old or new replica set of `partition` has a single node. */
 bool members_have_one_copy(const struct sim *sim, unsigned partition);
 /* Return whether all changes have finished on all nodes. Otherwise describe the state in
- * `words`. */
-bool members_settled(struct sim *sim, char *words, size_t words_size);
+ * `detail`. */
+bool members_settled(struct sim *sim, char *detail, size_t detail_size);

@@ -24,11 +24,11 @@ void net_node_gone(struct sim *sim, unsigned node, bool silent)
                 stream_cut(sim, &conn->streams[i]);
             }
             conn->silent = silent;
-            coverage_count("silent_stop_after_faults", silent && sim->healed);
+            coverage_count("silent_stop_after_faults", silent && sim->faults_ended);
             if (silent) { /* The other end notices only through its own timeout. */
                 end_notice(sim, conn, 1 - i,
-                           sim->healed ? prng_below(&sim->prng, NOTICE_MAX_NS)
-                                       : around(&sim->prng, 2 * sim->swarm.outage_ns));
+                           sim->faults_ended ? prng_below(&sim->prng, NOTICE_MAX_NS)
+                                             : around(&sim->prng, 2 * sim->swarm.outage_ns));
             } else {
                 conn->streams[i].end = true;
                 stream_kick(sim, conn, i);

@@ -11,16 +11,17 @@
 enum {
     MILLI = 1000000,
     SHARE = 6,         /* One run in SHARE ends with this scenario. */
-    TURN_MS = 100,     /* The operator's retry interval. */
+    RETRY_MS = 100,    /* The operator's retry interval. */
     ANSWER_MS = 20000, /* Time limit for an operator command. */
     SETTLE_MS = 60000, /* Time limit for restoring the replicas. */
 };
 
-/* Runs that use tests/sim/faults/owners.h are excluded, because their replica sets are in no
+/* Runs that use tests/sim/faults/replica_moves.h are excluded, because their replica sets are in no
  * configuration. */
 static bool is_drawn(struct sim *sim)
 {
-    return sim->swarm.shape.nodes > 1 && !owners_sim_move(sim) && prng_chance(&sim->prng, SHARE);
+    return sim->swarm.shape.nodes > 1 && !replica_moves_enabled(sim) &&
+           prng_chance(&sim->prng, SHARE);
 }
 
 /* Fail nodes until the rest, including n1, are no majority of the voters. Return the number
@@ -48,7 +49,7 @@ static unsigned lose_most(struct sim *sim)
 }
 
 /* Return whether n1 reports exactly the failed nodes as down. */
-static bool all_are_missed(const struct sim *sim)
+static bool all_failures_detected(const struct sim *sim)
 {
     const struct node *core = sim->nodes[0].core;
 
@@ -88,7 +89,7 @@ static void ask(struct sim *sim, const struct bytes *args, size_t count, const c
         } else if (!client->open && !client_is_waking(sim, client->index)) {
             client_wake(sim, client->index, 0);
         }
-        sim_until(sim, sim->now_ns + TURN_MS * MILLI);
+        sim_until(sim, sim->now_ns + RETRY_MS * MILLI);
     }
 }
 
@@ -121,7 +122,7 @@ static void wait_until(struct sim *sim, bool (*condition)(const struct sim *sim)
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_RECOVER, "%s, after %d s", what, SETTLE_MS / 1000);
         }
-        sim_until(sim, sim->now_ns + TURN_MS * MILLI);
+        sim_until(sim, sim->now_ns + RETRY_MS * MILLI);
     }
 }
 
@@ -139,14 +140,14 @@ void recover_run(struct sim *sim)
             before[i] = workload->keys[i].audit_value[0];
             kept[i] = has_copy(sim, &workload->keys[i]);
         }
-        wait_until(sim, all_are_missed, "n1 has not detected the failed nodes");
+        wait_until(sim, all_failures_detected, "n1 has not detected the failed nodes");
         ask(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
         wait_until(sim, is_settled, "the survivors have not restored the missing replicas");
         audit_again(sim);
         for (unsigned i = 0; i < workload->keys_count && sim->failed == CHECK_NONE; i++) {
             const struct sim_key *key = &workload->keys[i];
             uint64_t now = key->audit_value[0];
-            if (key->class != KEY_EXPIRY && !key->vanished && now != before[i] &&
+            if (key->class != KEY_EXPIRY && !key->silently_lost && now != before[i] &&
                 (kept[i] || now != 0)) {
                 sim_fail(sim, CHECK_RECOVER,
                          "key %s had value %" PRIu64 " before and %" PRIu64

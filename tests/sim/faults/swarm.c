@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-enum { AIMED_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
+enum { PROFILE_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
 
 static const uint64_t US = 1000, MS = 1000 * 1000, SECOND = 1000 * 1000 * 1000;
 
@@ -81,20 +81,20 @@ static void draw_load(struct swarm *swarm, struct prng *prng)
     swarm->value_big_one_in = (unsigned)PICK(prng, 0, 50, 10);
     swarm->context_none_percent = (unsigned)PICK(prng, 0, 10, 30, 60);
     swarm->context_stale_percent = (unsigned)PICK(prng, 0, 10, 40);
-    swarm->cluster_face_percent = (unsigned)PICK(prng, 0, 0, 20, 50);
+    swarm->cluster_mode_percent = (unsigned)PICK(prng, 0, 0, 20, 50);
     swarm->resp3_percent = (unsigned)PICK(prng, 0, 30);
     swarm->database = prng_chance(prng, 3) ? 1 + (unsigned)prng_below(prng, 15) : 0;
     swarm->locality = prng_chance(prng, 2);
     swarm->one_slot = prng_chance(prng, 2);
     if (swarm->database != 0) {
-        swarm->cluster_face_percent = 0; /* Cluster mode has only database 0. */
+        swarm->cluster_mode_percent = 0; /* Cluster mode has only database 0. */
     }
 }
 
 static void draw_faults(struct swarm *swarm, struct prng *prng)
 {
     uint64_t one_in = PICK(prng, 2, 2, 4, 8);
-    for (unsigned i = 0; i < FAULT_FORGET; i++) {
+    for (unsigned i = 0; i < FAULT_DATA_LOSS; i++) {
         swarm->faults[i] = prng_chance(prng, one_in);
         swarm->faults_any |= swarm->faults[i];
     }
@@ -177,10 +177,12 @@ static void add_faults(struct swarm *swarm, uint32_t kinds)
         swarm->faults[i] = swarm->faults[i] || (kinds >> i & 1) != 0;
     }
     swarm->faults_any = swarm->faults_any || kinds != 0;
-    bool bears_both = MIN(swarm->shape.w, swarm->shape.r) > 2;
-    if (kinds != 0 && swarm->faults[FAULT_FORGET] && swarm->faults[FAULT_ROT] && !bears_both) {
+    bool tolerates_both = MIN(swarm->shape.w, swarm->shape.r) > 2;
+    if (kinds != 0 && swarm->faults[FAULT_DATA_LOSS] && swarm->faults[FAULT_CORRUPTION] &&
+        !tolerates_both) {
         /* Together the two faults could damage too many replicas of one write. */
-        swarm->faults[(kinds >> FAULT_ROT & 1) != 0 ? FAULT_FORGET : FAULT_ROT] = false;
+        swarm->faults[(kinds >> FAULT_CORRUPTION & 1) != 0 ? FAULT_DATA_LOSS : FAULT_CORRUPTION] =
+            false;
     }
 }
 
@@ -203,54 +205,54 @@ static void cut_down(struct swarm *swarm, const struct swarm_options *options)
 
 /* Add sloppy keys if the cluster has fallback nodes. This function and those below use separate
  * generators, so that adding one does not change what existing seeds generate. */
-static void draw_sloppy(struct swarm *swarm, enum aim aim)
+static void draw_sloppy(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x534c4f505059ULL);
     swarm->hint_bytes_max = PICK(&prng, 1 << 20, 1 << 20, 1024);
-    if (aim == AIM_DRAWN && swarm->shape.nodes > swarm->shape.n && prng_chance(&prng, 2)) {
+    if (profile == PROFILE_RANDOM && swarm->shape.nodes > swarm->shape.n && prng_chance(&prng, 2)) {
         swarm->keys[KEY_SLOPPY] = 1 + (unsigned)prng_below(&prng, 3);
     }
 }
 
 /* Choose the share of TTL commands. */
-static void draw_touches(struct swarm *swarm, enum aim aim)
+static void draw_ttl_updates(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x544f554348ULL);
-    if (aim == AIM_DRAWN || aim == AIM_TIES || aim == AIM_SLOPPY) {
-        swarm->touch_percent = (unsigned)PICK(&prng, 0, 0, 15, 40);
+    if (profile == PROFILE_RANDOM || profile == PROFILE_TIES || profile == PROFILE_SLOPPY) {
+        swarm->ttl_percent = (unsigned)PICK(&prng, 0, 0, 15, 40);
     }
 }
 
 /* Choose the size from which values are stored in chunks. */
-static void draw_larges(struct swarm *swarm, enum aim aim)
+static void draw_large_values(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x4c41524745ULL);
     swarm->large_value_bytes = PICK(&prng, 8, 20, 1 << 20, 1 << 20, 1 << 20, 1 << 20);
-    if (aim == AIM_LARGE) {
+    if (profile == PROFILE_LARGE) {
         swarm->large_value_bytes = PICK(&prng, 8, 20);
     } else if (swarm->keys[KEY_COUNTER] > 0) {
         swarm->large_value_bytes = 1 << 20; /* A large value cannot be a counter. */
     }
 }
 
-static void draw_counters(struct swarm *swarm, enum aim aim)
+static void draw_counters(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x434f554e54ULL);
-    if (aim == AIM_DRAWN && prng_chance(&prng, 3)) {
+    if (profile == PROFILE_RANDOM && prng_chance(&prng, 3)) {
         swarm->keys[KEY_COUNTER] = 1 + (unsigned)prng_below(&prng, 2);
     }
 }
 
 /* Enable FLUSHDB in some runs, and remove the key classes whose checkers do not allow it. */
-static void draw_flush(struct swarm *swarm, enum aim aim)
+static void draw_flush(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x464c555348ULL);
-    if (aim == AIM_DRAWN && swarm->once_max == ONCE_MAX && prng_chance(&prng, 5)) {
+    if (profile == PROFILE_RANDOM && swarm->once_max == ONCE_MAX && prng_chance(&prng, 5)) {
         swarm->keys[KEY_CAUSAL] = swarm->keys[KEY_QUORUM] = swarm->keys[KEY_SLOPPY] = 0;
         swarm->keys[KEY_COUNTER] = 0;
         swarm->flush_percent = (unsigned)PICK(&prng, 2, 5, 20);
@@ -258,25 +260,26 @@ static void draw_flush(struct swarm *swarm, enum aim aim)
 }
 
 /* Allow silent loss only if a majority of the replicas can always identify the faulty one. */
-static void draw_vanishing(struct swarm *swarm)
+static void limit_silent_loss(struct swarm *swarm)
 {
     unsigned owners = MIN(swarm->shape.n, swarm->shape.nodes);
-    swarm->faults[FAULT_VANISH] = swarm->faults[FAULT_VANISH] && owners % 2 == 1 && owners > 1 &&
-                                  swarm->late + swarm->leavers == 0 &&
-                                  !swarm->faults[FAULT_FORGET] && !swarm->faults[FAULT_ROT];
+    swarm->faults[FAULT_SILENT_LOSS] = swarm->faults[FAULT_SILENT_LOSS] && owners % 2 == 1 &&
+                                       owners > 1 && swarm->late + swarm->leavers == 0 &&
+                                       !swarm->faults[FAULT_DATA_LOSS] &&
+                                       !swarm->faults[FAULT_CORRUPTION];
 }
 
 /* Allow a clone only in runs without other data loss and without membership changes. */
-static void draw_clone(struct swarm *swarm, enum aim aim)
+static void draw_clone(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x434c4f4e45ULL);
-    bool drawn = prng_chance(&prng, 4) && aim == AIM_DRAWN;
+    bool drawn = prng_chance(&prng, 4) && profile == PROFILE_RANDOM;
     swarm->faults[FAULT_CLONE] =
         swarm->faults_any && (drawn || swarm->faults[FAULT_CLONE]) &&
         swarm->shape.nodes < SIM_NODES_MAX && MIN(swarm->shape.r, swarm->shape.nodes) > 1 &&
-        swarm->late + swarm->leavers == 0 && !swarm->faults[FAULT_FORGET] &&
-        !swarm->faults[FAULT_ROT] && !swarm->faults[FAULT_VANISH];
+        swarm->late + swarm->leavers == 0 && !swarm->faults[FAULT_DATA_LOSS] &&
+        !swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_SILENT_LOSS];
 }
 
 /* Choose how nodes leave. */
@@ -289,15 +292,15 @@ static void draw_leaving(struct swarm *swarm)
     swarm->at_once = prng_chance(&prng, 2);
 }
 
-static void draw_moves(struct swarm *swarm, enum aim aim)
+static void draw_moves(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x4d4f564553ULL);
-    if (aim == AIM_DRAWN && swarm->shape.nodes > 1 && prng_chance(&prng, 3)) {
+    if (profile == PROFILE_RANDOM && swarm->shape.nodes > 1 && prng_chance(&prng, 3)) {
         swarm->moves_gap_ns = PICK(&prng, 10, 50, 200) * MS;
     }
-    if (swarm->faults[FAULT_FORGET] || swarm->faults[FAULT_VANISH] || swarm->faults[FAULT_CLONE] ||
-        swarm->late + swarm->leavers > 0) {
+    if (swarm->faults[FAULT_DATA_LOSS] || swarm->faults[FAULT_SILENT_LOSS] ||
+        swarm->faults[FAULT_CLONE] || swarm->late + swarm->leavers > 0) {
         swarm->moves_gap_ns = 0;
     }
 }
@@ -330,12 +333,12 @@ static void draw_length(struct swarm *swarm)
     swarm->clock_exchange_ms = 1000;
 }
 
-static struct shape draw_shape(struct prng *prng, uint64_t seed, enum aim aim)
+static struct shape draw_shape(struct prng *prng, uint64_t seed, enum profile profile)
 {
     struct prng large;
     struct shape shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
     prng_init(&large, seed ^ 0x4c41524745ULL);
-    if (aim == AIM_DRAWN && prng_chance(&large, LARGE_ONE_IN)) {
+    if (profile == PROFILE_RANDOM && prng_chance(&large, LARGE_ONE_IN)) {
         shape = LARGE[prng_below(&large, ARRAY_COUNT(LARGE))];
     }
     return shape;
@@ -346,17 +349,17 @@ static bool draw_members(const struct swarm_options *options)
 {
     struct prng prng;
     prng_init(&prng, options->seed ^ 0x4d454d42455253ULL);
-    return options->aim == AIM_DRAWN && prng_chance(&prng, MEMBERS_ONE_IN);
+    return options->profile == PROFILE_RANDOM && prng_chance(&prng, MEMBERS_ONE_IN);
 }
 
 /* Choose a low threshold for actor GC. Actor GC needs configurations, so it is off when the
  * simulator moves partitions directly. */
-static void draw_retiring(struct swarm *swarm, enum aim aim)
+static void draw_actor_gc(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x524554495245ULL);
     uint32_t actors = (uint32_t)PICK(&prng, 0, 1, 1, 3);
-    actors = aim == AIM_RETIRE ? 1 : actors;
+    actors = profile == PROFILE_ACTOR_GC ? 1 : actors;
     swarm->retire_actors = swarm->moves_gap_ns > 0 ? 0 : actors;
 }
 
@@ -366,7 +369,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     prng_init(&prng, options->seed ^ 0x5357415231ULL);
     memset(swarm, 0, sizeof(*swarm));
     swarm->seed = options->seed;
-    swarm->shape = draw_shape(&prng, options->seed, options->aim);
+    swarm->shape = draw_shape(&prng, options->seed, options->profile);
     if (options->shape.nodes != 0) {
         swarm->shape = options->shape;
     }
@@ -375,53 +378,57 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_faults(swarm, &prng);
     draw_delays(swarm, &prng);
     draw_limits(swarm, &prng);
-    struct prng forget; /* Separate, so that other random choices are unaffected. */
-    prng_init(&forget, options->seed ^ 0x464f52474554ULL);
-    swarm->faults[FAULT_FORGET] = swarm->faults_any && prng_chance(&forget, 4);
+    struct prng separate; /* Separate, so that other random choices are unaffected. */
+    prng_init(&separate, options->seed ^ 0x464f52474554ULL);
+    swarm->faults[FAULT_DATA_LOSS] = swarm->faults_any && prng_chance(&separate, 4);
     /* Corruption and data loss together could damage too many replicas of one write. */
-    prng_init(&forget, options->seed ^ 0x524f54ULL);
-    swarm->faults[FAULT_ROT] =
-        swarm->faults_any && !swarm->faults[FAULT_FORGET] && prng_chance(&forget, 4);
-    prng_init(&forget, options->seed ^ 0x56414e495348ULL);
-    swarm->faults[FAULT_VANISH] = swarm->faults_any && !swarm->faults[FAULT_FORGET] &&
-                                  !swarm->faults[FAULT_ROT] && prng_chance(&forget, 8);
+    prng_init(&separate, options->seed ^ 0x524f54ULL);
+    swarm->faults[FAULT_CORRUPTION] =
+        swarm->faults_any && !swarm->faults[FAULT_DATA_LOSS] && prng_chance(&separate, 4);
+    prng_init(&separate, options->seed ^ 0x56414e495348ULL);
+    swarm->faults[FAULT_SILENT_LOSS] = swarm->faults_any && !swarm->faults[FAULT_DATA_LOSS] &&
+                                       !swarm->faults[FAULT_CORRUPTION] &&
+                                       prng_chance(&separate, 8);
     if (!swarm->faults_any) {
         calm(swarm);
     }
-    enum aim aim = options->aim;
-    if (aim == AIM_DRAWN && prng_chance(&prng, AIMED_ONE_IN)) {
-        aim = (enum aim)(1 + prng_below(&prng, AIM_MEMBERS - 1));
+    enum profile profile = options->profile;
+    if (profile == PROFILE_RANDOM && prng_chance(&prng, PROFILE_ONE_IN)) {
+        profile = (enum profile)(1 + prng_below(&prng, PROFILE_MEMBERS - 1));
     } else if (draw_members(options)) {
-        aim = AIM_MEMBERS;
+        profile = PROFILE_MEMBERS;
     }
-    aim_apply(aim, swarm, &prng, options->shape.nodes == 0);
+    profile_apply(profile, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
-    aim = options->aim == AIM_MEMBERS ? AIM_DRAWN : aim; /* --aim members uses all key classes. */
-    draw_sloppy(swarm, aim);
-    draw_touches(swarm, aim);
-    draw_counters(swarm, aim);
-    draw_larges(swarm, aim);
-    draw_flush(swarm, aim);
-    draw_vanishing(swarm);
+    profile = options->profile == PROFILE_MEMBERS
+                  ? PROFILE_RANDOM
+                  : profile; /* --aim members uses all key classes. */
+    draw_sloppy(swarm, profile);
+    draw_ttl_updates(swarm, profile);
+    draw_counters(swarm, profile);
+    draw_large_values(swarm, profile);
+    draw_flush(swarm, profile);
+    limit_silent_loss(swarm);
     draw_leaving(swarm);
-    draw_clone(swarm, aim);
-    draw_moves(swarm, aim);
+    draw_clone(swarm, profile);
+    draw_moves(swarm, profile);
     draw_clocks(swarm);
-    draw_retiring(swarm, aim);
-    if (options->aim == AIM_DRAWN && (aim == AIM_DRAWN || aim == AIM_MEMBERS)) {
+    draw_actor_gc(swarm, profile);
+    if (options->profile == PROFILE_RANDOM &&
+        (profile == PROFILE_RANDOM || profile == PROFILE_MEMBERS)) {
         draw_length(swarm);
     }
     cut_down(swarm, options);
     ASSERT(swarm->shape.nodes <= SIM_NODES_MAX);
 }
 
-const char *fault_word(enum fault_kind kind)
+const char *fault_name(enum fault_kind kind)
 {
-    static const char *const WORDS[] = {
-#define X(name, word) word,
+    static const char *const NAMES[] = {
+#define X(name, option) option,
         FAULT_LIST(X)
 #undef X
     };
     ASSERT(kind < FAULTS_COUNT);
-    return WORDS[kind];
+    return NAMES[kind];
 }

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/prng.h"
-#include "tests/sim/faults/aim.h"
+#include "tests/sim/faults/profile.h"
 
 /* Upper bound on any network or disk delay, so that every run ends. */
 #define DELAY_MAX_NS ((uint64_t)3000 * 1000 * 1000)
@@ -31,13 +31,13 @@ enum { SIM_NODES_MAX = 12, SIM_CLIENTS_MAX = 12, SIM_KEYS_MAX = 12, SIM_PARTITIO
     X(DISK_READ, "disk-read")                                                                      \
     X(DISK_COMMIT, "disk-commit")                                                                  \
     X(CLIENT, "client")                                                                            \
-    X(FORGET, "forget")                                                                            \
-    X(ROT, "rot")                                                                                  \
-    X(VANISH, "vanish")                                                                            \
+    X(DATA_LOSS, "forget")                                                                         \
+    X(CORRUPTION, "rot")                                                                           \
+    X(SILENT_LOSS, "vanish")                                                                       \
     X(CLONE, "clone")
 
 enum fault_kind {
-#define X(name, word) FAULT_##name,
+#define X(name, option) FAULT_##name,
     FAULT_LIST(X)
 #undef X
         FAULTS_COUNT,
@@ -81,11 +81,11 @@ struct swarm {
     uint64_t load_ns;  /* Duration of the fault phase. */
     uint64_t think_ns; /* Mean pause between a client's commands. */
     unsigned write_percent, delete_percent, multi_percent, odd_percent, raised_percent;
-    unsigned touch_percent; /* TTL commands on plain keys. */
+    unsigned ttl_percent;   /* TTL commands on plain keys. */
     unsigned flush_percent; /* Nonzero only if all keys are KEY_PLAIN or KEY_EXPIRY. */
     unsigned value_big_one_in;
     unsigned context_none_percent, context_stale_percent;
-    unsigned cluster_face_percent, resp3_percent;
+    unsigned cluster_mode_percent, resp3_percent;
     unsigned database;
     bool one_slot; /* All keys share one slot, and so one replica set. */
     bool locality; /* Each client prefers one node. */
@@ -125,7 +125,7 @@ struct swarm {
 struct swarm_options {
     uint64_t seed;
     struct shape shape; /* Generated if `nodes` is 0. */
-    enum aim aim;
+    enum profile profile;
     uint32_t with; /* Bit i enables fault kind i. */
     /* Limits that minimise a failing run. */
     uint32_t without; /* Bit i disables fault kind i. */
@@ -136,7 +136,7 @@ struct swarm_options {
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options);
 
 /* Return the command-line name of a fault kind, as a static string. */
-const char *fault_word(enum fault_kind kind);
+const char *fault_name(enum fault_kind kind);
 /* Return a random delay in nanoseconds. */
 uint64_t delay_draw(const struct delay *delay, struct prng *prng);
 /* Return a random positive number, usually 0.5 to 1.5 times `mean` and sometimes up to 4 times. */

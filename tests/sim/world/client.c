@@ -26,7 +26,7 @@ static void connect(struct sim *sim, struct sim_client *client)
         client->node = (unsigned)prng_below(&sim->prng, nodes);
     }
     client->listener_mode = LISTENER_STANDALONE;
-    if (!is_audit(client) && percent(&sim->prng, sim->swarm.cluster_face_percent)) {
+    if (!is_audit(client) && percent(&sim->prng, sim->swarm.cluster_mode_percent)) {
         client->listener_mode = LISTENER_CLUSTER;
     }
     client->resp3 = percent(&sim->prng, sim->swarm.resp3_percent);
@@ -51,7 +51,7 @@ static void wake_run(struct sim *sim, struct sim_event *event)
     struct sim_client *client = &sim->clients.items[index];
     if (client->open) {
         workload_on_wake(sim, client);
-    } else if (!client->connecting && (is_audit(client) || !sim->healed)) {
+    } else if (!client->connecting && (is_audit(client) || !sim->faults_ended)) {
         connect(sim, client);
     }
 }
@@ -64,7 +64,7 @@ static void watch(struct sim *sim, struct sim_client *client)
         return;
     }
     uint64_t wait_ns = (uint64_t)CLIENT_WAIT_MAX_MS * MILLI;
-    if (!sim->healed) {
+    if (!sim->faults_ended) {
         wait_ns = around(&sim->prng, 4 * (uint64_t)sim->swarm.request_timeout_ms * MILLI);
     }
     sim_after(sim, &client->events->give_up, wait_ns);
@@ -74,7 +74,7 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
 {
     unsigned index = CONTAINER_OF(event, struct sim_client_events, give_up)->index;
     struct sim_client *client = &sim->clients.items[index];
-    if (!sim->healed) {
+    if (!sim->faults_ended) {
         sim_mark(sim, MARK_CLIENT_TIMEOUT);
         client_drop(sim, index);
         return;
@@ -173,7 +173,7 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
 }
 
 /* Reset the client after its connection ended. Commands in flight keep an unknown outcome. */
-static void forget(struct sim *sim, struct sim_client *client)
+static void reset_client(struct sim *sim, struct sim_client *client)
 {
     client->open = client->connecting = false;
     client->first = client->count = 0;
@@ -188,7 +188,7 @@ void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
     if (client->open) {
         sim_mark(sim, MARK_CLIENT_LOST);
     }
-    forget(sim, client);
+    reset_client(sim, client);
 }
 
 void client_drop(struct sim *sim, unsigned index)
@@ -199,7 +199,7 @@ void client_drop(struct sim *sim, unsigned index)
             sim_mark(sim, MARK_CLIENT_DROP);
         }
         net_close(sim, client->conn);
-        forget(sim, client);
+        reset_client(sim, client);
     }
 }
 

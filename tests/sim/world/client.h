@@ -31,7 +31,7 @@ enum command_kind {
     COMMAND_GETSET,
     COMMAND_INCR,
     COMMAND_EXISTS,
-    COMMAND_TOUCH, /* EXPIRE, PERSIST, GETEX; see tests/sim/check/touch.h. */
+    COMMAND_TTL_UPDATE, /* EXPIRE, PERSIST, GETEX; see tests/sim/check/ttl.h. */
     COMMAND_TTL,
     COMMAND_MGET,
     COMMAND_MSET,

@@ -60,7 +60,7 @@ void end_close(struct sim *sim, struct sim_conn *conn, unsigned end);
 /* Let an end notice the loss of its connection after `delay_ns`, unless it will do so earlier. */
 void end_notice(struct sim *sim, struct sim_conn *conn, unsigned end, uint64_t delay_ns);
 /* If the node at `end` is paused, postpone `event` until the pause ends and return true. */
-bool end_put_off(struct sim *sim, const struct sim_end *end, struct sim_event *event);
+bool end_defer_if_paused(struct sim *sim, const struct sim_end *end, struct sim_event *event);
 
 /* Return whether a network partition blocks the stream from end `from`. */
 bool conn_is_blocked(const struct sim *sim, const struct sim_conn *conn, unsigned from);

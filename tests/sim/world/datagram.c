@@ -60,7 +60,7 @@ void net_datagram(struct sim *sim, unsigned from, const char *address, struct by
         to++;
     }
     if (to == nodes || sim->net.blocked[from][to] ||
-        (!sim->healed && prng_chance(&sim->prng, LOST_ONE_IN))) {
+        (!sim->faults_ended && prng_chance(&sim->prng, LOST_ONE_IN))) {
         return;
     }
     datagram_post(sim, from, to, bytes, delay_draw(&sim->swarm.net, &sim->prng));

@@ -9,7 +9,7 @@
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
-enum { DISK_VALUE_MAX = 128 << 20, ANCHORS_OLD = 512, HISTORY_MAX = 2000 };
+enum { DISK_VALUE_MAX = 128 << 20, MARKERS_OLD = 512, HISTORY_MAX = 2000 };
 
 /* A read or scan in flight. */
 struct sim_request {
@@ -31,22 +31,22 @@ struct sim_request {
 };
 
 /* The stages of the commit marker: last commit, running sync, page cache and disk. */
-enum anchor_place {
-    ANCHOR_COMMITTED,
-    ANCHOR_SYNCING,
-    ANCHOR_WRITTEN,
-    ANCHOR_SYNCED,
-    ANCHOR_PLACES,
+enum marker_stage {
+    MARKER_COMMITTED,
+    MARKER_SYNCING,
+    MARKER_WRITTEN,
+    MARKER_SYNCED,
+    MARKER_STAGES,
 };
 
 struct sim_disk {
     struct sim *sim;
     unsigned index;
     struct sim_event sync;
-    struct commit_marker anchors[ANCHOR_PLACES];
-    struct commit_marker old[ANCHORS_OLD]; /* Ring buffer of earlier commit markers. */
+    struct commit_marker markers[MARKER_STAGES];
+    struct commit_marker old[MARKERS_OLD]; /* Ring buffer of earlier commit markers. */
     unsigned old_count;
-    bool has_anchor;
+    bool has_marker;
     struct last_commit
         last_commit; /* The shared-memory commit marker, which may outlive the process. */
 };
@@ -166,7 +166,7 @@ static void sync_begin(struct sim *sim, struct sim_node *node)
 {
     if (node->syncing == 0 && node->wanted > node->durable) {
         node->syncing = node->committed;
-        node->disk->anchors[ANCHOR_SYNCING] = node->disk->anchors[ANCHOR_COMMITTED];
+        node->disk->markers[MARKER_SYNCING] = node->disk->markers[MARKER_COMMITTED];
         node->syncing_max = node->applied_max;
         uint64_t delay_ns = delay_draw(&sim->swarm.disk_sync, &sim->prng);
         sim_after(sim, &node->disk->sync, slowed(sim, node, delay_ns) + sim->swarm.sync_delay_ns);
@@ -175,28 +175,28 @@ static void sync_begin(struct sim *sim, struct sim_node *node)
 
 /* Write the commit marker after a sync. The marker itself is synced the first time, so that the
  * file exists, and at random afterwards. */
-static void anchor_write(struct sim *sim, struct sim_disk *disk, enum anchor_place from)
+static void marker_write(struct sim *sim, struct sim_disk *disk, enum marker_stage from)
 {
-    disk->anchors[ANCHOR_WRITTEN] = disk->anchors[from];
-    disk->old[disk->old_count++ % ANCHORS_OLD] = disk->anchors[from];
-    if (!disk->has_anchor || prng_chance(&sim->prng, 4)) {
-        disk->anchors[ANCHOR_SYNCED] = disk->anchors[from];
+    disk->markers[MARKER_WRITTEN] = disk->markers[from];
+    disk->old[disk->old_count++ % MARKERS_OLD] = disk->markers[from];
+    if (!disk->has_marker || prng_chance(&sim->prng, 4)) {
+        disk->markers[MARKER_SYNCED] = disk->markers[from];
     }
-    disk->has_anchor = true;
+    disk->has_marker = true;
 }
 
-const struct commit_marker *disk_anchor(const struct sim *sim, unsigned index)
+const struct commit_marker *disk_marker(const struct sim *sim, unsigned index)
 {
     const struct sim_disk *disk = sim->nodes[index].disk;
-    return disk->has_anchor ? &disk->anchors[ANCHOR_WRITTEN] : NULL;
+    return disk->has_marker ? &disk->markers[MARKER_WRITTEN] : NULL;
 }
 
-const struct last_commit *disk_witness(const struct sim *sim, unsigned index)
+const struct last_commit *disk_shared_marker(const struct sim *sim, unsigned index)
 {
     return &sim->nodes[index].disk->last_commit;
 }
 
-void disk_witness_gone(struct sim *sim, unsigned index)
+void disk_clear_shared_marker(struct sim *sim, unsigned index)
 {
     sim->nodes[index].disk->last_commit = (struct last_commit){0};
 }
@@ -215,7 +215,7 @@ static void sync_run(struct sim *sim, struct sim_event *at)
         return;
     }
     ASSERT(node->syncing > node->durable);
-    anchor_write(sim, disk, ANCHOR_SYNCING);
+    marker_write(sim, disk, MARKER_SYNCING);
     node->durable = node->syncing;
     node->durable_max = node->syncing_max;
     node->syncing = 0;
@@ -232,10 +232,10 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
         return false;
     }
     node->committed = effect->sequence;
-    node->disk->anchors[ANCHOR_COMMITTED] = *effect->commit_marker;
+    node->disk->markers[MARKER_COMMITTED] = *effect->commit_marker;
     node->disk->last_commit = (struct last_commit){effect->sequence, effect->commit_marker->hash};
     if (MUTANT(anchor_before_sync)) {
-        anchor_write(sim, node->disk, ANCHOR_COMMITTED);
+        marker_write(sim, node->disk, MARKER_COMMITTED);
     }
     node->wanted = effect->sequence;
     sync_begin(sim, node);
@@ -271,7 +271,7 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
     tombstones_on_loss(sim, index, power ? 0 : node->committed);
     node->committed = node->wanted = node->syncing = node->durable = 0;
     if (power && prng_chance(&sim->prng, 2)) {
-        node->disk->anchors[ANCHOR_WRITTEN] = node->disk->anchors[ANCHOR_SYNCED];
+        node->disk->markers[MARKER_WRITTEN] = node->disk->markers[MARKER_SYNCED];
     }
     if (power) { /* New timestamps need to exceed only the durable ones. */
         node->applied_max = node->durable_max;
@@ -292,10 +292,10 @@ static uint64_t meta_number(struct storage *storage, struct bytes name)
 }
 
 /* Restore the last commit marker written at or before `commit`. Return false if there is none. */
-static bool anchor_turn_back(struct sim_disk *disk, uint64_t commit)
+static bool marker_roll_back(struct sim_disk *disk, uint64_t commit)
 {
     const struct commit_marker *best = NULL;
-    for (unsigned i = 0; i < MIN(disk->old_count, (unsigned)ANCHORS_OLD); i++) {
+    for (unsigned i = 0; i < MIN(disk->old_count, (unsigned)MARKERS_OLD); i++) {
         const struct commit_marker *old = &disk->old[i];
         if (old->commit <= commit && old->bootstrapped &&
             (best == NULL || old->commit > best->commit)) {
@@ -303,33 +303,34 @@ static bool anchor_turn_back(struct sim_disk *disk, uint64_t commit)
         }
     }
     if (best != NULL) {
-        disk->anchors[ANCHOR_WRITTEN] = disk->anchors[ANCHOR_SYNCED] = *best;
+        disk->markers[MARKER_WRITTEN] = disk->markers[MARKER_SYNCED] = *best;
     }
     return best != NULL;
 }
 
-enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struct recall *copy)
+enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss kind,
+                              struct recall *copy)
 {
     struct storage *storage = sim->nodes[index].storage;
     struct sim_disk *disk = sim->nodes[index].disk;
     uint8_t epoch[3] = {'e'};
     be16_set(epoch + 1, (uint16_t)index);
-    if (kind == FORGET_TAIL || kind == FORGET_COPY) {
+    if (kind == DATA_LOSS_TAIL || kind == DATA_LOSS_ROLLBACK) {
         struct memory_loss loss =
             memory_crash(storage, MEMORY_CRASH_LOST_SYNC, prng_next(&sim->prng));
         memory_reopen(storage);
         copy->commit = meta_number(storage, BYTES_LITERAL("commit"));
         copy->boot = meta_number(storage, BYTES_LITERAL("boot")) + 1;
         copy->epoch = (uint32_t)meta_number(storage, (struct bytes){epoch, sizeof(epoch)});
-        bool turned =
-            loss.lost_synced > 0 && (kind == FORGET_TAIL || anchor_turn_back(disk, copy->commit));
-        kind = turned ? kind : FORGET_ANCHOR;
+        bool turned = loss.lost_synced > 0 &&
+                      (kind == DATA_LOSS_TAIL || marker_roll_back(disk, copy->commit));
+        kind = turned ? kind : DATA_LOSS_MARKER;
     }
-    if (kind == FORGET_STORE || kind == FORGET_ALL) {
+    if (kind == DATA_LOSS_STORE || kind == DATA_LOSS_ALL) {
         memory_wipe(storage);
     }
-    if (kind == FORGET_ANCHOR || kind == FORGET_ALL) {
-        disk->has_anchor = false;
+    if (kind == DATA_LOSS_MARKER || kind == DATA_LOSS_ALL) {
+        disk->has_marker = false;
     }
     return kind;
 }
@@ -362,8 +363,8 @@ void disk_copy(struct sim *sim, unsigned from, unsigned to)
     ASSERT(err == OK);
     err = storage_sync(storage);
     ASSERT(err == OK);
-    memcpy(disk->anchors, sim->nodes[from].disk->anchors, sizeof(disk->anchors));
-    disk->has_anchor = sim->nodes[from].disk->has_anchor;
+    memcpy(disk->markers, sim->nodes[from].disk->markers, sizeof(disk->markers));
+    disk->has_marker = sim->nodes[from].disk->has_marker;
 }
 
 void disk_fail_write(struct sim *sim, unsigned index)
@@ -407,7 +408,7 @@ void disk_init(struct sim *sim, unsigned index)
     struct sim_node *node = &sim->nodes[index];
     list_init(&node->requests);
     node->storage = memory_new();
-    if (sim->swarm.faults[FAULT_FORGET]) {
+    if (sim->swarm.faults[FAULT_DATA_LOSS]) {
         memory_keep_history(node->storage, HISTORY_MAX);
     }
     node->disk = mem_alloc_zero(1, sizeof(*node->disk));

@@ -9,7 +9,7 @@ static void open_run(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
     struct sim_end *at = &conn->ends[end];
     ASSERT(at->opening);
-    if (end_put_off(sim, at, &at->open_event)) {
+    if (end_defer_if_paused(sim, at, &at->open_event)) {
         return;
     }
     at->opening = false;

@@ -7,7 +7,7 @@
 #include "base/mutant.h"
 #include "quorum/quorum.h"
 #include "tests/lib/owners_step.h"
-#include "tests/sim/faults/silence.h"
+#include "tests/sim/check/catch_up.h"
 #include "tests/sim/sim.h"
 
 static const int64_t WALL_START_MS = 1750000000000; /* An arbitrary day in 2025. */
@@ -100,7 +100,7 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->peer_queue_max_bytes = swarm->peer_queue_max_bytes;
     options->log_partition_max_bytes = swarm->log_partition_max_bytes;
     options->transfer_chunk_keys = swarm->transfer_chunk_keys;
-    if (swarm->faults[FAULT_ROT] || swarm->faults[FAULT_VANISH]) {
+    if (swarm->faults[FAULT_CORRUPTION] || swarm->faults[FAULT_SILENT_LOSS]) {
         options->scrub_period_s = 1;
     }
     options->cache_bytes = swarm->cache_bytes;
@@ -116,15 +116,16 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
 
 /* Limit on consecutive timers that are due at once. A transfer with small chunks needs one per
  * key. */
-enum { TIMERS_IN_VAIN_MAX = 256 };
+enum { TIMERS_OVERDUE_MAX = 256 };
 
-enum ending { GOES_ON, DISK_FAILED, STOPPED, JOINS_ANEW, FATAL };
+enum ending { PROCESS_CONTINUES, DISK_FAILED, STOPPED, PROCESS_REJOINS, FATAL };
 
-static enum ending carry_out(struct sim *sim, struct sim_node *node, const struct effect *effect)
+static enum ending execute_effect(struct sim *sim, struct sim_node *node,
+                                  const struct effect *effect)
 {
     switch (effect->type) {
     case EFFECT_PEER_SEND:
-        silence_on_send(sim, node->index, effect->peer_send.id, effect->peer_send.bytes);
+        catch_up_on_send(sim, node->index, effect->peer_send.id, effect->peer_send.bytes);
         net_send(sim, effect->peer_send.id, effect->peer_send.bytes);
         break;
     case EFFECT_CLIENT_SEND:
@@ -165,7 +166,8 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
         invariants_on_delete(sim, node->index, &effect->disk_delete);
         break;
     case EFFECT_DISK_COMMIT:
-        return disk_commit(sim, node->index, &effect->disk_commit) ? GOES_ON : DISK_FAILED;
+        return disk_commit(sim, node->index, &effect->disk_commit) ? PROCESS_CONTINUES
+                                                                   : DISK_FAILED;
     case EFFECT_DISK_CORRUPT:
         return FATAL; /* The simulated disk never has this kind of corruption. */
     case EFFECT_LOG:
@@ -175,11 +177,11 @@ static enum ending carry_out(struct sim *sim, struct sim_node *node, const struc
     case EFFECT_STOPPED:
         return STOPPED;
     case EFFECT_REJOIN:
-        return JOINS_ANEW;
+        return PROCESS_REJOINS;
     case EFFECT_FATAL:
         return FATAL;
     }
-    return GOES_ON;
+    return PROCESS_CONTINUES;
 }
 
 /* Return whether the current loop iteration continues, so that new writes join its batch. */
@@ -199,7 +201,7 @@ static void process_end(struct sim *sim, struct sim_node *node, bool power)
     /* The real I/O layer sends nothing before the iteration's commit, but the simulator does. The
      * shared-memory commit marker is therefore invalid after an exit within an iteration. */
     if (turn_is_open(sim, node) || sim->now_ns / 1000 % 2 == 0) {
-        disk_witness_gone(sim, node->index);
+        disk_clear_shared_marker(sim, node->index);
     }
     node->turn_open = node->turn_writes = false;
     node->paused_until_ns = 0;
@@ -215,7 +217,7 @@ static void process_end(struct sim *sim, struct sim_node *node, bool power)
 static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending, const char *text)
 {
     switch (ending) {
-    case GOES_ON:
+    case PROCESS_CONTINUES:
         return;
     case DISK_FAILED:
         sim_mark(sim, MARK_COMMIT_ERROR);
@@ -229,8 +231,8 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         /* A graceful shutdown must survive a power failure. */
         process_end(sim, node, prng_chance(&sim->prng, 2));
         break;
-    case JOINS_ANEW:
-        member_joins_anew(sim, node->index, text);
+    case PROCESS_REJOINS:
+        member_rejoins(sim, node->index, text);
         process_end(sim, node, false);
         break;
     case FATAL:
@@ -269,17 +271,17 @@ static void timer_set(struct sim *sim, struct sim_node *node, uint64_t deadline_
 static void note_timer(struct sim *sim, struct sim_node *node, const struct event *event,
                        uint64_t deadline_ns)
 {
-    bool in_vain = deadline_ns <= event->now_ns;
-    node->timers_in_vain = in_vain ? node->timers_in_vain + 1 : 0;
-    if (node->timers_in_vain > TIMERS_IN_VAIN_MAX) {
+    bool is_overdue = deadline_ns <= event->now_ns;
+    node->timers_overdue = is_overdue ? node->timers_overdue + 1 : 0;
+    if (node->timers_overdue > TIMERS_OVERDUE_MAX) {
         sim_fail(sim, CHECK_BUSY_LOOP, "n%u: %u consecutive timer events left the next timer due",
-                 node->index + 1, node->timers_in_vain);
+                 node->index + 1, node->timers_overdue);
     }
 }
 
 /* Count an event toward the current loop iteration. An iteration without writes ends without
  * EVENT_BATCH_END. */
-static void turn_goes_on(struct sim *sim, struct sim_node *node, bool writes)
+static void turn_add_event(struct sim *sim, struct sim_node *node, bool writes)
 {
     if (!turn_is_open(sim, node)) {
         node->turn_open = true;
@@ -317,13 +319,13 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
     uint64_t deadline_ns = effects->deadline_ns;
     bool writes = effects->batch_pending;
     for (size_t i = 0; i < effects->count; i++) {
-        enum ending ending = carry_out(sim, node, &effects->items[i]);
-        if (ending != GOES_ON) {
+        enum ending ending = execute_effect(sim, node, &effects->items[i]);
+        if (ending != PROCESS_CONTINUES) {
             on_ending(sim, node, ending, ending_text(&effects->items[i]));
             return;
         }
     }
-    forget_check(sim, index);
+    data_loss_check(sim, index);
     timer_set(sim, node, deadline_ns);
     if (event->type == EVENT_TIMER) {
         note_timer(sim, node, event, deadline_ns);
@@ -333,7 +335,7 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
         sim_cancel(sim, &node->events->turn);
         return;
     }
-    turn_goes_on(sim, node, writes);
+    turn_add_event(sim, node, writes);
 }
 
 void node_deliver(struct sim *sim, unsigned index, struct event *event)
@@ -350,8 +352,8 @@ void node_deliver(struct sim *sim, unsigned index, struct event *event)
     after_step(sim, index, event, &effects);
 }
 
-void node_set_owners(struct sim *sim, unsigned index, unsigned partition,
-                     const struct owners *owners)
+void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
+                       const struct owners *owners)
 {
     struct sim_node *node = &sim->nodes[index];
     struct event event = {.type = EVENT_STATS, .now_ns = node_mono_ns(sim, node)};
@@ -432,8 +434,8 @@ void node_start(struct sim *sim, unsigned index)
     }
     disk_start(sim, index);
     node->collected = 0;
-    node->vanished = false;
-    node->reads_spoilt = node->reads_spoilt && !sim->healed;
+    node->silently_lost = false;
+    node->reads_failed = node->reads_failed && !sim->faults_ended;
     struct options *options = mem_alloc(sizeof(*options));
     options_of(sim, node, options);
     node->core = node_new(options);
@@ -449,8 +451,8 @@ void node_start(struct sim *sim, unsigned index)
     sim_after(sim, &node->events->stats, 1000000000);
     struct event start = {.type = EVENT_START,
                           .start = {.seed = (const uint8_t *)seed,
-                                    .commit_marker = disk_anchor(sim, index),
-                                    .last_commit = disk_witness(sim, index),
+                                    .commit_marker = disk_marker(sim, index),
+                                    .last_commit = disk_shared_marker(sim, index),
                                     .configuration = member_configuration(sim, index)}};
     node_deliver(sim, index, &start);
 }

@@ -6,7 +6,7 @@
 
 #include "base/list.h"
 #include "node/node.h"
-#include "tests/sim/faults/forget.h"
+#include "tests/sim/faults/data_loss.h"
 #include "tests/sim/faults/swarm.h"
 
 struct sim;
@@ -40,7 +40,7 @@ struct sim_node {
     uint64_t paused_until_ns;
     unsigned turn_left;      /* Events left in the current loop iteration. */
     uint64_t turn_ns;        /* Latest end of the current loop iteration. */
-    unsigned timers_in_vain; /* Consecutive timer events that left the next timer due. */
+    unsigned timers_overdue; /* Consecutive timer events that left the next timer due. */
     bool turn_open, turn_writes;
     /* Disk. */
     struct sim_disk *disk;
@@ -53,16 +53,16 @@ struct sim_node {
     /* The disk has `disk_free` bytes free until that time. */
     uint64_t disk_short_until_ns, disk_free;
     uint64_t read_error_until_ns, read_corrupt_until_ns;
-    bool reads_spoilt; /* A disk read has failed or may have failed. */
-    bool vanished;     /* A record was silently lost since the last start. */
-    bool hole;         /* A power failure has lost some commits but kept later ones. */
-    bool damaged;      /* The disk lost synced data, and the rebuild has not finished. */
-    bool rebuilding;   /* The node reported data loss in its last step. */
+    bool reads_failed;  /* A disk read has failed or may have failed. */
+    bool silently_lost; /* A record was silently lost since the last start. */
+    bool hole;          /* A power failure has lost some commits but kept later ones. */
+    bool damaged;       /* The disk lost synced data, and the rebuild has not finished. */
+    bool rebuilding;    /* The node reported data loss in its last step. */
     uint32_t damaged_epoch;
     bool left;                /* The node has permanently left the cluster. */
     struct buf configuration; /* The configuration received on joining. */
     /* The rebuild is finished once this commit is durable; 0 if unknown. */
-    uint64_t healed_sequence;
+    uint64_t rebuilt_sequence;
 };
 
 /* Write the name of node `index`: "n1" to "n9", then "nx10". Names sort in index order, because
@@ -92,8 +92,8 @@ void node_pause(struct sim *sim, unsigned index, uint64_t until_ns);
  * not paused. */
 void node_deliver(struct sim *sim, unsigned index, struct event *event);
 /* Give a new replica set for `partition` to a node that is serving and not paused. */
-void node_set_owners(struct sim *sim, unsigned index, unsigned partition,
-                     const struct owners *owners);
+void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
+                       const struct owners *owners);
 
 /* Return whether the process is running. */
 bool node_is_up(const struct sim *sim, unsigned index);
@@ -121,18 +121,19 @@ void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *e
  * then exit without executing further effects. */
 bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commit *effect);
 /* Lose data on the disk of a node that is down, and return the kind of loss. The kind becomes
- * FORGET_ANCHOR if no rollback was possible. After a rollback, `copy` holds what the node will
+ * DATA_LOSS_MARKER if no rollback was possible. After a rollback, `copy` holds what the node will
  * report at its next start. */
-enum forget disk_forget(struct sim *sim, unsigned index, enum forget kind, struct recall *copy);
+enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss kind,
+                              struct recall *copy);
 /* Return the contents of the commit marker file, or NULL if the file is missing. */
-const struct commit_marker *disk_anchor(const struct sim *sim, unsigned index);
+const struct commit_marker *disk_marker(const struct sim *sim, unsigned index);
 /* Copy the current disk contents of node `from` to node `to`. */
 void disk_copy(struct sim *sim, unsigned from, unsigned to);
 /* Return the shared-memory commit marker that the last process left. */
-const struct last_commit *disk_witness(const struct sim *sim, unsigned index);
+const struct last_commit *disk_shared_marker(const struct sim *sim, unsigned index);
 
 /* Clear the shared-memory commit marker. */
-void disk_witness_gone(struct sim *sim, unsigned index);
+void disk_clear_shared_marker(struct sim *sim, unsigned index);
 /* Reopen the store for a new process. */
 void disk_start(struct sim *sim, unsigned index);
 /* Make one of the next three commits or syncs of a running node fail. */

@@ -5,7 +5,7 @@
 #include "node/env/state.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
-#include "tests/sim/check/touch.h"
+#include "tests/sim/check/ttl.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
 
@@ -15,30 +15,30 @@ enum { CLEAN_FROM_MS = 3000 }; /* Without faults, every node is serving by this 
 enum refusal {
     REFUSAL_CERTAIN, /* Nothing was applied. */
     REFUSAL_UNKNOWN,
-    REFUSAL_NONSENSE,
+    REFUSAL_INVALID,
 };
 
 static enum refusal classify(struct sim *sim, const struct command *command,
                              const struct resp_value *reply)
 {
     static const struct {
-        const char *word;
+        const char *prefix;
         enum refusal refusal;
         enum mark mark;
-    } WORDS[] = {
+    } ERRORS[] = {
         {"TRYAGAIN", REFUSAL_CERTAIN, MARK_REPLY_TRYAGAIN},
         {"UNCERTAIN", REFUSAL_UNKNOWN, MARK_REPLY_UNCERTAIN},
         {"LOADING", REFUSAL_CERTAIN, MARK_REPLY_LOADING},
         {"BUSY", REFUSAL_CERTAIN, MARK_REPLY_BUSY},
-        {"MISCONF", REFUSAL_CERTAIN, MARK_REPLY_NO_ROOM},
+        {"MISCONF", REFUSAL_CERTAIN, MARK_REPLY_DISK_FULL},
         {"CLUSTERDOWN", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
         {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* The slot has moved. */
         {"CROSSSLOT", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
     };
-    for (size_t i = 0; i < ARRAY_COUNT(WORDS); i++) {
-        if (resp_is_error(reply, WORDS[i].word)) {
-            sim_mark(sim, WORDS[i].mark);
-            return WORDS[i].refusal;
+    for (size_t i = 0; i < ARRAY_COUNT(ERRORS); i++) {
+        if (resp_is_error(reply, ERRORS[i].prefix)) {
+            sim_mark(sim, ERRORS[i].mark);
+            return ERRORS[i].refusal;
         }
     }
     bool siblings = command->kind == COMMAND_CAUSAL_SET || command->kind == COMMAND_CAUSAL_DEL;
@@ -48,7 +48,7 @@ static enum refusal classify(struct sim *sim, const struct command *command,
         sim_mark(sim, MARK_REPLY_OTHER);
         return REFUSAL_CERTAIN;
     }
-    return REFUSAL_NONSENSE;
+    return REFUSAL_INVALID;
 }
 
 /* In a run without faults, fail on any error that the client did not cause. */
@@ -66,8 +66,8 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
     }
 }
 
-static void nonsense(struct sim *sim, const struct sim_client *client,
-                     const struct command *command, const struct resp_value *reply)
+static void fail_invalid_reply(struct sim *sim, const struct sim_client *client,
+                               const struct command *command, const struct resp_value *reply)
 {
     sim_fail(sim, CHECK_REPLY, "client %u: n%u answers command kind %d with type %d: %.*s",
              client->index, client->node + 1, command->kind, reply->type,
@@ -82,8 +82,8 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     if (command->must_fail && resp_is_error(reply, "ERR")) {
         refusal = REFUSAL_CERTAIN;
     }
-    if (refusal == REFUSAL_NONSENSE) {
-        nonsense(sim, client, command, reply);
+    if (refusal == REFUSAL_INVALID) {
+        fail_invalid_reply(sim, client, command, reply);
         return;
     }
     check_clean(sim, client, reply);
@@ -97,7 +97,7 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     for (unsigned i = 0; refused && i < command->keys_count; i++) {
         struct sim_key *key = &sim->workload.keys[command->keys[i]];
         history_refused(&key->history, command->ops[i]);
-        touch_refused(sim, key, command->ops[i]);
+        ttl_op_refused(sim, key, command->ops[i]);
     }
 }
 
@@ -105,7 +105,7 @@ static void op_done(struct sim *sim, const struct command *command, unsigned ind
 {
     struct sim_key *key = &sim->workload.keys[command->keys[index]];
     history_done(&key->history, command->ops[index], ++sim->stamp, sim->now_ns, result);
-    touch_done(sim, key, command->ops[index], result);
+    ttl_op_done(sim, key, command->ops[index], result);
 }
 
 /* After a nil reply, count a coverage mark if the last written value has expired. */
@@ -170,11 +170,11 @@ static bool sloppy_done(struct sim *sim, const struct command *command,
     memcpy(text, reply->text.data, reply->text.size);
     text[reply->text.size] = '\0';
     if (sscanf(text, "OK %u of %u durable, %u on fallbacks", &got, &needed, &fallbacks) != 3 ||
-        got < needed || fallbacks > got || (fallbacks == got && !members_or_owners_move(sim))) {
+        got < needed || fallbacks > got || (fallbacks == got && !members_replicas_change(sim))) {
         return false;
     }
     key->on_fallbacks = fallbacks > 0;
-    key->forgotten = sim->forgotten;
+    key->data_losses = sim->data_losses;
     hints_on_reply(sim, key->name, key->history.ops[command->ops[0]].value, 0, fallbacks);
     op_done(sim, command, 0, LIN_ANY);
     return true;
@@ -203,7 +203,7 @@ static bool mset_done(struct sim *sim, const struct command *command,
     for (unsigned i = 0; i < command->keys_count; i++) {
         struct sim_key *key = &sim->workload.keys[command->keys[i]];
         key->on_fallbacks = true; /* The reply does not say, so assume the worst. */
-        key->forgotten = sim->forgotten;
+        key->data_losses = sim->data_losses;
         op_done(sim, command, i, LIN_ANY);
     }
     return true;
@@ -262,9 +262,9 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
     case COMMAND_DEL:
     case COMMAND_EXISTS:
         return number_done(sim, command, reply);
-    case COMMAND_TOUCH:
+    case COMMAND_TTL_UPDATE:
     case COMMAND_TTL:
-        return touch_on_reply(sim, command, reply);
+        return ttl_on_reply(sim, command, reply);
     case COMMAND_FALLBACKS:
         return fallbacks_done(sim, command, reply);
     case COMMAND_SET:
@@ -273,7 +273,7 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
         }
         return mset_done(sim, command, reply);
     case COMMAND_FLUSH:
-        sim_mark(sim, MARK_CLEARED);
+        sim_mark(sim, MARK_FLUSHED);
         return mset_done(sim, command, reply);
     case COMMAND_MSET:
         return mset_done(sim, command, reply);
@@ -301,7 +301,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
 {
     if (reply->type != RESP_ERROR) {
         if (!on_success(sim, client, command, reply)) {
-            nonsense(sim, client, command, reply);
+            fail_invalid_reply(sim, client, command, reply);
             return;
         }
         sim->workload.done++;
@@ -314,7 +314,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
         return;
     case COMMAND_ECHO:
     case COMMAND_FALLBACKS:
-        nonsense(sim, client, command, reply);
+        fail_invalid_reply(sim, client, command, reply);
         return;
     case COMMAND_BAD:
         sim_mark(sim, MARK_REPLY_USAGE);

@@ -15,12 +15,12 @@ static void print_members(FILE *out, const char *word, const uint16_t *members, 
 
 static void print_transfer(FILE *out, const struct transfer *transfer)
 {
-    static const char *const WORDS[SYNC_REASONS] = {
+    static const char *const NAMES[SYNC_REASONS] = {
         [SYNC_TRUNCATED] = "TRUNCATED", [SYNC_AMNESIAC] = "AMNESIAC", [SYNC_DAMAGED] = "DAMAGED",
         [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",   [SYNC_DRAINING] = "DRAINING",
     };
 
-    (void)fprintf(out, "; %s%s", WORDS[transfer->reason],
+    (void)fprintf(out, "; %s%s", NAMES[transfer->reason],
                   transfer->telling ? " (sending its writes)" : "");
     print_members(out, "copied from", transfer->joined, transfer->joined_count);
     if (transfer->sender != QUORUM_MEMBER_NONE) {

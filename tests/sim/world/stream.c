@@ -95,7 +95,7 @@ static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
     }
 }
 
-bool end_put_off(struct sim *sim, const struct sim_end *end, struct sim_event *event)
+bool end_defer_if_paused(struct sim *sim, const struct sim_end *end, struct sim_event *event)
 {
     if (end->is_client) {
         return false;
@@ -110,7 +110,7 @@ bool end_put_off(struct sim *sim, const struct sim_end *end, struct sim_event *e
 
 static void gone_run(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
-    if (!end_put_off(sim, &conn->ends[end], &conn->ends[end].gone)) {
+    if (!end_defer_if_paused(sim, &conn->ends[end], &conn->ends[end].gone)) {
         end_gone(sim, conn, end);
     }
 }
@@ -138,7 +138,7 @@ static void unblock_run(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
     struct sim_end *at = &conn->ends[end];
     bool full = stream_left(&conn->streams[end]) > sim->swarm.peer_queue_max_bytes;
-    if (at->open && at->blocked != full && !end_put_off(sim, at, &at->unblock)) {
+    if (at->open && at->blocked != full && !end_defer_if_paused(sim, at, &at->unblock)) {
         at->blocked = full;
         sim_mark(sim, MARK_PEER_BLOCKED);
         struct event event = {.type = EVENT_PEER_BLOCKED,
@@ -162,8 +162,8 @@ void stream_measure(struct sim *sim, struct sim_conn *conn, unsigned from)
     struct sim_end *sender = &conn->ends[from];
     size_t left = stream_left(&conn->streams[from]);
     uint64_t bound = sim->swarm.peer_queue_max_bytes;
-    bool tell = sender->blocked ? left < bound / 2 : left > bound;
-    if (!conn->ends[0].is_client && sender->open && tell && !sim_is_pending(&sender->unblock)) {
+    bool notify = sender->blocked ? left < bound / 2 : left > bound;
+    if (!conn->ends[0].is_client && sender->open && notify && !sim_is_pending(&sender->unblock)) {
         sim_after(sim, &sender->unblock, 0);
     }
 }
@@ -212,7 +212,7 @@ static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
         }
         return true;
     }
-    if (to->opening || to->paused || end_put_off(sim, to, &stream->deliver)) {
+    if (to->opening || to->paused || end_defer_if_paused(sim, to, &stream->deliver)) {
         return true;
     }
     if (stream->stalled_until_ns > sim->now_ns) {

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { KEYS = 12, STEPS = 60, APART_MS = 500, LIFE_MS = 3000 };
+enum { KEYS = 12, STEPS = 60, APART_MS = 500, TTL_MS = 3000 };
 
 /* Each command with its reply for a missing key. */
 static const char *const READS[][2] = {{"get", "(nil)"},     {"exists", "0"},   {"pttl", "-2"},
@@ -33,9 +33,9 @@ static void write_script(struct buf *script, unsigned seed)
     buf_printf(script, "nodes %u n=3 r=%u w=2 partitions=4\n", nodes, cuts ? 2 : 1);
     for (unsigned key = 0; key < KEYS; key++) {
         buf_printf(script, "n%u set k%u v px %u\n", 1 + below(&prng, nodes), key,
-                   LIFE_MS + below(&prng, APART_MS));
+                   TTL_MS + below(&prng, APART_MS));
     }
-    buf_printf(script, "wait %d\n", LIFE_MS - APART_MS * 5 / 4);
+    buf_printf(script, "wait %d\n", TTL_MS - APART_MS * 5 / 4);
     for (unsigned i = 0; i < STEPS; i++) {
         unsigned a = 1 + below(&prng, nodes), b = 1 + below(&prng, nodes), dice = below(&prng, 12);
         if (dice == 0 && a != b && cuts) {
@@ -54,14 +54,14 @@ static void write_script(struct buf *script, unsigned seed)
 
 /* Check the lines "[ 12] n1 < command" and "[ 14] n1 > reply" of a transcript, and count the
  * replies that report a missing key. */
-static bool story_holds(struct buf *story, unsigned *gone_count)
+static bool transcript_holds(struct buf *output, unsigned *gone_count)
 {
     bool gone[KEYS] = {false};
     char verb[16] = "";
     unsigned key = 0;
 
-    buf_put_u8(story, 0);
-    for (char *line = strtok((char *)story->data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
+    buf_put_u8(output, 0);
+    for (char *line = strtok((char *)output->data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
         const char *at = strchr(line, ']');
         const char *reply = at == NULL ? NULL : strstr(at, " > ");
         if (at != NULL && sscanf(at, "] n%*u < %15s k%u", verb, &key) == 2) {
@@ -90,17 +90,18 @@ bool expiries_hold(unsigned seeds)
     bool holds = true;
 
     for (unsigned seed = 1; seed <= seeds && holds; seed++) {
-        struct buf script, story;
+        struct buf script, output;
         buf_init(&script, SIZE_MAX);
-        buf_init(&story, SIZE_MAX);
+        buf_init(&output, SIZE_MAX);
         write_script(&script, seed);
-        holds = transcript_run(buf_bytes(&script), &story) && story_holds(&story, &gone_count);
+        holds =
+            transcript_run(buf_bytes(&script), &output) && transcript_holds(&output, &gone_count);
         if (!holds) {
             printf("seed %u: an expired value reappeared\n%.*s", seed, (int)script.size,
                    (const char *)script.data);
         }
         buf_release(&script);
-        buf_release(&story);
+        buf_release(&output);
     }
     printf("COUNT simulated_expiries %u\n", gone_count);
     return holds && gone_count > 0;

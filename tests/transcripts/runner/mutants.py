@@ -1,8 +1,10 @@
 #!/usr/bin/python3 -B
-"""Which known bugs (base/mutant.h) a story notices: mutants.py TRANSCRIPTS-MUTANTS DIRECTORY [NAME ...]
+"""Checks that the transcripts kill mutants (base/mutant.h).
 
-Without names: those of MUST, each by its own story; with names: by any of them. The stories must go as
-written down when no bug is switched on. Prints a line per bug. Exit status 0: all were noticed.
+    mutants.py TRANSCRIPTS-MUTANTS DIRECTORY [NAME ...]
+
+Without names, each mutant in KILLED_BY must fail its own transcript. Each named mutant must fail any
+transcript. The transcripts must pass without a mutant. The exit status is 0 if all mutants were killed.
 """
 
 import glob
@@ -10,8 +12,8 @@ import os
 import subprocess
 import sys
 
-# Bugs that need one exact order of things, which swarms meet too rarely, and the story that has it.
-MUST = {
+# Mutants that need one exact order of events, and the transcript that produces it.
+KILLED_BY = {
     "ack_twice": "an_ack_that_comes_twice_counts_once",
     "stamps_alike": "of_two_msets_one_wins_every_key",
     "stamp_unseen": "of_two_msets_one_wins_every_key",
@@ -93,12 +95,12 @@ MUST = {
 
 
 def differing(program, files, mutant):
-    """The stories that go otherwise, or end the program, with this bug; None for no bug."""
+    """Return the name of the first transcript that fails with `mutant` (None enables none), or None."""
     environment = dict(os.environ, UPDATE="0")
     environment.pop("RINGFORT_MUTANT", None)
     if mutant:
         environment["RINGFORT_MUTANT"] = mutant
-        environment["ASAN_OPTIONS"] = "detect_leaks=0:quarantine_size_mb=1:malloc_context_size=0"  # In half the time.
+        environment["ASAN_OPTIONS"] = "detect_leaks=0:quarantine_size_mb=1:malloc_context_size=0"  # Halves the run time.
     for file in files:
         result = subprocess.run([program, file], env=environment, stdout=subprocess.DEVNULL,
                                 stderr=subprocess.DEVNULL, timeout=60, check=False)
@@ -111,19 +113,19 @@ def main():
     program, directory, *names = sys.argv[1:]
     every = sorted(glob.glob(os.path.join(directory, "*", "*.txt")))
     paths = {os.path.basename(file)[:-4]: file for file in every}
-    stories = {name: every for name in names} or {
-        name: [paths[story]] for name, story in MUST.items()}
-    found = differing(program, sorted({file for files in stories.values() for file in files}), None)
+    transcripts = {name: every for name in names} or {
+        name: [paths[transcript]] for name, transcript in KILLED_BY.items()}
+    found = differing(program, sorted({file for files in transcripts.values() for file in files}), None)
     if found:
-        print(f"without any bug the story {found} goes otherwise")
+        print(f"the transcript {found} fails without a mutant")
         return 1
     killed = 0
-    for mutant, files in stories.items():
-        story = differing(program, files, mutant)
-        print(f"{mutant:24} {'noticed by the story ' + story if story else 'SURVIVED'}", flush=True)
-        killed += story is not None
+    for mutant, files in transcripts.items():
+        transcript = differing(program, files, mutant)
+        print(f"{mutant:32} {'killed by ' + transcript if transcript else 'SURVIVED'}", flush=True)
+        killed += transcript is not None
     print(f"COUNT transcript_mutants_killed {killed}")
-    return 0 if killed == len(stories) else 1
+    return 0 if killed == len(transcripts) else 1
 
 
 sys.exit(main())

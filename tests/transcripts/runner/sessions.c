@@ -10,7 +10,7 @@
 #include <string.h>
 
 enum { KEYS_MAX = 60, KEYS_FEW = 3, STEPS = 40, MSET_KEYS = 20 };
-enum { ASKS_MAX = 1 + STEPS + KEYS_MAX / MSET_KEYS };
+enum { COMMANDS_MAX = 1 + STEPS + KEYS_MAX / MSET_KEYS };
 /* NUMBER_STEP separates the values of SETs, and exceeds the increments of a script. EXPIRY_STEP
  * separates TTLs, in seconds, and exceeds the clock skew. */
 enum { NUMBER_STEP = 100, EXPIRY_STEP = 100000 };
@@ -31,61 +31,61 @@ enum verb {
 };
 
 /* A command, with the data needed to check its reply. */
-struct ask {
+struct sent {
     enum verb verb;
     unsigned key; /* For MSET, the first key. */
     unsigned number;
 };
 
-struct wander {
+struct scenario {
     struct prng prng;
-    struct buf script, story;
-    struct ask asks[ASKS_MAX];
-    unsigned asks_count;
+    struct buf script, output;
+    struct sent commands[COMMANDS_MAX];
+    unsigned commands_count;
     unsigned nodes, keys;
     unsigned written; /* The number of the last command. */
     unsigned dead;    /* The node that is down, or 0. */
 };
 
-static unsigned below(struct wander *wander, unsigned limit)
+static unsigned below(struct scenario *scenario, unsigned limit)
 {
-    return (unsigned)prng_below(&wander->prng, limit);
+    return (unsigned)prng_below(&scenario->prng, limit);
 }
 
-static unsigned one_alive(struct wander *wander)
+static unsigned one_alive(struct scenario *scenario)
 {
-    unsigned node = 1 + below(wander, wander->nodes);
+    unsigned node = 1 + below(scenario, scenario->nodes);
 
-    return node == wander->dead ? 1 + node % wander->nodes : node;
+    return node == scenario->dead ? 1 + node % scenario->nodes : node;
 }
 
 /* Kill a node, or restart the dead node and give it time to reconnect. */
-static void kill_or_start(struct wander *wander)
+static void kill_or_start(struct scenario *scenario)
 {
-    struct buf *script = &wander->script;
+    struct buf *script = &scenario->script;
 
-    if (wander->dead == 0) {
-        wander->dead = 1 + below(wander, wander->nodes);
-        buf_printf(script, "%s n%u\n", below(wander, 2) == 0 ? "kill" : "crash", wander->dead);
+    if (scenario->dead == 0) {
+        scenario->dead = 1 + below(scenario, scenario->nodes);
+        buf_printf(script, "%s n%u\n", below(scenario, 2) == 0 ? "kill" : "crash", scenario->dead);
         return;
     }
-    for (unsigned other = 1; other <= wander->nodes; other++) {
-        if (other != wander->dead) {
-            buf_printf(script, "heal n%u n%u\n", wander->dead, other);
+    for (unsigned other = 1; other <= scenario->nodes; other++) {
+        if (other != scenario->dead) {
+            buf_printf(script, "heal n%u n%u\n", scenario->dead, other);
         }
     }
-    buf_printf(script, "start n%u\nwait 3000\n", wander->dead);
-    wander->dead = 0;
+    buf_printf(script, "start n%u\nwait 3000\n", scenario->dead);
+    scenario->dead = 0;
 }
 
-static void write_ask(struct wander *wander, enum verb verb, unsigned key)
+static void write_command(struct scenario *scenario, enum verb verb, unsigned key)
 {
-    struct buf *script = &wander->script;
-    unsigned number = ++wander->written;
+    struct buf *script = &scenario->script;
+    unsigned number = ++scenario->written;
     unsigned value = number * NUMBER_STEP, seconds = number * EXPIRY_STEP;
 
-    ASSERT(wander->asks_count < ASKS_MAX);
-    wander->asks[wander->asks_count++] = (struct ask){verb, key, number};
+    ASSERT(scenario->commands_count < COMMANDS_MAX);
+    scenario->commands[scenario->commands_count++] = (struct sent){verb, key, number};
     switch (verb) {
     case VERB_GET:
         buf_printf(script, "get k%u\n", key);
@@ -129,78 +129,78 @@ static void write_ask(struct wander *wander, enum verb verb, unsigned key)
 }
 
 /* Append RF.WITH options. Most quorums do not overlap; only R = W = 2 is linearizable. */
-static void write_terms(struct wander *wander, unsigned node)
+static void write_options(struct scenario *scenario, unsigned node)
 {
-    unsigned r = below(wander, 4) == 0 ? 2 : 1;
+    unsigned r = below(scenario, 4) == 0 ? 2 : 1;
 
-    buf_printf(&wander->script, "n%u rf.with r %u w %u ", node, r, 1 + below(wander, 2));
+    buf_printf(&scenario->script, "n%u rf.with r %u w %u ", node, r, 1 + below(scenario, 2));
 }
 
 /* Append one command on a random node, with the session resumed before it and saved after it. */
-static void command(struct wander *wander, bool goes_on)
+static void command(struct scenario *scenario, bool goes_on)
 {
     static const enum verb VERBS[] = {
         VERB_GET,         VERB_GET,    VERB_GET,    VERB_GET,     VERB_TTL,   VERB_TTL,
         VERB_SET,         VERB_SET,    VERB_INCR,   VERB_INCR,    VERB_INCR,  VERB_SET_GET,
         VERB_SET_KEEPTTL, VERB_EXPIRE, VERB_EXPIRE, VERB_PERSIST, VERB_GETEX, VERB_GETEX_PERSIST};
-    struct buf *script = &wander->script;
-    unsigned node = one_alive(wander);
-    unsigned key = below(wander, wander->keys);
+    struct buf *script = &scenario->script;
+    unsigned node = one_alive(scenario);
+    unsigned key = below(scenario, scenario->keys);
 
     buf_printf(script, "n%u rf.session%s\n", node, goes_on ? " @s" : "");
-    write_terms(wander, node);
-    write_ask(wander, VERBS[below(wander, ARRAY_COUNT(VERBS))], key);
+    write_options(scenario, node);
+    write_command(scenario, VERBS[below(scenario, ARRAY_COUNT(VERBS))], key);
     buf_printf(script, "n%u rf.session\nsave s\n", node);
 }
 
 /* Append an increment by another client, which the session may see before most replicas have it. */
-static void count_elsewhere(struct wander *wander)
+static void count_elsewhere(struct scenario *scenario)
 {
-    unsigned node = one_alive(wander);
+    unsigned node = one_alive(scenario);
 
-    buf_printf(&wander->script, "n%u reset\n", node);
-    write_terms(wander, node);
-    write_ask(wander, VERB_OTHER_INCR, below(wander, wander->keys));
+    buf_printf(&scenario->script, "n%u reset\n", node);
+    write_options(scenario, node);
+    write_command(scenario, VERB_OTHER_INCR, below(scenario, scenario->keys));
 }
 
 /* Write more keys than a session token can list. */
-static void write_many(struct wander *wander)
+static void write_many(struct scenario *scenario)
 {
-    for (unsigned from = 0; from < wander->keys; from += MSET_KEYS) {
-        buf_printf(&wander->script, "n1 rf.with r 1 w 1 ");
-        write_ask(wander, VERB_MSET, from);
+    for (unsigned from = 0; from < scenario->keys; from += MSET_KEYS) {
+        buf_printf(&scenario->script, "n1 rf.with r 1 w 1 ");
+        write_command(scenario, VERB_MSET, from);
     }
 }
 
-static void write_script(struct wander *wander)
+static void write_script(struct scenario *scenario)
 {
-    struct buf *script = &wander->script;
+    struct buf *script = &scenario->script;
 
-    buf_printf(script, "nodes %u n=3 r=2 w=2 partitions=4\n", wander->nodes);
-    command(wander, false);
-    if (wander->keys == KEYS_MAX) {
+    buf_printf(script, "nodes %u n=3 r=2 w=2 partitions=4\n", scenario->nodes);
+    command(scenario, false);
+    if (scenario->keys == KEYS_MAX) {
         buf_printf(script, "n1 rf.session @s\n");
-        write_many(wander);
+        write_many(scenario);
         buf_printf(script, "n1 rf.session\nsave s\n");
     }
     for (unsigned i = 0; i < STEPS; i++) {
-        unsigned a = 1 + below(wander, wander->nodes);
-        unsigned b = 1 + below(wander, wander->nodes);
-        unsigned dice = below(wander, 14);
+        unsigned a = 1 + below(scenario, scenario->nodes);
+        unsigned b = 1 + below(scenario, scenario->nodes);
+        unsigned dice = below(scenario, 14);
         if (dice < 3 && a != b) {
-            buf_printf(script, "%s n%u n%u\n", below(wander, 2) == 0 ? "cut" : "heal", a, b);
+            buf_printf(script, "%s n%u n%u\n", below(scenario, 2) == 0 ? "cut" : "heal", a, b);
         } else if (dice == 3) {
-            buf_printf(script, "wait %u\n", 1 + below(wander, 2000));
+            buf_printf(script, "wait %u\n", 1 + below(scenario, 2000));
         } else if (dice == 4) {
-            buf_printf(script, "skew n%u %u\n", a, below(wander, 100000));
+            buf_printf(script, "skew n%u %u\n", a, below(scenario, 100000));
         } else if (dice == 5) {
-            kill_or_start(wander);
+            kill_or_start(scenario);
         } else if (dice == 6) {
-            buf_printf(script, "pause n%u %u\n", one_alive(wander), 1 + below(wander, 2000));
+            buf_printf(script, "pause n%u %u\n", one_alive(scenario), 1 + below(scenario, 2000));
         } else if (dice < 9) {
-            count_elsewhere(wander);
+            count_elsewhere(scenario);
         } else {
-            command(wander, true);
+            command(scenario, true);
         }
     }
 }
@@ -260,23 +260,23 @@ static void learn_expiry(struct knowledge *key, unsigned number, const char *rep
 }
 
 /* Update the session's knowledge from a reply. Return false if the reply contradicts it. */
-static bool learn(struct knowledge *keys, const struct ask *ask, const char *reply)
+static bool learn(struct knowledge *keys, const struct sent *sent, const char *reply)
 {
-    struct knowledge *key = keys + ask->key;
+    struct knowledge *key = keys + sent->key;
     bool done = reply[0] != '-', yes = reply[0] == '1', holds = true;
 
-    switch (ask->verb) {
+    switch (sent->verb) {
     case VERB_GET:
         return !done || learn_value(key, reply);
     case VERB_TTL:
         return ttl_holds(key, reply);
     case VERB_SET_GET:
         holds = !done || learn_value(key, reply);
-        learn_set(key, ask->number, reply, false);
+        learn_set(key, sent->number, reply, false);
         return holds;
     case VERB_SET:
     case VERB_SET_KEEPTTL:
-        learn_set(key, ask->number, reply, ask->verb == VERB_SET_KEEPTTL);
+        learn_set(key, sent->number, reply, sent->verb == VERB_SET_KEEPTTL);
         return true;
     case VERB_OTHER_INCR:
         return true;
@@ -288,7 +288,7 @@ static bool learn(struct knowledge *keys, const struct ask *ask, const char *rep
         }
         return holds;
     case VERB_EXPIRE:
-        learn_expiry(key, ask->number, reply, yes);
+        learn_expiry(key, sent->number, reply, yes);
         return !done || yes || key->least == 0;
     case VERB_PERSIST:
         holds = !done || !expiry_is_known(key) || yes == (key->expiry != 0);
@@ -297,11 +297,12 @@ static bool learn(struct knowledge *keys, const struct ask *ask, const char *rep
     case VERB_GETEX:
     case VERB_GETEX_PERSIST:
         holds = !done || learn_value(key, reply);
-        learn_expiry(key, ask->verb == VERB_GETEX ? ask->number : 0, reply, done && key->least > 0);
+        learn_expiry(key, sent->verb == VERB_GETEX ? sent->number : 0, reply,
+                     done && key->least > 0);
         return holds;
     case VERB_MSET:
         for (unsigned i = 0; i < MSET_KEYS; i++) {
-            learn_set(key + i, ask->number, reply, false);
+            learn_set(key + i, sent->number, reply, false);
         }
         return true;
     }
@@ -309,14 +310,14 @@ static bool learn(struct knowledge *keys, const struct ask *ask, const char *rep
 }
 
 /* Check the lines "[ 12] n1 < command" and "[ 14] n1 > reply" of the transcript. */
-static bool story_holds(struct wander *wander)
+static bool transcript_holds(struct scenario *scenario)
 {
     struct knowledge keys[KEYS_MAX] = {{0}};
-    const struct ask *ask = NULL; /* NULL for RF.SESSION and RESET. */
+    const struct sent *sent = NULL; /* NULL for RF.SESSION and RESET. */
     unsigned asked = 0;
 
-    buf_put_u8(&wander->story, 0);
-    for (char *line = strtok((char *)wander->story.data, "\n"); line != NULL;
+    buf_put_u8(&scenario->output, 0);
+    for (char *line = strtok((char *)scenario->output.data, "\n"); line != NULL;
          line = strtok(NULL, "\n")) {
         char *at = strchr(line, ']');
         unsigned node;
@@ -327,13 +328,13 @@ static bool story_holds(struct wander *wander)
         }
         const char *text = at + used;
         if (mark == '<') {
-            ask = strncmp(text, "rf.with", 7) == 0 ? &wander->asks[asked++] : NULL;
-        } else if (mark == '>' && (ask == NULL ? text[0] == '-' : !learn(keys, ask, text))) {
+            sent = strncmp(text, "rf.with", 7) == 0 ? &scenario->commands[asked++] : NULL;
+        } else if (mark == '>' && (sent == NULL ? text[0] == '-' : !learn(keys, sent, text))) {
             printf("%s\n", line);
             return false;
         }
     }
-    ASSERT(asked == wander->asks_count);
+    ASSERT(asked == scenario->commands_count);
     return true;
 }
 
@@ -342,20 +343,21 @@ bool sessions_hold(unsigned seeds)
     bool holds = true;
 
     for (unsigned seed = 1; seed <= seeds && holds; seed++) {
-        struct wander wander = {.nodes = 3};
-        prng_init(&wander.prng, seed);
-        wander.nodes += below(&wander, 2);
-        wander.keys = seed % 8 == 0 ? KEYS_MAX : KEYS_FEW;
-        buf_init(&wander.script, SIZE_MAX);
-        buf_init(&wander.story, SIZE_MAX);
-        write_script(&wander);
-        holds = transcript_run(buf_bytes(&wander.script), &wander.story) && story_holds(&wander);
+        struct scenario scenario = {.nodes = 3};
+        prng_init(&scenario.prng, seed);
+        scenario.nodes += below(&scenario, 2);
+        scenario.keys = seed % 8 == 0 ? KEYS_MAX : KEYS_FEW;
+        buf_init(&scenario.script, SIZE_MAX);
+        buf_init(&scenario.output, SIZE_MAX);
+        write_script(&scenario);
+        holds = transcript_run(buf_bytes(&scenario.script), &scenario.output) &&
+                transcript_holds(&scenario);
         if (!holds) {
             printf("seed %u: a session has read less than before\n%.*s", seed,
-                   (int)wander.script.size, (const char *)wander.script.data);
+                   (int)scenario.script.size, (const char *)scenario.script.data);
         }
-        buf_release(&wander.script);
-        buf_release(&wander.story);
+        buf_release(&scenario.script);
+        buf_release(&scenario.output);
     }
     if (holds) {
         printf("COUNT simulated_sessions %u\n", seeds);

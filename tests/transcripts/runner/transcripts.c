@@ -31,7 +31,7 @@ static bool read_file(const char *path, struct buf *out)
     return fclose(file) == 0;
 }
 
-static bool write_file(const char *path, struct bytes script, struct bytes story)
+static bool write_file(const char *path, struct bytes script, struct bytes output)
 {
     FILE *file = fopen(path, "wb");
 
@@ -40,22 +40,22 @@ static bool write_file(const char *path, struct bytes script, struct bytes story
     }
     bool good = fwrite(script.data, 1, script.size, file) == script.size;
     good = good && fputs(SEPARATOR, file) >= 0;
-    good = good && fwrite(story.data, 1, story.size, file) == story.size;
+    good = good && fwrite(output.data, 1, output.size, file) == output.size;
     return fclose(file) == 0 && good;
 }
 
 /* Split a file at the separator. Without a separator, the expected output is empty. */
-static void split(struct bytes all, struct bytes *script, struct bytes *story)
+static void split(struct bytes all, struct bytes *script, struct bytes *output)
 {
     size_t size = strlen(SEPARATOR);
 
     *script = all;
-    *story = (struct bytes){NULL, 0};
+    *output = (struct bytes){NULL, 0};
     for (size_t at = 0; at + size <= all.size; at++) {
         bool begins = at == 0 || all.data[at - 1] == '\n';
         if (begins && memcmp(all.data + at, SEPARATOR, size) == 0) {
             *script = (struct bytes){all.data, at};
-            *story = (struct bytes){all.data + at + size, all.size - at - size};
+            *output = (struct bytes){all.data + at + size, all.size - at - size};
             return;
         }
     }
@@ -98,7 +98,7 @@ static void print_difference(const char *path, struct bytes wanted, struct bytes
 static bool check(const char *path, bool update)
 {
     struct buf all, first, second;
-    struct bytes script, story;
+    struct bytes script, output;
     bool good = true;
 
     buf_init(&all, SIZE_MAX);
@@ -108,7 +108,7 @@ static bool check(const char *path, bool update)
         printf("%s: cannot be read\n", path);
         good = false;
     } else {
-        split(buf_bytes(&all), &script, &story);
+        split(buf_bytes(&all), &script, &output);
         bool understood = transcript_run(script, &first);
         good = understood && transcript_run(script, &second) == understood;
         if (!bytes_equal(buf_bytes(&first), buf_bytes(&second)) && understood) {
@@ -119,8 +119,8 @@ static bool check(const char *path, bool update)
             printf("%s: %.*s", path, (int)first.size, (char *)first.data);
         } else if (update) {
             good = write_file(path, script, buf_bytes(&first));
-        } else if (!bytes_equal(story, buf_bytes(&first))) {
-            print_difference(path, story, buf_bytes(&first));
+        } else if (!bytes_equal(output, buf_bytes(&first))) {
+            print_difference(path, output, buf_bytes(&first));
             good = false;
         }
     }

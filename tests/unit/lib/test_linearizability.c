@@ -258,7 +258,7 @@ static const struct anomaly {
       G(2, 2, 100)}},
 };
 
-static void known_anomalies_are_told_from_what_only_looks_like_one(void)
+static void known_anomalies_get_the_expected_verdict(void)
 {
     for (size_t i = 0; i < ARRAY_COUNT(anomalies); i++) {
         const struct anomaly *a = &anomalies[i];
@@ -330,7 +330,7 @@ static void all_times(struct all *all, size_t invoked, unsigned open, uint64_t n
     }
 }
 
-static void all_small_histories_are_judged_as_by_trying_every_order(void)
+static void all_small_histories_match_brute_force(void)
 {
     for (size_t count = 1; count <= 4; count++) {
         struct all all = {.count = count, .writers_max = count < 4 ? count : 2};
@@ -458,7 +458,7 @@ static size_t random_history(uint64_t number, struct lin_op *ops)
 
 enum { RANDOM_HISTORIES = 200000 };
 
-static void random_histories_are_judged_as_by_trying_every_order(void)
+static void random_histories_match_brute_force(void)
 {
     size_t found[3] = {0};
     for (uint64_t i = 0; i < RANDOM_HISTORIES; i++) {
@@ -497,7 +497,7 @@ static const struct long_case {
       .unknown_one_in = 100}},
 };
 
-static void long_histories_are_judged_without_giving_up(void)
+static void long_histories_get_a_verdict(void)
 {
     for (size_t i = 0; i < ARRAY_COUNT(long_cases); i++) {
         struct world w = long_cases[i].world;
@@ -569,7 +569,7 @@ static void every_mutant_of_the_checker_is_killed(void)
     ASSERT(killed == MUTANTS_END - 1);
 }
 
-static void a_failure_is_explained_by_what_contradicts_each_other_only(void)
+static void the_explanation_lists_only_contradicting_operations(void)
 {
     struct world w = {.range = 10000, .longest = 200, .sets_in_8 = 3, .dels_in_8 = 1};
     struct lin_op ops[200 + 4];
@@ -596,11 +596,11 @@ int main(void)
 {
     setvbuf(stdout, NULL, _IOLBF, 0);
     arena_init(&arena, 1 << 16);
-    known_anomalies_are_told_from_what_only_looks_like_one();
-    all_small_histories_are_judged_as_by_trying_every_order();
-    random_histories_are_judged_as_by_trying_every_order();
-    long_histories_are_judged_without_giving_up();
-    a_failure_is_explained_by_what_contradicts_each_other_only();
+    known_anomalies_get_the_expected_verdict();
+    all_small_histories_match_brute_force();
+    random_histories_match_brute_force();
+    long_histories_get_a_verdict();
+    the_explanation_lists_only_contradicting_operations();
     every_mutant_of_the_checker_is_killed();
     arena_release(&arena);
     return 0;

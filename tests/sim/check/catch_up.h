@@ -1,4 +1,4 @@
-/* tests/sim/faults/silence.h - checks that a vnode answers no request while it is catching up.
+/* tests/sim/check/catch_up.h - checks that a vnode answers no request while it is catching up.
  *
  * Such a response is a bug even if the client histories stay correct, so the checker inspects the
  * frames. A vnode must not answer a read or acknowledge a write that was sent to it during its
@@ -10,4 +10,4 @@
 struct sim;
 
 /* Inspect the complete frames that node `from` sends on connection `id`. */
-void silence_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes);
+void catch_up_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes);

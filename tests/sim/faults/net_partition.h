@@ -1,4 +1,4 @@
-/* tests/sim/faults/cut.h - fault: network partitions of several named shapes.
+/* tests/sim/faults/net_partition.h - fault: network partitions of several named shapes.
  *
  * The shapes have the same names as in tests/chaos. A partition lasts until the network is
  * healed. */
@@ -7,6 +7,6 @@
 struct sim;
 
 /* Create a random partition. Do nothing in a single-node cluster. */
-void cut_strike(struct sim *sim);
+void net_partition_inject(struct sim *sim);
 /* Stop the flapping of links. Links that are blocked stay blocked. */
-void cut_end(struct sim *sim);
+void net_partition_end(struct sim *sim);

@@ -1,4 +1,4 @@
-/* tests/lib/transcript_words.c - formats peer messages for transcripts. */
+/* tests/lib/transcript_format.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
 #include "quorum/key.h"
 #include "tests/lib/transcript_world.h"
@@ -7,14 +7,14 @@
 
 enum { FRAME_MAX = 64 << 20 };
 
-struct bytes word_shown(struct bytes word)
+struct bytes strip_padding(struct bytes word)
 {
-    const uint8_t *wave = word.size >= 48 ? memchr(word.data, '~', word.size) : NULL;
+    const uint8_t *tilde = word.size >= 48 ? memchr(word.data, '~', word.size) : NULL;
 
-    return wave == NULL ? word : (struct bytes){word.data, (size_t)(wave - word.data) + 1};
+    return tilde == NULL ? word : (struct bytes){word.data, (size_t)(tilde - word.data) + 1};
 }
 
-const char *key_words(struct world *world, struct bytes key)
+const char *format_key(struct world *world, struct bytes key)
 {
     struct key_parts parts;
 
@@ -24,21 +24,21 @@ const char *key_words(struct world *world, struct bytes key)
     if (parts.tag == KEY_TAG_CLEAR) {
         return "all keys";
     }
-    struct bytes user = word_shown(parts.user);
+    struct bytes user = strip_padding(parts.user);
     return arena_printf(&world->step, "%.*s", (int)user.size, (const char *)user.data);
 }
 
-void dots_words(struct world *world, struct buf *out, const struct dot *dots, uint32_t count)
+void format_dots(struct world *world, struct buf *out, const struct dot *dots, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        buf_printf(out, " (%s,%llu)", actor_words(world, dots[i].actor),
+        buf_printf(out, " (%s,%llu)", format_actor(world, dots[i].actor),
                    (unsigned long long)dots[i].counter);
     }
 }
 
-void version_words(struct world *world, struct buf *out, const struct version *version)
+void format_version(struct world *world, struct buf *out, const struct version *version)
 {
-    dots_words(world, out, &version->dot, 1);
+    format_dots(world, out, &version->dot, 1);
     if (version->kind == VERSION_TOMBSTONE) {
         buf_printf(out, (version->flags & VERSION_IMPLIED) != 0 ? " an implied tombstone"
                                                                 : " a tombstone");
@@ -54,7 +54,7 @@ void version_words(struct world *world, struct buf *out, const struct version *v
     }
     if (version->flags & VERSION_TOUCHED) {
         buf_printf(out, ", touched, from");
-        dots_words(world, out, &version->origin, 1);
+        format_dots(world, out, &version->origin, 1);
     }
     if (version->flags & VERSION_CAUSAL) {
         buf_printf(out, ", causal");
@@ -64,16 +64,16 @@ void version_words(struct world *world, struct buf *out, const struct version *v
     }
 }
 
-static void versions_words(struct world *world, struct buf *out, const struct version *versions,
-                           uint32_t count)
+static void format_versions(struct world *world, struct buf *out, const struct version *versions,
+                            uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         buf_printf(out, i > 0 ? ";" : "");
-        version_words(world, out, &versions[i]);
+        format_version(world, out, &versions[i]);
     }
 }
 
-void clock_words(struct world *world, struct buf *out, const struct clock *clock)
+void format_clock(struct world *world, struct buf *out, const struct clock *clock)
 {
     for (uint32_t i = 0; i < clock->count; i++) {
         const struct clock_interval *interval = &clock->intervals[i];
@@ -81,7 +81,7 @@ void clock_words(struct world *world, struct buf *out, const struct clock *clock
             buf_printf(out, " all before generation %llu", (unsigned long long)interval->last);
             continue;
         }
-        buf_printf(out, " %s:%llu", actor_words(world, interval->actor),
+        buf_printf(out, " %s:%llu", format_actor(world, interval->actor),
                    (unsigned long long)interval->first);
         if (interval->last > interval->first) {
             buf_printf(out, "-%llu", (unsigned long long)interval->last);
@@ -92,9 +92,10 @@ void clock_words(struct world *world, struct buf *out, const struct clock *clock
     }
 }
 
-static void answer_words(struct world *world, struct buf *out, const struct message *message)
+static void format_read_response(struct world *world, struct buf *out,
+                                 const struct message *message)
 {
-    static const char *const words[] = {" unknown", " held", " gone"};
+    static const char *const text[] = {" unknown", " held", " gone"};
 
     if (message->statuses.size == 0 && message->versions_count == 0) {
         buf_printf(out, "the same");
@@ -103,28 +104,28 @@ static void answer_words(struct world *world, struct buf *out, const struct mess
     buf_printf(out, "of these:");
     for (size_t i = 0; i < message->statuses.size; i++) {
         unsigned status = message->statuses.data[i];
-        buf_printf(out, "%s", status < ARRAY_COUNT(words) ? words[status] : " ?");
+        buf_printf(out, "%s", status < ARRAY_COUNT(text) ? text[status] : " ?");
     }
     if (message->statuses.size == 0) {
         buf_printf(out, " all held");
     }
     if (message->versions_count > 0) {
         buf_printf(out, "; besides");
-        versions_words(world, out, message->versions, message->versions_count);
+        format_versions(world, out, message->versions, message->versions_count);
     }
 }
 
-static void repair_words(struct world *world, struct buf *out, const struct message *message)
+static void format_repair(struct world *world, struct buf *out, const struct message *message)
 {
-    buf_printf(out, "repair %s:", key_words(world, message->key));
-    versions_words(world, out, message->versions, message->versions_count);
+    buf_printf(out, "repair %s:", format_key(world, message->key));
+    format_versions(world, out, message->versions, message->versions_count);
     if (message->dots_count > 0) {
         buf_printf(out, "%s gone", message->versions_count > 0 ? ";" : "");
-        dots_words(world, out, message->dots, message->dots_count);
+        format_dots(world, out, message->dots, message->dots_count);
     }
 }
 
-static void state_words(struct world *world, struct buf *out, const struct message *message)
+static void format_state(struct world *world, struct buf *out, const struct message *message)
 {
     if (message->truncated) {
         buf_printf(out, "my log no longer reaches that far back");
@@ -133,11 +134,11 @@ static void state_words(struct world *world, struct buf *out, const struct messa
     buf_printf(out, "you lack");
     for (uint32_t i = 0; i < message->keys_count; i++) {
         const struct message_key *key = &message->keys[i];
-        buf_printf(out, "%s %s:", i > 0 ? " |" : "", key_words(world, key->key));
-        versions_words(world, out, key->versions, key->versions_count);
+        buf_printf(out, "%s %s:", i > 0 ? " |" : "", format_key(world, key->key));
+        format_versions(world, out, key->versions, key->versions_count);
         if (key->residual_count > 0) {
             buf_printf(out, "; gone");
-            dots_words(world, out, key->residual, key->residual_count);
+            format_dots(world, out, key->residual, key->residual_count);
         }
         if (key->versions_count + key->residual_count == 0) {
             buf_printf(out, " nothing");
@@ -146,14 +147,14 @@ static void state_words(struct world *world, struct buf *out, const struct messa
     /* The dots that these versions replaced. */
     buf_printf(out, message->logged_count > 0 ? ", after" : "");
     for (uint32_t i = 0; i < message->logged_count; i++) {
-        dots_words(world, out, &message->logged[i].dot, 1);
+        format_dots(world, out, &message->logged[i].dot, 1);
     }
     buf_printf(out, message->complete ? "; that is all" : "; there is more");
 }
 
-static const char *op_words(enum op_kind kind)
+static const char *format_op(enum op_kind kind)
 {
-    static const char *const words[] = {
+    static const char *const text[] = {
         [OP_GET] = "get",
         [OP_SET] = "set",
         [OP_DEL] = "del",
@@ -167,12 +168,12 @@ static const char *op_words(enum op_kind kind)
         [OP_SETTLE] = "settle",
     };
 
-    return words[kind];
+    return text[kind];
 }
 
-static const char *outcome_words(enum outcome outcome)
+static const char *format_outcome(enum outcome outcome)
 {
-    static const char *const words[] = {
+    static const char *const text[] = {
         [OUTCOME_DONE] = "done",
         [OUTCOME_NO_QUORUM] = "no quorum",
         [OUTCOME_UNCERTAIN] = "uncertain",
@@ -187,10 +188,10 @@ static const char *outcome_words(enum outcome outcome)
         [OUTCOME_NOT_FINITE] = "not finite",
     };
 
-    return words[outcome];
+    return text[outcome];
 }
 
-static const char *refuse_words(enum refuse_reason reason)
+static const char *format_refusal(enum refuse_reason reason)
 {
     switch (reason) {
     case REFUSE_NOT_OWNER:
@@ -214,7 +215,7 @@ static const char *refuse_words(enum refuse_reason reason)
 }
 
 /* Format the messages of scans, key counts and replica comparison. */
-static void list_words(struct world *world, struct buf *out, const struct message *message)
+static void format_scan(struct world *world, struct buf *out, const struct message *message)
 {
     switch (message->type) {
     case MESSAGE_LIST:
@@ -224,7 +225,7 @@ static void list_words(struct world *world, struct buf *out, const struct messag
         if (message->reason != 0) {
             buf_printf(out, "%s",
                        message->reason == REFUSE_EPOCH ? "I know other owners of them"
-                                                       : refuse_words(message->reason));
+                                                       : format_refusal(message->reason));
             return;
         }
         buf_printf(out, "these:");
@@ -257,7 +258,7 @@ static void list_words(struct world *world, struct buf *out, const struct messag
 }
 
 /* Format the messages for large values. */
-static void blob_words(struct buf *out, const struct message *message)
+static void format_blob(struct buf *out, const struct message *message)
 {
     switch (message->type) {
     case MESSAGE_BLOB_OFFER:
@@ -276,7 +277,7 @@ static void blob_words(struct buf *out, const struct message *message)
 }
 
 /* Format the messages of partition transfer and store epochs. */
-static void sync_words(struct world *world, struct buf *out, const struct message *message)
+static void format_transfer(struct world *world, struct buf *out, const struct message *message)
 {
     if (message->type == MESSAGE_EPOCHS) {
         buf_printf(out, "store epochs:");
@@ -288,67 +289,67 @@ static void sync_words(struct world *world, struct buf *out, const struct messag
         buf_printf(out, "all that you had is durable here");
     } else if (message->type == MESSAGE_SYNC_ASK) {
         buf_printf(out, "full sync: what do you hold%s%s?", message->key.size > 0 ? " behind " : "",
-                   message->key.size > 0 ? key_words(world, message->key) : "");
+                   message->key.size > 0 ? format_key(world, message->key) : "");
     } else {
         buf_printf(out, "%u keys%s, as of", message->keys_count,
                    message->complete ? ", the last" : "");
-        clock_words(world, out, &message->clocks[0].clock);
+        format_clock(world, out, &message->clocks[0].clock);
     }
 }
 
-static void message_words(struct world *world, struct buf *out, const struct message *message)
+static void format_message(struct world *world, struct buf *out, const struct message *message)
 {
     switch (message->type) {
     case MESSAGE_ASK:
-        buf_printf(out, "what do you hold of %s%s? I hold", key_words(world, message->key),
+        buf_printf(out, "what do you hold of %s%s? I hold", format_key(world, message->key),
                    message->payloads ? "" : " (no values)");
-        dots_words(world, out, message->dots, message->dots_count);
+        format_dots(world, out, message->dots, message->dots_count);
         buf_printf(out, message->dots_count == 0 ? " nothing" : "");
         return;
     case MESSAGE_ANSWER:
-        answer_words(world, out, message);
+        format_read_response(world, out, message);
         return;
     case MESSAGE_HINT:
         buf_printf(out, "keep for %s:", world->nodes[message->target].name);
-        versions_words(world, out, message->versions, message->versions_count);
+        format_versions(world, out, message->versions, message->versions_count);
         return;
     case MESSAGE_DELTA:
-        buf_printf(out, "write %s:", key_words(world, message->key));
-        versions_words(world, out, message->versions, message->versions_count);
+        buf_printf(out, "write %s:", format_key(world, message->key));
+        format_versions(world, out, message->versions, message->versions_count);
         if (message->dots_count > 0) {
             buf_printf(out, ", replacing");
-            dots_words(world, out, message->dots, message->dots_count);
+            format_dots(world, out, message->dots, message->dots_count);
         }
         return;
     case MESSAGE_REPAIR:
-        repair_words(world, out, message);
+        format_repair(world, out, message);
         return;
     case MESSAGE_ACKS:
         buf_printf(out, message->acks.size > 8 ? "%zu are durable here" : "it is durable here",
                    message->acks.size / 8);
         return;
     case MESSAGE_REFUSE:
-        buf_printf(out, "%s", refuse_words(message->reason));
+        buf_printf(out, "%s", format_refusal(message->reason));
         return;
     case MESSAGE_CLOCKS:
         buf_printf(out, "durable here:");
         for (uint32_t i = 0; i < message->clocks_count; i++) {
-            clock_words(world, out, &message->clocks[i].clock);
+            format_clock(world, out, &message->clocks[i].clock);
         }
         return;
     case MESSAGE_MISSING:
         buf_printf(out, "what do I lack? I have");
-        clock_words(world, out, &message->clocks[0].clock);
+        format_clock(world, out, &message->clocks[0].clock);
         return;
     case MESSAGE_STATE:
-        state_words(world, out, message);
+        format_state(world, out, message);
         return;
     case MESSAGE_FORWARD:
-        buf_printf(out, "coordinate %s %s", op_words(message->op.kind),
-                   key_words(world, message->key));
+        buf_printf(out, "coordinate %s %s", format_op(message->op.kind),
+                   format_key(world, message->key));
         return;
     case MESSAGE_RESULT:
-        buf_printf(out, "%s", outcome_words(message->result.outcome));
+        buf_printf(out, "%s", format_outcome(message->result.outcome));
         if (message->result.found) {
             buf_printf(out, ", found %.*s", (int)message->result.value.size,
                        (char *)message->result.value.data);
@@ -363,23 +364,23 @@ static void message_words(struct world *world, struct buf *out, const struct mes
     case MESSAGE_EPOCHS:
     case MESSAGE_SYNC_ASK:
     case MESSAGE_SYNC_CHUNK:
-        sync_words(world, out, message);
+        format_transfer(world, out, message);
         return;
     case MESSAGE_BLOB_ASK:
     case MESSAGE_BLOB:
     case MESSAGE_BLOB_OFFER:
     case MESSAGE_BLOB_HAVE:
-        blob_words(out, message);
+        format_blob(out, message);
         return;
     default:
-        list_words(world, out, message);
+        format_scan(world, out, message);
         return;
     }
 }
 
 /* Describe a connection-level frame, or return NULL if the frame is not printed. */
-static const char *frame_words(const struct world *world, const struct frame *frame,
-                               struct arena *arena)
+static const char *format_frame(const struct world *world, const struct frame *frame,
+                                struct arena *arena)
 {
     switch (frame->type) {
     case WIRE_HELLO:
@@ -398,7 +399,7 @@ static const char *frame_words(const struct world *world, const struct frame *fr
     }
 }
 
-void tell_frames(struct world *world, unsigned from, unsigned to, struct bytes bytes)
+void print_frames(struct world *world, unsigned from, unsigned to, struct bytes bytes)
 {
     const char *sender = world->nodes[from].name, *receiver = world->nodes[to].name;
     struct frame frame;
@@ -406,20 +407,21 @@ void tell_frames(struct world *world, unsigned from, unsigned to, struct bytes b
     size_t used = 0;
 
     while (bytes.size > 0 && wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
-        struct buf words;
-        buf_init(&words, SIZE_MAX);
-        const char *plain = frame_words(world, &frame, &world->step);
+        struct buf text;
+        buf_init(&text, SIZE_MAX);
+        const char *plain = format_frame(world, &frame, &world->step);
         if (plain != NULL) {
-            buf_printf(&words, "%s", plain);
+            buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
                    (message.type != MESSAGE_CLOCKS ||
                     (world->show_clocks && message.clocks_count > 0))) {
-            message_words(world, &words, &message);
+            format_message(world, &text, &message);
         }
-        if (words.size > 0) {
-            tell(world, "%s -> %s: %.*s", sender, receiver, (int)words.size, (char *)words.data);
+        if (text.size > 0) {
+            print_line(world, "%s -> %s: %.*s", sender, receiver, (int)text.size,
+                       (char *)text.data);
         }
-        buf_release(&words);
+        buf_release(&text);
         bytes = (struct bytes){bytes.data + used, bytes.size - used};
     }
 }

@@ -1,4 +1,4 @@
-/* tests/sim/faults/forget.h - fault: a disk loses synced data while its node is down.
+/* tests/sim/faults/data_loss.h - fault: a disk loses synced data while its node is down.
  *
  * No acknowledged write may be lost while fewer than W of its replicas are damaged and enough
  * others remain to rebuild from. The fault therefore damages at most max(1, min(W, R) - 1) nodes at
@@ -10,25 +10,25 @@
 
 struct sim;
 
-enum forget {
-    FORGET_TAIL,   /* The last synced commits are lost, and the commit marker remains. */
-    FORGET_COPY,   /* Store and commit marker are rolled back. Only peers can detect this. */
-    FORGET_STORE,  /* The store is lost, and the commit marker remains. */
-    FORGET_ANCHOR, /* The commit marker is lost. */
-    FORGET_ALL,    /* The store and the commit marker are lost. */
-    FORGETS_COUNT,
+enum data_loss {
+    DATA_LOSS_TAIL,     /* The last synced commits are lost, and the commit marker remains. */
+    DATA_LOSS_ROLLBACK, /* Store and commit marker are rolled back. Only peers can detect this. */
+    DATA_LOSS_STORE,    /* The store is lost, and the commit marker remains. */
+    DATA_LOSS_MARKER,   /* The commit marker is lost. */
+    DATA_LOSS_ALL,      /* The store and the commit marker are lost. */
+    DATA_LOSS_KINDS,
 };
 
 /* Return whether the run's N, R and W tolerate the loss of a disk. */
-bool forget_is_possible(const struct sim *sim);
+bool data_loss_is_possible(const struct sim *sim);
 /* Return whether the cluster can tolerate one more damaged disk now. */
-bool forget_has_room(const struct sim *sim);
+bool data_loss_is_tolerable(const struct sim *sim);
 /* Kill a random node, damage its disk and schedule its restart. Do nothing if too many nodes are
  * damaged. */
-void forget_strike(struct sim *sim);
+void data_loss_inject(struct sim *sim);
 /* After a disk is damaged, flag each partition that has W damaged replicas, one of them by data
  * loss. That exceeds the guarantee: a replaced sibling may reappear from an older copy. */
-void forget_note(struct sim *sim);
+void data_loss_update(struct sim *sim);
 /* After each step of a node, check that it reports data loss only if its disk lost data, and record
  * when its rebuild is durable. */
-void forget_check(struct sim *sim, unsigned index);
+void data_loss_check(struct sim *sim, unsigned index);

@@ -1,4 +1,4 @@
-/* tests/sim/stories.h - runs the transcripts against a mutant.
+/* tests/sim/transcripts.h - runs the transcripts against a mutant.
  *
  * Transcripts kill the mutants that need one exact order of events, which random runs rarely
  * produce. */
@@ -9,4 +9,4 @@
 /* Return whether any transcript fails with `mutant` enabled ("" enables none). The function runs
  * transcripts-mutants from the directory of `program` (argv[0]), and returns false if that program
  * is missing. */
-bool stories_differ(const char *program, const char *mutant);
+bool transcripts_differ(const char *program, const char *mutant);

@@ -1,4 +1,4 @@
-#include "tests/sim/faults/aim.h"
+#include "tests/sim/faults/profile.h"
 
 #include <string.h>
 
@@ -58,7 +58,7 @@ static void busy_partition(struct swarm *swarm, uint64_t load_ms)
 
 /* Connections break often and syncs are slower than reconnects, so a replica receives and
  * acknowledges one write twice. */
-static void aim_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -77,7 +77,7 @@ static void aim_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
 
 /* With R = 3 and broken links, one replica has a write, another has the version that it replaced,
  * and the coordinator has neither. */
-static void aim_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -97,7 +97,7 @@ static void aim_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Wall clocks agree and advance in 50 ms steps, so different nodes pick equal timestamps. */
-static void aim_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -114,7 +114,7 @@ static void aim_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
 
 /* Tiny dot logs force a multi-chunk partition transfer after any missed write. Meanwhile both sides
  * crash, old messages arrive late, keys change and disk reads are slow. */
-static void aim_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -144,7 +144,7 @@ static void aim_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Connections break constantly while the version vectors of many partitions are in flight. */
-static void aim_clocks(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_version_vectors(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -162,7 +162,7 @@ static void aim_clocks(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-static void aim_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     (void)any_shape;
     only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_POWER_ALL |
@@ -177,7 +177,7 @@ static void aim_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* All nodes repeatedly lose power at once, while syncs are slow and most commands are reads. */
-static void aim_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
@@ -197,7 +197,7 @@ static void aim_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Processes die and restart before the replicas have synced their earlier requests. */
-static void aim_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
@@ -219,7 +219,7 @@ static void aim_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Deletes race with writes, and replicas miss some of each. */
-static void aim_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -237,7 +237,7 @@ static void aim_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
 }
 
-static void aim_unreadable(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_unreadable(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     (void)any_shape;
     only_faults(swarm, 1U << FAULT_DISK_READ | (uint32_t)prng_below(prng, 2) << FAULT_KILL);
@@ -256,7 +256,7 @@ static void aim_unreadable(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->turn_events_max = 30;
 }
 
-static void aim_expiry(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_expiry(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     (void)any_shape;
     only_keys(swarm, KEY_EXPIRY, 2);
@@ -269,7 +269,7 @@ static void aim_expiry(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->wall_drift_ppm = 50;
 }
 
-static void aim_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{5, 3, 2, 2}, {4, 3, 2, 2}, {5, 3, 1, 3}, {7, 3, 2, 2}};
     if (any_shape || swarm->shape.nodes <= swarm->shape.n) {
@@ -293,7 +293,7 @@ static void aim_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Replica sets change faster than the nodes learn of the changes. */
-static void aim_moves(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_handoff(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -319,7 +319,7 @@ static void aim_moves(struct swarm *swarm, struct prng *prng, bool any_shape)
 
 /* Links break and stall constantly in a cluster with fallbacks, which strict writes must not
  * count. */
-static void aim_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape || swarm->shape.nodes <= swarm->shape.n) {
         swarm->shape =
@@ -340,13 +340,13 @@ static void aim_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Disks lose a long run of synced commits, so they hold values that were deleted long ago. */
-static void aim_old(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_stale_disk(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
     }
     only_keys(swarm, KEY_PLAIN, 8);
-    only_faults(swarm, 1U << FAULT_FORGET);
+    only_faults(swarm, 1U << FAULT_DATA_LOSS);
     wide_limits(swarm);
     busy(swarm, 600);
     swarm->write_percent = 80;
@@ -358,7 +358,7 @@ static void aim_old(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Disks lose synced data, one at a time, during a write-heavy workload. */
-static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_data_loss(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -366,7 +366,7 @@ static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
     }
     only_keys(swarm, KEY_PLAIN, 2);
     swarm->keys[KEY_CAUSAL] = 1;
-    only_faults(swarm, 1U << FAULT_FORGET | 1U << FAULT_STOP |
+    only_faults(swarm, 1U << FAULT_DATA_LOSS | 1U << FAULT_STOP |
                            (prng_chance(prng, 2) ? 1U << FAULT_LINK : 0));
     wide_limits(swarm);
     busy(swarm, 900);
@@ -378,10 +378,10 @@ static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Disk reads fail during partition transfers, and the cache is disabled. */
-static void aim_rot(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_rebuild_errors(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
-    aim_forget(swarm, prng, any_shape);
-    only_faults(swarm, 1U << FAULT_FORGET | 1U << FAULT_DISK_READ);
+    profile_data_loss(swarm, prng, any_shape);
+    only_faults(swarm, 1U << FAULT_DATA_LOSS | 1U << FAULT_DISK_READ);
     swarm->keys[KEY_PLAIN] = 6;
     swarm->faults_gap_ns = (20 + prng_below(prng, 60)) * MS;
     swarm->outage_ns = 200 * MS;
@@ -390,7 +390,7 @@ static void aim_rot(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Nodes join and leave in addition to the generated faults. */
-static void aim_members(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_members(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{4, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 1, 3}, {6, 5, 3, 3}};
     if (any_shape) {
@@ -399,15 +399,16 @@ static void aim_members(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->late = swarm->shape.nodes > 1 ? 1 + (unsigned)prng_below(prng, 2) : 0;
     swarm->late = MIN(swarm->late, swarm->shape.nodes - 1);
     swarm->leavers = swarm->shape.nodes > swarm->shape.n ? (unsigned)prng_below(prng, 2) : 0;
-    swarm->faults[FAULT_FORGET] = swarm->faults_any && prng_chance(prng, 3);
+    swarm->faults[FAULT_DATA_LOSS] = swarm->faults_any && prng_chance(prng, 3);
     if (swarm->shape.nodes - swarm->late == 1) {
         /* A sole initial member would need `ringfort join` after data loss. */
-        swarm->faults[FAULT_FORGET] = false;
+        swarm->faults[FAULT_DATA_LOSS] = false;
     }
-    swarm->faults[FAULT_ROT] = swarm->faults[FAULT_ROT] && !swarm->faults[FAULT_FORGET];
+    swarm->faults[FAULT_CORRUPTION] =
+        swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_DATA_LOSS];
 }
 
-static void aim_count(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_counters(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
@@ -420,7 +421,7 @@ static void aim_count(struct swarm *swarm, struct prng *prng, bool any_shape)
     busy(swarm, 500);
     swarm->write_percent = 70;
     swarm->delete_percent = 20;
-    swarm->touch_percent = (unsigned)prng_below(prng, 2) * 15;
+    swarm->ttl_percent = (unsigned)prng_below(prng, 2) * 15;
     swarm->down_max = 1;
     swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
     swarm->outage_ns = 100 * MS;
@@ -428,9 +429,9 @@ static void aim_count(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Clients pipeline commands for one key, so that waiting commands are coalesced. */
-static void aim_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
-    aim_count(swarm, prng, any_shape);
+    profile_counters(swarm, prng, any_shape);
     only_keys(swarm, prng_chance(prng, 2) ? KEY_COUNTER : KEY_PLAIN, 1);
     swarm->pipeline_max = 12;
     swarm->client_pipeline_max = 1000;
@@ -442,7 +443,7 @@ static void aim_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
 
 /* Replicas are rebuilt after repeated corruption or data loss, during partial writes and handoffs.
  * Most keys are causal, because only a causal write knows which versions it replaced. */
-static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_corruption(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {4, 3, 2, 2}, {5, 5, 3, 3}, {4, 4, 2, 3}};
     if (any_shape) {
@@ -454,8 +455,8 @@ static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->keys[KEY_PLAIN] += (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_COUNTER] = !flush && prng_chance(prng, 4);
     swarm->flush_percent = flush ? 5 : 0;
-    swarm->touch_percent = prng_chance(prng, 2) ? 25 : 0;
-    only_faults(swarm, 1U << (prng_chance(prng, 5) ? FAULT_FORGET : FAULT_ROT) |
+    swarm->ttl_percent = prng_chance(prng, 2) ? 25 : 0;
+    only_faults(swarm, 1U << (prng_chance(prng, 5) ? FAULT_DATA_LOSS : FAULT_CORRUPTION) |
                            1U << FAULT_PARTITION | 1U << FAULT_LINK |
                            (uint32_t)prng_below(prng, 2) << FAULT_KILL |
                            (uint32_t)prng_below(prng, 2) << FAULT_RESET |
@@ -474,14 +475,14 @@ static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* A disk silently loses records, and restarts clear the caches that could reveal the loss. */
-static void aim_vanish(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_silent_loss(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
     }
     only_keys(swarm, KEY_PLAIN, 8);
     swarm->keys[KEY_CAUSAL] = 4;
-    only_faults(swarm, 1U << FAULT_VANISH | 1U << FAULT_KILL);
+    only_faults(swarm, 1U << FAULT_SILENT_LOSS | 1U << FAULT_KILL);
     wide_limits(swarm);
     busy(swarm, 300);
     swarm->down_max = 1;
@@ -491,7 +492,7 @@ static void aim_vanish(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Restarts and partitions let the original and the clone reach different nodes. */
-static void aim_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {5, 5, 3, 3}};
     if (any_shape) {
@@ -509,7 +510,7 @@ static void aim_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 /* Almost no causal write has a context, so a key gets more siblings than a context can name. */
-static void aim_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -532,7 +533,7 @@ static void aim_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
 
 /* Large values are written and fetched while nodes die, disks fill up or fail, and connections
  * break. */
-static void aim_large(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_large(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {2, 2, 2, 1}, {4, 4, 2, 3}};
     if (any_shape) {
@@ -556,7 +557,7 @@ static void aim_large(struct swarm *swarm, struct prng *prng, bool any_shape)
 
 /* Repeated power failures leave enough time for actor GC, which then meets data loss, late hints
  * and broken links. */
-static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_actor_gc(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {4, 4, 2, 3}, {4, 3, 2, 2}};
     if (any_shape) {
@@ -567,7 +568,7 @@ static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->keys[KEY_COUNTER] = (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_SLOPPY] = swarm->shape.nodes > swarm->shape.n;
     only_faults(swarm, 1U << FAULT_POWER | (uint32_t)prng_below(prng, 2) << FAULT_LINK |
-                           (uint32_t)prng_below(prng, 2) << FAULT_FORGET |
+                           (uint32_t)prng_below(prng, 2) << FAULT_DATA_LOSS |
                            (uint32_t)prng_below(prng, 2) << FAULT_DISK_SLOW);
     busy_partition(swarm, 30000);
     swarm->delete_percent = 30;
@@ -577,7 +578,7 @@ static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-static void aim_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 2, 2}, {5, 3, 1, 3}};
     if (any_shape) {
@@ -603,58 +604,58 @@ static void aim_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 static const struct {
-    const char *word;
+    const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
-} AIMS[AIMS_COUNT] = {
-    [AIM_DRAWN] = {"drawn", NULL},
-    [AIM_RESEND] = {"resend", aim_resend},
-    [AIM_HOLES] = {"holes", aim_holes},
-    [AIM_TIES] = {"ties", aim_ties},
-    [AIM_LOGS] = {"logs", aim_logs},
-    [AIM_CLOCKS] = {"clocks", aim_clocks},
-    [AIM_CRASH] = {"crash", aim_crash},
-    [AIM_BLACKOUT] = {"blackout", aim_blackout},
-    [AIM_RESTART] = {"restart", aim_restart},
-    [AIM_DELETES] = {"deletes", aim_deletes},
-    [AIM_UNREADABLE] = {"unreadable", aim_unreadable},
-    [AIM_EXPIRY] = {"expiry", aim_expiry},
-    [AIM_SLOPPY] = {"sloppy", aim_sloppy},
-    [AIM_MOVES] = {"moves", aim_moves},
-    [AIM_STRICT] = {"strict", aim_strict},
-    [AIM_FORGET] = {"forget", aim_forget},
-    [AIM_OLD] = {"old", aim_old},
-    [AIM_ROT] = {"rot", aim_rot},
-    [AIM_MEMBERS] = {"members", aim_members},
-    [AIM_COUNT] = {"count", aim_count},
-    [AIM_HEAL] = {"heal", aim_heal},
-    [AIM_VANISH] = {"vanish", aim_vanish},
-    [AIM_CLONE] = {"clone", aim_clone},
-    [AIM_PIPELINE] = {"pipeline", aim_pipeline},
-    [AIM_SIBLINGS] = {"siblings", aim_siblings},
-    [AIM_LARGE] = {"large", aim_large},
-    [AIM_RETIRE] = {"retire", aim_retire},
-    [AIM_MSETS] = {"msets", aim_msets},
+} PROFILES[PROFILES_COUNT] = {
+    [PROFILE_RANDOM] = {"drawn", NULL},
+    [PROFILE_RESEND] = {"resend", profile_resend},
+    [PROFILE_HOLES] = {"holes", profile_holes},
+    [PROFILE_TIES] = {"ties", profile_ties},
+    [PROFILE_LOGS] = {"logs", profile_logs},
+    [PROFILE_VERSION_VECTORS] = {"clocks", profile_version_vectors},
+    [PROFILE_CRASH] = {"crash", profile_crash},
+    [PROFILE_BLACKOUT] = {"blackout", profile_blackout},
+    [PROFILE_RESTART] = {"restart", profile_restart},
+    [PROFILE_DELETES] = {"deletes", profile_deletes},
+    [PROFILE_UNREADABLE] = {"unreadable", profile_unreadable},
+    [PROFILE_EXPIRY] = {"expiry", profile_expiry},
+    [PROFILE_SLOPPY] = {"sloppy", profile_sloppy},
+    [PROFILE_HANDOFF] = {"moves", profile_handoff},
+    [PROFILE_STRICT] = {"strict", profile_strict},
+    [PROFILE_DATA_LOSS] = {"forget", profile_data_loss},
+    [PROFILE_STALE_DISK] = {"old", profile_stale_disk},
+    [PROFILE_REBUILD_ERRORS] = {"rot", profile_rebuild_errors},
+    [PROFILE_MEMBERS] = {"members", profile_members},
+    [PROFILE_COUNTERS] = {"count", profile_counters},
+    [PROFILE_CORRUPTION] = {"heal", profile_corruption},
+    [PROFILE_SILENT_LOSS] = {"vanish", profile_silent_loss},
+    [PROFILE_CLONE] = {"clone", profile_clone},
+    [PROFILE_PIPELINE] = {"pipeline", profile_pipeline},
+    [PROFILE_SIBLINGS] = {"siblings", profile_siblings},
+    [PROFILE_LARGE] = {"large", profile_large},
+    [PROFILE_ACTOR_GC] = {"retire", profile_actor_gc},
+    [PROFILE_MSETS] = {"msets", profile_msets},
 };
 
-const char *aim_word(enum aim aim)
+const char *profile_name(enum profile profile)
 {
-    ASSERT(aim < AIMS_COUNT);
-    return AIMS[aim].word;
+    ASSERT(profile < PROFILES_COUNT);
+    return PROFILES[profile].name;
 }
 
-enum aim aim_of(const char *word)
+enum profile profile_by_name(const char *name)
 {
-    enum aim aim = AIM_DRAWN;
-    while (aim < AIMS_COUNT && strcmp(word, AIMS[aim].word) != 0) {
-        aim++;
+    enum profile profile = PROFILE_RANDOM;
+    while (profile < PROFILES_COUNT && strcmp(name, PROFILES[profile].name) != 0) {
+        profile++;
     }
-    return aim;
+    return profile;
 }
 
-void aim_apply(enum aim aim, struct swarm *swarm, struct prng *prng, bool any_shape)
+void profile_apply(enum profile profile, struct swarm *swarm, struct prng *prng, bool any_shape)
 {
-    ASSERT(aim < AIMS_COUNT);
-    if (AIMS[aim].apply != NULL) {
-        AIMS[aim].apply(swarm, prng, any_shape);
+    ASSERT(profile < PROFILES_COUNT);
+    if (PROFILES[profile].apply != NULL) {
+        PROFILES[profile].apply(swarm, prng, any_shape);
     }
 }

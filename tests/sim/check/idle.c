@@ -1,13 +1,13 @@
-#include "tests/sim/check/quiet.h"
+#include "tests/sim/check/idle.h"
 
 #include "tests/sim/sim.h"
 
 enum {
     SEEDS = 4, /* The check is slow, so only one seed in SEEDS runs it. */
     WINDOW_MS = 2000,
-    QUIET_MAX_MS = 30000, /* Time for infrequent background work to finish. */
-    EVENTS_BASE = 100,    /* Allowed events per node and second. */
-    EVENTS_EACH = 50,     /* Additional events per member, for pings and timers. */
+    IDLE_WAIT_MAX_MS = 30000, /* Time for infrequent background work to finish. */
+    EVENTS_BASE = 100,        /* Allowed events per node and second. */
+    EVENTS_EACH = 50,         /* Additional events per member, for pings and timers. */
 };
 
 /* Return the total of record reads and replication messages on all nodes. */
@@ -27,10 +27,10 @@ static uint64_t work_of(const struct sim *sim)
     return work;
 }
 
-void quiet_run(struct sim *sim)
+void idle_check(struct sim *sim)
 {
     unsigned nodes = sim->swarm.shape.nodes;
-    uint64_t until_ns = sim->now_ns + QUIET_MAX_MS * 1000000ULL;
+    uint64_t until_ns = sim->now_ns + IDLE_WAIT_MAX_MS * 1000000ULL;
     uint64_t most = (uint64_t)(EVENTS_BASE + EVENTS_EACH * nodes) * nodes * WINDOW_MS / 1000;
     while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0) {
         uint64_t work = work_of(sim), events = sim->trace.events;
@@ -42,9 +42,9 @@ void quiet_run(struct sim *sim)
         }
         if (sim->now_ns >= until_ns) {
             sim_fail(
-                sim, CHECK_QUIET,
+                sim, CHECK_IDLE,
                 "%d s after the audit, nodes still do %u operations in %d s and handle %u events",
-                QUIET_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
+                IDLE_WAIT_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
         }
     }
 }

@@ -1,4 +1,4 @@
-/* tests/sim/check/touch.h - workload and checker for EXPIRE, PERSIST, GETEX, PTTL and KEEPTTL.
+/* tests/sim/check/ttl.h - workload and checker for EXPIRE, PERSIST, GETEX, PTTL and KEEPTTL.
  *
  * A TTL update must never change a value. In the value history, EXPIRE therefore counts as EXISTS,
  * GETEX as GET, and an EXPIRE into the past as DEL.
@@ -11,19 +11,19 @@
 #include "tests/sim/workload.h"
 
 /* Return whether the key has a TTL register. */
-bool touch_follows(const struct sim *sim, const struct sim_key *key);
+bool ttl_is_tracked(const struct sim *sim, const struct sim_key *key);
 /* Return the unique TTL, in milliseconds, that identifies value id `value`. */
-uint64_t touch_length_ms(uint64_t value);
+uint64_t ttl_for_value_ms(uint64_t value);
 
 /* Send a random PTTL, PEXPIRE, PERSIST or GETEX for key index `key`. */
-void touch_send(struct sim *sim, struct sim_client *client, unsigned key);
-/* Record the reply to a command from touch_send. Return false if the reply is invalid for it. */
-bool touch_on_reply(struct sim *sim, const struct command *command, const struct resp_value *reply);
+void ttl_send(struct sim *sim, struct sim_client *client, unsigned key);
+/* Record the reply to a command from ttl_send. Return false if the reply is invalid for it. */
+bool ttl_on_reply(struct sim *sim, const struct command *command, const struct resp_value *reply);
 /* Add an operation of the value history to the TTL register, at the same index. */
-void touch_begun(struct sim *sim, struct sim_key *key, const struct history_op *op);
+void ttl_op_begun(struct sim *sim, struct sim_key *key, const struct history_op *op);
 
 /* Mark operation `op` as successful in the TTL register. `result` is its result on the value. */
-void touch_done(struct sim *sim, struct sim_key *key, size_t op, uint64_t result);
+void ttl_op_done(struct sim *sim, struct sim_key *key, size_t op, uint64_t result);
 
 /* Mark operation `op` as not applied in the TTL register. */
-void touch_refused(struct sim *sim, struct sim_key *key, size_t op);
+void ttl_op_refused(struct sim *sim, struct sim_key *key, size_t op);

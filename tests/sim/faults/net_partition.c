@@ -1,4 +1,4 @@
-#include "tests/sim/faults/cut.h"
+#include "tests/sim/faults/net_partition.h"
 
 #include "tests/sim/sim.h"
 
@@ -106,7 +106,7 @@ static void flap(struct sim *sim, const struct order *order)
 }
 
 static const struct {
-    const char *word;
+    const char *name;
     enum mark mark;
     unsigned nodes_min;
     void (*apply)(struct sim *sim, const struct order *order);
@@ -139,7 +139,7 @@ static void flap_run(struct sim *sim, struct sim_event *event)
     }
 }
 
-void cut_strike(struct sim *sim)
+void net_partition_inject(struct sim *sim)
 {
     unsigned nodes = sim->swarm.shape.nodes;
     struct order order = {{0}, 0};
@@ -149,18 +149,18 @@ void cut_strike(struct sim *sim)
     }
     shape = nodes < SHAPES[shape].nodes_min ? 0 : shape;
     if (prng_chance(&sim->prng, 2)) { /* Otherwise the new partition adds to the existing one. */
-        cut_end(sim);
+        net_partition_end(sim);
         net_heal(sim);
     }
     shuffle(sim, &order);
     sim_mark(sim, SHAPES[shape].mark);
-    trace_line(&sim->trace, sim->now_ns, "partition: %s, n%u first", SHAPES[shape].word,
+    trace_line(&sim->trace, sim->now_ns, "partition: %s, n%u first", SHAPES[shape].name,
                order.nodes[0] + 1);
     sim->flapping.event.run = flap_run;
     SHAPES[shape].apply(sim, &order);
 }
 
-void cut_end(struct sim *sim)
+void net_partition_end(struct sim *sim)
 {
     sim_cancel(sim, &sim->flapping.event);
     sim->flapping.cut = false;

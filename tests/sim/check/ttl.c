@@ -1,4 +1,4 @@
-#include "tests/sim/check/touch.h"
+#include "tests/sim/check/ttl.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -7,50 +7,51 @@
 
 static const uint64_t STEP_MS = 200000000000; /* Six years: more than any clock skew or run. */
 
-bool touch_follows(const struct sim *sim, const struct sim_key *key)
+bool ttl_is_tracked(const struct sim *sim, const struct sim_key *key)
 {
     unsigned number = (unsigned)(key - sim->workload.keys);
-    return sim->swarm.touch_percent > 0 && key->class == KEY_PLAIN && number % 2 == 0;
+    return sim->swarm.ttl_percent > 0 && key->class == KEY_PLAIN && number % 2 == 0;
 }
 
-uint64_t touch_length_ms(uint64_t value)
+uint64_t ttl_for_value_ms(uint64_t value)
 {
     return value * STEP_MS;
 }
 
 /* -- The TTL register. A write of a value clears the TTL or sets its own. */
 
-void touch_begun(struct sim *sim, struct sim_key *key, const struct history_op *op)
+void ttl_op_begun(struct sim *sim, struct sim_key *key, const struct history_op *op)
 {
-    if (touch_follows(sim, key)) {
+    if (ttl_is_tracked(sim, key)) {
         struct history_op expiry = *op;
         expiry.kind = op->kind == LIN_GETSET ? LIN_SET : op->kind;
         (void)history_add(&key->expiries, &expiry);
     }
 }
 
-void touch_done(struct sim *sim, struct sim_key *key, size_t op, uint64_t result)
+void ttl_op_done(struct sim *sim, struct sim_key *key, size_t op, uint64_t result)
 {
-    if (touch_follows(sim, key)) {
+    if (ttl_is_tracked(sim, key)) {
         bool read = key->expiries.ops[op].kind == LIN_GET;
         history_done(&key->expiries, op, sim->stamp, sim->now_ns,
                      read && result == 0 ? 0 : LIN_ANY);
     }
 }
 
-void touch_refused(struct sim *sim, struct sim_key *key, size_t op)
+void ttl_op_refused(struct sim *sim, struct sim_key *key, size_t op)
 {
-    if (touch_follows(sim, key)) {
+    if (ttl_is_tracked(sim, key)) {
         history_refused(&key->expiries, op);
     }
 }
 
 /* -- Commands. */
 
-enum touch_kind {
-    TOUCH_PLAIN,       /* EXPIRE: a reply of 0 means that the key does not exist. */
-    TOUCH_CONDITIONAL, /* PERSIST, or EXPIRE with NX, XX, GT or LT: a reply of 0 is ambiguous. */
-    TOUCH_READ,        /* GETEX */
+enum ttl_update_kind {
+    TTL_UPDATE_PLAIN,       /* EXPIRE: a reply of 0 means that the key does not exist. */
+    TTL_UPDATE_CONDITIONAL, /* PERSIST, or EXPIRE with NX, XX, GT or LT: a reply of 0 is ambiguous.
+                             */
+    TTL_UPDATE_READ,        /* GETEX */
 };
 
 static size_t begin(struct sim *sim, const struct sim_client *client, unsigned index, bool writes,
@@ -66,13 +67,13 @@ static size_t begin(struct sim *sim, const struct sim_client *client, unsigned i
     size_t number = history_add(&key->history, &op);
     op.kind = writes ? LIN_SET : LIN_GET;
     op.value = value;
-    if (touch_follows(sim, key)) {
+    if (ttl_is_tracked(sim, key)) {
         (void)history_add(&key->expiries, &op);
     }
     return number;
 }
 
-void touch_send(struct sim *sim, struct sim_client *client, unsigned key)
+void ttl_send(struct sim *sim, struct sim_client *client, unsigned key)
 {
     static const char *const CONDITIONS[] = {"NX", "XX", "GT", "LT"};
     static const char *const WITH[] = {"RF.WITH", "CONSISTENCY", "quorum", "SLOPPY", "yes"};
@@ -83,13 +84,15 @@ void touch_send(struct sim *sim, struct sim_client *client, unsigned key)
     char length[24];
     unsigned what = (unsigned)prng_below(&sim->prng, 8);
     bool reads = what < 3;
-    struct command command = {.kind = reads ? COMMAND_TTL : COMMAND_TOUCH, .keys_count = 1};
+    struct command command = {.kind = reads ? COMMAND_TTL : COMMAND_TTL_UPDATE, .keys_count = 1};
     uint64_t value = reads ? 0 : workload_new_value(sim, key);
 
-    (void)snprintf(length, sizeof(length), "%" PRIu64, touch_length_ms(value));
-    command.marker = what < 6 ? TOUCH_PLAIN : what == 6 ? TOUCH_CONDITIONAL : TOUCH_READ;
-    bool persists = command.marker != TOUCH_PLAIN && prng_chance(&sim->prng, 3);
-    bool getex = command.marker == TOUCH_READ;
+    (void)snprintf(length, sizeof(length), "%" PRIu64, ttl_for_value_ms(value));
+    command.marker = what < 6    ? TTL_UPDATE_PLAIN
+                     : what == 6 ? TTL_UPDATE_CONDITIONAL
+                                 : TTL_UPDATE_READ;
+    bool persists = command.marker != TTL_UPDATE_PLAIN && prng_chance(&sim->prng, 3);
+    bool getex = command.marker == TTL_UPDATE_READ;
     for (size_t i = 0; i < with; i++) {
         args[count++] = bytes_of(WITH[i]);
     }
@@ -101,7 +104,7 @@ void touch_send(struct sim *sim, struct sim_client *client, unsigned key)
     if (!reads && !persists) {
         args[count++] = bytes_of(length);
     }
-    if (command.marker == TOUCH_CONDITIONAL && !persists) {
+    if (command.marker == TTL_UPDATE_CONDITIONAL && !persists) {
         args[count++] = bytes_of(CONDITIONS[prng_below(&sim->prng, ARRAY_COUNT(CONDITIONS))]);
     }
     command.keys[0] = key;
@@ -120,13 +123,13 @@ static bool ttl_done(struct sim *sim, struct sim_key *key, size_t op,
                       : reply->integer == -1 ? LIN_ANY
                                              : ((uint64_t)reply->integer + STEP_MS / 2) / STEP_MS;
     history_done(&key->history, op, ++sim->stamp, sim->now_ns, expiry == 0 ? 0 : LIN_ANY);
-    if (touch_follows(sim, key)) {
+    if (ttl_is_tracked(sim, key)) {
         history_done(&key->expiries, op, sim->stamp, sim->now_ns, expiry);
     }
     return true;
 }
 
-bool touch_on_reply(struct sim *sim, const struct command *command, const struct resp_value *reply)
+bool ttl_on_reply(struct sim *sim, const struct command *command, const struct resp_value *reply)
 {
     struct sim_key *key = &sim->workload.keys[command->keys[0]];
     size_t op = command->ops[0];
@@ -135,22 +138,22 @@ bool touch_on_reply(struct sim *sim, const struct command *command, const struct
     if (command->kind == COMMAND_TTL) {
         return ttl_done(sim, key, op, reply);
     }
-    bool read = command->marker == TOUCH_READ;
+    bool read = command->marker == TTL_UPDATE_READ;
     bool nothing = read ? reply->type == RESP_NIL : reply->integer == 0;
     if (read && reply->type == RESP_BULK) {
         found = workload_value(sim, command->keys[0], reply->text);
     } else if (read ? !nothing : reply->type != RESP_INTEGER || reply->integer > 1) {
         return false;
     }
-    if (nothing && command->marker != TOUCH_CONDITIONAL) {
+    if (nothing && command->marker != TTL_UPDATE_CONDITIONAL) {
         found = 0;
     }
     history_done(&key->history, op, ++sim->stamp, sim->now_ns, found);
     if (nothing) {
-        touch_refused(sim, key, op); /* The command changed nothing. */
+        ttl_op_refused(sim, key, op); /* The command changed nothing. */
     } else {
-        touch_done(sim, key, op, LIN_ANY);
+        ttl_op_done(sim, key, op, LIN_ANY);
     }
-    sim_mark(sim, MARK_TOUCHED);
+    sim_mark(sim, MARK_TTL_UPDATED);
     return true;
 }

@@ -1,4 +1,4 @@
-#include "tests/sim/check/steps.h"
+#include "tests/sim/check/reconfiguration.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,8 +15,8 @@ struct steps {
     struct change_report reports[PARTITIONS];
     bool holds[PARTITIONS][MEMBERS_MAX], drained[PARTITIONS][MEMBERS_MAX];
     uint32_t takes[MEMBERS_MAX]; /* Number of partitions that fit on each member's disk. */
-    char *words;
-    size_t words_size;
+    char *detail;
+    size_t detail_size;
 };
 
 static struct ring_member member_of(unsigned index)
@@ -56,19 +56,19 @@ static void begin(struct steps *steps)
     place_release(&place);
 }
 
-static struct change_request draw_wish(struct steps *steps)
+static struct change_request draw_change(struct steps *steps)
 {
-    struct change_request wish = {.kind = CHANGE_NONE, .force = true};
+    struct change_request change = {.kind = CHANGE_NONE, .force = true};
     unsigned count = steps->now.members_count;
 
     if (prng_chance(&steps->prng, 3)) {
         bool joins = count < MEMBERS_MAX && prng_chance(&steps->prng, 2);
-        wish.kind = joins                          ? CHANGE_JOIN
-                    : prng_chance(&steps->prng, 4) ? CHANGE_REMOVE
-                                                   : CHANGE_LEAVE;
-        wish.member.ring = member_of(joins ? count : (unsigned)prng_below(&steps->prng, count));
+        change.kind = joins                          ? CHANGE_JOIN
+                      : prng_chance(&steps->prng, 4) ? CHANGE_REMOVE
+                                                     : CHANGE_LEAVE;
+        change.member.ring = member_of(joins ? count : (unsigned)prng_below(&steps->prng, count));
     }
-    return wish;
+    return change;
 }
 
 /* Let some new replicas finish their transfer and some leaving replicas finish their handoff. */
@@ -91,14 +91,14 @@ static void work(struct steps *steps, uint32_t p)
 }
 
 /* Choose at random which disks are full. */
-static void draw_takes(struct steps *steps)
+static void draw_capacity(struct steps *steps)
 {
     for (unsigned m = 0; m < MEMBERS_MAX; m++) {
         steps->takes[m] = prng_chance(&steps->prng, 4) ? 0 : PARTITIONS;
     }
 }
 
-static bool check_room(const struct steps *steps, const struct configuration *next, uint32_t p)
+static bool check_capacity(const struct steps *steps, const struct configuration *next, uint32_t p)
 {
     const struct configured_partition *is = &next->partitions[p];
     bool begins = is->old.count > 0 && is->epoch == next->number;
@@ -106,7 +106,7 @@ static bool check_room(const struct steps *steps, const struct configuration *ne
     for (unsigned i = 0; i < is->new.count &&begins; i++) {
         uint16_t m = is->new.members[i];
         if (steps->takes[m] == 0 && !configured_set_has(&is->old, m)) {
-            (void)snprintf(steps->words, steps->words_size,
+            (void)snprintf(steps->detail, steps->detail_size,
                            "configuration %u: n%u has a full disk but is assigned partition %u",
                            (unsigned)next->number, m + 1, p);
             return false;
@@ -120,24 +120,24 @@ static bool check(struct steps *steps, const struct configuration *next, uint32_
     const struct configured_partition *was = &steps->now.partitions[p], *is = &next->partitions[p];
 
     for (uint16_t m = 0; m < next->members_count; m++) {
-        bool owns_alone = is->old.count == 0 && configured_set_has(&is->new, m);
+        bool is_sole_replica = is->old.count == 0 && configured_set_has(&is->new, m);
         bool let_go = configured_partition_has(was, m) && !configured_partition_has(is, m);
         bool dead = next->members[m].status >= MEMBER_REMOVED;
-        if (owns_alone && !steps->holds[p][m]) {
-            (void)snprintf(steps->words, steps->words_size,
+        if (is_sole_replica && !steps->holds[p][m]) {
+            (void)snprintf(steps->detail, steps->detail_size,
                            "configuration %u: n%u is a replica of partition %u without a copy",
                            (unsigned)next->number, m + 1, p);
             return false;
         }
         /* A node that never completed its copy may be released, because the old replicas remain. */
         if (let_go && !dead && steps->holds[p][m] && !steps->drained[p][m]) {
-            (void)snprintf(steps->words, steps->words_size,
+            (void)snprintf(steps->detail, steps->detail_size,
                            "configuration %u: n%u is released before its handoff of partition %u",
                            (unsigned)next->number, m + 1, p);
             return false;
         }
         if (next->members[m].status == MEMBER_GONE && configured_partition_has(is, m)) {
-            (void)snprintf(steps->words, steps->words_size,
+            (void)snprintf(steps->detail, steps->detail_size,
                            "configuration %u: n%u is removed but still holds partition %u",
                            (unsigned)next->number, m + 1, p);
             return false;
@@ -168,16 +168,16 @@ static bool check_renewal(const struct steps *steps, const struct configuration 
                        sizeof(now->partitions[p].new)) == 0;
     }
     if (!right) {
-        (void)snprintf(steps->words, steps->words_size,
+        (void)snprintf(steps->detail, steps->detail_size,
                        "configuration %u: invalid actor GC step to generation %u with %u closed",
                        (unsigned)next->number, next->generation, next->closed);
     }
     return right;
 }
 
-bool steps_keep_all(uint64_t seed, char *words, size_t words_size)
+bool reconfiguration_check(uint64_t seed, char *detail, size_t detail_size)
 {
-    struct steps steps = {.words = words, .words_size = words_size};
+    struct steps steps = {.detail = detail, .detail_size = detail_size};
     bool live[MEMBERS_MAX];
     const uint32_t epochs[MEMBERS_MAX] = {0};
     bool kept = true;
@@ -186,21 +186,21 @@ bool steps_keep_all(uint64_t seed, char *words, size_t words_size)
     memset(live, true, sizeof(live));
     begin(&steps);
     for (unsigned step = 0; step < STEPS && kept; step++) {
-        const struct change_request wish = draw_wish(&steps);
+        const struct change_request change = draw_change(&steps);
         struct generation_facts renewal = {.long_vectors = prng_chance(&steps.prng, 2),
                                            .all_promised = prng_chance(&steps.prng, 2)};
         const struct change_facts facts = {MEMBERS_MAX, live, epochs,      steps.reports, NULL,
                                            NULL,        0,    steps.takes, renewal};
         struct configuration next;
-        draw_takes(&steps);
+        draw_capacity(&steps);
         for (uint32_t p = 0; p < PARTITIONS; p++) {
             work(&steps, p);
         }
-        if (!change_next(&steps.now, &facts, &wish, &next)) {
+        if (!change_next(&steps.now, &facts, &change, &next)) {
             continue;
         }
         for (uint32_t p = 0; p < PARTITIONS && kept; p++) {
-            kept = check_room(&steps, &next, p) && check(&steps, &next, p);
+            kept = check_capacity(&steps, &next, p) && check(&steps, &next, p);
         }
         kept = kept && check_renewal(&steps, &next, &renewal);
         configuration_release(&steps.now);

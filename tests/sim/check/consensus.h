@@ -1,4 +1,4 @@
-/* tests/sim/check/votes.h - randomised test of ring/paxos.h without nodes.
+/* tests/sim/check/consensus.h - randomised test of ring/paxos.h without nodes.
  *
  * Proposals rarely compete in a full cluster, but here they always do. Messages are lost,
  * duplicated and reordered, acceptors restart from their durable state, and proposers restart with
@@ -9,4 +9,4 @@
 #include <stdint.h>
 
 /* Run the test for `seed`. Return false if two different values were chosen. */
-bool votes_agree(uint64_t seed);
+bool consensus_check(uint64_t seed);

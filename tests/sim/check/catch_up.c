@@ -1,4 +1,4 @@
-#include "tests/sim/faults/silence.h"
+#include "tests/sim/check/catch_up.h"
 
 #include "base/hash.h"
 #include "node/peer/wire.h"
@@ -67,7 +67,7 @@ static void check(struct sim *sim, unsigned node, unsigned asker, uint64_t reque
         map_get(&sim->invariants.asked, asked_id(asker, node, request, question));
     if (asked != NULL && !asked->ready && asked->boots == sim->nodes[node].boots &&
         is_syncing(sim, node, asked->partition) && asked->begun == syncs_begun(sim, node)) {
-        sim_fail(sim, CHECK_SILENCE, "n%u is catching up on partition %u but %s n%u", node + 1,
+        sim_fail(sim, CHECK_CATCH_UP, "n%u is catching up on partition %u but %s n%u", node + 1,
                  asked->partition,
                  question != 0 ? "answers a read from" : "acknowledges a write from", asker + 1);
     }
@@ -85,7 +85,7 @@ static void check_acks(struct sim *sim, unsigned node, unsigned asker, const str
     }
 }
 
-void silence_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes)
+void catch_up_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes bytes)
 {
     unsigned end = 0;
     struct frame frame;

@@ -1,4 +1,4 @@
-/* tests/sim/faults/owners.h - changes the replica sets of partitions directly during a run.
+/* tests/sim/faults/replica_moves.h - changes the replica sets of partitions directly during a run.
  *
  * This module takes the place of the membership protocol, as in model/move_model.py. It chooses a
  * sequence of replica sets per partition, and delivers them to nodes at random times and out of
@@ -10,18 +10,18 @@
 #include "tests/sim/faults/swarm.h"
 
 struct sim;
-struct sim_owners;
+struct replica_moves;
 
 /* Allocate the module's state. */
-void owners_sim_init(struct sim *sim);
+void replica_moves_init(struct sim *sim);
 
 /* Cancel the module's events and free its state. */
-void owners_sim_release(struct sim *sim);
+void replica_moves_release(struct sim *sim);
 /* Record the initial replica sets, and schedule handoffs if the run has any. */
-void owners_sim_begin(struct sim *sim);
-/* Return whether all handoffs have finished on all nodes. Otherwise describe one in `words`. */
-bool owners_sim_settled(const struct sim *sim, char *words, size_t size);
+void replica_moves_begin(struct sim *sim);
+/* Return whether all handoffs have finished on all nodes. Otherwise describe one in `detail`. */
+bool replica_moves_settled(const struct sim *sim, char *detail, size_t size);
 /* Return the size of the newest replica set of `partition`. */
-unsigned owners_sim_count(const struct sim *sim, unsigned partition);
+unsigned replica_moves_count(const struct sim *sim, unsigned partition);
 /* Return whether this module changes replica sets in this run. */
-bool owners_sim_move(const struct sim *sim);
+bool replica_moves_enabled(const struct sim *sim);

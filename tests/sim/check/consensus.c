@@ -1,4 +1,4 @@
-#include "tests/sim/check/votes.h"
+#include "tests/sim/check/consensus.h"
 
 #include <string.h>
 
@@ -19,7 +19,7 @@ struct votes {
     unsigned voters_count, proposers_count, post_count;
     struct voter voters[VOTERS_MAX];
     struct proposal proposals[PROPOSERS_MAX];
-    uint64_t lives[PROPOSERS_MAX];
+    uint64_t run_ids[PROPOSERS_MAX];
     struct packet post[POST_MAX];
     uint8_t values, chosen; /* Number of proposed values; the chosen value, or 0. */
     bool disagree;
@@ -58,10 +58,10 @@ static void propose(struct votes *votes, unsigned proposer)
     if (prng_chance(&votes->prng, 4)) { /* Restart the proposer. */
         proposal_release(&votes->proposals[proposer]);
         proposal_init(&votes->proposals[proposer]);
-        votes->lives[proposer] = prng_next(&votes->prng);
+        votes->run_ids[proposer] = prng_next(&votes->prng);
     }
-    proposal_begin(&votes->proposals[proposer], NUMBER, votes->lives[proposer], votes->voters_count,
-                   (struct bytes){&value, 1});
+    proposal_begin(&votes->proposals[proposer], NUMBER, votes->run_ids[proposer],
+                   votes->voters_count, (struct bytes){&value, 1});
     ask(votes, proposer, PAXOS_PREPARE);
 }
 
@@ -129,7 +129,7 @@ static bool one_agrees(uint64_t seed)
     }
     for (unsigned i = 0; i < votes.proposers_count; i++) {
         proposal_init(&votes.proposals[i]);
-        votes.lives[i] = prng_next(&votes.prng);
+        votes.run_ids[i] = prng_next(&votes.prng);
     }
     for (unsigned step = 0; step < STEPS; step++) {
         if (votes.post_count == 0 || prng_chance(&votes.prng, 16)) {
@@ -147,7 +147,7 @@ static bool one_agrees(uint64_t seed)
     return !votes.disagree;
 }
 
-bool votes_agree(uint64_t seed)
+bool consensus_check(uint64_t seed)
 {
     for (unsigned i = 0; i < ROUNDS; i++) {
         if (!one_agrees(seed * ROUNDS + i)) {

@@ -1,4 +1,4 @@
-/* tests/lib/transcript_tell.c - prints transcript lines, replies and disk contents. */
+/* tests/lib/transcript_print.c - prints transcript lines, replies and disk contents. */
 #include "quorum/object.h"
 #include "storage/memory.h"
 #include "tests/lib/transcript_world.h"
@@ -13,7 +13,7 @@ enum { ACTOR_DIGITS = 16, TOKEN_SIZE_MIN = 48, DAY_MS = 24 * 3600 * 1000 };
 
 /* -- Actors. */
 
-const char *actor_words(struct world *world, uint64_t actor)
+const char *format_actor(struct world *world, uint64_t actor)
 {
     unsigned member = (unsigned)(actor >> 44) - 1, drawn = 0;
 
@@ -59,7 +59,7 @@ void note_actor(struct world *world, const char *text)
 
 /* -- Lines. */
 
-void tell(struct world *world, const char *format, ...)
+void print_line(struct world *world, const char *format, ...)
 {
     char text[2048];
     va_list arguments;
@@ -75,7 +75,7 @@ void tell(struct world *world, const char *format, ...)
     for (const char *at = text; *at != '\0';) {
         uint64_t actor;
         if (actor_at(world, at, &actor)) {
-            buf_printf(world->out, "%s", actor_words(world, actor));
+            buf_printf(world->out, "%s", format_actor(world, actor));
             at += ACTOR_DIGITS;
         } else {
             buf_put_u8(world->out, (uint8_t)*at++);
@@ -92,7 +92,7 @@ int64_t world_since_ms(const struct world *world, int64_t wall_ms)
 
 /* -- Replies. */
 
-static void reply_words(struct world *world, struct buf *out, const struct resp_value *reply)
+static void format_reply(struct world *world, struct buf *out, const struct resp_value *reply)
 {
     switch (reply->type) {
     case RESP_NIL:
@@ -129,82 +129,82 @@ static void reply_words(struct world *world, struct buf *out, const struct resp_
     buf_put_u8(out, '[');
     for (uint32_t i = 0; i < reply->items_count; i++) {
         buf_printf(out, i > 0 ? " " : "");
-        reply_words(world, out, &reply->items[i]);
+        format_reply(world, out, &reply->items[i]);
     }
     buf_put_u8(out, ']');
 }
 
-void tell_reply(struct world *world, const char *client, const struct resp_value *reply)
+void print_reply(struct world *world, const char *client, const struct resp_value *reply)
 {
-    struct buf words;
+    struct buf text;
 
-    buf_init(&words, SIZE_MAX);
-    reply_words(world, &words, reply);
-    tell(world, "%s > %.*s", client, (int)words.size, (char *)words.data);
-    buf_release(&words);
+    buf_init(&text, SIZE_MAX);
+    format_reply(world, &text, reply);
+    print_line(world, "%s > %.*s", client, (int)text.size, (char *)text.data);
+    buf_release(&text);
 }
 
 /* -- Disks. */
 
-struct disk_story {
+struct disk_printer {
     struct world *world;
     const char *name;
 };
 
-static void tell_record(void *context, struct bytes key, struct bytes value)
+static void print_record(void *context, struct bytes key, struct bytes value)
 {
-    const struct disk_story *story = context;
-    struct world *world = story->world;
+    const struct disk_printer *printer = context;
+    struct world *world = printer->world;
     struct object object;
-    struct buf words;
+    struct buf text;
 
-    buf_init(&words, SIZE_MAX);
+    buf_init(&text, SIZE_MAX);
     if (object_decode(value, key, &world->step, &object) != OK) {
-        buf_printf(&words, " what cannot be read");
+        buf_printf(&text, " what cannot be read");
     } else {
         for (uint32_t i = 0; i < object.versions_count; i++) {
-            buf_printf(&words, i > 0 ? ";" : "");
-            version_words(world, &words, &object.versions[i]);
+            buf_printf(&text, i > 0 ? ";" : "");
+            format_version(world, &text, &object.versions[i]);
         }
         if (object.residual_count > 0) {
-            buf_printf(&words, "; known to be gone");
-            dots_words(world, &words, object.residual, object.residual_count);
+            buf_printf(&text, "; known to be gone");
+            format_dots(world, &text, object.residual, object.residual_count);
         }
     }
-    tell(world, "%s has on disk: %s:%.*s", story->name, key_words(world, key), (int)words.size,
-         (char *)words.data);
-    buf_release(&words);
+    print_line(world, "%s has on disk: %s:%.*s", printer->name, format_key(world, key),
+               (int)text.size, (char *)text.data);
+    buf_release(&text);
 }
 
-void tell_disks(struct world *world)
+void print_disks(struct world *world)
 {
     for (unsigned i = 0; i < world->nodes_count; i++) {
-        struct disk_story story = {world, world->nodes[i].name};
+        struct disk_printer printer = {world, world->nodes[i].name};
         const struct storage *storage = world->nodes[i].storage;
-        memory_for_each(storage, STORAGE_DATA, tell_record, &story);
+        memory_for_each(storage, STORAGE_DATA, print_record, &printer);
         if (memory_keys(storage, STORAGE_DATA) == 0) {
-            tell(world, "%s has nothing on disk", story.name);
+            print_line(world, "%s has nothing on disk", printer.name);
         }
         uint64_t segments = memory_keys(storage, STORAGE_LOG);
         if (segments > 0) {
-            tell(world, "%s keeps %llu segment%s of its log", story.name,
-                 (unsigned long long)segments, segments > 1 ? "s" : "");
+            print_line(world, "%s keeps %llu segment%s of its log", printer.name,
+                       (unsigned long long)segments, segments > 1 ? "s" : "");
         }
     }
 }
 
-void tell_reads(struct world *world)
+void print_reads(struct world *world)
 {
     for (unsigned i = 0; i < world->nodes_count; i++) {
         struct world_node *node = &world->nodes[i];
         struct storage_stats stats;
 
         storage_stats(node->storage, &stats);
-        uint64_t gets = stats.gets - node->gets_told, scans = stats.scans - node->scans_told;
-        node->gets_told = stats.gets;
-        node->scans_told = stats.scans;
-        tell(world, "%s has read %llu record%s and %llu range%s of its disk", node->name,
-             (unsigned long long)gets, gets == 1 ? "" : "s", (unsigned long long)scans,
-             scans == 1 ? "" : "s");
+        uint64_t gets = stats.gets - node->gets_printed, scans = stats.scans - node->scans_printed;
+        node->gets_printed = stats.gets;
+        node->scans_printed = stats.scans;
+        print_line(world, "%s has read %llu record%s and %llu range%s of its disk", node->name,
+                   (unsigned long long)gets, gets == 1 ? "" : "s", (unsigned long long)scans,
+                   scans == 1 ? "" : "s");
     }
 }

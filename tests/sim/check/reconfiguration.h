@@ -1,4 +1,4 @@
-/* tests/sim/check/steps.h - randomised test of ring/change.h without nodes.
+/* tests/sim/check/reconfiguration.h - randomised test of ring/change.h without nodes.
  *
  * Members join, leave and fail at random. A node must not become a sole replica before it has
  * copied the partition, and must not be released before it has handed off its data. In a full
@@ -9,5 +9,5 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Run the test for `seed`. At the first unsafe step, describe it in `words` and return false. */
-bool steps_keep_all(uint64_t seed, char *words, size_t words_size);
+/* Run the test for `seed`. At the first unsafe step, describe it in `detail` and return false. */
+bool reconfiguration_check(uint64_t seed, char *detail, size_t detail_size);

@@ -38,12 +38,12 @@ static void write_script(struct buf *script, unsigned seed, bool has_session)
 }
 
 /* Copy a transcript without the RF.SESSION commands and their replies. */
-static void drop_sessions(struct buf *story, struct buf *out)
+static void drop_sessions(struct buf *output, struct buf *out)
 {
     bool is_reply = false;
 
-    buf_put_u8(story, 0);
-    for (char *line = strtok((char *)story->data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
+    buf_put_u8(output, 0);
+    for (char *line = strtok((char *)output->data, "\n"); line != NULL; line = strtok(NULL, "\n")) {
         bool is_command = strstr(line, "< rf.session") != NULL;
         if (!is_command && !is_reply) {
             buf_printf(out, "%s\n", line);
@@ -52,17 +52,17 @@ static void drop_sessions(struct buf *story, struct buf *out)
     }
 }
 
-static bool tell(unsigned seed, bool has_session, struct buf *out)
+static bool run_script(unsigned seed, bool has_session, struct buf *out)
 {
-    struct buf script, story;
+    struct buf script, output;
 
     buf_init(&script, SIZE_MAX);
-    buf_init(&story, SIZE_MAX);
+    buf_init(&output, SIZE_MAX);
     write_script(&script, seed, has_session);
-    bool ran = transcript_run(buf_bytes(&script), &story);
-    drop_sessions(&story, out);
+    bool ran = transcript_run(buf_bytes(&script), &output);
+    drop_sessions(&output, out);
     buf_release(&script);
-    buf_release(&story);
+    buf_release(&output);
     return ran;
 }
 
@@ -74,7 +74,7 @@ bool sessions_are_free(unsigned seeds)
         struct buf with, without;
         buf_init(&with, SIZE_MAX);
         buf_init(&without, SIZE_MAX);
-        holds = tell(seed, true, &with) && tell(seed, false, &without) &&
+        holds = run_script(seed, true, &with) && run_script(seed, false, &without) &&
                 bytes_equal(buf_bytes(&with), buf_bytes(&without));
         if (!holds) {
             printf("seed %u: with default quorums a session changes the transcript\n%.*s\n--- "

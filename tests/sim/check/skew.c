@@ -1,4 +1,4 @@
-#include "tests/sim/faults/wall.h"
+#include "tests/sim/check/skew.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@ enum { MILLI = 1000000, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms.
 enum {
     WAIT_MAX_MS = 10000,
     LOOK_MS = 250,
-    TOLD_MS = 3000 /* Maximum age of a peer's time report. */
+    REPORT_AGE_MS = 3000 /* Maximum age of a peer's time report. */
 };
 
 static int compare(const void *a, const void *b)
@@ -39,7 +39,7 @@ static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
 {
     int64_t median = median_ms(sim);
     /* Drift since the last report. */
-    int64_t drift_ms = sim->swarm.wall_drift_ppm * TOLD_MS / 1000000;
+    int64_t drift_ms = sim->swarm.wall_drift_ppm * REPORT_AGE_MS / 1000000;
     for (*by = 0; *by < sim->swarm.shape.nodes; (*by)++) {
         const struct node *core = sim->nodes[*by].core;
         for (*whom = 0; core != NULL && *whom < core->members_count; (*whom)++) {
@@ -56,14 +56,14 @@ static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
     return false;
 }
 
-void wall_check(struct sim *sim)
+void skew_check(struct sim *sim)
 {
     uint64_t until_ns = sim->now_ns + (uint64_t)WAIT_MAX_MS * MILLI;
     unsigned by = 0, whom = 0;
     while (sim->failed == CHECK_NONE && misjudged(sim, &by, &whom)) {
         if (sim->now_ns >= until_ns) {
             const struct node_member *member = &sim->nodes[by].core->members[whom];
-            sim_fail(sim, CHECK_WALL,
+            sim_fail(sim, CHECK_SKEW,
                      "n%u %s the wall clock of n%u, which is %" PRId64 " ms from the median",
                      by + 1, member->clock_skewed ? "reports a skew in" : "reports no skew in",
                      whom + 1, node_wall_ms(sim, whom) - median_ms(sim));
@@ -73,7 +73,7 @@ void wall_check(struct sim *sim)
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (sim->nodes[i].core != NULL && sim->nodes[i].core->members[i].clock_skewed) {
-            sim_mark(sim, MARK_CLOCK_NAMED);
+            sim_mark(sim, MARK_SKEW_DETECTED);
         }
     }
 }

@@ -1,4 +1,4 @@
-#include "tests/sim/faults/owners.h"
+#include "tests/sim/faults/replica_moves.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,7 +15,7 @@ struct chosen {
     uint32_t joined; /* Bit i: node i has caught up in the newest epoch. */
 };
 
-struct sim_owners {
+struct replica_moves {
     struct sim_event event, fetch;
     uint64_t behind[SIM_NODES_MAX]; /* Each node's count of unknown epochs at its last fetch. */
     struct prng prng;               /* Separate, so that other random choices are unaffected. */
@@ -25,28 +25,28 @@ struct sim_owners {
 
 static struct owners *newest(const struct sim *sim, unsigned partition)
 {
-    struct chosen *chosen = &sim->owners->partitions[partition];
+    struct chosen *chosen = &sim->moves->partitions[partition];
     return &chosen->list[chosen->count - 1];
 }
 
-void owners_sim_init(struct sim *sim)
+void replica_moves_init(struct sim *sim)
 {
-    sim->owners = mem_alloc_zero(1, sizeof(*sim->owners));
-    prng_init(&sim->owners->prng, sim->swarm.seed ^ 0x4f574e455253ULL);
-    sim->owners->epoch = 1;
-    sim->owners->partitions =
-        mem_alloc_zero(sim->swarm.partitions, sizeof(sim->owners->partitions[0]));
+    sim->moves = mem_alloc_zero(1, sizeof(*sim->moves));
+    prng_init(&sim->moves->prng, sim->swarm.seed ^ 0x4f574e455253ULL);
+    sim->moves->epoch = 1;
+    sim->moves->partitions =
+        mem_alloc_zero(sim->swarm.partitions, sizeof(sim->moves->partitions[0]));
 }
 
-void owners_sim_release(struct sim *sim)
+void replica_moves_release(struct sim *sim)
 {
-    sim_cancel(sim, &sim->owners->event);
-    sim_cancel(sim, &sim->owners->fetch);
-    mem_free(sim->owners->partitions);
-    mem_free(sim->owners);
+    sim_cancel(sim, &sim->moves->event);
+    sim_cancel(sim, &sim->moves->fetch);
+    mem_free(sim->moves->partitions);
+    mem_free(sim->moves);
 }
 
-bool owners_sim_move(const struct sim *sim)
+bool replica_moves_enabled(const struct sim *sim)
 {
     return sim->swarm.moves_gap_ns > 0;
 }
@@ -70,7 +70,8 @@ static void put_set(struct buf *out, const struct owner_set *set)
 }
 
 /* Add a change of the replica set to the trace. */
-static void tell(struct sim *sim, unsigned partition, const struct owners *owners, const char *what)
+static void trace_change(struct sim *sim, unsigned partition, const struct owners *owners,
+                         const char *what)
 {
     struct buf text;
     buf_init(&text, 1024);
@@ -100,7 +101,7 @@ static void draw_fallbacks(struct owners *owners, unsigned nodes)
 
 static struct owners *choose(struct sim *sim, unsigned partition, const struct owners *owners)
 {
-    struct chosen *chosen = &sim->owners->partitions[partition];
+    struct chosen *chosen = &sim->moves->partitions[partition];
     if (chosen->count == CHOSEN_MAX) {
         memmove(chosen->list, chosen->list + 1, (CHOSEN_MAX - 1) * sizeof(chosen->list[0]));
         chosen->count--;
@@ -130,7 +131,7 @@ static void settle_leaving(struct owners *owners, const struct owners *before, u
 /* Choose a random replica set in random order. */
 static void draw_set(struct sim *sim, struct owner_set *set)
 {
-    struct prng *prng = &sim->owners->prng;
+    struct prng *prng = &sim->moves->prng;
     const struct shape *shape = &sim->swarm.shape;
     uint16_t nodes[SIM_NODES_MAX];
     unsigned count = MIN(shape->n, shape->nodes);
@@ -182,7 +183,7 @@ static bool still_drops(const struct sim *sim, unsigned partition, const struct 
 static void begin_move(struct sim *sim, unsigned partition)
 {
     struct owners before = *newest(sim, partition), next = before;
-    next.epoch = ++sim->owners->epoch;
+    next.epoch = ++sim->moves->epoch;
     next.old = before.new;
     draw_set(sim, &next.new);
     if (same_set(&next.old, &next.new) ||
@@ -193,30 +194,30 @@ static void begin_move(struct sim *sim, unsigned partition)
     if (before.leaving_count > next.leaving_count) {
         sim_mark(sim, MARK_MOVE_RETURN);
     }
-    sim->owners->partitions[partition].joined = 0;
+    sim->moves->partitions[partition].joined = 0;
     (void)choose(sim, partition, &next);
     sim_mark(sim, MARK_MOVE_BEGUN);
-    tell(sim, partition, &next, "handoff begins");
+    trace_change(sim, partition, &next, "handoff begins");
 }
 
 /* Finish a handoff with the new replicas, or with the old ones if `cancel` is set. */
 static void end_move(struct sim *sim, unsigned partition, bool cancel)
 {
     struct owners before = *newest(sim, partition), next = before;
-    next.epoch = ++sim->owners->epoch;
+    next.epoch = ++sim->moves->epoch;
     next.new = cancel ? before.old : before.new;
     next.old = (struct owner_set){0};
     settle_leaving(&next, &before, sim->swarm.shape.nodes);
     (void)choose(sim, partition, &next);
     sim_mark(sim, cancel ? MARK_MOVE_CANCELLED : MARK_MOVE_ENDED);
-    tell(sim, partition, &next, cancel ? "stays" : "handoff finished");
+    trace_change(sim, partition, &next, cancel ? "stays" : "handoff finished");
 }
 
 /* Return whether every new replica has reported that it has caught up. */
 static bool have_joined(struct sim *sim, unsigned partition)
 {
     const struct owners *owners = newest(sim, partition);
-    uint32_t *joined = &sim->owners->partitions[partition].joined;
+    uint32_t *joined = &sim->moves->partitions[partition].joined;
     bool all = true;
     for (unsigned i = 0; i < owners->new.count; i++) {
         uint16_t node = owners->new.members[i];
@@ -254,13 +255,13 @@ static void release_leavers(struct sim *sim, unsigned partition)
 static void advance(struct sim *sim, unsigned partition)
 {
     const struct owners *owners = newest(sim, partition);
-    struct prng *prng = &sim->owners->prng;
+    struct prng *prng = &sim->moves->prng;
     release_leavers(sim, partition);
     if (owners->old.count == 0) {
-        if (!sim->healed) {
+        if (!sim->faults_ended) {
             begin_move(sim, partition);
         }
-    } else if (prng_chance(prng, CANCEL_ONE_IN) && !sim->healed) {
+    } else if (prng_chance(prng, CANCEL_ONE_IN) && !sim->faults_ended) {
         end_move(sim, partition, true);
     } else if (have_joined(sim, partition)) {
         end_move(sim, partition, false);
@@ -269,7 +270,8 @@ static void advance(struct sim *sim, unsigned partition)
 
 /* -- Delivering replica sets. */
 
-static void teach(struct sim *sim, unsigned node, unsigned partition, const struct owners *owners)
+static void deliver_set(struct sim *sim, unsigned node, unsigned partition,
+                        const struct owners *owners)
 {
     const struct quorum *quorum = serving(sim, node);
     if (quorum == NULL) {
@@ -280,30 +282,30 @@ static void teach(struct sim *sim, unsigned node, unsigned partition, const stru
         (known->epoch == owners->epoch && known->leaving_count > owners->leaving_count)) {
         trace_line(&sim->trace, sim->now_ns, "n%u learns of epoch %u of partition %u", node + 1,
                    (unsigned)owners->epoch, partition);
-        node_set_owners(sim, node, partition, owners);
+        node_set_replicas(sim, node, partition, owners);
     }
 }
 
-static void owners_run(struct sim *sim, struct sim_event *event)
+static void moves_run(struct sim *sim, struct sim_event *event)
 {
-    struct prng *prng = &sim->owners->prng;
+    struct prng *prng = &sim->moves->prng;
     unsigned partitions = sim->swarm.partitions, nodes = sim->swarm.shape.nodes;
     uint64_t gap_ns = around(prng, sim->swarm.moves_gap_ns);
-    if (sim->healed) {
+    if (sim->faults_ended) {
         for (unsigned p = 0; p < partitions && sim->failed == CHECK_NONE; p++) {
             advance(sim, p);
             for (unsigned node = 0; node < nodes; node++) {
-                teach(sim, node, p, newest(sim, p));
+                deliver_set(sim, node, p, newest(sim, p));
             }
         }
         gap_ns = (uint64_t)HURRY_MS * 1000000;
     } else {
         unsigned partition = (unsigned)prng_below(prng, partitions);
         for (unsigned i = 0; i < nodes; i++) {
-            const struct chosen *chosen = &sim->owners->partitions[partition];
+            const struct chosen *chosen = &sim->moves->partitions[partition];
             unsigned back = (unsigned)prng_below(prng, 3);
             unsigned at = chosen->count - 1 - MIN(back, chosen->count - 1);
-            teach(sim, (unsigned)prng_below(prng, nodes), partition, &chosen->list[at]);
+            deliver_set(sim, (unsigned)prng_below(prng, nodes), partition, &chosen->list[at]);
         }
         if (prng_chance(prng, 2)) {
             advance(sim, partition);
@@ -318,23 +320,23 @@ static void fetch_run(struct sim *sim, struct sim_event *event)
     for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
         struct quorum_stats stats;
         if (serving(sim, node) == NULL) {
-            sim->owners->behind[node] = 0;
+            sim->moves->behind[node] = 0;
             continue;
         }
         quorum_stats(serving(sim, node), &stats);
-        bool lacks = stats.epochs_behind > sim->owners->behind[node];
-        sim->owners->behind[node] = stats.epochs_behind;
+        bool lacks = stats.epochs_behind > sim->moves->behind[node];
+        sim->moves->behind[node] = stats.epochs_behind;
         for (unsigned p = 0; p < sim->swarm.partitions && lacks; p++) {
-            teach(sim, node, p, newest(sim, p));
+            deliver_set(sim, node, p, newest(sim, p));
         }
     }
-    sim_after(sim, event, around(&sim->owners->prng, (uint64_t)BEHIND_MS * 1000000));
+    sim_after(sim, event, around(&sim->moves->prng, (uint64_t)BEHIND_MS * 1000000));
 }
 
-void owners_sim_begin(struct sim *sim)
+void replica_moves_begin(struct sim *sim)
 {
-    sim->owners->event.run = owners_run;
-    sim->owners->fetch.run = fetch_run;
+    sim->moves->event.run = moves_run;
+    sim->moves->fetch.run = fetch_run;
     for (unsigned p = 0; p < sim->swarm.partitions; p++) {
         const uint16_t *owners = place_owners(sim->invariants.place, p);
         struct owners first = {.epoch = 1};
@@ -343,27 +345,27 @@ void owners_sim_begin(struct sim *sim)
         owner_set_shape(&first.new, sim->swarm.shape.n, sim->swarm.shape.r, sim->swarm.shape.w);
         (void)choose(sim, p, &first);
     }
-    if (owners_sim_move(sim)) {
-        sim_after(sim, &sim->owners->event, around(&sim->owners->prng, sim->swarm.moves_gap_ns));
-        sim_after(sim, &sim->owners->fetch, (uint64_t)BEHIND_MS * 1000000);
+    if (replica_moves_enabled(sim)) {
+        sim_after(sim, &sim->moves->event, around(&sim->moves->prng, sim->swarm.moves_gap_ns));
+        sim_after(sim, &sim->moves->fetch, (uint64_t)BEHIND_MS * 1000000);
     }
 }
 
-unsigned owners_sim_count(const struct sim *sim, unsigned partition)
+unsigned replica_moves_count(const struct sim *sim, unsigned partition)
 {
     return newest(sim, partition)->new.count;
 }
 
-bool owners_sim_settled(const struct sim *sim, char *words, size_t size)
+bool replica_moves_settled(const struct sim *sim, char *detail, size_t size)
 {
-    for (unsigned p = 0; p < sim->swarm.partitions && owners_sim_move(sim); p++) {
+    for (unsigned p = 0; p < sim->swarm.partitions && replica_moves_enabled(sim); p++) {
         const struct owners *owners = newest(sim, p);
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
             const struct quorum *quorum = serving(sim, node);
             const struct owners *known = quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
             if (owners->old.count > 0 || owners->leaving_count > 0 || known == NULL ||
                 known->epoch != owners->epoch || known->leaving_count > 0) {
-                (void)snprintf(words, size, "the handoff of partition %u has not finished on n%u",
+                (void)snprintf(detail, size, "the handoff of partition %u has not finished on n%u",
                                p, node + 1);
                 return false;
             }

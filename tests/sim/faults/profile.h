@@ -1,0 +1,51 @@
+/* tests/sim/faults/profile.h - fault profiles: run configurations that target one rare scenario.
+ *
+ * A profile is applied after the seed has generated the configuration, and overrides only some
+ * fields. Some seeds choose a profile at random. `--aim NAME` selects one for every run, and
+ * tests/sim/mutants.c selects one per mutant. */
+#pragma once
+
+#include <stdbool.h>
+
+struct prng;
+struct swarm;
+
+enum profile {
+    PROFILE_RANDOM,          /* The seed decides. */
+    PROFILE_RESEND,          /* Writes are retransmitted before the replicas have synced them. */
+    PROFILE_HOLES,           /* Each queried replica lacks a different write. */
+    PROFILE_TIES,            /* Many timestamps are equal. */
+    PROFILE_LOGS,            /* Dot logs are truncated early, which forces partition transfers. */
+    PROFILE_VERSION_VECTORS, /* Connections break while version vectors are in flight. */
+    PROFILE_CRASH,           /* Nodes lose power with many unsynced commits. */
+    PROFILE_BLACKOUT,        /* All nodes repeatedly lose power at the same time. */
+    PROFILE_RESTART,         /* Processes restart before the responses to their requests arrive. */
+    PROFILE_DELETES,         /* Deletes race with writes, and replicas miss some of each. */
+    PROFILE_UNREADABLE,      /* Disk reads are frequent and often fail. */
+    PROFILE_EXPIRY,          /* Values expire while some replicas lack them. */
+    PROFILE_SLOPPY,          /* Fallbacks store hints, and both replicas and fallbacks crash. */
+    PROFILE_HANDOFF,         /* Replica sets change constantly while links break. */
+    PROFILE_STRICT,          /* Strict quorums are used although fallbacks are available. */
+    PROFILE_DATA_LOSS,       /* Disks lose synced data. */
+    PROFILE_STALE_DISK,      /* Disks lose a long run of synced commits with many deletes. */
+    PROFILE_COUNTERS,        /* Clients increment counters while nodes die and links break. */
+    PROFILE_MEMBERS,         /* Nodes join and leave. */
+    PROFILE_REBUILD_ERRORS,  /* Disks lose data, and reads fail during the rebuild. */
+    PROFILE_CORRUPTION,      /* Corrupt replicas are rebuilt during handoffs and log truncation. */
+    PROFILE_SILENT_LOSS,     /* A disk silently loses records. */
+    PROFILE_CLONE,           /* A clone of a node runs beside the original. */
+    PROFILE_PIPELINE,        /* Clients pipeline many commands for one key. */
+    PROFILE_SIBLINGS,        /* A key has more siblings than a context can name. */
+    PROFILE_LARGE,           /* Values are stored in chunks while disks and links fail. */
+    PROFILE_ACTOR_GC,        /* Power failures create unused actors, and actor GC runs early. */
+    PROFILE_MSETS,           /* Multi-key commands run at both consistency levels under faults. */
+    PROFILES_COUNT,
+};
+
+/* Return the command-line name of a profile, as a static string. */
+const char *profile_name(enum profile profile);
+/* Return the profile with this command-line name, or PROFILES_COUNT if there is none. */
+enum profile profile_by_name(const char *name);
+/* Apply a profile to a generated configuration. With `any_shape`, the profile may also choose the
+ * cluster size, N, R and W. */
+void profile_apply(enum profile profile, struct swarm *swarm, struct prng *prng, bool any_shape);
