@@ -1,250 +1,265 @@
-/* base/mutant.h - named switches that reintroduce known bugs in test builds (mutation testing).
+/* base/mutant.h - switches that disable one guard each, for mutation testing.
  *
- * A checker is only trustworthy if it can fail. ringfort-sim-mutants is built from the production
- * sources with -DRINGFORT_MUTANTS and enables one mutant at a time; the simulator must detect each
- * one. In other builds MUTANT() is the constant false and generates no code.
+ * A mutant reintroduces a known bug, to prove that the tests detect it. Test programs built with
+ * -DRINGFORT_MUTANTS enable one mutant at a time. Without that definition MUTANT() is the constant
+ * false, so the release binary contains no mutant.
  *
  *     if (!MUTANT(low_tag)) {
  *         timestamp = MAX(timestamp, seen);
  *     }
  *
- * Each entry is X(name, origin, description). The origin is "model" if a model in model/ has a
- * mutant of the same name, a letter and a number for a class of bug known from similar stores, or
- * "own" for a bug found in this project. If random faults rarely trigger a mutant, the simulator
- * (tests/sim) assigns it a fault profile that does. */
+ * Each entry gives the name of a mutant and the guard that the mutant disables. */
 #pragma once
 
+/* Mutants that the simulator or a transcript must kill (tests/sim/mutants.c). */
 #define MUTANT_LIST(X)                                                                             \
-    X(no_write_back, "A2", "a read answers before W owners hold what it shows")                    \
-    X(same_r, "A2", "a read is satisfied when R owners agree, although W is larger")               \
-    X(sync_one, "model", "a new owner joins one old one only")                                     \
-    X(sync_unfenced, "model", "an old owner is joined that does not know the joint epoch")         \
-    X(no_joint, "model", "while a partition moves only its new owners count")                      \
-    X(no_drain, "model", "who owns a partition no more drops it at once")                          \
-    X(no_fence, "model", "requests of older epochs are served")                                    \
-    X(joint_reads_old, "model", "while a partition moves reads ask the old owners only")           \
-    X(joint_writes_old, "model", "while a partition moves writes wait for the old owners only")    \
-    X(forget_undrained, "model", "tombstones go while an owner is leaving")                        \
-    X(sync_by_clock, "model", "a new owner joins only what the old one's clock has")               \
-    X(return_reuses_dots, "F11", "an owner that returns issues its dots once more")                \
-    X(dropped_log_returns, "F11", "a restart brings back the clock of a dropped partition")        \
-    X(vote_any_ballot, "model", "a voter accepts below what it has promised")                      \
-    X(vote_half, "model", "half of the voters are a majority")                                     \
-    X(proposal_own_value, "model", "a proposer ignores what may have been chosen")                 \
-    X(proposal_ballot_reused, "model", "two proposers draw the same ballot")                       \
-    X(accepted_unkept, "model", "a restarted voter has forgotten what it accepted")                \
-    X(gone_with_data, "F5", "who leaves is gone while it still owns something")                    \
-    X(configuration_unkept, "F3", "the newest configuration does not survive a restart")           \
-    X(cut_over_early, "F5", "the old owners go when the first new one has joined")                 \
-    X(full_disk_joins, "F5", "a partition is given to who has no room for it")                     \
-    X(turned_forward, "E4", "who is to go before it has joined owns the partition all the same")   \
-    X(moves_overlap, "F3", "a partition that is on its way is given to yet other owners")          \
-    X(leaver_dropped, "F5", "who leaves is let go before it has handed over")                      \
-    X(owner_unawares, "F6", "what an older store does not know that it owns is not joined")        \
-    X(pairwise, "model", "answers are compared with the coordinator's own copy only")              \
-    X(ack_twice, "A5", "a second acknowledgement of one owner counts again")                       \
-    X(stale_answer, "A7", "an answer completes whichever request is current")                      \
-    X(numbers_restart, "A7", "requests are numbered from 1 again after a restart")                 \
-    X(mset_partial_ok, "A9", "MSET says OK although one of its keys failed")                       \
-    X(notfound_wins, "A10", "an owner without the key outvotes those that hold it")                \
-    X(refused_though_applied, "A12", "-TRYAGAIN after the write was applied locally")              \
-    X(w_ignored, "A13", "a write answers after its first acknowledgement")                         \
-    X(joined_first_only, "H12", "of commands that are one operation the first counts")             \
-    X(blind_set, "model", "SET skips its first round")                                             \
-    X(blind_del, "model", "DEL skips its first round")                                             \
-    X(stamps_alike, "model", "two nodes may give writes of several keys the same timestamp")       \
-    X(stamp_unseen, "model", "the timestamp of several keys is taken before any owner is asked")   \
-    X(stamp_writes_below, "model", "a write of several keys comes below what is there")            \
-    X(stamp_no_floor, "model", "nobody minds what has gone since the timestamp was taken")         \
-    X(stamp_floor_low, "model", "a tombstone that goes from below a counter is not minded")        \
-    X(stamp_blind_below, "model", "a write in one round comes below a tombstone")                  \
-    X(low_tag, "model", "a write is not ranked above what it replaces")                            \
-    X(no_tombstone, "model", "DEL leaves no tombstone")                                            \
-    X(forget_half, "model", "a tombstone goes before every owner has reported")                    \
-    X(forget_early, "model", "a tombstone goes before one's clock covers the reports")             \
-    X(hlc_falls, "model", "the hybrid clock ignores what is applied")                              \
-    X(hlc_falls_restart, "model", "the hybrid clock starts anew after a restart")                  \
-    X(replaced_into_clock, "model", "replaced dots enter the clock with their replacer")           \
-    X(repair_clock, "model", "read repair adds dots to the clock")                                 \
-    X(repair_drops_tombstone, "model", "read repair takes a tombstone that others have collected") \
-    X(repair_adopts, "model", "read repair of a lost write of one's own enters the clock")         \
-    X(repair_is_newest, "D6", "read repair replaces whatever the replica holds")                   \
-    X(reuse_actor, "B1", "a node keeps its actor after an unclean stop")                           \
-    X(retire_one_away, "model", "actors are closed though an owner lacks dots of theirs")          \
-    X(retire_unsettled, "model", "actors are closed though versions of theirs are in no clock")    \
-    X(retire_hinted, "model", "actors are closed though a fallback keeps hints of theirs")         \
-    X(retire_writes_on, "model", "a node goes on as an actor that others close")                   \
-    X(retire_unfilled, "model", "an owner that is being filled closes actors before it is")        \
-    X(counter_restarts, "B9", "an actor's counters begin at 1 after a clean restart")              \
-    X(unsynced_reads, "model", "an answer shows what is not yet durable")                          \
-    X(ack_unsynced, "G1", "an owner acknowledges before its sync")                                 \
-    X(touch_own_rank, "model", "what EXPIRE leaves is ranked by its own dot")                      \
-    X(touch_new_rank, "F8", "what EXPIRE leaves outranks a SET that it has not seen")              \
-    X(touch_unknown_value, "model", "an EXPIRE is applied where its value is not known")           \
-    X(sibling_merge, "D16", "causal siblings yield to rank")                                       \
-    X(double_coordination, "B12", "a forwarded write is written by the forwarder as well")         \
-    X(forward_ageless, "own", "a write that was passed on long ago is begun all the same")         \
-    X(forward_age_guessed, "own", "a write that was just given up is begun all the same")          \
-    X(forward_loop, "B13", "an owner forwards once more instead of serving")                       \
-    X(context_not_bound, "B15", "a context of another key is accepted")                            \
-    X(context_unchecked, "B17", "a forged or damaged context is accepted")                         \
-    X(blind_causal_swallows, "B16", "RF.SET without a context replaces everything")                \
-    X(context_ignored, "B11", "RF.SET replaces nothing, whatever its context")                     \
-    X(rank_by_arrival, "C3", "equal timestamps are ranked by arrival")                             \
-    X(expiry_local, "C12", "a time to live counts anew at every owner")                            \
-    X(expiry_lost, "C12", "repair and synchronisation forget a version's expiry")                  \
-    X(not_found_on_error, "D12", "a record that cannot be read counts as absent")                  \
-    X(timeout_means_failed, "H1", "a timeout is reported as refused")                              \
-    X(reply_out_of_order, "H12", "a reply is sent as soon as it is known")                         \
-    X(stop_spins, "I34", "while the clean-stop mark is synced a timer is always due")              \
-    X(lost_load_waiter, "I44", "a second operation that waits for one load is forgotten")          \
-    X(checkpoint_unsynced, "G18", "a checkpoint claims what a power failure can still take")       \
-    X(power_doubted, "G1", "what a power failure took is held against the disk")                   \
-    X(checkpoint_missing, "G18", "log entries are deleted without a checkpoint of the clock")      \
-    X(log_delete_early, "D7", "log entries go before every owner is covered")                      \
-    X(room_checked_late, "A12", "a write is refused for a full disk after it was applied")         \
-    X(hedge_unbounded, "I33", "hedged questions have no budget")                                   \
-    X(reports_ignored, "I32", "the log is not looked at again when an owner reports more")         \
-    X(collect_volatile_clock, "D9", "peers collect against clocks that are not durable")           \
-    X(clock_base_too_high, "G18", "a recovered clock claims dots that were lost")                  \
-    X(residual_lost, "model", "a replaced dot whose delta is on its way is not remembered")        \
-    X(lost_questions_stay, "D13", "what was asked of who is gone is waited for without end")       \
-    X(state_partial_clock, "D13", "the first part of a state brings the whole clock")              \
-    X(join_keeps_obsolete, "model", "joining a state does not drop what the sender dropped")       \
-    X(count_open_batch, "D14", "the first count of keys misses what the open batch holds")         \
-    X(no_log_after_restart, "D14", "dots recovered at a start are missing from the log")           \
-    X(sync_counts_while_syncing, "F6", "a vnode that is SYNCING acknowledges writes")              \
-    X(sync_serves_reads, "F6", "a vnode that is SYNCING answers and coordinates")                  \
-    X(epoch_not_noted, "F6", "the store epoch of an amnesiac is not kept over a restart")          \
-    X(stale_epoch_ack, "F6", "what was acknowledged in an older store epoch counts")               \
-    X(chunk_live_clock, "model", "a chunk is judged by the sender's clock after it was read")      \
-    X(chunk_early_clock, "model", "the first chunk brings its clock")                              \
-    X(sync_skips_own_keys, "model", "full sync leaves what the sender does not list")              \
-    X(sync_late_delta, "model", "a delta that full sync has judged already is applied")            \
-    X(sync_cursor_early, "N2", "the cursor is durable before its keys")                            \
-    X(digest_omits, "D3", "clocks lost with a connection stay untold, digests have one bit")       \
-    X(amnesiac_joins_one, "model", "an amnesiac has joined one owner and serves")                  \
-    X(hint_acked_unsynced, "D9", "a fallback acknowledges a hint before its sync")                 \
-    X(hint_dropped_before_ack, "D9", "a hint is dropped when it is sent")                          \
-    X(hint_lost_on_restart, "D2", "hints are not found again after a restart")                     \
-    X(hint_never_delivered, "D3", "hints stay where they are for ever")                            \
-    X(hint_for_nobody, "D5", "a hint waits for its target, which has left")                        \
-    X(hint_overwrites, "D6", "a hint replaces whatever its target holds")                          \
-    X(hint_before_durable, "C7", "a hint leaves before its coordinator's own copy is durable")     \
-    X(hint_join_loses_dot, "I29", "a hint that is joined to a later one loses its dot")            \
-    X(hint_counts_in_strict, "A1", "fallbacks count in a strict quorum")                           \
-    X(delete_leaves_no_hint, "C16", "a delete counts a fallback and leaves no hint")               \
-    X(sync_overtakes_load, "G18", "full sync changes a key while an old read of it is on its way") \
-    X(counter_outlives_delete, "model", "a delete ends only the increments that it has seen")      \
-    X(counter_new_rank, "model", "every increment ranks anew, and a delete below it is void")      \
-    X(counter_folds_others, "model", "an increment adds up what other actors counted")             \
-    X(counter_continues, "model", "a restarted node goes on from the sum of its earlier actor")    \
-    X(touch_alone, "I1", "a touch leaves behind what others have counted")                         \
-    X(counter_older_too, "model", "older sums of an actor count beside its newest")                \
-    X(anchor_ignored, "G3", "a store that lost its synced end is believed")                        \
-    X(anchor_before_sync, "G4", "the anchor names commits that are not durable")                   \
-    X(peers_forget_commit, "B6", "an older copy of a directory is believed")                       \
-    X(amnesiac_keeps_actor, "B1", "a node that forgot goes on issuing as the same actor")          \
-    X(amnesiac_serves, "F9", "a node that forgot counts in quorums at once")                       \
-    X(fold_forgotten, "model", "what goes on from a fold replaces only the fold")                  \
-    X(fold_early, "model", "a node folds its earlier counters before all owners hold them")        \
-    X(orphans_stay, "model", "what a dead coordinator has written stays where it is")              \
-    X(no_adoption, "model", "an amnesiac leaves what only it holds in no clock")                   \
-    X(patrol_blind, "G11", "the pass over the disk verifies nothing")                              \
-    X(checksum_ignored, "G11", "a record is believed whose checksum is wrong")                     \
-    X(clear_skips_damaged, "G11", "a clear goes while a damaged record's cached copy is unswept")  \
-    X(sums_ignored, "G11", "a copy whose contents differ from the others' is left as it is")       \
-    X(seed_ignored, "I43", "a start draws from something else than its seed")                      \
-    X(heal_together, "G17", "damaged copies of a partition are healed at the same time")           \
-    X(sync_trusts_disk, "G17", "full sync takes a record that vanished for a delete")              \
-    X(sums_unkept, "G17", "a start takes what is stored for all that was written")                 \
-    X(vanished_stays, "G17", "what a read finds to have vanished is not healed")                   \
-    X(siblings_untold, "G17", "a causal write does not name the siblings beside it")               \
-    X(siblings_unasked, "G17", "a causal write asks nobody whether there were others")             \
-    X(missing_drops_clear, "model", "who has forgotten a FLUSHALL ends it for others")             \
-    X(silence_ends_siblings, "G17", "who shows nothing of a key ends the siblings of others")      \
-    X(given_up_is_gone, "G17", "new owners drop what the old one has given up")                    \
-    X(absent_at_once, "G17", "with r = 1 a copy says alone that a key is not there")               \
-    X(vanished_is_gone, "G17", "a read takes a record that vanished for a delete")                 \
-    X(doubted_claims, "model", "who has lost a record is asked what a write replaced")             \
-    X(lost_awaited, "G17", "a damaged copy waits for an owner that was given up")                  \
-    X(first_leaver, "G17", "what rotted is taken from the first who leaves")                       \
-    X(piece_asked_back, "G17", "who is asked for a damaged piece asks in turn")                    \
-    X(span_explains, "G17", "a time to live stands for counters that have vanished")               \
-    X(span_by_wall, "C2", "a time to live below the hybrid clock ends nothing")                    \
-    X(restart_explains, "G17", "a later count of a node hides a vanished one of an earlier start") \
-    X(sync_skips_unreadable, "G11", "full sync claims a record that it could not read to join")    \
-    X(heal_untold, "model", "a damaged copy forgets what nobody else has yet")                     \
-    X(heal_claims, "model", "a healed copy claims again what it has lost")                         \
-    X(heal_forgets_all, "model", "damaged copies all forget what was replaced")                    \
-    X(sync_waits_for_lost, "model", "full sync waits for dots that were given up")                 \
-    X(damaged_wait, "G17", "two damaged copies wait for each other for ever")                      \
-    X(chunk_forgotten_clock, "N2", "a chunk is judged by a clock that was given up meanwhile")     \
-    X(heirs_forgotten, "I1", "after a recover partitions go to who has no copy of them")           \
-    X(stop_untold, "I38", "requests are passed on to a member that stops")                         \
-    X(hello_unjudged, "B6", "an actor is kept before the peers have judged the hello")             \
-    X(twin_proven, "I31", "who was refused as a twin goes on as if it had missed nothing")         \
-    X(original_displaced, "E8", "a copy that starts anew takes the place of the original")         \
-    X(twin_one_refused, "E8", "of two processes with one identity the first goes on")              \
-    X(witness_unread, "B1", "a killed process' actor is kept although its last commits are lost")  \
-    X(clean_actor_unheard, "B6", "an actor is kept although a peer has not been heard")            \
-    X(wall_by_own, "C2", "whose wall clock is wrong is judged by one's own")                       \
-    X(expiry_by_own, "C2", "a node whose clock is ahead drops what has time left")                 \
-    X(wall_alone, "C2", "a node whose wall clock is wrong goes by it")                             \
-    X(leap_believed, "C2", "what expires when most wall clocks are set ahead goes at once")        \
-    X(expiry_untold, "C2", "questions and answers do not tell the time")                           \
-    X(expiry_unheard, "C2", "a time that others tell does not count")                              \
-    X(expiry_asks_once, "C2", "what has expired since the question may be shown")                  \
-    X(expiry_asks_few, "C2", "with a small r others are not asked what time it is")                \
-    X(start_by_own, "C2", "who starts removes what has expired by its own wall clock")             \
-    X(blob_not_waited_for, "I1", "a version is taken without the pieces of its value")             \
-    X(blob_outwaited, "own", "pieces go while their write waits for answers")                      \
-    X(blob_kept_in_use, "I12", "pieces of a large value stay when it is gone")                     \
-    X(clone_accepted, "B8", "two processes with one identity are both let in")                     \
-    X(session_forgets, "I14", "a read may show less than its session has seen")                    \
-    X(session_forgets_counts, "I14", "a read may lack increments that its session has seen")       \
-    X(session_asks_all, "I14", "what counts on in a session waits for all owners")                 \
-    X(slow_is_asked, "I34", "a slow or silent owner is asked as often as the others")
+    /* Reads and writes at the coordinator. */                                                     \
+    X(no_write_back, "a read waits until W replicas hold the value that it returns")               \
+    X(same_r, "a read needs W agreeing replicas, not R, to skip the write-back")                   \
+    X(pairwise, "a read queries a dot again if some replica did not report on it")                 \
+    X(ack_twice, "a repeated acknowledgement from one replica counts once")                        \
+    X(stale_answer, "a response to a finished request is dropped")                                 \
+    X(numbers_restart, "request ids start at a random value after a restart")                      \
+    X(notfound_wins, "a replica that never saw a write does not cancel it")                        \
+    X(refused_though_applied, "-TRYAGAIN is sent only if nothing was applied")                     \
+    X(timeout_means_failed, "a write that times out returns -UNCERTAIN")                           \
+    X(w_ignored, "a write waits for W acknowledgements")                                           \
+    X(blind_set, "SET runs the query phase before it writes")                                      \
+    X(blind_del, "DEL runs the query phase before it writes")                                      \
+    X(low_tag, "a write gets a timestamp above the versions that it replaces")                     \
+    X(rank_by_arrival, "the dot breaks a tie between equal timestamps")                            \
+    X(hlc_falls, "the HLC advances past every timestamp that is applied")                          \
+    X(hlc_falls_restart, "a restart restores the HLC")                                             \
+    X(unsynced_reads, "a read response waits until the data in it is durable")                     \
+    X(ack_unsynced, "a replica acknowledges a write only after the sync")                          \
+    X(room_checked_late, "free disk space is checked before a write is applied")                   \
+    X(not_found_on_error, "a disk read error is not treated as a missing key")                     \
+    X(lost_load_waiter, "every operation that waits for a disk read is resumed")                   \
+    X(hedge_unbounded, "hedged requests are limited by a budget")                                  \
+    X(slow_is_asked, "replica selection avoids slow and unresponsive replicas")                    \
+    /* Forwarding. */                                                                              \
+    X(double_coordination, "a node that forwards a write does not also coordinate it")             \
+    X(forward_loop, "a replica coordinates a forwarded request itself")                            \
+    X(forward_ageless, "a forwarded write is dropped after its timeout")                           \
+    X(forward_age_guessed, "the age of a forwarded write uses the measured link delay")            \
+    X(stop_untold, "requests are not forwarded to a node that is shutting down")                   \
+    /* Client connections and session guarantees. */                                               \
+    X(reply_out_of_order, "replies are sent in the order of the commands")                         \
+    X(joined_first_only, "every coalesced command contributes to the write")                       \
+    X(session_forgets, "a read returns nothing older than its session has seen")                   \
+    X(session_forgets_counts, "a read includes the increments its session saw")                    \
+    X(session_asks_all, "a session queries only as many replicas as it needs")                     \
+    X(stop_spins, "no timer is due while the clean-shutdown record is being synced")               \
+    /* MSET. */                                                                                    \
+    X(mset_partial_ok, "MSET returns OK only if every key was written")                            \
+    X(stamps_alike, "MSET timestamps of different nodes are distinct")                             \
+    X(stamp_unseen, "MSET queries the replicas before it picks a timestamp")                       \
+    X(stamp_writes_below, "MSET does not write below a newer version")                             \
+    X(stamp_no_floor, "MSET checks its timestamp against the GC watermark")                        \
+    X(stamp_floor_low, "the GC watermark skips versions that hide nothing")                        \
+    X(stamp_blind_below, "a one-phase MSET does not write below a tombstone")                      \
+    /* Causal writes and siblings. */                                                              \
+    X(sibling_merge, "causal siblings are kept whatever their timestamps")                         \
+    X(context_not_bound, "a context is valid only for the key that it was read from")              \
+    X(context_unchecked, "a context must have a valid MAC")                                        \
+    X(blind_causal_swallows, "RF.SET without a context replaces nothing")                          \
+    X(context_ignored, "RF.SET replaces the versions that its context names")                      \
+    /* Counters. */                                                                                \
+    X(counter_outlives_delete, "a delete ends all older increments, seen or not")                  \
+    X(counter_new_rank, "an increment keeps the timestamp of the counter")                         \
+    X(counter_folds_others, "an increment extends only its own actor's sum")                       \
+    X(counter_continues, "a new actor does not extend its node's earlier sum")                     \
+    X(counter_older_too, "only the newest sum of each actor counts")                               \
+    X(fold_forgotten, "a write replaces the dots that counter compaction merged")                  \
+    X(fold_early, "counter compaction waits until all replicas hold the sums")                     \
+    /* TTLs and wall clocks. */                                                                    \
+    X(touch_own_rank, "a TTL update is ordered by the dot of the original write")                  \
+    X(touch_new_rank, "a TTL update keeps the timestamp of the value")                             \
+    X(touch_unknown_value, "a TTL update applies only where the value is known")                   \
+    X(touch_alone, "a TTL update replicates the counter sums that it has read")                    \
+    X(expiry_local, "every replica stores the same absolute expiry time")                          \
+    X(expiry_lost, "read repair copies the expiry time of a version")                              \
+    X(span_by_wall, "a counter's TTL ends it even if the HLC is past the expiry")                  \
+    X(wall_by_own, "clock skew is measured against the cluster median")                            \
+    X(expiry_by_own, "a node whose clock is ahead does not expire keys early")                     \
+    X(wall_alone, "a node with a skewed clock uses the cluster time")                              \
+    X(leap_believed, "a forward jump of the cluster time is adopted after a delay")                \
+    X(expiry_untold, "read requests and responses carry the sender's time")                        \
+    X(expiry_unheard, "a later time reported by a peer applies to expiry")                         \
+    X(expiry_asks_once, "a read restarts if the value expired during the query")                   \
+    X(expiry_asks_few, "a read of a value about to expire queries more replicas")                  \
+    X(start_by_own, "a starting node waits for the cluster time to expire keys")                   \
+    /* Version vectors, read repair and anti-entropy. */                                           \
+    X(replaced_into_clock, "replaced dots stay out of the version vector")                         \
+    X(residual_lost, "a replaced dot is remembered until its write arrives")                       \
+    X(repair_clock, "read repair does not add dots to the version vector")                         \
+    X(repair_drops_tombstone, "read repair keeps a tombstone that other replicas collected")       \
+    X(repair_adopts, "read repair does not resolve orphaned writes")                               \
+    X(repair_is_newest, "read repair merges with the stored versions")                             \
+    X(lost_questions_stay, "lost anti-entropy requests free their slots")                          \
+    X(state_partial_clock, "only a complete response merges the version vector")                   \
+    X(join_keeps_obsolete, "anti-entropy drops versions that the sender replaced")                 \
+    X(missing_drops_clear, "anti-entropy keeps range tombstones the sender lacks")                 \
+    X(digest_omits, "digests are 64 bits wide and are resent after a reconnect")                   \
+    X(orphans_stay, "the writes of a failed coordinator reach all replicas")                       \
+    X(no_adoption, "a version outside all version vectors is added to one")                        \
+    /* Tombstone GC, log truncation and startup. */                                                \
+    X(no_tombstone, "DEL stores a tombstone")                                                      \
+    X(forget_half, "tombstone GC needs a report from every replica")                               \
+    X(forget_early, "tombstone GC waits until the local vector covers all reports")                \
+    X(collect_volatile_clock, "a replica reports only durable version vectors")                    \
+    X(log_delete_early, "log truncation waits until every replica has the entries")                \
+    X(reports_ignored, "a new report from a replica triggers log truncation")                      \
+    X(checkpoint_missing, "log truncation first checkpoints the version vector")                   \
+    X(checkpoint_unsynced, "a checkpoint contains only durable dots")                              \
+    X(clock_base_too_high, "a recovered version vector has only stored dots")                      \
+    X(no_log_after_restart, "a restart reloads the dot log")                                       \
+    X(count_open_batch, "the first key count waits until the open batch is committed")             \
+    /* Actors and actor GC. */                                                                     \
+    X(reuse_actor, "a node takes a new actor after an unclean shutdown")                           \
+    X(counter_restarts, "a clean restart continues the actor's dot counters")                      \
+    X(witness_unread, "a killed node keeps its actor only if no commit was lost")                  \
+    X(clean_actor_unheard, "a node keeps its actor only if all peers responded")                   \
+    X(hello_unjudged, "a node keeps its actor only after peers accept its hello")                  \
+    X(retire_one_away, "actor GC needs the agreement of every member")                             \
+    X(retire_unsettled, "actor GC waits until orphaned writes are resolved")                       \
+    X(retire_hinted, "actor GC waits until all hints are delivered")                               \
+    X(retire_writes_on, "a node takes a new actor when actor GC begins")                           \
+    X(retire_unfilled, "a replica defers actor GC during a partition transfer")                    \
+    /* Hinted handoff. */                                                                          \
+    X(hint_acked_unsynced, "a fallback acknowledges a hint only after the sync")                   \
+    X(hint_dropped_before_ack, "a hint is kept until its target acknowledges it")                  \
+    X(hint_lost_on_restart, "a restart reloads the stored hints")                                  \
+    X(hint_never_delivered, "hints are delivered when their target is reachable")                  \
+    X(hint_for_nobody, "a hint for a former replica goes to a current one")                        \
+    X(hint_overwrites, "a delivered hint merges with the stored versions")                         \
+    X(hint_before_durable, "a hint is sent only after the coordinator's own sync")                 \
+    X(hint_join_loses_dot, "a hint merged into a later one keeps its dot")                         \
+    X(hint_counts_in_strict, "fallbacks count only in a sloppy quorum")                            \
+    X(delete_leaves_no_hint, "a delete counts a fallback only if it stores a hint there")          \
+    /* Partition transfer. */                                                                      \
+    X(sync_counts_while_syncing, "a vnode that is catching up acknowledges no write")              \
+    X(sync_serves_reads, "a vnode that is catching up serves no request")                          \
+    X(chunk_live_clock, "a chunk carries the version vector from before its scan")                 \
+    X(chunk_early_clock, "the version vector is merged only after the last chunk")                 \
+    X(chunk_forgotten_clock, "a chunk is void if a rebuild began during its scan")                 \
+    X(sync_skips_own_keys, "a transfer also merges keys that the sender lacks")                    \
+    X(sync_late_delta, "a late write that the transfer covered is dropped")                        \
+    X(sync_cursor_early, "the transfer cursor is stored only after its keys")                      \
+    X(sync_overtakes_load, "a transfer waits for a disk read of the same key")                     \
+    X(sync_skips_unreadable, "a transfer does not skip an unreadable record")                      \
+    X(sync_trusts_disk, "the sender of a transfer checks for silently lost records")               \
+    X(sync_waits_for_lost, "a transfer does not wait for dots that are lost")                      \
+    /* Changes of the replica set. */                                                              \
+    X(sync_one, "a new replica copies from enough old replicas")                                   \
+    X(sync_unfenced, "a transfer source must know the joint epoch")                                \
+    X(sync_by_clock, "a new replica also copies versions outside the vector")                      \
+    X(no_joint, "requests during a handoff need quorums of the old and the new replicas")          \
+    X(joint_reads_old, "reads during a handoff need R of the new replicas too")                    \
+    X(joint_writes_old, "writes during a handoff need W of the new replicas too")                  \
+    X(no_fence, "requests from an older epoch are rejected")                                       \
+    X(no_drain, "a leaving replica keeps its data until the new replicas have copied it")          \
+    X(forget_undrained, "tombstone GC pauses while a replica is leaving")                          \
+    X(return_reuses_dots, "a returning replica continues after the last dot that it issued")       \
+    X(dropped_log_returns, "a restart skips the log entries of a dropped partition")               \
+    X(owner_unawares, "a restored node copies partitions new to it")                               \
+    X(given_up_is_gone, "a new replica keeps records its only source has lost")                    \
+    /* Membership. */                                                                              \
+    X(vote_any_ballot, "a Paxos acceptor rejects ballots below its promise")                       \
+    X(vote_half, "a Paxos majority is more than half of the acceptors")                            \
+    X(proposal_own_value, "a Paxos proposer adopts the highest accepted value")                    \
+    X(proposal_ballot_reused, "Paxos ballots of different processes are distinct")                 \
+    X(accepted_unkept, "a Paxos acceptor persists the ballot that it accepted")                    \
+    X(configuration_unkept, "a node persists its newest configuration")                            \
+    X(gone_with_data, "a member is removed only when it holds no partition")                       \
+    X(cut_over_early, "a handoff ends only when all new replicas have caught up")                  \
+    X(full_disk_joins, "a partition is assigned only to nodes with free disk space")               \
+    X(turned_forward, "a cancelled handoff restores the old replicas")                             \
+    X(moves_overlap, "a partition has at most one handoff at a time")                              \
+    X(leaver_dropped, "a leaving replica is released only after its data is copied")               \
+    X(heirs_forgotten, "forced reconfiguration keeps the surviving replicas")                      \
+    /* Nodes that lost data, and duplicate node ids. */                                            \
+    X(anchor_ignored, "startup compares the store with the commit marker")                         \
+    X(anchor_before_sync, "the commit marker is written only after the sync")                      \
+    X(peers_forget_commit, "peers detect a node that restarts from an older copy")                 \
+    X(amnesiac_keeps_actor, "a node that lost data takes a new actor")                             \
+    X(amnesiac_serves, "a node that lost data joins no quorum until it is rebuilt")                \
+    X(amnesiac_joins_one, "a node that lost data copies from enough replicas")                     \
+    X(epoch_not_noted, "the store epochs of members are persisted")                                \
+    X(stale_epoch_ack, "acknowledgements from an older store epoch do not count")                  \
+    X(clone_accepted, "two processes with the same node id are detected")                          \
+    X(twin_one_refused, "both processes with a duplicate node id are rejected")                    \
+    X(original_displaced, "a clone cannot replace an original that was recently alive")            \
+    X(twin_proven, "a node that was rejected as a duplicate is rebuilt")                           \
+    /* Corruption and silent loss. */                                                              \
+    X(checksum_ignored, "every record's checksum is verified when the record is read")             \
+    X(patrol_blind, "the scrub reports corrupt records and checksum mismatches")                   \
+    X(sums_ignored, "a replica that differs from the majority is rebuilt")                         \
+    X(sums_unkept, "startup compares the records with the stored checksum")                        \
+    X(power_doubted, "unsynced commits lost in a power failure are no corruption")                 \
+    X(clear_skips_damaged, "a range tombstone also applies to a corrupt record")                   \
+    X(vanished_is_gone, "a missing version needs a replacement to count as deleted")               \
+    X(vanished_stays, "a silent loss that a read detects starts a comparison")                     \
+    X(absent_at_once, "with R = 1, a second replica confirms that a key is missing")               \
+    X(siblings_untold, "a causal write lists the siblings that it leaves in place")                \
+    X(siblings_unasked, "a causal write on an empty key checks for lost siblings")                 \
+    X(silence_ends_siblings, "a sender's empty record removes no siblings")                        \
+    X(doubted_claims, "a replica that may have lost records cannot drop siblings")                 \
+    X(span_explains, "a TTL explains only the missing counters that it has ended")                 \
+    X(restart_explains, "only a compacted sum replaces an earlier actor's")                        \
+    X(heal_together, "the replicas of a partition are rebuilt one at a time")                      \
+    X(heal_untold, "a corrupt replica sends its unique writes before the rebuild")                 \
+    X(heal_claims, "a rebuild aims only for the dots that all replicas have")                      \
+    X(heal_forgets_all, "a rebuild keeps the dots that all replicas have")                         \
+    X(damaged_wait, "a corrupt replica can be the source of another one's rebuild")                \
+    X(lost_awaited, "a rebuild does not wait for a removed replica")                               \
+    X(first_leaver, "a quarantined key waits for all leaving replicas")                            \
+    /* Large values. */                                                                            \
+    X(blob_not_waited_for, "a version is applied only when all chunks of its value are stored")    \
+    X(blob_outwaited, "chunks are kept while their write is in flight")                            \
+    X(blob_kept_in_use, "chunks are deleted when no version refers to them")                       \
+    X(piece_asked_back, "a request to repair a chunk triggers no repair in return")                \
+    /* The simulator itself. */                                                                    \
+    X(seed_ignored, "a node's random numbers depend only on the seed of the run")
 
-/* Bugs below the simulator, in the real store and its shell: ringfort-crash-mutants has them, and
- * tests/crash must notice each. */
+/* Mutants of the storage and I/O layers, which the crash tests must kill (tests/crash). */
 #define MUTANT_DISK_LIST(X)                                                                        \
-    X(disk_ack_unsynced, "G1", "a commit counts as durable before its sync")                       \
-    X(disk_sync_forgiven, "G7", "a failed sync is believed to have worked")                        \
-    X(disk_write_forgiven, "G14", "a failed write is believed to have worked")                     \
-    X(disk_merge_ends, "G14", "a merge that finds no room ends the node")                          \
-    X(disk_names_unsynced, "G10", "the names of new directories are not synced")
+    X(disk_ack_unsynced, "a commit is reported as durable only after its sync")                    \
+    X(disk_sync_forgiven, "a failed sync stops the node")                                          \
+    X(disk_write_forgiven, "a failed write stops the node")                                        \
+    X(disk_merge_ends, "the node survives a compaction that runs out of space")                    \
+    X(disk_names_unsynced, "the parent of a new directory is synced")
 
-/* Bugs of the failure detector: ringfort-gossip-mutants has them, and its simulation of gossip
- * alone (tests/sim/gossip) must notice each. */
+/* Mutants of the failure detector, which its unit tests must kill (tests/sim/gossip/mutants.c). */
 #define MUTANT_GOSSIP_LIST(X)                                                                      \
-    X(gossip_one_word, "E15", "one accuser is enough to declare a member dead")                    \
-    X(gossip_no_indirect, "E12", "nobody is asked to probe whom we cannot hear")                   \
-    X(gossip_no_refutation, "E2", "a member that is accused says nothing")                         \
-    X(gossip_no_buddy, "E12", "whoever is accused is told when its turn comes")                    \
-    X(gossip_old_incarnation, "E2", "an older incarnation overrides a newer one")                  \
-    X(gossip_told_once, "I23", "news are passed on once")                                          \
-    X(gossip_dead_forgotten, "E1", "the dead are not knocked at any more")                         \
-    X(gossip_sleeper_accuses, "E15", "a process that was stopped accuses whom it did not hear")    \
-    X(gossip_health_ignored, "E15", "a slow node gives the others no more time")                   \
-    X(gossip_any_cluster, "E10", "messages of other clusters are believed")                        \
-    X(gossip_replay, "J6", "a recorded message is believed again")                                 \
-    X(gossip_moved_untold, "E10", "where a member is now is learned from itself only")
+    X(gossip_one_word, "two members must report a failure before a node is dead")                  \
+    X(gossip_no_indirect, "a failed probe is retried through other members")                       \
+    X(gossip_no_refutation, "a suspected member refutes the suspicion")                            \
+    X(gossip_no_buddy, "a message to a suspected member carries the suspicion")                    \
+    X(gossip_old_incarnation, "a rumor with an older incarnation is ignored")                      \
+    X(gossip_told_once, "a rumor is retransmitted several times")                                  \
+    X(gossip_dead_forgotten, "dead members are still pinged")                                      \
+    X(gossip_sleeper_accuses, "a process that was paused discards its stale probe")                \
+    X(gossip_health_ignored, "a slow node lengthens its timeouts (Lifeguard)")                     \
+    X(gossip_any_cluster, "datagrams of other clusters are dropped")                               \
+    X(gossip_replay, "replayed datagrams are dropped")                                             \
+    X(gossip_moved_untold, "a member's new address is learned from others")
 
 enum mutant {
     MUTANT_none,
-#define X(name, hazard, words) MUTANT_##name,
+#define X(name, guard) MUTANT_##name,
     MUTANT_LIST(X)
 #undef X
-        MUTANTS_END,
-#define X(name, hazard, words) MUTANT_##name,
+        MUTANTS_END, /* The end of MUTANT_LIST. */
+#define X(name, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X)
 #undef X
 };
 
 #ifdef RINGFORT_MUTANTS
-extern enum mutant mutant_on; /* Defined by the test program. */
+extern enum mutant mutant_on; /* The enabled mutant. The test program defines it. */
 #define MUTANT(name) (mutant_on == MUTANT_##name)
 #else
-#define MUTANT(name) (MUTANT_##name < 0) /* False; still checks that the name is listed. */
+#define MUTANT(name) (MUTANT_##name < 0) /* Always false, but an unlisted name fails to compile.   \
+                                          */
 #endif

@@ -37,9 +37,9 @@ enum mutant mutant_on = MUTANT_none;
 enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
 static const struct {
-    const char *name, *hazard, *guard;
-} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "", "no mutant"},
-#define X(mutant, hazard, guard) [MUTANT_##mutant] = {#mutant, hazard, guard},
+    const char *name, *guard;
+} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "no mutant"},
+#define X(mutant, guard) [MUTANT_##mutant] = {#mutant, guard},
                           MUTANT_LIST(X)
 #undef X
 };
@@ -225,7 +225,7 @@ static const bool HAS_TRANSCRIPT[MUTANTS_END] = {
 
 /* The search for a seed that kills one mutant. The child writes it, and the parent reads it after
  * the child has exited. */
-struct hunt {
+struct search {
     uint64_t seeds; /* Seeds tried so far. */
     enum check check;
     pid_t child;
@@ -234,7 +234,7 @@ struct hunt {
 struct mutants {
     const char *program;
     const struct sim_arguments *arguments;
-    struct hunt *hunts; /* Indexed by mutant; in shared memory. */
+    struct search *searches; /* Indexed by mutant; in shared memory. */
     bool wanted[MUTANTS_END];
     unsigned total, killed, active;
     uint64_t runs_max;
@@ -263,21 +263,21 @@ static enum check try_seed(const struct mutants *mutants, enum mutant mutant, en
 }
 
 /* Search for a seed that fails with the mutant and passes without it. */
-static void hunt(const struct mutants *mutants, enum mutant mutant, double seconds)
+static void run_search(const struct mutants *mutants, enum mutant mutant, double seconds)
 {
-    struct hunt *hunt = &mutants->hunts[mutant];
+    struct search *search = &mutants->searches[mutant];
     uint64_t seed = mutants->arguments->run.swarm.seed;
     if (HAS_TRANSCRIPT[mutant] && transcripts_differ(mutants->program, MUTANTS[mutant].name)) {
-        hunt->check = CHECK_TRANSCRIPT;
+        search->check = CHECK_TRANSCRIPT;
         return;
     }
-    while (hunt->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
-        uint64_t at = seed + hunt->seeds++;
+    while (search->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
+        uint64_t at = seed + search->seeds++;
         enum check check = try_seed(mutants, mutant, PROFILES[mutant], at);
         if (check != CHECK_NONE &&
             (mutant == MUTANT_none ||
              try_seed(mutants, MUTANT_none, PROFILES[mutant], at) == CHECK_NONE)) {
-            hunt->check = check;
+            search->check = check;
             return;
         }
     }
@@ -290,10 +290,10 @@ static void start(struct mutants *mutants, enum mutant mutant, double seconds)
     ASSERT(child >= 0);
     if (child == 0) {
         trial_quiet(); /* Suppress the output of failed assertions. */
-        hunt(mutants, mutant, seconds);
+        run_search(mutants, mutant, seconds);
         _exit(0);
     }
-    mutants->hunts[mutant].child = child;
+    mutants->searches[mutant].child = child;
     mutants->active++;
 }
 
@@ -313,23 +313,23 @@ static void finish_one(struct mutants *mutants)
     int status = 0;
     pid_t child = wait(&status);
     enum mutant mutant = MUTANT_none;
-    while (mutant + 1 < MUTANTS_END && mutants->hunts[mutant].child != child) {
+    while (mutant + 1 < MUTANTS_END && mutants->searches[mutant].child != child) {
         mutant++;
     }
-    struct hunt *hunt = &mutants->hunts[mutant];
-    ASSERT(hunt->child == child);
-    hunt->child = 0;
-    if (hunt->check == CHECK_NONE) {
-        hunt->check = trial_check_of_status(status);
+    struct search *search = &mutants->searches[mutant];
+    ASSERT(search->child == child);
+    search->child = 0;
+    if (search->check == CHECK_NONE) {
+        search->check = trial_check_of_status(status);
     }
     mutants->active--;
-    mutants->killed += mutant != MUTANT_none && hunt->check != CHECK_NONE;
+    mutants->killed += mutant != MUTANT_none && search->check != CHECK_NONE;
 }
 
 static bool is_alive(const struct mutants *mutants, enum mutant mutant)
 {
-    return mutants->wanted[mutant] && mutants->hunts[mutant].check == CHECK_NONE &&
-           mutants->hunts[mutant].seeds < mutants->runs_max;
+    return mutants->wanted[mutant] && mutants->searches[mutant].check == CHECK_NONE &&
+           mutants->searches[mutant].seeds < mutants->runs_max;
 }
 
 static unsigned count_alive(const struct mutants *mutants)
@@ -376,15 +376,15 @@ static void round_of(struct mutants *mutants, double seconds)
 
 static void print_table(const struct mutants *mutants)
 {
-    (void)printf("%-24s %-6s %-10s %-30s %7s  %s\n", "mutant", "hazard", "aim", "killed by",
-                 "seeds", "bug");
+    (void)printf("%-32s %-10s %-32s %7s  %s\n", "mutant", "profile", "killed by", "seeds",
+                 "disabled guard");
     for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
-        const struct hunt *hunt = &mutants->hunts[mutant];
+        const struct search *search = &mutants->searches[mutant];
         if (mutants->wanted[mutant]) {
-            (void)printf("%-24s %-6s %-10s %-30s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
-                         MUTANTS[mutant].hazard, profile_name(PROFILES[mutant]),
-                         hunt->check == CHECK_NONE ? "SURVIVED" : check_name(hunt->check),
-                         hunt->seeds, MUTANTS[mutant].guard);
+            (void)printf("%-32s %-10s %-32s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
+                         profile_name(PROFILES[mutant]),
+                         search->check == CHECK_NONE ? "SURVIVED" : check_name(search->check),
+                         search->seeds, MUTANTS[mutant].guard);
         }
     }
     (void)printf("killed %u of %u in %ld s\n", mutants->killed, mutants->total,
@@ -434,12 +434,13 @@ static bool baseline_passes(struct mutants *mutants)
     start(mutants, MUTANT_none, MINUTES_DEFAULT * 60);
     finish_one(mutants);
     mutants->runs_max = runs_max;
-    const struct hunt *hunt = &mutants->hunts[MUTANT_none];
-    if (hunt->check != CHECK_NONE) {
+    const struct search *search = &mutants->searches[MUTANT_none];
+    if (search->check != CHECK_NONE) {
         (void)printf("without a mutant, seed %" PRIu64 " fails: %s\n",
-                     mutants->arguments->run.swarm.seed + hunt->seeds - 1, check_name(hunt->check));
+                     mutants->arguments->run.swarm.seed + search->seeds - 1,
+                     check_name(search->check));
     }
-    return hunt->check == CHECK_NONE;
+    return search->check == CHECK_NONE;
 }
 
 int mutants_run(char **argv, const struct sim_arguments *arguments)
@@ -448,7 +449,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
     struct mutants mutants = {
         .program = argv[0],
         .arguments = arguments,
-        .hunts = trial_shared(sizeof(struct hunt) * MUTANTS_END),
+        .searches = trial_shared(sizeof(struct search) * MUTANTS_END),
         .runs_max = arguments->runs_given ? arguments->runs : UINT64_MAX,
         .begun = time(NULL),
         .printed = time(NULL),

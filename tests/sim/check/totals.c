@@ -59,9 +59,9 @@ static double short_times_real(const struct sim_totals *totals)
 
 static void print_marks(const struct sim_totals *totals)
 {
-    (void)printf("%-22s %12s  %s\n", "mark", "count", "meaning");
+    (void)printf("%-24s %12s  %s\n", "mark", "count", "meaning");
     for (enum mark mark = 0; mark < MARKS_COUNT; mark++) {
-        (void)printf("%-22s %12" PRIu64 "  %s\n", mark_name(mark), totals->marks.counts[mark],
+        (void)printf("%-24s %12" PRIu64 "  %s\n", mark_name(mark), totals->marks.counts[mark],
                      mark_description(mark));
     }
 }

@@ -8,13 +8,13 @@
 
 enum mutant mutant_on;
 
-static bool holds(const TTest *claim)
+static bool passes(const TTest *test)
 {
-    Suite *suite = suite_create("claim");
-    TCase *one = tcase_create("claim");
+    Suite *suite = suite_create("test");
+    TCase *one = tcase_create("test");
 
     tcase_set_timeout(one, UNIT_TIMEOUT_S);
-    tcase_add_test(one, claim);
+    tcase_add_test(one, test);
     suite_add_tcase(suite, one);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_SILENT);
@@ -26,12 +26,12 @@ static bool holds(const TTest *claim)
 /* Replace the unit test's main function with a lookup of tests by name. */
 #undef UNIT_MAIN
 #define UNIT_MAIN(...)                                                                             \
-    static const TTest *find_claim(const char *name)                                               \
+    static const TTest *find_test(const char *name)                                                \
     {                                                                                              \
-        const TTest *const claims[] = {__VA_ARGS__};                                               \
-        for (size_t i = 0; i < ARRAY_COUNT(claims); i++) {                                         \
-            if (strcmp(claims[i]->name, name) == 0) {                                              \
-                return claims[i];                                                                  \
+        const TTest *const tests[] = {__VA_ARGS__};                                                \
+        for (size_t i = 0; i < ARRAY_COUNT(tests); i++) {                                          \
+            if (strcmp(tests[i]->name, name) == 0) {                                               \
+                return tests[i];                                                                   \
             }                                                                                      \
         }                                                                                          \
         return NULL;                                                                               \
@@ -40,11 +40,11 @@ static bool holds(const TTest *claim)
 
 static const struct {
     enum mutant mutant;
-    const char *name, *claim;
+    const char *name, *test;
 } MUTANTS[] = {
-#define MUTANT_AGAINST(name, claim)                                                                \
+#define MUTANT_AGAINST(name, test)                                                                 \
     {                                                                                              \
-        MUTANT_##name, #name, #claim                                                               \
+        MUTANT_##name, #name, #test                                                                \
     }
     MUTANT_AGAINST(gossip_one_word, one_word_never_kills_where_there_are_three),
     MUTANT_AGAINST(gossip_no_indirect, a_cut_between_two_members_is_bridged_by_others),
@@ -60,7 +60,7 @@ static const struct {
     MUTANT_AGAINST(gossip_moved_untold, who_cannot_find_a_member_is_told_where_it_is),
 };
 
-#define X(name, hazard, words) +1
+#define X(name, guard) +1
 _Static_assert(ARRAY_COUNT(MUTANTS) == 0 MUTANT_GOSSIP_LIST(X), "every gossip mutant needs a test");
 #undef X
 
@@ -69,14 +69,14 @@ int main(void)
     unsigned killed = 0;
 
     for (size_t i = 0; i < ARRAY_COUNT(MUTANTS); i++) {
-        const TTest *claim = find_claim(MUTANTS[i].claim);
-        ASSERT(claim != NULL);
+        const TTest *test = find_test(MUTANTS[i].test);
+        ASSERT(test != NULL);
         mutant_on = MUTANTS[i].mutant;
-        bool noticed = !holds(claim);
-        printf("%-24s %s %s\n", MUTANTS[i].name, noticed ? "breaks" : "NOT NOTICED by",
-               MUTANTS[i].claim);
+        bool detected = !passes(test);
+        printf("%-28s %s %s\n", MUTANTS[i].name, detected ? "killed by" : "SURVIVED",
+               MUTANTS[i].test);
         (void)fflush(stdout);
-        killed += noticed;
+        killed += detected;
     }
     printf("COUNT gossip_mutants_killed %u\n", killed);
     return killed == ARRAY_COUNT(MUTANTS) ? 0 : 1;
