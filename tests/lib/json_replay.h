@@ -1,12 +1,12 @@
-/* tests/lib/json_replay.h - replays a trace of the partition model on quorum/partition.h.
+/* tests/lib/json_replay.h - replays a trace of the partition model on quorum/vnode/vnode.h.
  *
  * Objects are encoded and decoded between steps, as in production. A crash rebuilds the partition
  * from its durable state. Like the model, the replay logs a dot again when its write arrives
  * twice. */
 #pragma once
 
-#include "quorum/counter.h"
-#include "quorum/partition.h"
+#include "quorum/record/counter.h"
+#include "quorum/vnode/vnode.h"
 #include "tests/lib/json_trace.h"
 #include "tests/lib/unit.h"
 

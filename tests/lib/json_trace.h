@@ -4,7 +4,7 @@
  * malformed line aborts. The code is header-only, so that other tests do not need libjansson. */
 #pragma once
 
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 
 #include <jansson.h>
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "node/env/state.h"
+#include "quorum/membership.h"
 
 /* Set the replicas of `partition` as one step of the node, and return the step's effects. The
  * effects are valid until the node's next step. */

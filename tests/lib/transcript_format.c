@@ -1,6 +1,6 @@
 /* tests/lib/transcript_format.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
-#include "quorum/key.h"
+#include "quorum/record/key.h"
 #include "tests/lib/transcript_world.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* tests/lib/transcript_print.c - prints transcript lines, replies and disk contents. */
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 #include "storage/memory.h"
 #include "tests/lib/transcript_world.h"
 

@@ -4,7 +4,7 @@
  * to must eventually be deleted. */
 #pragma once
 
-#include "quorum/object.h"
+#include "quorum/record/object.h"
 
 struct sim;
 

@@ -4,7 +4,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/prng.h"
-#include "quorum/clock.h"
+#include "quorum/record/dotset.h"
 
 /* Decode the dots of a context into `*out`, which is allocated in `arena`. Return their number, or
  * 0 if the context is malformed. */
