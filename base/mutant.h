@@ -4,7 +4,7 @@
  * -DRINGFORT_MUTANTS enable one mutant at a time. Without that definition MUTANT() is the constant
  * false, so the release binary contains no mutant.
  *
- *     if (!MUTANT(low_tag)) {
+ *     if (!MUTANT(low_timestamp)) {
  *         timestamp = MAX(timestamp, seen);
  *     }
  *
@@ -15,235 +15,235 @@
 #define MUTANT_LIST(X)                                                                             \
     /* Reads and writes at the coordinator. */                                                     \
     X(no_write_back, "a read waits until W replicas hold the value that it returns")               \
-    X(same_r, "a read needs W agreeing replicas, not R, to skip the write-back")                   \
+    X(write_back_needs_only_r, "a read needs W agreeing replicas, not R, to skip the write-back")  \
     X(pairwise, "a read queries a dot again if some replica did not report on it")                 \
     X(ack_twice, "a repeated acknowledgement from one replica counts once")                        \
-    X(stale_answer, "a response to a finished request is dropped")                                 \
-    X(numbers_restart, "request ids start at a random value after a restart")                      \
+    X(stale_response_accepted, "a response to a finished request is dropped")                      \
+    X(request_ids_restart, "request ids start at a random value after a restart")                  \
     X(notfound_wins, "a replica that never saw a write does not cancel it")                        \
     X(refused_though_applied, "-TRYAGAIN is sent only if nothing was applied")                     \
     X(timeout_means_failed, "a write that times out returns -UNCERTAIN")                           \
     X(w_ignored, "a write waits for W acknowledgements")                                           \
     X(blind_set, "SET runs the query phase before it writes")                                      \
     X(blind_del, "DEL runs the query phase before it writes")                                      \
-    X(low_tag, "a write gets a timestamp above the versions that it replaces")                     \
-    X(rank_by_arrival, "the dot breaks a tie between equal timestamps")                            \
-    X(hlc_falls, "the HLC advances past every timestamp that is applied")                          \
-    X(hlc_falls_restart, "a restart restores the HLC")                                             \
+    X(low_timestamp, "a write gets a timestamp above the versions that it replaces")               \
+    X(ties_by_arrival, "the dot breaks a tie between equal timestamps")                            \
+    X(hlc_not_advanced, "the HLC advances past every timestamp that is applied")                   \
+    X(hlc_reset_on_restart, "a restart restores the HLC")                                          \
     X(unsynced_reads, "a read response waits until the data in it is durable")                     \
     X(ack_unsynced, "a replica acknowledges a write only after the sync")                          \
-    X(room_checked_late, "free disk space is checked before a write is applied")                   \
+    X(disk_space_checked_late, "free disk space is checked before a write is applied")             \
     X(not_found_on_error, "a disk read error is not treated as a missing key")                     \
     X(lost_load_waiter, "every operation that waits for a disk read is resumed")                   \
     X(hedge_unbounded, "hedged requests are limited by a budget")                                  \
-    X(slow_is_asked, "replica selection avoids slow and unresponsive replicas")                    \
+    X(slow_replica_selected, "replica selection avoids slow and unresponsive replicas")            \
     /* Forwarding. */                                                                              \
     X(double_coordination, "a node that forwards a write does not also coordinate it")             \
     X(forward_loop, "a replica coordinates a forwarded request itself")                            \
-    X(forward_ageless, "a forwarded write is dropped after its timeout")                           \
-    X(forward_age_guessed, "the age of a forwarded write uses the measured link delay")            \
-    X(stop_untold, "requests are not forwarded to a node that is shutting down")                   \
+    X(forward_age_ignored, "a forwarded write is dropped after its timeout")                       \
+    X(forward_lag_ignored, "the age of a forwarded write uses the measured link delay")            \
+    X(forward_to_stopping, "requests are not forwarded to a node that is shutting down")           \
     /* Client connections and session guarantees. */                                               \
     X(reply_out_of_order, "replies are sent in the order of the commands")                         \
-    X(joined_first_only, "every coalesced command contributes to the write")                       \
-    X(session_forgets, "a read returns nothing older than its session has seen")                   \
-    X(session_forgets_counts, "a read includes the increments its session saw")                    \
-    X(session_asks_all, "a session queries only as many replicas as it needs")                     \
+    X(coalesce_first_only, "every coalesced command contributes to the write")                     \
+    X(session_guarantee_off, "a read returns nothing older than its session has seen")             \
+    X(session_counts_unchecked, "a read includes the increments its session saw")                  \
+    X(session_queries_all, "a session queries only as many replicas as it needs")                  \
     X(stop_spins, "no timer is due while the clean-shutdown record is being synced")               \
     /* MSET. */                                                                                    \
     X(mset_partial_ok, "MSET returns OK only if every key was written")                            \
-    X(stamps_alike, "MSET timestamps of different nodes are distinct")                             \
-    X(stamp_unseen, "MSET queries the replicas before it picks a timestamp")                       \
-    X(stamp_writes_below, "MSET does not write below a newer version")                             \
-    X(stamp_no_floor, "MSET checks its timestamp against the GC watermark")                        \
-    X(stamp_floor_low, "the GC watermark skips versions that hide nothing")                        \
-    X(stamp_blind_below, "a one-phase MSET does not write below a tombstone")                      \
+    X(mset_timestamps_collide, "MSET timestamps of different nodes are distinct")                  \
+    X(mset_timestamp_unqueried, "MSET queries the replicas before it picks a timestamp")           \
+    X(mset_writes_below, "MSET does not write below a newer version")                              \
+    X(mset_ignores_watermark, "MSET checks its timestamp against the GC watermark")                \
+    X(mset_watermark_too_low, "the GC watermark skips versions that hide nothing")                 \
+    X(mset_below_tombstone, "a one-phase MSET does not write below a tombstone")                   \
     /* Causal writes and siblings. */                                                              \
     X(sibling_merge, "causal siblings are kept whatever their timestamps")                         \
     X(context_not_bound, "a context is valid only for the key that it was read from")              \
     X(context_unchecked, "a context must have a valid MAC")                                        \
-    X(blind_causal_swallows, "RF.SET without a context replaces nothing")                          \
+    X(no_context_replaces_all, "RF.SET without a context replaces nothing")                        \
     X(context_ignored, "RF.SET replaces the versions that its context names")                      \
     /* Counters. */                                                                                \
     X(counter_outlives_delete, "a delete ends all older increments, seen or not")                  \
-    X(counter_new_rank, "an increment keeps the timestamp of the counter")                         \
-    X(counter_folds_others, "an increment extends only its own actor's sum")                       \
-    X(counter_continues, "a new actor does not extend its node's earlier sum")                     \
-    X(counter_older_too, "only the newest sum of each actor counts")                               \
-    X(fold_forgotten, "a write replaces the dots that counter compaction merged")                  \
-    X(fold_early, "counter compaction waits until all replicas hold the sums")                     \
+    X(counter_new_timestamp, "an increment keeps the timestamp of the counter")                    \
+    X(counter_absorbs_others, "an increment extends only its own actor's sum")                     \
+    X(counter_reuses_old_sum, "a new actor does not extend its node's earlier sum")                \
+    X(counter_adds_old_sums, "only the newest sum of each actor counts")                           \
+    X(compacted_dots_dropped, "a write replaces the dots that counter compaction merged")          \
+    X(counter_compacted_early, "counter compaction waits until all replicas hold the sums")        \
     /* TTLs and wall clocks. */                                                                    \
-    X(touch_own_rank, "a TTL update is ordered by the dot of the original write")                  \
-    X(touch_new_rank, "a TTL update keeps the timestamp of the value")                             \
-    X(touch_unknown_value, "a TTL update applies only where the value is known")                   \
-    X(touch_alone, "a TTL update replicates the counter sums that it has read")                    \
+    X(ttl_update_own_dot, "a TTL update is ordered by the dot of the original write")              \
+    X(ttl_update_new_timestamp, "a TTL update keeps the timestamp of the value")                   \
+    X(ttl_update_without_value, "a TTL update applies only where the value is known")              \
+    X(ttl_update_omits_counts, "a TTL update replicates the counter sums that it has read")        \
     X(expiry_local, "every replica stores the same absolute expiry time")                          \
     X(expiry_lost, "read repair copies the expiry time of a version")                              \
-    X(span_by_wall, "a counter's TTL ends it even if the HLC is past the expiry")                  \
-    X(wall_by_own, "clock skew is measured against the cluster median")                            \
-    X(expiry_by_own, "a node whose clock is ahead does not expire keys early")                     \
-    X(wall_alone, "a node with a skewed clock uses the cluster time")                              \
-    X(leap_believed, "a forward jump of the cluster time is adopted after a delay")                \
-    X(expiry_untold, "read requests and responses carry the sender's time")                        \
-    X(expiry_unheard, "a later time reported by a peer applies to expiry")                         \
-    X(expiry_asks_once, "a read restarts if the value expired during the query")                   \
-    X(expiry_asks_few, "a read of a value about to expire queries more replicas")                  \
-    X(start_by_own, "a starting node waits for the cluster time to expire keys")                   \
+    X(counter_ttl_below_hlc, "a counter's TTL ends it even if the HLC is past the expiry")         \
+    X(skew_from_own_clock, "clock skew is measured against the cluster median")                    \
+    X(expiry_by_own_clock, "a node whose clock is ahead does not expire keys early")               \
+    X(skewed_clock_used, "a node with a skewed clock uses the cluster time")                       \
+    X(clock_jump_trusted, "a forward jump of the cluster time is adopted after a delay")           \
+    X(expiry_time_not_sent, "read requests and responses carry the sender's time")                 \
+    X(expiry_time_ignored, "a later time reported by a peer applies to expiry")                    \
+    X(expiry_not_rechecked, "a read restarts if the value expired during the query")               \
+    X(expiry_small_quorum, "a read of a value about to expire queries more replicas")              \
+    X(startup_uses_own_clock, "a starting node waits for the cluster time to expire keys")         \
     /* Version vectors, read repair and anti-entropy. */                                           \
-    X(replaced_into_clock, "replaced dots stay out of the version vector")                         \
+    X(replaced_dots_added, "replaced dots stay out of the version vector")                         \
     X(residual_lost, "a replaced dot is remembered until its write arrives")                       \
-    X(repair_clock, "read repair does not add dots to the version vector")                         \
+    X(read_repair_adds_dots, "read repair does not add dots to the version vector")                \
     X(repair_drops_tombstone, "read repair keeps a tombstone that other replicas collected")       \
-    X(repair_adopts, "read repair does not resolve orphaned writes")                               \
-    X(repair_is_newest, "read repair merges with the stored versions")                             \
-    X(lost_questions_stay, "lost anti-entropy requests free their slots")                          \
-    X(state_partial_clock, "only a complete response merges the version vector")                   \
-    X(join_keeps_obsolete, "anti-entropy drops versions that the sender replaced")                 \
-    X(missing_drops_clear, "anti-entropy keeps range tombstones the sender lacks")                 \
-    X(digest_omits, "digests are 64 bits wide and are resent after a reconnect")                   \
-    X(orphans_stay, "the writes of a failed coordinator reach all replicas")                       \
-    X(no_adoption, "a version outside all version vectors is added to one")                        \
+    X(read_repair_takes_orphans, "read repair does not resolve orphaned writes")                   \
+    X(read_repair_overwrites, "read repair merges with the stored versions")                       \
+    X(lost_exchange_not_retried, "lost anti-entropy requests free their slots")                    \
+    X(partial_state_adds_dots, "only a complete response merges the version vector")               \
+    X(merge_keeps_obsolete, "anti-entropy drops versions that the sender replaced")                \
+    X(range_tombstone_dropped, "anti-entropy keeps range tombstones the sender lacks")             \
+    X(digest_incomplete, "digests are 64 bits wide and are resent after a reconnect")              \
+    X(orphans_unresolved, "the writes of a failed coordinator reach all replicas")                 \
+    X(orphans_not_recorded, "a version outside all version vectors is added to one")               \
     /* Tombstone GC, log truncation and startup. */                                                \
     X(no_tombstone, "DEL stores a tombstone")                                                      \
-    X(forget_half, "tombstone GC needs a report from every replica")                               \
-    X(forget_early, "tombstone GC waits until the local vector covers all reports")                \
-    X(collect_volatile_clock, "a replica reports only durable version vectors")                    \
+    X(gc_without_all_reports, "tombstone GC needs a report from every replica")                    \
+    X(gc_before_covered, "tombstone GC waits until the local vector covers all reports")           \
+    X(gc_unsynced_report, "a replica reports only durable version vectors")                        \
     X(log_delete_early, "log truncation waits until every replica has the entries")                \
     X(reports_ignored, "a new report from a replica triggers log truncation")                      \
     X(checkpoint_missing, "log truncation first checkpoints the version vector")                   \
     X(checkpoint_unsynced, "a checkpoint contains only durable dots")                              \
-    X(clock_base_too_high, "a recovered version vector has only stored dots")                      \
+    X(recovered_vector_too_high, "a recovered version vector has only stored dots")                \
     X(no_log_after_restart, "a restart reloads the dot log")                                       \
     X(count_open_batch, "the first key count waits until the open batch is committed")             \
     /* Actors and actor GC. */                                                                     \
     X(reuse_actor, "a node takes a new actor after an unclean shutdown")                           \
-    X(counter_restarts, "a clean restart continues the actor's dot counters")                      \
-    X(witness_unread, "a killed node keeps its actor only if no commit was lost")                  \
-    X(clean_actor_unheard, "a node keeps its actor only if all peers responded")                   \
-    X(hello_unjudged, "a node keeps its actor only after peers accept its hello")                  \
-    X(retire_one_away, "actor GC needs the agreement of every member")                             \
-    X(retire_unsettled, "actor GC waits until orphaned writes are resolved")                       \
-    X(retire_hinted, "actor GC waits until all hints are delivered")                               \
-    X(retire_writes_on, "a node takes a new actor when actor GC begins")                           \
-    X(retire_unfilled, "a replica defers actor GC during a partition transfer")                    \
+    X(dot_counter_restarts, "a clean restart continues the actor's dot counters")                  \
+    X(shared_marker_ignored, "a killed node keeps its actor only if no commit was lost")           \
+    X(actor_kept_without_peers, "a node keeps its actor only if all peers responded")              \
+    X(actor_kept_before_check, "a node keeps its actor only after peers accept its hello")         \
+    X(actor_gc_missing_replica, "actor GC needs the agreement of every member")                    \
+    X(actor_gc_with_orphans, "actor GC waits until orphaned writes are resolved")                  \
+    X(actor_gc_with_hints, "actor GC waits until all hints are delivered")                         \
+    X(actor_gc_keeps_writing, "a node takes a new actor when actor GC begins")                     \
+    X(actor_gc_during_transfer, "a replica defers actor GC during a partition transfer")           \
     /* Hinted handoff. */                                                                          \
     X(hint_acked_unsynced, "a fallback acknowledges a hint only after the sync")                   \
     X(hint_dropped_before_ack, "a hint is kept until its target acknowledges it")                  \
     X(hint_lost_on_restart, "a restart reloads the stored hints")                                  \
     X(hint_never_delivered, "hints are delivered when their target is reachable")                  \
-    X(hint_for_nobody, "a hint for a former replica goes to a current one")                        \
+    X(hint_for_removed_node, "a hint for a former replica goes to a current one")                  \
     X(hint_overwrites, "a delivered hint merges with the stored versions")                         \
     X(hint_before_durable, "a hint is sent only after the coordinator's own sync")                 \
-    X(hint_join_loses_dot, "a hint merged into a later one keeps its dot")                         \
+    X(hint_merge_loses_dot, "a hint merged into a later one keeps its dot")                        \
     X(hint_counts_in_strict, "fallbacks count only in a sloppy quorum")                            \
     X(delete_leaves_no_hint, "a delete counts a fallback only if it stores a hint there")          \
     /* Partition transfer. */                                                                      \
-    X(sync_counts_while_syncing, "a vnode that is catching up acknowledges no write")              \
-    X(sync_serves_reads, "a vnode that is catching up serves no request")                          \
-    X(chunk_live_clock, "a chunk carries the version vector from before its scan")                 \
-    X(chunk_early_clock, "the version vector is merged only after the last chunk")                 \
-    X(chunk_forgotten_clock, "a chunk is void if a rebuild began during its scan")                 \
-    X(sync_skips_own_keys, "a transfer also merges keys that the sender lacks")                    \
-    X(sync_late_delta, "a late write that the transfer covered is dropped")                        \
-    X(sync_cursor_early, "the transfer cursor is stored only after its keys")                      \
-    X(sync_overtakes_load, "a transfer waits for a disk read of the same key")                     \
-    X(sync_skips_unreadable, "a transfer does not skip an unreadable record")                      \
-    X(sync_trusts_disk, "the sender of a transfer checks for silently lost records")               \
-    X(sync_waits_for_lost, "a transfer does not wait for dots that are lost")                      \
+    X(catch_up_acks_writes, "a vnode that is catching up acknowledges no write")                   \
+    X(catch_up_serves_reads, "a vnode that is catching up serves no request")                      \
+    X(chunk_live_vector, "a chunk carries the version vector from before its scan")                \
+    X(chunk_early_vector, "the version vector is merged only after the last chunk")                \
+    X(chunk_discarded_vector, "a chunk is void if a rebuild began during its scan")                \
+    X(transfer_skips_local_keys, "a transfer also merges keys that the sender lacks")              \
+    X(transfer_applies_late_write, "a late write that the transfer covered is dropped")            \
+    X(transfer_cursor_early, "the transfer cursor is stored only after its keys")                  \
+    X(transfer_overtakes_read, "a transfer waits for a disk read of the same key")                 \
+    X(transfer_skips_unreadable, "a transfer does not skip an unreadable record")                  \
+    X(transfer_trusts_disk, "the sender of a transfer checks for silently lost records")           \
+    X(transfer_waits_for_lost, "a transfer does not wait for dots that are lost")                  \
     /* Changes of the replica set. */                                                              \
-    X(sync_one, "a new replica copies from enough old replicas")                                   \
-    X(sync_unfenced, "a transfer source must know the joint epoch")                                \
-    X(sync_by_clock, "a new replica also copies versions outside the vector")                      \
+    X(handoff_from_one_replica, "a new replica copies from enough old replicas")                   \
+    X(handoff_unfenced, "a transfer source must know the joint epoch")                             \
+    X(handoff_skips_orphans, "a new replica also copies versions outside the vector")              \
     X(no_joint, "requests during a handoff need quorums of the old and the new replicas")          \
     X(joint_reads_old, "reads during a handoff need R of the new replicas too")                    \
     X(joint_writes_old, "writes during a handoff need W of the new replicas too")                  \
     X(no_fence, "requests from an older epoch are rejected")                                       \
     X(no_drain, "a leaving replica keeps its data until the new replicas have copied it")          \
-    X(forget_undrained, "tombstone GC pauses while a replica is leaving")                          \
+    X(gc_during_handoff, "tombstone GC pauses while a replica is leaving")                         \
     X(return_reuses_dots, "a returning replica continues after the last dot that it issued")       \
     X(dropped_log_returns, "a restart skips the log entries of a dropped partition")               \
-    X(owner_unawares, "a restored node copies partitions new to it")                               \
-    X(given_up_is_gone, "a new replica keeps records its only source has lost")                    \
+    X(restored_replica_skips_transfer, "a restored node copies partitions new to it")              \
+    X(handoff_drops_abandoned, "a new replica keeps records its only source has lost")             \
     /* Membership. */                                                                              \
     X(vote_any_ballot, "a Paxos acceptor rejects ballots below its promise")                       \
     X(vote_half, "a Paxos majority is more than half of the acceptors")                            \
     X(proposal_own_value, "a Paxos proposer adopts the highest accepted value")                    \
     X(proposal_ballot_reused, "Paxos ballots of different processes are distinct")                 \
-    X(accepted_unkept, "a Paxos acceptor persists the ballot that it accepted")                    \
-    X(configuration_unkept, "a node persists its newest configuration")                            \
-    X(gone_with_data, "a member is removed only when it holds no partition")                       \
+    X(accepted_not_persisted, "a Paxos acceptor persists the ballot that it accepted")             \
+    X(configuration_not_persisted, "a node persists its newest configuration")                     \
+    X(removed_with_data, "a member is removed only when it holds no partition")                    \
     X(cut_over_early, "a handoff ends only when all new replicas have caught up")                  \
-    X(full_disk_joins, "a partition is assigned only to nodes with free disk space")               \
-    X(turned_forward, "a cancelled handoff restores the old replicas")                             \
+    X(full_disk_assigned, "a partition is assigned only to nodes with free disk space")            \
+    X(cancel_not_reverted, "a cancelled handoff restores the old replicas")                        \
     X(moves_overlap, "a partition has at most one handoff at a time")                              \
     X(leaver_dropped, "a leaving replica is released only after its data is copied")               \
-    X(heirs_forgotten, "forced reconfiguration keeps the surviving replicas")                      \
+    X(recover_ignores_survivors, "forced reconfiguration keeps the surviving replicas")            \
     /* Nodes that lost data, and duplicate node ids. */                                            \
-    X(anchor_ignored, "startup compares the store with the commit marker")                         \
-    X(anchor_before_sync, "the commit marker is written only after the sync")                      \
-    X(peers_forget_commit, "peers detect a node that restarts from an older copy")                 \
-    X(amnesiac_keeps_actor, "a node that lost data takes a new actor")                             \
-    X(amnesiac_serves, "a node that lost data joins no quorum until it is rebuilt")                \
-    X(amnesiac_joins_one, "a node that lost data copies from enough replicas")                     \
-    X(epoch_not_noted, "the store epochs of members are persisted")                                \
+    X(commit_marker_ignored, "startup compares the store with the commit marker")                  \
+    X(commit_marker_before_sync, "the commit marker is written only after the sync")               \
+    X(rollback_undetected, "peers detect a node that restarts from an older copy")                 \
+    X(data_loss_keeps_actor, "a node that lost data takes a new actor")                            \
+    X(data_loss_serves, "a node that lost data joins no quorum until it is rebuilt")               \
+    X(rebuild_from_one_replica, "a node that lost data copies from enough replicas")               \
+    X(store_epoch_not_persisted, "the store epochs of members are persisted")                      \
     X(stale_epoch_ack, "acknowledgements from an older store epoch do not count")                  \
     X(clone_accepted, "two processes with the same node id are detected")                          \
-    X(twin_one_refused, "both processes with a duplicate node id are rejected")                    \
+    X(duplicate_one_rejected, "both processes with a duplicate node id are rejected")              \
     X(original_displaced, "a clone cannot replace an original that was recently alive")            \
-    X(twin_proven, "a node that was rejected as a duplicate is rebuilt")                           \
+    X(duplicate_not_rebuilt, "a node that was rejected as a duplicate is rebuilt")                 \
     /* Corruption and silent loss. */                                                              \
     X(checksum_ignored, "every record's checksum is verified when the record is read")             \
-    X(patrol_blind, "the scrub reports corrupt records and checksum mismatches")                   \
-    X(sums_ignored, "a replica that differs from the majority is rebuilt")                         \
-    X(sums_unkept, "startup compares the records with the stored checksum")                        \
-    X(power_doubted, "unsynced commits lost in a power failure are no corruption")                 \
-    X(clear_skips_damaged, "a range tombstone also applies to a corrupt record")                   \
-    X(vanished_is_gone, "a missing version needs a replacement to count as deleted")               \
-    X(vanished_stays, "a silent loss that a read detects starts a comparison")                     \
-    X(absent_at_once, "with R = 1, a second replica confirms that a key is missing")               \
-    X(siblings_untold, "a causal write lists the siblings that it leaves in place")                \
-    X(siblings_unasked, "a causal write on an empty key checks for lost siblings")                 \
-    X(silence_ends_siblings, "a sender's empty record removes no siblings")                        \
-    X(doubted_claims, "a replica that may have lost records cannot drop siblings")                 \
-    X(span_explains, "a TTL explains only the missing counters that it has ended")                 \
-    X(restart_explains, "only a compacted sum replaces an earlier actor's")                        \
-    X(heal_together, "the replicas of a partition are rebuilt one at a time")                      \
-    X(heal_untold, "a corrupt replica sends its unique writes before the rebuild")                 \
-    X(heal_claims, "a rebuild aims only for the dots that all replicas have")                      \
-    X(heal_forgets_all, "a rebuild keeps the dots that all replicas have")                         \
-    X(damaged_wait, "a corrupt replica can be the source of another one's rebuild")                \
-    X(lost_awaited, "a rebuild does not wait for a removed replica")                               \
-    X(first_leaver, "a quarantined key waits for all leaving replicas")                            \
+    X(scrub_checks_nothing, "the scrub reports corrupt records and checksum mismatches")           \
+    X(comparison_ignored, "a replica that differs from the majority is rebuilt")                   \
+    X(startup_checksum_ignored, "startup compares the records with the stored checksum")           \
+    X(power_loss_as_corruption, "unsynced commits lost in a power failure are no corruption")      \
+    X(flush_skips_corrupt, "a range tombstone also applies to a corrupt record")                   \
+    X(silent_loss_as_delete, "a missing version needs a replacement to count as deleted")          \
+    X(silent_loss_not_repaired, "a silent loss that a read detects starts a comparison")           \
+    X(not_found_unconfirmed, "with R = 1, a second replica confirms that a key is missing")        \
+    X(siblings_not_listed, "a causal write lists the siblings that it leaves in place")            \
+    X(siblings_not_queried, "a causal write on an empty key checks for lost siblings")             \
+    X(empty_record_drops_siblings, "a sender's empty record removes no siblings")                  \
+    X(suspect_replica_trusted, "a replica that may have lost records cannot drop siblings")        \
+    X(ttl_hides_lost_counter, "a TTL explains only the missing counters that it has ended")        \
+    X(new_actor_hides_lost_counter, "only a compacted sum replaces an earlier actor's")            \
+    X(rebuild_concurrent, "the replicas of a partition are rebuilt one at a time")                 \
+    X(rebuild_without_flush, "a corrupt replica sends its unique writes before the rebuild")       \
+    X(rebuild_claims_lost_dots, "a rebuild aims only for the dots that all replicas have")         \
+    X(rebuild_drops_vector, "a rebuild keeps the dots that all replicas have")                     \
+    X(rebuild_deadlock, "a corrupt replica can be the source of another one's rebuild")            \
+    X(rebuild_waits_for_removed, "a rebuild does not wait for a removed replica")                  \
+    X(repair_from_first_leaver, "a quarantined key waits for all leaving replicas")                \
     /* Large values. */                                                                            \
     X(blob_not_waited_for, "a version is applied only when all chunks of its value are stored")    \
-    X(blob_outwaited, "chunks are kept while their write is in flight")                            \
+    X(blob_collected_in_flight, "chunks are kept while their write is in flight")                  \
     X(blob_kept_in_use, "chunks are deleted when no version refers to them")                       \
-    X(piece_asked_back, "a request to repair a chunk triggers no repair in return")                \
+    X(chunk_repair_loops, "a request to repair a chunk triggers no repair in return")              \
     /* The simulator itself. */                                                                    \
     X(seed_ignored, "a node's random numbers depend only on the seed of the run")
 
 /* Mutants of the storage and I/O layers, which the crash tests must kill (tests/crash). */
 #define MUTANT_DISK_LIST(X)                                                                        \
     X(disk_ack_unsynced, "a commit is reported as durable only after its sync")                    \
-    X(disk_sync_forgiven, "a failed sync stops the node")                                          \
-    X(disk_write_forgiven, "a failed write stops the node")                                        \
-    X(disk_merge_ends, "the node survives a compaction that runs out of space")                    \
-    X(disk_names_unsynced, "the parent of a new directory is synced")
+    X(disk_sync_error_ignored, "a failed sync stops the node")                                     \
+    X(disk_write_error_ignored, "a failed write stops the node")                                   \
+    X(disk_full_compaction_fatal, "the node survives a compaction that runs out of space")         \
+    X(disk_directory_unsynced, "the parent of a new directory is synced")
 
 /* Mutants of the failure detector, which its unit tests must kill (tests/sim/gossip/mutants.c). */
 #define MUTANT_GOSSIP_LIST(X)                                                                      \
-    X(gossip_one_word, "two members must report a failure before a node is dead")                  \
+    X(gossip_single_report, "two members must report a failure before a node is dead")             \
     X(gossip_no_indirect, "a failed probe is retried through other members")                       \
     X(gossip_no_refutation, "a suspected member refutes the suspicion")                            \
     X(gossip_no_buddy, "a message to a suspected member carries the suspicion")                    \
     X(gossip_old_incarnation, "a rumor with an older incarnation is ignored")                      \
-    X(gossip_told_once, "a rumor is retransmitted several times")                                  \
-    X(gossip_dead_forgotten, "dead members are still pinged")                                      \
-    X(gossip_sleeper_accuses, "a process that was paused discards its stale probe")                \
+    X(gossip_no_retransmit, "a rumor is retransmitted several times")                              \
+    X(gossip_dead_not_probed, "dead members are still pinged")                                     \
+    X(gossip_pause_ignored, "a process that was paused discards its stale probe")                  \
     X(gossip_health_ignored, "a slow node lengthens its timeouts (Lifeguard)")                     \
     X(gossip_any_cluster, "datagrams of other clusters are dropped")                               \
     X(gossip_replay, "replayed datagrams are dropped")                                             \
-    X(gossip_moved_untold, "a member's new address is learned from others")
+    X(gossip_address_not_relayed, "a member's new address is learned from others")
 
 enum mutant {
     MUTANT_none,
@@ -260,6 +260,7 @@ enum mutant {
 extern enum mutant mutant_on; /* The enabled mutant. The test program defines it. */
 #define MUTANT(name) (mutant_on == MUTANT_##name)
 #else
-#define MUTANT(name) (MUTANT_##name < 0) /* Always false, but an unlisted name fails to compile.   \
-                                          */
+#define MUTANT(name)                                                                               \
+    (MUTANT_##name < 0) /* Always false, but an unlisted name fails to compile.                    \
+                         */
 #endif

@@ -52,7 +52,7 @@ CASES = [
     ({"ring/d.h": "void f(void) { strcpy(a, b); }"}, "ring/d.h:1: strcpy is banned"),
     ({"ring/e.h": "void f(void) { malloc (1); }"}, "ring/e.h:1: malloc is allowed only in base/"),
     ({"tests/a.h": "enum { NEVER = UINT32_MAX };"}, "tests/a.h:1: an enumerator beyond int"),
-    ({"ring/f.h": "bool f(void) { return MUTANT(low_tag); }"}, "ring/f.h:1: a mutant belongs in a .c file"),
+    ({"ring/f.h": "bool f(void) { return MUTANT(low_timestamp); }"}, "ring/f.h:1: a mutant belongs in a .c file"),
     ({"tests/b.h": f"/* {'x' * 95} */"}, "tests/b.h:1: 101 columns"),
     ({"ring/g.h": "/* TO" "DO: later */"}, "ring/g.h:1: a note to do something later"),
     ({"ring/h.h": "int f(void)\n{\n" + "    g();\n" * 71 + "}\n"}, "ring/h.h:2: a function of 71 lines"),

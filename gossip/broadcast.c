@@ -81,7 +81,7 @@ void broadcast_mark_sent(struct broadcast *broadcast, uint16_t member, unsigned 
     unsigned transmits = broadcast->items[member].transmits + 1U;
     broadcast_remove(broadcast, member);
     if (transmits < MIN(transmits_max, (unsigned)BROADCAST_TRANSMITS_MAX) &&
-        !MUTANT(gossip_told_once)) {
+        !MUTANT(gossip_no_retransmit)) {
         append(broadcast, member, transmits);
     }
 }

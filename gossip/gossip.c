@@ -193,7 +193,7 @@ static void learn_address(struct gossip *gossip, uint16_t member, struct bytes a
 
     ASSERT(member == probe->member);
     if (address.size > 0 && io->moved != NULL && !probe->answered &&
-        !was_seen(gossip, member, probe->began_ns) && !MUTANT(gossip_moved_untold)) {
+        !was_seen(gossip, member, probe->began_ns) && !MUTANT(gossip_address_not_relayed)) {
         io->moved(io->context, member, address);
     }
 }
@@ -292,7 +292,7 @@ static uint16_t next_target(struct gossip *gossip)
         if (table_is_active(&gossip->table, member)) {
             return member;
         }
-        if (dead_pings++ < DEAD_PINGS_MAX && !MUTANT(gossip_dead_forgotten)) {
+        if (dead_pings++ < DEAD_PINGS_MAX && !MUTANT(gossip_dead_not_probed)) {
             send_ping(gossip, member, 0);
         }
     }
@@ -405,7 +405,7 @@ static bool was_paused(struct gossip *gossip, uint64_t now_ns)
 {
     uint64_t late_ns = now_ns - MIN(now_ns, gossip->period_ns);
 
-    if (late_ns < gossip->options.timing.probe_ms * 1000000ULL || MUTANT(gossip_sleeper_accuses)) {
+    if (late_ns < gossip->options.timing.probe_ms * 1000000ULL || MUTANT(gossip_pause_ignored)) {
         return false;
     }
     gossip->stats.pauses++;

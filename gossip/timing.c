@@ -67,5 +67,5 @@ uint64_t timing_suspicion_ms(const struct gossip_timing *timing, unsigned n, uns
 
 unsigned timing_accusers_needed(unsigned n)
 {
-    return n >= 3 && !MUTANT(gossip_one_word) ? 2 : 1;
+    return n >= 3 && !MUTANT(gossip_single_report) ? 2 : 1;
 }

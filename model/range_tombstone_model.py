@@ -24,7 +24,7 @@ lose unsynced writes, anti-entropy and partition transfer. The checks are those 
 Mutants: flush_into_clock (C enters the version vector), clear_own_clock (C is only the coordinator's vector),
 clear_dots_only (no implied tombstone), clear_rank_only (no C), clear_hides_only (late versions in C are accepted),
 clear_forgotten_unswept (collected before keys are rewritten), clear_low_tag, clear_swallows (a later flush drops an
-earlier one's C), repair_drops_clear, missing_drops_clear (removed because another replica lacks it).
+earlier one's C), repair_drops_clear, range_tombstone_dropped (removed because another replica lacks it).
 
 Usage: range_tombstone_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -103,7 +103,7 @@ class Clearable(Replica):
             self.load(k)
         held = dict(self.store.get(ALL, {}))
         super().join(answer)
-        if answer[1] is not None and held and "missing_drops_clear" not in MUTANTS:
+        if answer[1] is not None and held and "range_tombstone_dropped" not in MUTANTS:
             res = answer[3].get(ALL, ({}, set()))[1]
             self.store.setdefault(ALL, {}).update({f: v for f, v in held.items() if f not in res or f in self.clock})
             self.tidy(ALL)
@@ -332,7 +332,7 @@ def run(seed):
 
 CAUGHT_BY = dict(flush_into_clock=50, clear_own_clock=14, clear_dots_only=1, clear_rank_only=1, clear_hides_only=39,
                  clear_forgotten_unswept=1, clear_low_tag=55, clear_swallows=356, repair_drops_clear=46,
-                 missing_drops_clear=1419)
+                 range_tombstone_dropped=1419)
 
 
 if __name__ == "__main__":

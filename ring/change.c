@@ -83,7 +83,7 @@ static bool update_members(struct configuration *next, const struct change_facts
             member->status = MEMBER_REMOVED;
             changed = true;
         } else if ((member->status == MEMBER_LEAVING || member->status == MEMBER_REMOVED) &&
-                   (!holds_partition(next, i) || MUTANT(gone_with_data))) {
+                   (!holds_partition(next, i) || MUTANT(removed_with_data))) {
             member->status = MEMBER_GONE;
             changed = true;
         }
@@ -141,7 +141,7 @@ static void roll_back(struct configured_partition *partition, uint64_t number)
 {
     struct configured_set new = partition->new;
 
-    if (!MUTANT(turned_forward)) {
+    if (!MUTANT(cancel_not_reverted)) {
         partition->new = partition->old;
         partition->old = new;
     }
@@ -412,7 +412,7 @@ static bool has_disk_space(const struct change_facts *facts, const struct config
         found = found && (wanted[i] >= facts->members_count || configured_set_has(now, wanted[i]) ||
                           incoming[wanted[i]] < facts->takes[wanted[i]]);
     }
-    return found || MUTANT(full_disk_joins);
+    return found || MUTANT(full_disk_assigned);
 }
 
 /* Add to counts[m] the partitions that member m is currently handing off. */

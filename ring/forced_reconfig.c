@@ -60,7 +60,7 @@ static struct configured_set surviving_holders(const struct configured_partition
     const struct configured_set *replicas = authoritative_set(partition);
     struct configured_set left = {0};
 
-    if (MUTANT(heirs_forgotten)) {
+    if (MUTANT(recover_ignores_survivors)) {
         return left;
     }
     left.count = (uint8_t)append(replicas->members, replicas->count, lost, left.members, 0);

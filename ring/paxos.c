@@ -71,7 +71,7 @@ void voter_encode(const struct voter *voter, struct buf *out)
     buf_put_be64(out, voter->number);
     buf_put_be64(out, voter->promised.round);
     buf_put_be64(out, voter->promised.run_id);
-    bool forgets = MUTANT(accepted_unkept);
+    bool forgets = MUTANT(accepted_not_persisted);
     buf_put_be64(out, forgets ? 0 : voter->accepted.round);
     buf_put_be64(out, voter->accepted.run_id);
     buf_put_bytes(out, forgets ? (struct bytes){NULL, 0} : buf_bytes(&voter->value));

@@ -16,7 +16,7 @@ enum { DIRECTORY_MODE = 0700 };
 int directory_sync_parent(const char *path)
 {
     char text[PATH_MAX];
-    if (MUTANT(disk_names_unsynced)) {
+    if (MUTANT(disk_directory_unsynced)) {
         return 0;
     }
     if (snprintf(text, sizeof(text), "%s", path) >= (int)sizeof(text)) {

@@ -126,7 +126,7 @@ static enum err commit(struct storage *storage)
     size_t size = batch_clear(rocks);
     if (status != NULL) {
         enum err err = rocks_failure_on_write(&rocks->failures, "write", status);
-        return MUTANT(disk_write_forgiven) ? OK : err;
+        return MUTANT(disk_write_error_ignored) ? OK : err;
     }
     count(&rocks->counters.commits, 1);
     count(&rocks->counters.commit_bytes, size);
@@ -158,7 +158,7 @@ static enum err check_background(struct rocks *rocks)
     if (status != NULL) {
         return rocks_failure_on_write(&rocks->failures, "flush or compaction", status);
     }
-    if (MUTANT(disk_merge_ends)) {
+    if (MUTANT(disk_full_compaction_fatal)) {
         rocks_failure_set_fatal(&rocks->failures, "compaction", "No space left on device");
         return ERR_IO;
     }
@@ -179,7 +179,7 @@ static enum err sync(struct storage *storage)
     rocks_failure_set_syncing(false);
     if (status != NULL) {
         enum err err = rocks_failure_on_write(&rocks->failures, "sync", status);
-        return MUTANT(disk_sync_forgiven) ? OK : err;
+        return MUTANT(disk_sync_error_ignored) ? OK : err;
     }
     count(&rocks->counters.syncs, 1);
     enum err err = check_background(rocks);

@@ -53,7 +53,7 @@ void rocks_failure_set_fatal(struct rocks_failures *failures, const char *what, 
         snprintf(failures->fatal_message, ROCKS_FAILURE_SIZE_MAX, "%s: %s", what, why);
         atomic_store(&failures->fatal, failures->fatal_message);
     }
-    if (!MUTANT(disk_write_forgiven) && !MUTANT(disk_sync_forgiven)) {
+    if (!MUTANT(disk_write_error_ignored) && !MUTANT(disk_sync_error_ignored)) {
         atomic_store(&failures->failed, true);
     }
 }

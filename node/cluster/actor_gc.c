@@ -33,7 +33,7 @@ void retire_obey(struct node *node)
 
     /* Before its owners count: requests begin again with them. */
     if (node->state > NODE_IDENTIFYING && actor_generation(node->actor) < known->generation &&
-        !MUTANT(retire_writes_on)) {
+        !MUTANT(actor_gc_keeps_writing)) {
         start_new_actor(node);
         node_log(node, LOG_INFO, "clocks are made shorter: this node goes on as actor %016llx",
                  (unsigned long long)node->actor);
@@ -42,7 +42,7 @@ void retire_obey(struct node *node)
     bool may = known->closed > 0 && topology->promise == known->closed_number - 1;
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        if ((may || MUTANT(retire_unfilled)) && partition->epoch == known->closed_number &&
+        if ((may || MUTANT(actor_gc_during_transfer)) && partition->epoch == known->closed_number &&
             quorum_owners(node->quorum, (uint16_t)p)->epoch < partition->epoch) {
             quorum_close(node->quorum, (uint16_t)p, known->closed);
         }
@@ -91,7 +91,7 @@ void retire_facts(const struct node *node, struct generation_facts *facts)
         .long_vectors = node->options.retire_actors > 0 &&
                         quorum_actors(node->quorum) > active + node->options.retire_actors,
         .promised = promised + regret > 0,
-        .all_promised = promised + MUTANT(retire_one_away) >= active,
+        .all_promised = promised + MUTANT(actor_gc_missing_replica) >= active,
         .promises_stuck = regret > 0 || (promised > 0 && topology->promised_ns != 0 &&
                                          waited_ms >= (uint64_t)PROMISE_EXCHANGES *
                                                           node->options.clock_exchange_ms),
@@ -100,7 +100,7 @@ void retire_facts(const struct node *node, struct generation_facts *facts)
 
 static bool all_could(const struct node *node)
 {
-    unsigned others = 0, could = MUTANT(retire_one_away);
+    unsigned others = 0, could = MUTANT(actor_gc_missing_replica);
 
     for (uint16_t i = 0; i < node->members_count; i++) {
         const struct node_member *member = &node->members[i];

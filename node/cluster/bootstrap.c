@@ -295,8 +295,9 @@ static bool peers_were_heard(const struct node *node, bool *all)
     *all = true;
     for (unsigned i = 0; i < node->members_count; i++) {
         const struct node_member *member = &node->members[i];
-        bool is_heard = member->connection != NULL &&
-                        (member->alive_ns != 0 || !node->keeps_actor || MUTANT(hello_unjudged));
+        bool is_heard =
+            member->connection != NULL &&
+            (member->alive_ns != 0 || !node->keeps_actor || MUTANT(actor_kept_before_check));
         if (i != node->self && !is_heard && member->status != MEMBER_GONE) {
             *all = false;
             heard = heard && member->connection == NULL && member->unreachable;
@@ -349,7 +350,7 @@ void form_step(struct node *node)
     bool all = false;
     if (node->phase == PHASE_SERVING) {
         if (peers_were_heard(node, &all)) {
-            if (node->keeps_actor && node->clean && !all && !MUTANT(clean_actor_unheard)) {
+            if (node->keeps_actor && node->clean && !all && !MUTANT(actor_kept_without_peers)) {
                 start_new_actor(node); /* Who is away may know dots that we do not remember. */
             }
             serve(node);

@@ -493,7 +493,7 @@ static bool has_forgotten(const struct node *node, uint16_t index, const struct 
                   !recall_forgot(recall, said) && recall->known && said->run_id != 0 &&
                       said->epoch < quorum_epoch_of(node->quorum, index));
     return recall_forgot(recall, said) ||
-           (recall->known && said->run_id != 0 && !MUTANT(peers_forget_commit) &&
+           (recall->known && said->run_id != 0 && !MUTANT(rollback_undetected) &&
             said->epoch < quorum_epoch_of(node->quorum, index));
 }
 

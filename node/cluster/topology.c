@@ -434,7 +434,7 @@ void topology_store(struct node *node)
     struct topology *topology = &node->topology;
     struct bytes value = buf_bytes(&topology->encoded);
 
-    if (topology->known.number > 1 && !MUTANT(configuration_unkept)) {
+    if (topology->known.number > 1 && !MUTANT(configuration_not_persisted)) {
         quorum_put_meta(node->quorum, BYTES_LITERAL(NODE_CONFIGURATION_RECORD), &value);
         topology->store_sequence = quorum_sequence(node->quorum);
         topology->store_number = topology->known.number;

@@ -61,7 +61,7 @@ void start_new_actor(struct node *node)
 
     node->actor = ((uint64_t)node->self + 1) << (64 - ACTOR_MEMBER_BITS) |
                   generation << ACTOR_RANDOM_BITS | prng_next(&node->prng) >> ACTOR_RANDOM_BITS;
-    quorum_set_identity(node->quorum, node->actor, MUTANT(hlc_falls_restart) ? 0 : hlc);
+    quorum_set_identity(node->quorum, node->actor, MUTANT(hlc_reset_on_restart) ? 0 : hlc);
     meta_put_u64(node, BYTES_LITERAL("actor"), node->actor);
     meta_put_u64(node, BYTES_LITERAL("boot"), node->boot); /* A peer may have known a higher one. */
     node->memory.commit_marker.boot = node->boot;
@@ -88,7 +88,7 @@ void start_identify(struct node *node)
     memcpy(node->members[node->self].id, node->id, NODE_ID_SIZE);
     node->members[node->self].id_known = true;
     node->boot++;
-    bool forgot = node->memory.verdict == MEMORY_AMNESIAC && !MUTANT(amnesiac_keeps_actor);
+    bool forgot = node->memory.verdict == MEMORY_AMNESIAC && !MUTANT(data_loss_keeps_actor);
     bool whole = memory_is_whole(node);
     bool young = actor_generation(node->actor) >= generation_now(node);
     node->keeps_actor =
@@ -100,7 +100,7 @@ void start_identify(struct node *node)
     }
     if (node->keeps_actor || (MUTANT(reuse_actor) && node->actor != 0)) {
         quorum_set_identity(node->quorum, node->actor,
-                            MUTANT(hlc_falls_restart) ? 0 : node->hlc_bound);
+                            MUTANT(hlc_reset_on_restart) ? 0 : node->hlc_bound);
     } else {
         start_new_actor(node);
     }

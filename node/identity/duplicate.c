@@ -238,7 +238,7 @@ static void refuse(struct node *node, struct connection *connection)
 /* The process that was let in, if there is one. */
 static void refuse_member(struct node *node, struct node_member *member)
 {
-    if (member->connection != NULL && !MUTANT(twin_one_refused)) {
+    if (member->connection != NULL && !MUTANT(duplicate_one_rejected)) {
         refuse(node, member->connection);
     }
 }
@@ -369,7 +369,7 @@ static void forget(struct node *node)
     uint8_t n, r, w;
 
     quorum_effective(node->quorum, &n, &r, &w);
-    if (memory->rebuilding || n == 1 || MUTANT(twin_proven) ||
+    if (memory->rebuilding || n == 1 || MUTANT(duplicate_not_rebuilt) ||
         memory->twin_since_ns > ago_ns(node, TWIN_SURE_MS)) {
         return;
     }

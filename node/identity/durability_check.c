@@ -50,7 +50,7 @@ enum memory_verdict memory_judge(const struct commit_marker *store,
     bool no_store = store->name[0] == '\0';
 
     words[0] = '\0';
-    if (MUTANT(anchor_ignored) ||
+    if (MUTANT(commit_marker_ignored) ||
         (no_store && (commit_marker == NULL || !commit_marker->bootstrapped))) {
         return no_store ? MEMORY_NEW : MEMORY_PROVEN;
     }
@@ -171,7 +171,7 @@ bool memory_is_whole(const struct node *node)
     const struct last_commit *last = &memory->last_commit;
     bool same = last->commit == memory->store.commit && last->hash == memory->store.hash;
 
-    return last->commit != 0 && (same || MUTANT(witness_unread));
+    return last->commit != 0 && (same || MUTANT(shared_marker_ignored));
 }
 
 enum err memory_load(struct node *node, struct bytes value)
@@ -219,7 +219,7 @@ void memory_forget(struct node *node, uint32_t epoch, const char *words)
     if (memory->lost) {
         return; /* Changes nothing on the disk: what is there may be all there is. */
     }
-    if (!MUTANT(amnesiac_serves)) {
+    if (!MUTANT(data_loss_serves)) {
         quorum_set_amnesiac(node->quorum, node->now, epoch);
     }
     memory->commit_marker.epoch = epoch;

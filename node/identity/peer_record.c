@@ -72,7 +72,7 @@ enum err recall_load(struct node *node, uint16_t index, struct bytes value)
 
 bool recall_forgot(const struct recall *recall, const struct recall *said)
 {
-    if (!recall->known || said->run_id == 0 || MUTANT(peers_forget_commit)) {
+    if (!recall->known || said->run_id == 0 || MUTANT(rollback_undetected)) {
         return false;
     }
     if (said->epoch != recall->epoch) {

@@ -53,7 +53,7 @@ static int64_t median_ms(struct node *node, int64_t *low_ms)
     int64_t low = walls[(count - 1) / 2];
     int64_t high = walls[count / 2];
     *low_ms = low;
-    return MUTANT(wall_by_own) ? node->members[node->self].wall_ms : low + (high - low) / 2;
+    return MUTANT(skew_from_own_clock) ? node->members[node->self].wall_ms : low + (high - low) / 2;
 }
 
 /* More than half of the clocks that are known, and two at least, are as near to this as they should
@@ -84,7 +84,7 @@ static bool is_later(const struct node *node, int64_t told_ms, int64_t now_ms)
 {
     return told_ms > now_ms &&
            told_ms - node->wall_near_ms <= 2 * (int64_t)node->options.max_clock_drift_ms &&
-           !MUTANT(expiry_unheard);
+           !MUTANT(expiry_time_ignored);
 }
 
 /* `since_ns`: see latest_ms. */
@@ -116,8 +116,9 @@ int64_t wall_now_ms(struct node *node, const struct event *event)
     bool far =
         heard && llabs(event->wall_ms - common_ms) > far_limit_ms(node, &node->members[node->self]);
 
-    node->wall_near_ms =
-        far && !MUTANT(expiry_by_own) && !MUTANT(wall_alone) ? common_ms : event->wall_ms;
+    node->wall_near_ms = far && !MUTANT(expiry_by_own_clock) && !MUTANT(skewed_clock_used)
+                             ? common_ms
+                             : event->wall_ms;
     int64_t told_ms = latest_ms(node, event->now_ns);
     if (is_later(node, told_ms, node->wall_near_ms)) {
         return told_ms;

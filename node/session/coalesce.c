@@ -75,7 +75,7 @@ void join_add(struct clients *clients, uint64_t token, const struct op *op)
     } else {
         turns_weigh(clients, &clients->requests[(uint32_t)token], 0);
     }
-    if (first || !MUTANT(joined_first_only)) {
+    if (first || !MUTANT(coalesce_first_only)) {
         join->op = *op;
     }
     join->op.key = (struct bytes){join->key, op->key.size};
@@ -97,7 +97,7 @@ static void sum_up(struct join *join, uint32_t most)
         if ((up && down) || __builtin_add_overflow(join->sum, amount, &next)) {
             break;
         }
-        join->sum = MUTANT(joined_first_only) && join->end > join->first ? join->sum : next;
+        join->sum = MUTANT(coalesce_first_only) && join->end > join->first ? join->sum : next;
     }
 }
 

@@ -109,11 +109,11 @@ enum seen_verdict seen_judge(const struct seen *seen, const struct seen_event *e
     bool weak = (event->what.flags & SEEN_WEAK) != 0;
     bool weak_before = key != NULL ? (key->flags & SEEN_WEAK) != 0 : seen->floor_weak > 0;
 
-    if (MUTANT(session_forgets) || (!weak && !weak_before)) {
+    if (MUTANT(session_guarantee_off) || (!weak && !weak_before)) {
         return SEEN_ENOUGH;
     }
     enum seen_verdict verdict = key != NULL ? judge_known(key, event) : judge_other(seen, event);
-    return verdict >= SEEN_UNSURE && MUTANT(session_forgets_counts) ? SEEN_ENOUGH : verdict;
+    return verdict >= SEEN_UNSURE && MUTANT(session_counts_unchecked) ? SEEN_ENOUGH : verdict;
 }
 
 static void take_out(struct seen *seen, uint32_t at)
@@ -176,7 +176,7 @@ enum seen_asks seen_asks(const struct seen *seen, uint64_t key, bool weak, uint6
 {
     uint32_t at = find(seen, key);
 
-    if (MUTANT(session_forgets)) {
+    if (MUTANT(session_guarantee_off)) {
         return SEEN_ASKS_NOBODY;
     }
     if (weak && epoch < seen->epoch) {

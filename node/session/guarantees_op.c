@@ -40,7 +40,7 @@ static unsigned guard_asks(const struct call *call, const struct op *op)
     const struct view *view = clients_view(call->clients);
     unsigned n = view->n;
 
-    if (MUTANT(session_asks_all)) {
+    if (MUTANT(session_queries_all)) {
         return n;
     }
     switch (seen_asks(call->session->seen, seen_hash(op->key), op->one_round, view->newest_epoch)) {

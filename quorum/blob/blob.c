@@ -341,7 +341,7 @@ void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes s
         blobs->env->stats.corrupt_records++;
     }
     if (!good && blob != NULL && blob->whole &&
-        (!reading->reader.mends || MUTANT(piece_asked_back))) {
+        (!reading->reader.mends || MUTANT(chunk_repair_loops))) {
         note_unreadable(blobs, blob, reading->index);
         COVERAGE_MARK(second_piece_unreadable, blob->wanted && blob->mend_index != reading->index);
         if (!blob->wanted) { /* One after the other: the next one when it is read again. */

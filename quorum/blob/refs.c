@@ -137,7 +137,7 @@ bool blob_pin(struct blobs *blobs, const struct blob_ref *ref)
 {
     struct blob *blob = blob_find(blobs, ref);
 
-    if (blob == NULL || MUTANT(blob_outwaited)) {
+    if (blob == NULL || MUTANT(blob_collected_in_flight)) {
         return false;
     }
     blob->users++;

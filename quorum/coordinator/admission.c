@@ -35,7 +35,8 @@ bool request_has_room(struct coordinator *coordinator, struct request *request)
         if ((writable & request_self_bit(request)) != 0) {
             return true;
         }
-        if (writable != 0 && !MUTANT(room_checked_late) && pass_write_on(coordinator, request)) {
+        if (writable != 0 && !MUTANT(disk_space_checked_late) &&
+            pass_write_on(coordinator, request)) {
             return false;
         }
     }

@@ -121,7 +121,7 @@ const struct dot *counter_compact_replaced(struct coordinator *coordinator, stru
     const struct dot *replaced = counted->own;
 
     *count = counted->own_count;
-    if (counted->own_count == 0 || MUTANT(fold_forgotten)) {
+    if (counted->own_count == 0 || MUTANT(compacted_dots_dropped)) {
         return replaced;
     }
     for (const struct fold *fold = coordinator->compactions; fold != NULL; fold = fold->next) {
@@ -175,7 +175,7 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
     }
     for (uint32_t i = 0; i < counted->own_count; i++) {
         if (counted->own[i].actor != actor && !all_hold(request, counted->own[i]) &&
-            !MUTANT(fold_early)) {
+            !MUTANT(counter_compacted_early)) {
             return false;
         }
     }

@@ -300,7 +300,7 @@ static void request_decide_read(struct coordinator *coordinator, struct request 
                                 const struct merged *merged)
 {
     uint32_t holders = request->query.answered | request_self_bit(request);
-    bool held = MUTANT(same_r) || request_met(request, holders, request->w);
+    bool held = MUTANT(write_back_needs_only_r) || request_met(request, holders, request->w);
 
     get_result(coordinator, request, merged);
     if (merged->same && (held || request->op.one_round)) {
@@ -443,11 +443,11 @@ static void request_decide_write(struct coordinator *coordinator, struct request
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, live);
         return;
     }
-    if (!MUTANT(room_checked_late) && !request_has_room(coordinator, request)) {
+    if (!MUTANT(disk_space_checked_late) && !request_has_room(coordinator, request)) {
         return;
     }
     put_write(coordinator, request, object, merged);
-    if (MUTANT(room_checked_late) && !request_has_room(coordinator, request)) {
+    if (MUTANT(disk_space_checked_late) && !request_has_room(coordinator, request)) {
         return;
     }
     if (MUTANT(refused_though_applied) && prng_chance(&coordinator->env->prng, 16)) {

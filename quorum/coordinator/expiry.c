@@ -38,7 +38,7 @@ static bool shows(const struct request *request)
 
 bool expiry_asks_more(const struct request *request)
 {
-    return request->query.ends && shows(request) && !MUTANT(expiry_asks_few);
+    return request->query.ends && shows(request) && !MUTANT(expiry_small_quorum);
 }
 
 /* It expires after we asked, and is over by now. */
@@ -60,5 +60,5 @@ bool expiry_needs_restart(const struct coordinator *coordinator, const struct re
     bool over = is_over(coordinator, request, object->versions, object->versions_count) ||
                 is_over(coordinator, request, request->query.known, request->query.known_count);
 
-    return over && shows(request) && !MUTANT(expiry_asks_once);
+    return over && shows(request) && !MUTANT(expiry_not_rechecked);
 }

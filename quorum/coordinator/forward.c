@@ -38,7 +38,7 @@ static uint32_t coordinators(struct coordinator *coordinator, const struct reque
     /* Whoever has room; when nobody has, let one say so. */
     ready = ((writable & others) != 0 ? writable : ready) & others & ~request->failed;
     for (unsigned i = 0; i < request->owners_count; i++) {
-        bool stops = env->members[request->owners[i]].stops && !MUTANT(stop_untold);
+        bool stops = env->members[request->owners[i]].stops && !MUTANT(forward_to_stopping);
         ready &= ~((uint32_t)stops << i);
     }
     if (request->sets[1] != 0) {
@@ -183,9 +183,9 @@ uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
     uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
     uint64_t waits_ns = (uint64_t)message->op.timeout_ms * 1000000;
     int64_t clock = (int64_t)(MIN(message->position, (uint64_t)INT64_MAX / 4000000) * 1000000);
-    bool known = lag->known && message->position != 0 && !MUTANT(forward_age_guessed);
+    bool known = lag->known && message->position != 0 && !MUTANT(forward_lag_ignored);
 
-    if (!op_is_write(message->op.kind) || MUTANT(forward_ageless)) {
+    if (!op_is_write(message->op.kind) || MUTANT(forward_age_ignored)) {
         return 0;
     }
     if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + WOKE_NS) {

@@ -151,7 +151,8 @@ static uint32_t replace_lost(struct request *request, const struct merged *merge
 void write_take_along(struct coordinator *coordinator, struct request *request,
                       const struct merged *merged, struct object *object, struct message *message)
 {
-    bool touches = request->op.kind == OP_TOUCH && !request_ends(request) && !MUTANT(touch_alone);
+    bool touches =
+        request->op.kind == OP_TOUCH && !request_ends(request) && !MUTANT(ttl_update_omits_counts);
     uint32_t count = merged->object.versions_count;
     bool known =
         merged->same &&

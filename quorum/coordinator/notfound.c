@@ -36,7 +36,8 @@ static bool asks_more(struct coordinator *coordinator, const struct request *req
            !key_is_clear(request->op.key) && !request_asks_all(request) &&
            replica_count(request_ready(coordinator, request)) > 1 &&
            !health_is_unverified(coordinator->health, request->partition) &&
-           request_met(request, request_self_bit(request), request->r) && !MUTANT(absent_at_once);
+           request_met(request, request_self_bit(request), request->r) &&
+           !MUTANT(not_found_unconfirmed);
 }
 
 void notfound_extend_query(struct coordinator *coordinator, struct request *request)
@@ -72,7 +73,7 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
     if (!request_is_causal(request) || object->versions_count > 0 ||
         key_is_clear(request->op.key) ||
         summary_slot_is_empty(coordinator->summary, request->op.key) ||
-        health_may_lack_siblings(coordinator->health, partition) || MUTANT(siblings_unasked)) {
+        health_may_lack_siblings(coordinator->health, partition) || MUTANT(siblings_not_queried)) {
         return false;
     }
     bool others = replica_count(request_ready(coordinator, request)) > 1;

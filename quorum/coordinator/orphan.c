@@ -44,7 +44,7 @@ void orphan_decide(struct coordinator *coordinator, struct request *request,
     bool adopted = false;
 
     orphan_set_prune(coordinator->orphans, request->op.key, before);
-    if (moves || MUTANT(no_adoption)) {
+    if (moves || MUTANT(orphans_not_recorded)) {
         return; /* Who owns it no more may still bring what it knows. */
     }
     for (uint32_t i = 0; i < object.versions_count; i++) {

@@ -107,7 +107,7 @@ static struct dot *put_replaced(struct request *request, const struct object *ob
 
     *count = 0;
     *seen = merged != NULL && !causal ? merged->timestamp_max : 0;
-    if (causal && !(MUTANT(blind_causal_swallows) && request->op.context_count == 0)) {
+    if (causal && !(MUTANT(no_context_replaces_all) && request->op.context_count == 0)) {
         for (uint32_t i = 0; i < request->op.context_count && !MUTANT(context_ignored); i++) {
             struct dot dot = request->op.context[i].dot;
             dots[*count] = dot;
@@ -146,8 +146,9 @@ static struct version put_touch(struct coordinator *coordinator, struct request 
 
     version.dot = partition_next_dot(&coordinator->vnodes->partitions[request->partition],
                                      coordinator->env->options.actor);
-    version.timestamp =
-        MUTANT(touch_new_rank) ? hlc_next(coordinator->env, seen->timestamp) : seen->timestamp;
+    version.timestamp = MUTANT(ttl_update_new_timestamp)
+                            ? hlc_next(coordinator->env, seen->timestamp)
+                            : seen->timestamp;
     if (seen != &fresh) {
         version.flags |= VERSION_TOUCHED;
         version.origin = version_origin(seen);
@@ -211,7 +212,7 @@ static void put_beside(struct request *request, const struct object *object,
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->kind == VERSION_STRING && !dot_equal(version->dot, message->versions->dot) &&
-            !MUTANT(siblings_untold)) {
+            !MUTANT(siblings_not_listed)) {
             beside[message->beside_count++] = version->dot;
             lasting = lasting && version->expiry_ms == 0;
         }

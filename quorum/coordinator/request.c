@@ -90,7 +90,7 @@ struct request *request_find(struct coordinator *coordinator, uint64_t id)
 {
     struct request *request = map_get(&coordinator->requests, id);
 
-    if (MUTANT(stale_answer) && request == NULL) {
+    if (MUTANT(stale_response_accepted) && request == NULL) {
         request = map_get(&coordinator->requests, coordinator->env->id_last);
     }
     return request;

@@ -144,7 +144,8 @@ void request_begin(struct coordinator *coordinator, struct request *request)
         request_leave(coordinator, request, REFUSE_EPOCH);
         return;
     }
-    if ((vnode_is_syncing(coordinator->vnodes, request->partition) && !MUTANT(sync_serves_reads)) ||
+    if ((vnode_is_syncing(coordinator->vnodes, request->partition) &&
+         !MUTANT(catch_up_serves_reads)) ||
         handoff_is_joining(coordinator->vnodes, request->partition)) {
         request_leave(coordinator, request, REFUSE_SYNCING);
         return;

@@ -49,7 +49,7 @@ static bool is_overtaken(const struct request *request, const struct object *obj
         const struct answer *answer = &request->query.answers[i];
         overtaken = answer->answered && any_hides(answer->versions, answer->versions_count, stamp);
     }
-    return overtaken && !MUTANT(stamp_writes_below);
+    return overtaken && !MUTANT(mset_writes_below);
 }
 
 /* Nothing that ranks above the stamp has gone from this key. */
@@ -63,7 +63,7 @@ static bool is_above_floor(const struct coordinator *coordinator, const struct r
         holds = holds || (version_hides(version, 0) && (version->flags & VERSION_IMPLIED) == 0);
     }
     return holds || request->op.stamp > coordinator->vnodes->partitions[request->partition].floor ||
-           MUTANT(stamp_no_floor);
+           MUTANT(mset_ignores_watermark);
 }
 
 /* Those that may still hold something: who was given up for good does not come back. */
@@ -150,7 +150,7 @@ bool write_at_allows_blind(struct coordinator *coordinator, struct request *requ
         bool lasts = version->kind == VERSION_STRING && version->expiry_ms == 0;
         lasting = lasting && (lasts || !version_hides(version, request->op.stamp));
     }
-    if ((lasting || MUTANT(stamp_blind_below)) && is_above_floor(coordinator, request, object)) {
+    if ((lasting || MUTANT(mset_below_tombstone)) && is_above_floor(coordinator, request, object)) {
         return true;
     }
     request->op.one_round = false;

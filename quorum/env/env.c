@@ -27,7 +27,7 @@ void env_init(struct env *env, const struct quorum_options *options, struct disp
         .options = *options,
         .hlc = options->hlc,
         .drain_ns = UINT64_MAX,
-        .id_last = MUTANT(numbers_restart) ? 0 : first_request(options->hash_seed),
+        .id_last = MUTANT(request_ids_restart) ? 0 : first_request(options->hash_seed),
         .dispatcher = dispatcher,
     };
     arena_init(&env->step, 64 * 1024);

@@ -13,7 +13,7 @@ static const uint64_t LEAP_NS = 600000000000;
 
 void hlc_observe(struct env *env, uint64_t hlc)
 {
-    if (!MUTANT(hlc_falls)) {
+    if (!MUTANT(hlc_not_advanced)) {
         env->hlc = MAX(env->hlc, hlc);
     }
 }
@@ -22,7 +22,7 @@ uint64_t hlc_next(struct env *env, uint64_t seen)
 {
     uint64_t wall = env->now.wall_ms > 0 ? (uint64_t)env->now.wall_ms << 16 : 0;
 
-    if (MUTANT(low_tag)) {
+    if (MUTANT(low_timestamp)) {
         return MAX(wall, 1U);
     }
     env->hlc = MAX(MAX(env->hlc + 1, wall), seen + 1);
@@ -35,7 +35,7 @@ uint64_t hlc_next_unique(struct env *env)
 
     _Static_assert((CONFIGURATION_MEMBERS_MAX & (CONFIGURATION_MEMBERS_MAX - 1)) == 0, "digits");
     ASSERT(env->options.self < CONFIGURATION_MEMBERS_MAX);
-    if (MUTANT(stamps_alike)) {
+    if (MUTANT(mset_timestamps_collide)) {
         return env->hlc = (above / CONFIGURATION_MEMBERS_MAX + 1) * CONFIGURATION_MEMBERS_MAX;
     }
     env->hlc =
@@ -50,7 +50,7 @@ void wall_clock_observe(struct env *env, int64_t common_ms)
         env->common_wall_ms != 0 && told_ms - env->common_wall_ms > env->options.max_clock_drift_ms;
 
     env->leapt_ns = !leaps ? 0 : env->leapt_ns != 0 ? env->leapt_ns : env->now.ns;
-    if (!leaps || env->now.ns - env->leapt_ns >= LEAP_NS || MUTANT(leap_believed)) {
+    if (!leaps || env->now.ns - env->leapt_ns >= LEAP_NS || MUTANT(clock_jump_trusted)) {
         env->common_wall_ms = told_ms;
     }
 }
@@ -61,16 +61,16 @@ int64_t wall_clock_ms(const struct env *env)
     int64_t ahead_ms = env->now.wall_ms - common_ms;
     /* The clock of a machine that comes back may be hours ahead: until others have told, it is
      * 1970, and no value's time is over. */
-    bool untold =
-        env->common_wall_ms == 0 && env->now.ns < env->hear_wall_until_ns && !MUTANT(start_by_own);
+    bool untold = env->common_wall_ms == 0 && env->now.ns < env->hear_wall_until_ns &&
+                  !MUTANT(startup_uses_own_clock);
     bool far = (env->common_wall_ms != 0 || untold) && ahead_ms > env->options.max_clock_drift_ms;
 
-    return far && !MUTANT(expiry_by_own) ? common_ms : env->now.wall_ms;
+    return far && !MUTANT(expiry_by_own_clock) ? common_ms : env->now.wall_ms;
 }
 
 uint64_t wall_clock_reported_ms(const struct env *env)
 {
-    bool tells = env->now.wall_ms > 0 && !MUTANT(expiry_untold);
+    bool tells = env->now.wall_ms > 0 && !MUTANT(expiry_time_not_sent);
 
     return tells ? (uint64_t)env->now.wall_ms : 0;
 }

@@ -51,7 +51,8 @@ static void holders_fill(struct env *env, uint16_t partition)
             holders->self = (int8_t)i;
         }
         int place = owner_set_index(knowing, holders->members[i]);
-        bool lost = place >= 0 && (owners->lost >> place & 1) != 0 && !MUTANT(lost_awaited);
+        bool lost =
+            place >= 0 && (owners->lost >> place & 1) != 0 && !MUTANT(rebuild_waits_for_removed);
         holders->lost |= (uint16_t)(lost << i);
     }
 }

@@ -16,7 +16,7 @@ static uint32_t slow_at(const struct env *env, uint16_t partition, uint32_t amon
     unsigned count;
     const uint16_t *owners = replicas_of(env, partition, &count);
 
-    if (MUTANT(slow_is_asked)) {
+    if (MUTANT(slow_replica_selected)) {
         return 0;
     }
     for (unsigned i = 0; i < count; i++) {

@@ -280,7 +280,7 @@ static enum refuse_reason range_refuses(struct key_scans *scans, uint16_t from,
         if (env->replicas[p].self < 0) {
             return REFUSE_NOT_OWNER;
         }
-        if (vnode_is_syncing(scans->vnodes, (uint16_t)p) && !MUTANT(sync_serves_reads)) {
+        if (vnode_is_syncing(scans->vnodes, (uint16_t)p) && !MUTANT(catch_up_serves_reads)) {
             return REFUSE_SYNCING;
         }
     }

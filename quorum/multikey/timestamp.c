@@ -217,7 +217,7 @@ static enum meeting meeting_in_one_round(const struct timestamps *timestamps,
 static enum meeting meeting_of(const struct timestamps *timestamps, const struct stamping *stamping,
                                uint16_t partition)
 {
-    if (MUTANT(stamp_unseen)) {
+    if (MUTANT(mset_timestamp_unqueried)) {
         return MEETING_MET;
     }
     if (stamping->one_round) {

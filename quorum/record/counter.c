@@ -10,7 +10,7 @@ static uint64_t span_end(const struct version *span)
     uint64_t expiry_ms = (uint64_t)span->expiry_ms;
     uint64_t end = expiry_ms > UINT64_MAX >> 16 ? UINT64_MAX : expiry_ms << 16;
 
-    return MUTANT(span_by_wall) ? end : MAX(end, span->timestamp + 1);
+    return MUTANT(counter_ttl_below_hlc) ? end : MAX(end, span->timestamp + 1);
 }
 
 bool counter_is_hidden(const struct object *object, const struct version *counter, int64_t wall_ms)
@@ -210,9 +210,9 @@ enum number_error object_increment(const struct object *object, const struct inc
         const struct version *version = &object->versions[i];
         bool mine =
             version->dot.actor == increment->actor ||
-            (MUTANT(counter_continues) && version->dot.actor >> 44 == increment->actor >> 44);
+            (MUTANT(counter_reuses_old_sum) && version->dot.actor >> 44 == increment->actor >> 44);
         if (counter_counts(object, version, increment->wall_ms) &&
-            (mine || MUTANT(counter_folds_others))) {
+            (mine || MUTANT(counter_absorbs_others))) {
             own[counted.own_count++] = version->dot;
             counted.folded = counted.folded || (version->flags & VERSION_FOLDED) != 0;
             sum = number_add(sum, version->payload, arena);
@@ -227,7 +227,7 @@ enum number_error object_increment(const struct object *object, const struct inc
     if (counted.timestamp == 0) {
         counted.timestamp = counter_timestamp(object, increment->wall_ms);
     }
-    if (MUTANT(counter_new_rank)) {
+    if (MUTANT(counter_new_timestamp)) {
         counted.timestamp = 0;
     }
     *out = counted;

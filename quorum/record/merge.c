@@ -131,7 +131,7 @@ static enum denial weigh(const struct merge_own *own, const struct answer *answe
     bool unsure = denier->doubts && (version->flags & VERSION_CAUSAL) != 0;
 
     if (denier->clock == NULL || !clock_has(denier->clock, version->dot) ||
-        (object_explains(denier->held, version) && !unsure) || MUTANT(vanished_is_gone)) {
+        (object_explains(denier->held, version) && !unsure) || MUTANT(silent_loss_as_delete)) {
         return DENIAL_COUNTS;
     }
     return is_covered(own, answers, count, denier->clock, version->dot) ? DENIAL_VOID

@@ -20,13 +20,13 @@ int version_compare_tag(const struct version *a, const struct version *b)
     if (a->timestamp != b->timestamp) {
         return a->timestamp < b->timestamp ? -1 : 1;
     }
-    if (MUTANT(rank_by_arrival)) {
+    if (MUTANT(ties_by_arrival)) {
         return a > b ? -1 : a < b;
     }
-    if (!dot_equal(a_origin, b_origin) && !MUTANT(touch_own_rank)) {
+    if (!dot_equal(a_origin, b_origin) && !MUTANT(ttl_update_own_dot)) {
         return dot_compare(a_origin, b_origin);
     }
-    if (a->touches != b->touches && !MUTANT(touch_own_rank)) {
+    if (a->touches != b->touches && !MUTANT(ttl_update_own_dot)) {
         return a->touches < b->touches ? -1 : 1;
     }
     return dot_compare(a->dot, b->dot);
@@ -207,7 +207,7 @@ static bool counter_is_over(const struct object *object, const struct version *c
             over = span_floor(other) > counter->timestamp;
         } else {
             over = other->kind == VERSION_COUNTER && other->dot.actor == counter->dot.actor &&
-                   other->dot.counter > counter->dot.counter && !MUTANT(counter_older_too);
+                   other->dot.counter > counter->dot.counter && !MUTANT(counter_adds_old_sums);
         }
     }
     return over;
@@ -266,14 +266,14 @@ void object_rank(struct object *object, struct arena *arena)
 static bool explains(const struct version *held, const struct version *version)
 {
     if (held->kind == VERSION_COUNTER) { /* Only its own node replaces a counter. */
-        bool folded = (held->flags & VERSION_FOLDED) != 0 || MUTANT(restart_explains);
+        bool folded = (held->flags & VERSION_FOLDED) != 0 || MUTANT(new_actor_hides_lost_counter);
         return version->kind == VERSION_COUNTER &&
                (held->dot.actor == version->dot.actor ||
                 (folded && dot_issuer(held->dot) == dot_issuer(version->dot)));
     }
     if (held->kind == VERSION_SPAN) { /* It ends what the one before it has hidden. */
-        bool ends =
-            held->payload_absent || span_floor(held) > version->timestamp || MUTANT(span_explains);
+        bool ends = held->payload_absent || span_floor(held) > version->timestamp ||
+                    MUTANT(ttl_hides_lost_counter);
         return version->kind == VERSION_SPAN ? version_compare_tag(held, version) > 0
                                              : version->kind == VERSION_COUNTER && ends;
     }
@@ -299,7 +299,7 @@ bool object_recall(const struct object *object, const struct clock *clock, struc
     struct dot origin = version_origin(version);
     const struct version *top = object_top(object);
     const struct version lowest = {.timestamp = 0};
-    bool yields = object_covers(object, clock, version->dot) || MUTANT(touch_unknown_value) ||
+    bool yields = object_covers(object, clock, version->dot) || MUTANT(ttl_update_without_value) ||
                   version_is_over(object, version, top != NULL ? top : &lowest);
 
     ASSERT(version->payload_absent);

@@ -114,7 +114,7 @@ static uint64_t digest_of(const struct clock *clock, uint64_t epoch, bool syncin
 
     digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
 
-    return MUTANT(digest_omits) ? digest & 1 : digest;
+    return MUTANT(digest_incomplete) ? digest & 1 : digest;
 }
 
 static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
@@ -179,7 +179,7 @@ static void clocks_flush(struct anti_entropy *anti_entropy, uint16_t member,
                          struct message *message)
 {
     send_when_durable(anti_entropy->commit, member, message,
-                      MUTANT(collect_volatile_clock) ? 0 : commit_newest(anti_entropy->commit));
+                      MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit));
     message->clocks_count = 0;
     message->partitions.size = 0;
 }
@@ -399,7 +399,7 @@ void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, 
     /* What it told us was durable and stays true; but it may have missed what we told it. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         int owner = replica_index(env, (uint16_t)p, member);
-        if (owner >= 0 && !MUTANT(digest_omits)) {
+        if (owner >= 0 && !MUTANT(digest_incomplete)) {
             partition_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)owner);
         }
     }

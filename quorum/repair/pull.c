@@ -157,7 +157,7 @@ void pull_request(struct anti_entropy *anti_entropy)
     uint32_t most = busy ? MISSING_OPEN_BUSY : MISSING_OPEN_MAX;
 
     /* Those that were lost may be all that there is room for. */
-    bool full = anti_entropy->pulls_open >= most && !MUTANT(lost_questions_stay);
+    bool full = anti_entropy->pulls_open >= most && !MUTANT(lost_exchange_not_retried);
     for (uint32_t p = 0; p < partitions && full; p++) {
         (void)is_open(anti_entropy, &anti_entropy->pulls[p]);
     }
@@ -201,7 +201,7 @@ static bool may_lack(const struct message *state, const struct message_key *key)
 {
     const struct version *only = key->versions;
 
-    return state->payloads && !MUTANT(doubted_claims) &&
+    return state->payloads && !MUTANT(suspect_replica_trusted) &&
            (key->versions_count != 1 || only->kind > VERSION_STRING ||
             (only->flags & VERSION_CAUSAL) != 0);
 }
@@ -217,7 +217,7 @@ static bool is_silent(const struct message_key *key, const struct object *own)
         causal = causal || (own->versions[i].flags & VERSION_CAUSAL) != 0;
     }
     return key->versions_count == 0 && key->residual_count == 0 && causal && !deleted &&
-           !MUTANT(silence_ends_siblings);
+           !MUTANT(empty_record_drops_siblings);
 }
 
 /* What the sender holds, and what of ours it has lost. A plain version whose absence there nothing
@@ -243,12 +243,12 @@ static struct object held_there(struct anti_entropy *anti_entropy, const struct 
         bool unsure = causal && lacks;
         bool plain = (!causal || unsure) && (version->flags & VERSION_IMPLIED) == 0 &&
                      version->kind != VERSION_TOMBSTONE;
-        bool gone = (object_explains(&listed, version) && !unsure) || MUTANT(vanished_is_gone);
+        bool gone = (object_explains(&listed, version) && !unsure) || MUTANT(silent_loss_as_delete);
         for (uint32_t j = 0; j < key->residual_count; j++) {
             gone = gone || dot_equal(key->residual[j], version->dot);
         }
         /* Who has stored all keys anew has forgotten the clear; here some may still need it. */
-        bool clears = version->kind == VERSION_CLEAR && !MUTANT(missing_drops_clear);
+        bool clears = version->kind == VERSION_CLEAR && !MUTANT(range_tombstone_dropped);
         if ((clears || (plain && !gone && !joins)) && object_find(&listed, version->dot) == NULL) {
             held.versions[held.versions_count++] = *version;
         }
@@ -266,7 +266,7 @@ static bool is_doubtful(const struct message_key *key, const struct object *own,
     for (uint32_t i = 0; i < own->versions_count && !explained; i++) {
         explained = own->versions[i].kind == VERSION_TOMBSTONE;
     }
-    return !explained && !MUTANT(vanished_is_gone);
+    return !explained && !MUTANT(silent_loss_as_delete);
 }
 
 /* Join one key. Return false when something of it was left out, which another owner may know
@@ -419,7 +419,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const st
         rest.keys_count = 1;
         env->stats.missed_bytes += message_keys_bytes(&rest);
     }
-    if (MUTANT(state_partial_clock)) {
+    if (MUTANT(partial_state_adds_dots)) {
         partition_join_clock(partition, &state->clocks[0].clock);
     }
     env->stats.states_joined++;

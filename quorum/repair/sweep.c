@@ -194,7 +194,7 @@ static void sweep_damaged(struct sweep *sweep, struct bytes key)
     if (sweep->counting || (cleared && !cached)) {
         health_on_unreadable(sweep->health, key);
     }
-    if (!cleared || MUTANT(clear_skips_damaged)) {
+    if (!cleared || MUTANT(flush_skips_corrupt)) {
         return;
     }
     if (cleared_at > 0 && sweep->summary->written[key_slot(key)] <= cleared_at &&

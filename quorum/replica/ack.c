@@ -17,7 +17,7 @@ void replica_ack(struct vnodes *vnodes, uint16_t to, const struct message *acked
     if (request == 0) {
         return; /* Nobody waits. */
     }
-    if (vnode_is_syncing(vnodes, acked->partition) && !MUTANT(sync_counts_while_syncing)) {
+    if (vnode_is_syncing(vnodes, acked->partition) && !MUTANT(catch_up_acks_writes)) {
         env->stats.sync_refusals++;
         send_refusal(env, to, acked, REFUSE_SYNCING);
         return;

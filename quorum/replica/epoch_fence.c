@@ -61,7 +61,7 @@ bool fence_passes(struct fence *fence, uint16_t from, const struct message *mess
     }
     if (message->epoch > epoch) {
         report_newer_epoch(env, from, message->partition, message->epoch);
-        if (message->type == MESSAGE_SYNC_ASK && MUTANT(sync_unfenced)) {
+        if (message->type == MESSAGE_SYNC_ASK && MUTANT(handoff_unfenced)) {
             return true;
         }
         if (asked) {

@@ -86,7 +86,7 @@ static uint16_t destination(const struct hints *hints, const struct hint *hint)
     unsigned count;
     const uint16_t *owners = replicas_of(env, partition, &count);
 
-    if (replica_index(env, partition, hint->target) >= 0 || MUTANT(hint_for_nobody)) {
+    if (replica_index(env, partition, hint->target) >= 0 || MUTANT(hint_for_removed_node)) {
         return hint->target;
     }
     for (unsigned i = 0; i < count; i++) {

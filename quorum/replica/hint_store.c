@@ -346,7 +346,7 @@ static struct hint_note *hint_join(struct hints *hints, struct hint *hint, uint1
     uint32_t room = hint->replaced_count + note->replaced_count + note->joined_count + 1;
     struct dot *joined = ARENA_ARRAY(&hints->env->step, struct dot, room);
     struct dot *replaced = ARENA_ARRAY(&hints->env->step, struct dot, room);
-    if (!MUTANT(hint_join_loses_dot)) {
+    if (!MUTANT(hint_merge_loses_dot)) {
         joined[joined_count++] = note->dot;
         for (uint32_t i = 0; i < note->joined_count; i++) {
             joined[joined_count++] = note->dots[note->replaced_count + i];

@@ -77,7 +77,7 @@ void lost_record_on_versions(struct health *health, uint16_t partition, const st
 
 void lost_record_confirm(struct health *health, uint16_t partition)
 {
-    if (!health_is_unverified(health, partition) && !MUTANT(vanished_stays)) {
+    if (!health_is_unverified(health, partition) && !MUTANT(silent_loss_not_repaired)) {
         health_suspect_loss(health, partition, true);
     }
 }

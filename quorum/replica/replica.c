@@ -220,7 +220,7 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
     lost_record_on_versions(replica->health, repair->partition, before, repair->versions,
                             repair->versions_count);
     if (apply_repair(replica, repair, repair->versions, repair->versions_count, &object)) {
-        if (MUTANT(repair_clock)) {
+        if (MUTANT(read_repair_adds_dots)) {
             for (uint32_t i = 0; i < repair->versions_count; i++) {
                 (void)clock_add(&partition->clock, repair->versions[i].dot);
             }
@@ -229,7 +229,8 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
         changed = true;
     }
     /* What somebody's clock has comes by log as well, and says there what it has replaced. */
-    changed = (MUTANT(repair_adopts) && !vnode_is_syncing(replica->vnodes, repair->partition) &&
+    changed = (MUTANT(read_repair_takes_orphans) &&
+               !vnode_is_syncing(replica->vnodes, repair->partition) &&
                vnode_adopt_key(replica->vnodes, repair->partition, NULL, repair->key, &object)) ||
               changed;
     if (changed) {
@@ -292,7 +293,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         return;
     }
     if (message->type == MESSAGE_ASK && vnode_is_syncing(replica->vnodes, message->partition) &&
-        !MUTANT(sync_serves_reads)) {
+        !MUTANT(catch_up_serves_reads)) {
         env->stats.sync_refusals++;
         send_refusal(env, from, message, REFUSE_SYNCING);
         return;

@@ -63,8 +63,8 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
     struct env *env = actor_gc->env;
     uint32_t partitions_count = env->options.partitions_count, unlike = partitions_count;
 
-    if ((actor_gc->hints->count > 0 && !MUTANT(retire_hinted)) ||
-        (orphan_set_has_any(actor_gc->orphans) && !MUTANT(retire_unsettled))) {
+    if ((actor_gc->hints->count > 0 && !MUTANT(actor_gc_with_hints)) ||
+        (orphan_set_has_any(actor_gc->orphans) && !MUTANT(actor_gc_with_orphans))) {
         return false;
     }
     for (uint32_t i = 0; i < partitions_count; i++) {
@@ -79,7 +79,7 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
         }
         bool alike = !suspect->damaged && !suspect->doubted &&
                      ((comparison->lasting_alike && comparison->compared_ns != 0) ||
-                      env->replicas[p].count == 1 || MUTANT(retire_unsettled));
+                      env->replicas[p].count == 1 || MUTANT(actor_gc_with_orphans));
         unlike = owner && !alike ? MIN(unlike, i) : unlike;
     }
     if (unlike < partitions_count) {

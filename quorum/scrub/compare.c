@@ -361,10 +361,10 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
         health_set_verified(scrub->health, scrub->partition);
     }
     bool odd = damage_has(&damage, self) && !comparison->torn;
-    if (suspect->doubted && (odd || (differs && count == 2)) && !MUTANT(sums_ignored)) {
+    if (suspect->doubted && (odd || (differs && count == 2)) && !MUTANT(comparison_ignored)) {
         /* It was to be expected. Of two owners, too, this is the damaged one. */
         health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
-    } else if (!damage_has(&damage, self) || MUTANT(sums_ignored)) {
+    } else if (!damage_has(&damage, self) || MUTANT(comparison_ignored)) {
         health_set_outlier(scrub->health, scrub->partition, 0);
     } else if (suspect->since_ns == 0) {
         health_set_outlier(scrub->health, scrub->partition, env->now.ns);

@@ -156,7 +156,7 @@ static void slot_end(struct disk_scan *disk_scan)
     const struct content *sum = &disk_scan->summary->sums[disk_scan->slot];
     bool unsure = disk_scan->summary->unsure[disk_scan->slot];
 
-    if (disk_scan->changed[disk_scan->slot] == 0 && !MUTANT(patrol_blind)) {
+    if (disk_scan->changed[disk_scan->slot] == 0 && !MUTANT(scrub_checks_nothing)) {
         disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unsure);
         summary_set_slot(disk_scan->summary, disk_scan->slot, disk_scan->sum);
     } else {
@@ -177,7 +177,7 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
         slot_end(disk_scan);
     }
     if (object_decode(entry->value, entry->key, &disk_scan->env->step, &object) != OK) {
-        if (MUTANT(patrol_blind)) {
+        if (MUTANT(scrub_checks_nothing)) {
             return;
         }
         disk_scan->env->stats.corrupt_records++;

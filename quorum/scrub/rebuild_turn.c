@@ -104,7 +104,7 @@ void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct me
                                   .clock = scrub->vnodes->partitions[ask->partition].clock};
 
     if ((is_healed(scrub, ask->partition) || (asking && scrub->env->options.self < from)) &&
-        !MUTANT(heal_together)) {
+        !MUTANT(rebuild_concurrent)) {
         answer.reason = REFUSE_SYNCING;
     } else if (asking) {
         turn->request = 0;

@@ -39,7 +39,7 @@ enum {
 void startup_check_on_power_failure(struct scrub *scrub)
 {
     scrub->unsynced = true;
-    if (!MUTANT(power_doubted)) {
+    if (!MUTANT(power_loss_as_corruption)) {
         summary_forget_total(scrub->summary);
     }
 }
@@ -85,7 +85,7 @@ void startup_check_run(void *context)
     if (!same || scrub->unsynced) {
         compare_all(scrub);
     }
-    if (same || !health_checksums_reliable(scrub->health) || MUTANT(sums_unkept)) {
+    if (same || !health_checksums_reliable(scrub->health) || MUTANT(startup_checksum_ignored)) {
         health_update_total(scrub->health);
         return;
     }

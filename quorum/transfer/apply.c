@@ -128,7 +128,7 @@ static void keep_own(struct transfers *transfers, const struct transfer *transfe
 
     if (transfer->progress.reason != SYNC_JOINING ||
         transfers->env->replica_sets[transfer->partition].old.count != 1 ||
-        MUTANT(given_up_is_gone)) {
+        MUTANT(handoff_drops_abandoned)) {
         return;
     }
     held.versions = ARENA_ARRAY(&transfers->env->step, struct version, count + own->versions_count);
@@ -161,11 +161,12 @@ static void join_key(struct transfers *transfers, struct transfer *transfer, str
     for (uint32_t i = 0; i < theirs.versions_count; i++) {
         hlc_observe(env, theirs.versions[i].timestamp);
     }
-    if (MUTANT(sync_by_clock) && transfer->progress.reason >= SYNC_JOINING) {
+    if (MUTANT(handoff_skips_orphans) && transfer->progress.reason >= SYNC_JOINING) {
         theirs = covered_only(transfers, transfer->chunk, theirs);
     }
     keep_own(transfers, transfer, &theirs, before);
-    if (theirs.versions_count == 0 && theirs.residual_count == 0 && MUTANT(sync_skips_own_keys)) {
+    if (theirs.versions_count == 0 && theirs.residual_count == 0 &&
+        MUTANT(transfer_skips_local_keys)) {
         return;
     }
     lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
@@ -276,7 +277,7 @@ static void chunk_joined(struct transfers *transfers, struct transfer *transfer)
     } else {
         clock_intersect(&transfer->progress.clock, clock);
     }
-    if (MUTANT(chunk_early_clock)) {
+    if (MUTANT(chunk_early_vector)) {
         partition_join_clock(&transfers->vnodes->partitions[transfer->partition], clock);
     }
     struct buf cursor;
@@ -314,7 +315,7 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
         !bytes_equal(transfer->keys[transfer->at], key)) {
         return;
     }
-    if (err != OK && MUTANT(sync_skips_unreadable)) {
+    if (err != OK && MUTANT(transfer_skips_unreadable)) {
         transfer->at++;
     } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
                placement_has_other_copy(transfers->env, transfer->partition)) {
@@ -392,7 +393,7 @@ static void cache_scanned(struct transfers *transfers, const struct transfer *tr
         }
     }
     if (!store_peek(transfers->store, key, &object, &sequence) &&
-        (!store_is_loading(transfers->store, key) || MUTANT(sync_overtakes_load)) &&
+        (!store_is_loading(transfers->store, key) || MUTANT(transfer_overtakes_read)) &&
         (record.size == 0 || object_decode(record, key, &transfers->env->step, &object) == OK)) {
         store_cache_scanned(transfers->store, key, record);
     }

@@ -121,7 +121,7 @@ static bool has_forgotten(const struct transfers *transfers, uint16_t partition,
 
     return store_epoch_of(transfers->epochs, env->options.self) > 0 && before->self < 0 &&
            placement_is_new_replica(env, partition) &&
-           env->replica_sets[partition].old.count == 0 && !MUTANT(owner_unawares);
+           env->replica_sets[partition].old.count == 0 && !MUTANT(restored_replica_skips_transfer);
 }
 
 static void owners_change(struct transfers *transfers, uint16_t index, const struct owners *owners)

@@ -83,14 +83,15 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     clock_copy(&before, &transfers->vnodes->partitions[partition].clock);
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
         clock_copy(&common, &transfer->goal); /* It begins anew. */
-    } else if (!MUTANT(heal_forgets_all)) {
+    } else if (!MUTANT(rebuild_drops_vector)) {
         common_clock(transfers, partition, &common);
     }
     health_on_rebuild(transfers->health, partition);
     /* All in one batch: no crash finds a clock without what it claims. */
     transfer_discard_vnode(transfers, partition);
     transfer_begin(transfers, partition, SYNC_DAMAGED);
-    clock_join(&transfers->by_partition[partition]->goal, MUTANT(heal_claims) ? &before : &common);
+    clock_join(&transfers->by_partition[partition]->goal,
+               MUTANT(rebuild_claims_lost_dots) ? &before : &common);
     transfer_save(transfers, transfers->by_partition[partition]);
     clock_release(&before);
     clock_release(&common);
@@ -177,7 +178,7 @@ bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
         catchup_cancel_push(transfers, partition); /* They need us; nothing is lost yet. */
         return false;
     }
-    if (told || waited_ns >= (uint64_t)TELL_MS * 1000000 || MUTANT(heal_untold)) {
+    if (told || waited_ns >= (uint64_t)TELL_MS * 1000000 || MUTANT(rebuild_without_flush)) {
         rebuild_discard(transfers, partition);
         return false;
     }

@@ -218,7 +218,7 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
     transfer->asking = false;
     bool goal =
         clock_covers(&partition->clock, &transfer->goal) ||
-        (transfer_is_in_step(transfers, transfer->partition) && !MUTANT(sync_waits_for_lost));
+        (transfer_is_in_step(transfers, transfer->partition) && !MUTANT(transfer_waits_for_lost));
     /* Where there is nobody to ask only an operator can say that it is enough. */
     unsigned needed = transfer_joins_needed(transfers, transfer);
     bool enough = needed > 0 && transfer->joined_count >= needed;
@@ -415,7 +415,7 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
     transfers->joins.work = chunk->keys_count + bytes / 1024;
     env->stats.sync_bytes += bytes;
     env->stats.sync_bytes_of[transfer->progress.reason] += bytes;
-    if (MUTANT(sync_cursor_early)) {
+    if (MUTANT(transfer_cursor_early)) {
         struct buf real = transfer->progress.cursor;
         buf_init(&transfer->progress.cursor, SIZE_MAX);
         buf_put_bytes(&transfer->progress.cursor, transfer->cut);

@@ -3,7 +3,7 @@
  * One question is one scan and one chunk. The clock that judges the chunk is never younger than
  * what the scan sees: it is taken while no batch is open, or when one is closed, and the scan is
  * issued after that batch's commit. (A younger clock would claim dots that the scan has not seen:
- * chunk_live_clock in model/partition_model.py. An older one is safe: what it does not cover comes
+ * chunk_live_vector in model/partition_model.py. An older one is safe: what it does not cover comes
  * as a version of unknown ancestry.) Questions wait for tokens: transfer-bytes-per-second, less
  * while clients' requests are in flight. And they take turns, with rests between them as long as
  * this node's own joining has (quorum/env/throttle.h): who leaves is asked by all new owners at
@@ -184,7 +184,7 @@ static bool has_to_do(struct transfers *transfers, const struct sync_job *job,
 {
     struct object object;
 
-    if (!job->anew || MUTANT(damaged_wait)) {
+    if (!job->anew || MUTANT(rebuild_deadlock)) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
@@ -318,7 +318,7 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         return;
     }
-    if (MUTANT(chunk_live_clock)) {
+    if (MUTANT(chunk_live_vector)) {
         clock.clock = transfers->vnodes->partitions[job->partition].clock;
     }
     chunk.complete = !more && end == count;

@@ -29,7 +29,7 @@ unsigned transfer_joins_needed(const struct transfers *transfers, const struct t
     if (transfer->progress.reason == SYNC_DAMAGED) { /* It has told them all that it could read. */
         others = placement_other_copies(env, transfer->partition);
     }
-    return MUTANT(amnesiac_joins_one) ? 1 : MIN(others, most);
+    return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, most);
 }
 
 const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,

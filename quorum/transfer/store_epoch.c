@@ -80,7 +80,7 @@ void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epo
     }
     be16_set(name + 1, member);
     be32_set(value, epoch);
-    if (!MUTANT(epoch_not_noted)) {
+    if (!MUTANT(store_epoch_not_persisted)) {
         commit_set_meta(epochs->commit, (struct bytes){name, sizeof(name)},
                         (struct bytes){value, sizeof(value)});
     }

@@ -163,7 +163,7 @@ static void transfer_send_forget(struct transfers *transfers, uint16_t partition
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         struct sync_job *job = &transfers->sender.jobs[i];
         job->forgotten =
-            (job->forgotten || job->partition == partition) && !MUTANT(chunk_forgotten_clock);
+            (job->forgotten || job->partition == partition) && !MUTANT(chunk_discarded_vector);
     }
 }
 

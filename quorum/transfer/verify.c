@@ -73,7 +73,7 @@ bool transfer_is_whole(struct transfers *transfers, const struct sync_job *job,
     bool whole = !suspect->damaged && !suspect->doubted && suspect->lacks == LACKS_NOTHING &&
                  suspect->since_ns == 0 && transfers->health->mismatch != job->partition;
 
-    if (!summary_is_complete(transfers->summary) || MUTANT(sync_trusts_disk)) {
+    if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {
         return true;
     }
     slot = job->from.size > 0 ? key_slot(buf_bytes(&job->from)) : slot;

@@ -121,7 +121,7 @@ unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
     int lost = __builtin_popcount(env->replica_sets[partition].lost);
     int unread = old->count - old->r - lost;
     unsigned most = (unsigned)MAX(old->count - old->w, unread) + 1;
-    return MUTANT(sync_one) ? 1 : most - placement_is_old_replica(env, partition);
+    return MUTANT(handoff_from_one_replica) ? 1 : most - placement_is_old_replica(env, partition);
 }
 
 bool handoff_must_join(const struct vnodes *vnodes, uint16_t partition)
@@ -170,7 +170,7 @@ bool handoff_must_drain(const struct vnodes *vnodes, uint16_t partition)
 
 bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition)
 {
-    return vnodes->env->replica_sets[partition].leaving_count > 0 && !MUTANT(forget_undrained);
+    return vnodes->env->replica_sets[partition].leaving_count > 0 && !MUTANT(gc_during_handoff);
 }
 
 bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition)

@@ -218,7 +218,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
     unsigned begun = 0;
 
     list_init(&due);
-    if (MUTANT(orphans_stay)) {
+    if (MUTANT(orphans_unresolved)) {
         return;
     }
     LIST_FOR_SAFE (link, after, &orphans->notes) {

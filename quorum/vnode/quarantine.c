@@ -135,7 +135,7 @@ static bool has_heard_all(const struct quarantine *quarantine, uint16_t partitio
     const struct owners *owners = &quarantine->env->replica_sets[partition];
 
     for (unsigned i = 0; i < owners->leaving_count; i++) {
-        if (!MUTANT(first_leaver) &&
+        if (!MUTANT(repair_from_first_leaver) &&
             !handoff_has_drained(quarantine->vnodes, partition, owners->leaving[i]) &&
             !has_heard(gathered, owners->leaving[i])) {
             return false;

@@ -40,7 +40,7 @@ bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, stru
 {
     const struct sync_progress *sync = vnodes->partitions[partition].sync;
 
-    return sync != NULL && sync->cursor.size > 0 && !MUTANT(sync_late_delta) &&
+    return sync != NULL && sync->cursor.size > 0 && !MUTANT(transfer_applies_late_write) &&
            bytes_compare(key, buf_bytes(&sync->cursor)) <= 0 && clock_has(&sync->clock, dot);
 }
 

@@ -184,7 +184,7 @@ bool store_peek(struct store *store, struct bytes key, struct object *object, ui
 
 void store_hear(struct store *store, const struct object *object)
 {
-    for (uint32_t i = 0; i < object->versions_count && !MUTANT(hlc_falls_restart); i++) {
+    for (uint32_t i = 0; i < object->versions_count && !MUTANT(hlc_reset_on_restart); i++) {
         hlc_observe(store->env, object->versions[i].timestamp);
     }
 }

@@ -334,7 +334,7 @@ bool summary_check_pending(const struct summary *summary)
     bool counts = scan_ns == UINT64_MAX || scan_ns <= summary->env->now.ns + COUNTS_NS;
 
     return summary->content_known && !summary_is_complete(summary) && counts &&
-           !MUTANT(sums_unkept);
+           !MUTANT(startup_checksum_ignored);
 }
 
 void summary_note_written(struct summary *summary, struct bytes key)

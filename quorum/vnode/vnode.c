@@ -54,7 +54,7 @@ bool partition_apply(struct partition *partition, struct object *object,
     }
     for (uint32_t i = 0; i < replaced_count; i++) {
         object_drop(object, replaced[i], arena);
-        if (MUTANT(replaced_into_clock)) {
+        if (MUTANT(replaced_dots_added)) {
             (void)clock_add(&partition->clock, replaced[i]);
         }
     }
@@ -71,7 +71,7 @@ bool partition_repair(const struct partition *partition, struct object *object,
 {
     bool changed = false;
 
-    if (MUTANT(repair_is_newest)) {
+    if (MUTANT(read_repair_overwrites)) {
         object->versions_count = 0;
     }
     for (uint32_t i = 0; i < obsolete_count; i++) {
@@ -106,7 +106,7 @@ uint32_t partition_adopt(struct partition *partition, const struct object *objec
     uint64_t issuer = dot_issuer((struct dot){actor, 1});
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < object->versions_count && !MUTANT(no_adoption); i++) {
+    for (uint32_t i = 0; i < object->versions_count && !MUTANT(orphans_not_recorded); i++) {
         struct dot dot = object->versions[i].dot;
         bool implied = (object->versions[i].flags & VERSION_IMPLIED) != 0;
         /* Of the actor of today only what it issued before the clock was given up. */
@@ -152,7 +152,7 @@ void partition_join_key(const struct partition *partition, struct object *object
         struct dot dot = object->versions[i - 1].dot;
         bool covered = clock_has(theirs, dot) || dots_have(residual, residual_count, dot);
         if (covered && !versions_have(versions, versions_count, dot) &&
-            !MUTANT(join_keeps_obsolete)) {
+            !MUTANT(merge_keeps_obsolete)) {
             /* Residual until the clock is joined, so that a late repair cannot bring it back. */
             object_drop(object, dot, arena);
         }
@@ -205,7 +205,7 @@ static bool partition_reports(const struct partition *partition, unsigned owners
             continue;
         }
         if (!partition->seen_valid[i]) {
-            if (MUTANT(forget_half)) {
+            if (MUTANT(gc_without_all_reports)) {
                 continue;
             }
             return false;
@@ -272,7 +272,7 @@ bool partition_may_forget(const struct partition *partition, unsigned owners_cou
         return false;
     }
     for (unsigned i = 0; i < count; i++) {
-        if (!clock_covers(&partition->clock, reports[i]) && !MUTANT(forget_early)) {
+        if (!clock_covers(&partition->clock, reports[i]) && !MUTANT(gc_before_covered)) {
             return false;
         }
     }

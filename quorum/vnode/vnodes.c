@@ -42,7 +42,7 @@ enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, str
     }
     struct clock *clock = &vnodes->partitions[partition].clock;
     enum err err = clock_decode(clock, &in, CLOCK_INTERVALS_MAX);
-    if (MUTANT(clock_base_too_high) && err == OK && clock->count > 0) {
+    if (MUTANT(recovered_vector_too_high) && err == OK && clock->count > 0) {
         clock->intervals[clock->count - 1].last += 2;
     }
     return err == OK && !reader_done(&in) ? ERR_MALFORMED : err;
@@ -89,7 +89,7 @@ void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
 
     env_set_actor(env, actor);
     hlc_observe(env, hlc);
-    for (uint32_t i = 0; i < env->options.partitions_count && MUTANT(counter_restarts); i++) {
+    for (uint32_t i = 0; i < env->options.partitions_count && MUTANT(dot_counter_restarts); i++) {
         struct clock *clock = &vnodes->partitions[i].clock;
         uint32_t kept = 0;
         for (uint32_t j = 0; j < clock->count; j++) {
@@ -184,7 +184,7 @@ void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned gene
     struct partition *partition = &vnodes->partitions[index];
 
     if (vnodes->env->replicas[index].self < 0 ||
-        (partition->sync != NULL && !MUTANT(retire_unfilled)) ||
+        (partition->sync != NULL && !MUTANT(actor_gc_during_transfer)) ||
         generation <= clock_closed(&partition->clock)) {
         return; /* It learns it from those whose states it joins. */
     }

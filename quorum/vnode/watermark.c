@@ -21,8 +21,9 @@ uint64_t object_top_timestamp(const struct object *object)
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        top = version_hides(version, top) || MUTANT(stamp_floor_low) ? MAX(top, version->timestamp)
-                                                                     : top;
+        top = version_hides(version, top) || MUTANT(mset_watermark_too_low)
+                  ? MAX(top, version->timestamp)
+                  : top;
     }
     return top;
 }

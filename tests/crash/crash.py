@@ -26,10 +26,10 @@ MUTANTS = {
     "disk that does not sync files": {"lies": 1},
     "disk that does not sync directories": {"lies": 2},
     "disk_ack_unsynced": {},
-    "disk_names_unsynced": {},
-    "disk_sync_forgiven": ("burst", "sync", 2, "stays", errno.EIO, ""),
-    "disk_write_forgiven": ("flush", "name", 1, "error", errno.ENOSPC, ""),  # A new log cannot be made.
-    "disk_merge_ends": ("flush", "write", 1, "error", errno.ENOSPC, "rocksdb:low"),
+    "disk_directory_unsynced": {},
+    "disk_sync_error_ignored": ("burst", "sync", 2, "stays", errno.EIO, ""),
+    "disk_write_error_ignored": ("flush", "name", 1, "error", errno.ENOSPC, ""),  # A new log cannot be made.
+    "disk_full_compaction_fatal": ("flush", "write", 1, "error", errno.ENOSPC, "rocksdb:low"),
 }
 
 

@@ -7,7 +7,7 @@
  *     transcript_disk.c    disks
  *     transcript_load.c    the load and burst commands
  *     transcript_format.c  formats peer messages
- *     transcript_print.c  prints lines, replies and disk contents */
+ *     transcript_print.c   prints lines, replies and disk contents */
 #pragma once
 
 #include "base/arena.h"

@@ -30,7 +30,7 @@ static struct sim *running;
 const char *check_name(enum check check)
 {
     static const char *const NAMES[] = {
-#define X(name, detail) detail,
+#define X(name, text) text,
         CHECK_LIST(X)
 #undef X
     };

@@ -63,7 +63,7 @@ struct sim_event {
     X(DETERMINISM, "determinism")
 
 enum check {
-#define X(name, detail) CHECK_##name,
+#define X(name, text) CHECK_##name,
     CHECK_LIST(X)
 #undef X
         CHECKS_COUNT,

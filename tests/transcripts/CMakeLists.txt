@@ -23,12 +23,12 @@ busy(20 transcript_mutants)
 add_test(NAME sessions COMMAND transcripts --sessions 100)
 add_test(NAME sessions_negative COMMAND transcripts-mutants --sessions 40)
 set_tests_properties(sessions_negative PROPERTIES
-  ENVIRONMENT RINGFORT_MUTANT=session_forgets PASS_REGULAR_EXPRESSION "a session has read less than before")
+  ENVIRONMENT RINGFORT_MUTANT=session_guarantee_off PASS_REGULAR_EXPRESSION "a session has read less than before")
 add_test(NAME sessions_free_negative COMMAND transcripts-mutants --sessions 1)
 set_tests_properties(sessions_free_negative PROPERTIES
-  ENVIRONMENT RINGFORT_MUTANT=session_asks_all PASS_REGULAR_EXPRESSION "a session changes the transcript")
+  ENVIRONMENT RINGFORT_MUTANT=session_queries_all PASS_REGULAR_EXPRESSION "a session changes the transcript")
 add_test(NAME expiries COMMAND transcripts --expiries 100)
 add_test(NAME expiries_negative COMMAND transcripts-mutants --expiries 60)
 set_tests_properties(expiries_negative PROPERTIES
-  ENVIRONMENT RINGFORT_MUTANT=expiry_asks_once PASS_REGULAR_EXPRESSION "an expired value reappeared")
+  ENVIRONMENT RINGFORT_MUTANT=expiry_not_rechecked PASS_REGULAR_EXPRESSION "an expired value reappeared")
 set_tests_properties(transcripts PROPERTIES COST 30) # Start this long test early.

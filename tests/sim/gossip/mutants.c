@@ -46,18 +46,18 @@ static const struct {
     {                                                                                              \
         MUTANT_##name, #name, #test                                                                \
     }
-    MUTANT_AGAINST(gossip_one_word, one_word_never_kills_where_there_are_three),
+    MUTANT_AGAINST(gossip_single_report, one_word_never_kills_where_there_are_three),
     MUTANT_AGAINST(gossip_no_indirect, a_cut_between_two_members_is_bridged_by_others),
     MUTANT_AGAINST(gossip_no_refutation, a_node_that_slept_accuses_nobody_and_refutes_at_once),
     MUTANT_AGAINST(gossip_no_buddy, a_node_that_slept_accuses_nobody_and_refutes_at_once),
     MUTANT_AGAINST(gossip_old_incarnation, a_loss_of_a_tenth_of_all_messages_kills_nobody),
-    MUTANT_AGAINST(gossip_told_once, all_learn_of_a_death_and_nobody_else_dies),
-    MUTANT_AGAINST(gossip_dead_forgotten, halves_of_a_split_find_each_other_again),
-    MUTANT_AGAINST(gossip_sleeper_accuses, a_node_that_slept_accuses_nobody_and_refutes_at_once),
+    MUTANT_AGAINST(gossip_no_retransmit, all_learn_of_a_death_and_nobody_else_dies),
+    MUTANT_AGAINST(gossip_dead_not_probed, halves_of_a_split_find_each_other_again),
+    MUTANT_AGAINST(gossip_pause_ignored, a_node_that_slept_accuses_nobody_and_refutes_at_once),
     MUTANT_AGAINST(gossip_health_ignored, a_slow_node_gives_the_others_more_time),
     MUTANT_AGAINST(gossip_any_cluster, strangers_and_other_clusters_are_not_heard),
     MUTANT_AGAINST(gossip_replay, old_messages_played_again_change_nothing),
-    MUTANT_AGAINST(gossip_moved_untold, who_cannot_find_a_member_is_told_where_it_is),
+    MUTANT_AGAINST(gossip_address_not_relayed, who_cannot_find_a_member_is_told_where_it_is),
 };
 
 #define X(name, guard) +1

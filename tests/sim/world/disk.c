@@ -234,7 +234,7 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
     node->committed = effect->sequence;
     node->disk->markers[MARKER_COMMITTED] = *effect->commit_marker;
     node->disk->last_commit = (struct last_commit){effect->sequence, effect->commit_marker->hash};
-    if (MUTANT(anchor_before_sync)) {
+    if (MUTANT(commit_marker_before_sync)) {
         marker_write(sim, node->disk, MARKER_COMMITTED);
     }
     node->wanted = effect->sequence;

@@ -51,7 +51,7 @@ static uint64_t node_mono_ns(const struct sim *sim, const struct sim_node *node)
     return node->mono_base_ns + elapsed * (uint64_t)(1000000 + node->mono_ppm) / 1000000;
 }
 
-/* The virtual time at which the node's monotonic clock reaches `mono_ns`. */
+/* Return the virtual time at which the node's monotonic clock reaches `mono_ns`. */
 static uint64_t node_virtual_ns(const struct sim_node *node, uint64_t mono_ns)
 {
     uint64_t rate = (uint64_t)(1000000 + node->mono_ppm);

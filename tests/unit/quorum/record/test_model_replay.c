@@ -179,10 +179,10 @@ TEST(a_model_with_a_bug_is_noticed)
         const char *name;
         int schedules; /* Tombstones that matter are rare. */
     } bugs[] = {{"no_tombstone", 10},
-                {"replaced_into_clock", 10},
-                {"repair_clock", 10},
-                {"forget_half", 160},
-                {"touch_unknown_value", 40}};
+                {"replaced_dots_added", 10},
+                {"read_repair_adds_dots", 10},
+                {"gc_without_all_reports", 160},
+                {"ttl_update_without_value", 40}};
     int alarms = 0;
 
     for (size_t i = 0; i < ARRAY_COUNT(bugs); i++) {
