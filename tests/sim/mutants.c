@@ -12,7 +12,7 @@
 
 #include "base/mutant.h"
 #include "tests/sim/options.h"
-#include "tests/sim/stories.h"
+#include "tests/sim/transcripts.h"
 #include "tests/sim/trial.h"
 
 #ifndef RINGFORT_MUTANTS
@@ -37,195 +37,196 @@ enum mutant mutant_on = MUTANT_none;
 enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 5, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
 static const struct {
-    const char *name, *hazard, *words;
-} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "", "nothing is wrong"},
-#define X(mutant, hazard, words) [MUTANT_##mutant] = {#mutant, hazard, words},
+    const char *name, *guard;
+} MUTANTS[MUTANTS_END] = {[MUTANT_none] = {"none", "no mutant"},
+#define X(mutant, guard) [MUTANT_##mutant] = {#mutant, guard},
                           MUTANT_LIST(X)
 #undef X
 };
 
-/* Those that need a trouble which drawing everything meets too rarely. */
-static const enum aim AIMS[MUTANTS_END] = {
-    [MUTANT_ack_twice] = AIM_RESEND,
-    [MUTANT_configuration_unkept] = AIM_MEMBERS,
-    [MUTANT_turned_forward] = AIM_MEMBERS,
-    [MUTANT_moves_overlap] = AIM_MEMBERS,
-    [MUTANT_pairwise] = AIM_HOLES,
-    [MUTANT_joined_first_only] = AIM_PIPELINE,
-    [MUTANT_sync_one] = AIM_MOVES,
-    [MUTANT_sync_unfenced] = AIM_MOVES,
-    [MUTANT_no_joint] = AIM_MOVES,
-    [MUTANT_no_drain] = AIM_MOVES,
-    [MUTANT_no_fence] = AIM_MOVES,
-    [MUTANT_joint_reads_old] = AIM_MOVES,
-    [MUTANT_joint_writes_old] = AIM_MOVES,
-    [MUTANT_forget_undrained] = AIM_MOVES,
-    [MUTANT_sync_by_clock] = AIM_MOVES,
-    [MUTANT_return_reuses_dots] = AIM_MOVES,
-    [MUTANT_dropped_log_returns] = AIM_MOVES,
-    [MUTANT_rank_by_arrival] = AIM_TIES,
-    [MUTANT_blind_del] = AIM_DELETES,
-    [MUTANT_no_tombstone] = AIM_DELETES,
-    [MUTANT_residual_lost] = AIM_DELETES,
-    [MUTANT_sync_counts_while_syncing] = AIM_LOGS,
-    [MUTANT_sync_serves_reads] = AIM_LOGS,
-    [MUTANT_chunk_live_clock] = AIM_LOGS,
-    [MUTANT_chunk_early_clock] = AIM_LOGS,
-    [MUTANT_sync_skips_own_keys] = AIM_OLD,
-    [MUTANT_sync_late_delta] = AIM_LOGS,
-    [MUTANT_sync_cursor_early] = AIM_LOGS,
-    [MUTANT_sync_overtakes_load] = AIM_LOGS,
-    [MUTANT_digest_omits] = AIM_CLOCKS,
-    [MUTANT_reuse_actor] = AIM_CRASH,
-    [MUTANT_retire_one_away] = AIM_RETIRE,
-    [MUTANT_retire_unsettled] = AIM_RETIRE,
-    [MUTANT_retire_hinted] = AIM_RETIRE,
-    [MUTANT_retire_writes_on] = AIM_RETIRE,
-    [MUTANT_retire_unfilled] = AIM_RETIRE,
-    [MUTANT_witness_unread] = AIM_CRASH,
-    [MUTANT_ack_unsynced] = AIM_CRASH,
-    [MUTANT_unsynced_reads] = AIM_BLACKOUT,
-    [MUTANT_collect_volatile_clock] = AIM_BLACKOUT,
-    [MUTANT_not_found_on_error] = AIM_UNREADABLE,
-    [MUTANT_count_open_batch] = AIM_UNREADABLE,
-    [MUTANT_numbers_restart] = AIM_RESTART,
-    [MUTANT_expiry_lost] = AIM_EXPIRY,
-    [MUTANT_hint_acked_unsynced] = AIM_SLOPPY,
-    [MUTANT_hint_dropped_before_ack] = AIM_SLOPPY,
-    [MUTANT_hint_lost_on_restart] = AIM_SLOPPY,
-    [MUTANT_hint_never_delivered] = AIM_SLOPPY,
-    [MUTANT_hint_overwrites] = AIM_SLOPPY,
-    [MUTANT_hint_before_durable] = AIM_SLOPPY,
-    [MUTANT_hint_join_loses_dot] = AIM_SLOPPY,
-    [MUTANT_hint_counts_in_strict] = AIM_STRICT,
-    [MUTANT_delete_leaves_no_hint] = AIM_SLOPPY,
-    [MUTANT_no_adoption] = AIM_FORGET,
-    [MUTANT_anchor_ignored] = AIM_FORGET,
-    [MUTANT_peers_forget_commit] = AIM_FORGET,
-    [MUTANT_amnesiac_keeps_actor] = AIM_FORGET,
-    [MUTANT_amnesiac_serves] = AIM_FORGET,
-    [MUTANT_amnesiac_joins_one] = AIM_FORGET,
-    [MUTANT_epoch_not_noted] = AIM_FORGET,
-    [MUTANT_stale_epoch_ack] = AIM_FORGET,
-    [MUTANT_clean_actor_unheard] = AIM_FORGET,
-    [MUTANT_sync_skips_unreadable] = AIM_ROT,
-    [MUTANT_heal_untold] = AIM_HEAL,
-    [MUTANT_heal_claims] = AIM_HEAL,
-    [MUTANT_heal_forgets_all] = AIM_HEAL,
-    [MUTANT_chunk_forgotten_clock] = AIM_HEAL,
-    [MUTANT_checksum_ignored] = AIM_UNREADABLE,
-    [MUTANT_sums_ignored] = AIM_VANISH,
-    [MUTANT_vanished_is_gone] = AIM_VANISH,
-    [MUTANT_siblings_untold] = AIM_VANISH,
-    [MUTANT_siblings_unasked] = AIM_VANISH,
-    [MUTANT_silence_ends_siblings] = AIM_VANISH,
-    [MUTANT_anchor_before_sync] = AIM_BLACKOUT,
-    [MUTANT_checkpoint_unsynced] = AIM_BLACKOUT,
-    [MUTANT_power_doubted] = AIM_BLACKOUT,
-    [MUTANT_counter_outlives_delete] = AIM_COUNT,
-    [MUTANT_counter_new_rank] = AIM_COUNT,
-    [MUTANT_counter_folds_others] = AIM_COUNT,
-    [MUTANT_counter_continues] = AIM_COUNT,
-    [MUTANT_counter_older_too] = AIM_COUNT,
+/* The fault profile of each mutant that random runs expose too rarely. */
+static const enum profile PROFILES[MUTANTS_END] = {
+    [MUTANT_ack_twice] = PROFILE_RESEND,
+    [MUTANT_configuration_not_persisted] = PROFILE_MEMBERS,
+    [MUTANT_cancel_not_reverted] = PROFILE_MEMBERS,
+    [MUTANT_moves_overlap] = PROFILE_MEMBERS,
+    [MUTANT_pairwise] = PROFILE_HOLES,
+    [MUTANT_coalesce_first_only] = PROFILE_PIPELINE,
+    [MUTANT_handoff_from_one_replica] = PROFILE_HANDOFF,
+    [MUTANT_handoff_unfenced] = PROFILE_HANDOFF,
+    [MUTANT_no_joint] = PROFILE_HANDOFF,
+    [MUTANT_no_drain] = PROFILE_HANDOFF,
+    [MUTANT_no_fence] = PROFILE_HANDOFF,
+    [MUTANT_joint_reads_old] = PROFILE_HANDOFF,
+    [MUTANT_joint_writes_old] = PROFILE_HANDOFF,
+    [MUTANT_gc_during_handoff] = PROFILE_HANDOFF,
+    [MUTANT_handoff_skips_orphans] = PROFILE_HANDOFF,
+    [MUTANT_return_reuses_dots] = PROFILE_HANDOFF,
+    [MUTANT_dropped_log_returns] = PROFILE_HANDOFF,
+    [MUTANT_ties_by_arrival] = PROFILE_TIES,
+    [MUTANT_blind_del] = PROFILE_DELETES,
+    [MUTANT_no_tombstone] = PROFILE_DELETES,
+    [MUTANT_residual_lost] = PROFILE_DELETES,
+    [MUTANT_catch_up_acks_writes] = PROFILE_LOGS,
+    [MUTANT_catch_up_serves_reads] = PROFILE_LOGS,
+    [MUTANT_chunk_live_vector] = PROFILE_LOGS,
+    [MUTANT_chunk_early_vector] = PROFILE_LOGS,
+    [MUTANT_transfer_skips_local_keys] = PROFILE_STALE_DISK,
+    [MUTANT_transfer_applies_late_write] = PROFILE_LOGS,
+    [MUTANT_transfer_cursor_early] = PROFILE_LOGS,
+    [MUTANT_transfer_overtakes_read] = PROFILE_LOGS,
+    [MUTANT_digest_incomplete] = PROFILE_VERSION_VECTORS,
+    [MUTANT_reuse_actor] = PROFILE_CRASH,
+    [MUTANT_actor_gc_missing_replica] = PROFILE_ACTOR_GC,
+    [MUTANT_actor_gc_with_orphans] = PROFILE_ACTOR_GC,
+    [MUTANT_actor_gc_with_hints] = PROFILE_ACTOR_GC,
+    [MUTANT_actor_gc_keeps_writing] = PROFILE_ACTOR_GC,
+    [MUTANT_actor_gc_during_transfer] = PROFILE_ACTOR_GC,
+    [MUTANT_shared_marker_ignored] = PROFILE_CRASH,
+    [MUTANT_ack_unsynced] = PROFILE_CRASH,
+    [MUTANT_unsynced_reads] = PROFILE_BLACKOUT,
+    [MUTANT_gc_unsynced_report] = PROFILE_BLACKOUT,
+    [MUTANT_not_found_on_error] = PROFILE_UNREADABLE,
+    [MUTANT_count_open_batch] = PROFILE_UNREADABLE,
+    [MUTANT_request_ids_restart] = PROFILE_RESTART,
+    [MUTANT_expiry_lost] = PROFILE_EXPIRY,
+    [MUTANT_hint_acked_unsynced] = PROFILE_SLOPPY,
+    [MUTANT_hint_dropped_before_ack] = PROFILE_SLOPPY,
+    [MUTANT_hint_lost_on_restart] = PROFILE_SLOPPY,
+    [MUTANT_hint_never_delivered] = PROFILE_SLOPPY,
+    [MUTANT_hint_overwrites] = PROFILE_SLOPPY,
+    [MUTANT_hint_before_durable] = PROFILE_SLOPPY,
+    [MUTANT_hint_merge_loses_dot] = PROFILE_SLOPPY,
+    [MUTANT_hint_counts_in_strict] = PROFILE_STRICT,
+    [MUTANT_delete_leaves_no_hint] = PROFILE_SLOPPY,
+    [MUTANT_orphans_not_recorded] = PROFILE_DATA_LOSS,
+    [MUTANT_commit_marker_ignored] = PROFILE_DATA_LOSS,
+    [MUTANT_rollback_undetected] = PROFILE_DATA_LOSS,
+    [MUTANT_data_loss_keeps_actor] = PROFILE_DATA_LOSS,
+    [MUTANT_data_loss_serves] = PROFILE_DATA_LOSS,
+    [MUTANT_rebuild_from_one_replica] = PROFILE_DATA_LOSS,
+    [MUTANT_store_epoch_not_persisted] = PROFILE_DATA_LOSS,
+    [MUTANT_stale_epoch_ack] = PROFILE_DATA_LOSS,
+    [MUTANT_actor_kept_without_peers] = PROFILE_DATA_LOSS,
+    [MUTANT_transfer_skips_unreadable] = PROFILE_REBUILD_ERRORS,
+    [MUTANT_rebuild_without_flush] = PROFILE_CORRUPTION,
+    [MUTANT_rebuild_claims_lost_dots] = PROFILE_CORRUPTION,
+    [MUTANT_rebuild_drops_vector] = PROFILE_CORRUPTION,
+    [MUTANT_chunk_discarded_vector] = PROFILE_CORRUPTION,
+    [MUTANT_checksum_ignored] = PROFILE_UNREADABLE,
+    [MUTANT_comparison_ignored] = PROFILE_SILENT_LOSS,
+    [MUTANT_silent_loss_as_delete] = PROFILE_SILENT_LOSS,
+    [MUTANT_siblings_not_listed] = PROFILE_SILENT_LOSS,
+    [MUTANT_siblings_not_queried] = PROFILE_SILENT_LOSS,
+    [MUTANT_empty_record_drops_siblings] = PROFILE_SILENT_LOSS,
+    [MUTANT_commit_marker_before_sync] = PROFILE_BLACKOUT,
+    [MUTANT_checkpoint_unsynced] = PROFILE_BLACKOUT,
+    [MUTANT_power_loss_as_corruption] = PROFILE_BLACKOUT,
+    [MUTANT_counter_outlives_delete] = PROFILE_COUNTERS,
+    [MUTANT_counter_new_timestamp] = PROFILE_COUNTERS,
+    [MUTANT_counter_absorbs_others] = PROFILE_COUNTERS,
+    [MUTANT_counter_reuses_old_sum] = PROFILE_COUNTERS,
+    [MUTANT_counter_adds_old_sums] = PROFILE_COUNTERS,
 };
 
-/* Those for which a story has been written: it is told first. */
-static const bool HAS_STORY[MUTANTS_END] = {
+/* Mutants that a transcript kills. The transcripts run before any seed. */
+static const bool HAS_TRANSCRIPT[MUTANTS_END] = {
     [MUTANT_ack_twice] = true,
-    [MUTANT_forward_ageless] = true,
-    [MUTANT_forward_age_guessed] = true,
-    [MUTANT_stamp_blind_below] = true,
-    [MUTANT_stamp_floor_low] = true,
-    [MUTANT_stamp_no_floor] = true,
-    [MUTANT_retire_one_away] = true,
-    [MUTANT_retire_unsettled] = true,
-    [MUTANT_retire_writes_on] = true,
-    [MUTANT_retire_unfilled] = true,
-    [MUTANT_retire_hinted] = true,
-    [MUTANT_stamps_alike] = true,
-    [MUTANT_stamp_unseen] = true,
-    [MUTANT_stamp_writes_below] = true,
-    [MUTANT_joined_first_only] = true,
-    [MUTANT_touch_new_rank] = true,
-    [MUTANT_replaced_into_clock] = true,
-    [MUTANT_hlc_falls_restart] = true,
-    [MUTANT_numbers_restart] = true,
-    [MUTANT_amnesiac_keeps_actor] = true,
-    [MUTANT_clean_actor_unheard] = true,
-    [MUTANT_room_checked_late] = true,
+    [MUTANT_forward_age_ignored] = true,
+    [MUTANT_forward_lag_ignored] = true,
+    [MUTANT_mset_below_tombstone] = true,
+    [MUTANT_mset_watermark_too_low] = true,
+    [MUTANT_mset_ignores_watermark] = true,
+    [MUTANT_actor_gc_missing_replica] = true,
+    [MUTANT_actor_gc_with_orphans] = true,
+    [MUTANT_actor_gc_keeps_writing] = true,
+    [MUTANT_actor_gc_during_transfer] = true,
+    [MUTANT_actor_gc_with_hints] = true,
+    [MUTANT_mset_timestamps_collide] = true,
+    [MUTANT_mset_timestamp_unqueried] = true,
+    [MUTANT_mset_writes_below] = true,
+    [MUTANT_coalesce_first_only] = true,
+    [MUTANT_ttl_update_new_timestamp] = true,
+    [MUTANT_replaced_dots_added] = true,
+    [MUTANT_hlc_reset_on_restart] = true,
+    [MUTANT_request_ids_restart] = true,
+    [MUTANT_data_loss_keeps_actor] = true,
+    [MUTANT_actor_kept_without_peers] = true,
+    [MUTANT_disk_space_checked_late] = true,
     [MUTANT_clone_accepted] = true,
-    [MUTANT_hello_unjudged] = true,
-    [MUTANT_twin_proven] = true,
-    [MUTANT_twin_one_refused] = true,
+    [MUTANT_actor_kept_before_check] = true,
+    [MUTANT_duplicate_not_rebuilt] = true,
+    [MUTANT_duplicate_one_rejected] = true,
     [MUTANT_original_displaced] = true,
-    [MUTANT_hint_for_nobody] = true,
-    [MUTANT_stop_untold] = true,
+    [MUTANT_hint_for_removed_node] = true,
+    [MUTANT_forward_to_stopping] = true,
     [MUTANT_stale_epoch_ack] = true,
-    [MUTANT_sync_late_delta] = true,
-    [MUTANT_sync_cursor_early] = true,
-    [MUTANT_no_adoption] = true,
-    [MUTANT_orphans_stay] = true,
-    [MUTANT_fold_early] = true,
-    [MUTANT_fold_forgotten] = true,
-    [MUTANT_touch_alone] = true,
-    [MUTANT_clear_skips_damaged] = true,
-    [MUTANT_session_forgets] = true,
-    [MUTANT_session_forgets_counts] = true,
-    [MUTANT_session_asks_all] = true,
-    [MUTANT_heal_untold] = true,
-    [MUTANT_heal_claims] = true,
-    [MUTANT_heal_forgets_all] = true,
-    [MUTANT_sync_waits_for_lost] = true,
-    [MUTANT_damaged_wait] = true,
-    [MUTANT_heal_together] = true,
-    [MUTANT_sync_trusts_disk] = true,
-    [MUTANT_chunk_forgotten_clock] = true,
-    [MUTANT_slow_is_asked] = true,
+    [MUTANT_transfer_applies_late_write] = true,
+    [MUTANT_transfer_cursor_early] = true,
+    [MUTANT_orphans_not_recorded] = true,
+    [MUTANT_orphans_unresolved] = true,
+    [MUTANT_counter_compacted_early] = true,
+    [MUTANT_compacted_dots_dropped] = true,
+    [MUTANT_ttl_update_omits_counts] = true,
+    [MUTANT_flush_skips_corrupt] = true,
+    [MUTANT_session_guarantee_off] = true,
+    [MUTANT_session_counts_unchecked] = true,
+    [MUTANT_session_queries_all] = true,
+    [MUTANT_rebuild_without_flush] = true,
+    [MUTANT_rebuild_claims_lost_dots] = true,
+    [MUTANT_rebuild_drops_vector] = true,
+    [MUTANT_transfer_waits_for_lost] = true,
+    [MUTANT_rebuild_deadlock] = true,
+    [MUTANT_rebuild_concurrent] = true,
+    [MUTANT_transfer_trusts_disk] = true,
+    [MUTANT_chunk_discarded_vector] = true,
+    [MUTANT_slow_replica_selected] = true,
     [MUTANT_repair_drops_tombstone] = true,
-    [MUTANT_repair_adopts] = true,
-    [MUTANT_owner_unawares] = true,
-    [MUTANT_sync_one] = true,
+    [MUTANT_read_repair_takes_orphans] = true,
+    [MUTANT_restored_replica_skips_transfer] = true,
+    [MUTANT_handoff_from_one_replica] = true,
     [MUTANT_joint_writes_old] = true,
-    [MUTANT_sync_unfenced] = true,
+    [MUTANT_handoff_unfenced] = true,
     [MUTANT_no_drain] = true,
     [MUTANT_no_fence] = true,
     [MUTANT_joint_reads_old] = true,
-    [MUTANT_forget_undrained] = true,
-    [MUTANT_sync_by_clock] = true,
+    [MUTANT_gc_during_handoff] = true,
+    [MUTANT_handoff_skips_orphans] = true,
     [MUTANT_return_reuses_dots] = true,
-    [MUTANT_restart_explains] = true,
-    [MUTANT_span_explains] = true,
-    [MUTANT_span_by_wall] = true,
-    [MUTANT_repair_clock] = true,
-    [MUTANT_expiry_by_own] = true,
-    [MUTANT_wall_alone] = true,
-    [MUTANT_leap_believed] = true,
-    [MUTANT_start_by_own] = true,
-    [MUTANT_expiry_untold] = true,
-    [MUTANT_expiry_unheard] = true,
-    [MUTANT_expiry_asks_once] = true,
-    [MUTANT_expiry_asks_few] = true,
-    [MUTANT_absent_at_once] = true,
-    [MUTANT_vanished_stays] = true,
-    [MUTANT_blob_outwaited] = true,
-    [MUTANT_lost_questions_stay] = true,
-    [MUTANT_siblings_untold] = true,
-    [MUTANT_given_up_is_gone] = true,
-    [MUTANT_siblings_unasked] = true,
-    [MUTANT_silence_ends_siblings] = true,
-    [MUTANT_missing_drops_clear] = true,
-    [MUTANT_vanished_is_gone] = true,
-    [MUTANT_doubted_claims] = true,
-    [MUTANT_lost_awaited] = true,
-    [MUTANT_first_leaver] = true,
-    [MUTANT_piece_asked_back] = true,
-    [MUTANT_sums_unkept] = true,
+    [MUTANT_new_actor_hides_lost_counter] = true,
+    [MUTANT_ttl_hides_lost_counter] = true,
+    [MUTANT_counter_ttl_below_hlc] = true,
+    [MUTANT_read_repair_adds_dots] = true,
+    [MUTANT_expiry_by_own_clock] = true,
+    [MUTANT_skewed_clock_used] = true,
+    [MUTANT_clock_jump_trusted] = true,
+    [MUTANT_startup_uses_own_clock] = true,
+    [MUTANT_expiry_time_not_sent] = true,
+    [MUTANT_expiry_time_ignored] = true,
+    [MUTANT_expiry_not_rechecked] = true,
+    [MUTANT_expiry_small_quorum] = true,
+    [MUTANT_not_found_unconfirmed] = true,
+    [MUTANT_silent_loss_not_repaired] = true,
+    [MUTANT_blob_collected_in_flight] = true,
+    [MUTANT_lost_exchange_not_retried] = true,
+    [MUTANT_siblings_not_listed] = true,
+    [MUTANT_handoff_drops_abandoned] = true,
+    [MUTANT_siblings_not_queried] = true,
+    [MUTANT_empty_record_drops_siblings] = true,
+    [MUTANT_range_tombstone_dropped] = true,
+    [MUTANT_silent_loss_as_delete] = true,
+    [MUTANT_suspect_replica_trusted] = true,
+    [MUTANT_rebuild_waits_for_removed] = true,
+    [MUTANT_repair_from_first_leaver] = true,
+    [MUTANT_chunk_repair_loops] = true,
+    [MUTANT_startup_checksum_ignored] = true,
     [MUTANT_checkpoint_unsynced] = true,
 };
 
-/* Written by the child, read by the parent after its end. */
-struct hunt {
-    uint64_t seeds; /* Tried so far. */
+/* The search for a seed that kills one mutant. The child writes it, and the parent reads it after
+ * the child has exited. */
+struct search {
+    uint64_t seeds; /* Seeds tried so far. */
     enum check check;
     pid_t child;
 };
@@ -233,22 +234,22 @@ struct hunt {
 struct mutants {
     const char *program;
     const struct sim_arguments *arguments;
-    struct hunt *hunts; /* By mutant; shared with the children. */
+    struct search *searches; /* Indexed by mutant; in shared memory. */
     bool wanted[MUTANTS_END];
     unsigned total, killed, active;
     uint64_t runs_max;
-    time_t begun, told;
+    time_t begun, printed;
 };
 
-static enum check try_seed(const struct mutants *mutants, enum mutant mutant, enum aim aim,
+static enum check try_seed(const struct mutants *mutants, enum mutant mutant, enum profile profile,
                            uint64_t seed)
 {
     struct marks marks = {{0}};
     struct sim_run_options options = mutants->arguments->run;
     struct sim_result result;
     options.swarm.seed = seed;
-    if (options.swarm.aim == AIM_DRAWN) {
-        options.swarm.aim = aim;
+    if (options.swarm.profile == PROFILE_RANDOM) {
+        options.swarm.profile = profile;
     }
     mutant_on = mutant;
     trial_watch();
@@ -261,22 +262,22 @@ static enum check try_seed(const struct mutants *mutants, enum mutant mutant, en
     return result.failed;
 }
 
-/* A seed that fails without the mutant too says nothing about it. */
-static void hunt(const struct mutants *mutants, enum mutant mutant, double seconds)
+/* Search for a seed that fails with the mutant and passes without it. */
+static void run_search(const struct mutants *mutants, enum mutant mutant, double seconds)
 {
-    struct hunt *hunt = &mutants->hunts[mutant];
+    struct search *search = &mutants->searches[mutant];
     uint64_t seed = mutants->arguments->run.swarm.seed;
-    if (HAS_STORY[mutant] && stories_differ(mutants->program, MUTANTS[mutant].name)) {
-        hunt->check = CHECK_STORY;
+    if (HAS_TRANSCRIPT[mutant] && transcripts_differ(mutants->program, MUTANTS[mutant].name)) {
+        search->check = CHECK_TRANSCRIPT;
         return;
     }
-    while (hunt->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
-        uint64_t at = seed + hunt->seeds++;
-        enum check check = try_seed(mutants, mutant, AIMS[mutant], at);
+    while (search->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
+        uint64_t at = seed + search->seeds++;
+        enum check check = try_seed(mutants, mutant, PROFILES[mutant], at);
         if (check != CHECK_NONE &&
             (mutant == MUTANT_none ||
-             try_seed(mutants, MUTANT_none, AIMS[mutant], at) == CHECK_NONE)) {
-            hunt->check = check;
+             try_seed(mutants, MUTANT_none, PROFILES[mutant], at) == CHECK_NONE)) {
+            search->check = check;
             return;
         }
     }
@@ -288,47 +289,47 @@ static void start(struct mutants *mutants, enum mutant mutant, double seconds)
     pid_t child = fork();
     ASSERT(child >= 0);
     if (child == 0) {
-        trial_quiet(); /* Broken invariants say so, at length. */
-        hunt(mutants, mutant, seconds);
+        trial_quiet(); /* Suppress the output of failed assertions. */
+        run_search(mutants, mutant, seconds);
         _exit(0);
     }
-    mutants->hunts[mutant].child = child;
+    mutants->searches[mutant].child = child;
     mutants->active++;
 }
 
-static void tell_progress(struct mutants *mutants, unsigned waiting)
+static void print_progress(struct mutants *mutants, unsigned waiting)
 {
     time_t now = time(NULL);
-    if (now >= mutants->told + PROGRESS_S) {
-        mutants->told = now;
+    if (now >= mutants->printed + PROGRESS_S) {
+        mutants->printed = now;
         (void)fprintf(stderr, "%5ld s: %u of %u killed, %u to go\n", (long)(now - mutants->begun),
                       mutants->killed, mutants->total, waiting);
     }
 }
 
-/* Wait for any child and note what became of its mutant. */
+/* Wait for any child and record whether its mutant was killed. */
 static void finish_one(struct mutants *mutants)
 {
     int status = 0;
     pid_t child = wait(&status);
     enum mutant mutant = MUTANT_none;
-    while (mutant + 1 < MUTANTS_END && mutants->hunts[mutant].child != child) {
+    while (mutant + 1 < MUTANTS_END && mutants->searches[mutant].child != child) {
         mutant++;
     }
-    struct hunt *hunt = &mutants->hunts[mutant];
-    ASSERT(hunt->child == child);
-    hunt->child = 0;
-    if (hunt->check == CHECK_NONE) {
-        hunt->check = trial_check_of_status(status);
+    struct search *search = &mutants->searches[mutant];
+    ASSERT(search->child == child);
+    search->child = 0;
+    if (search->check == CHECK_NONE) {
+        search->check = trial_check_of_status(status);
     }
     mutants->active--;
-    mutants->killed += mutant != MUTANT_none && hunt->check != CHECK_NONE;
+    mutants->killed += mutant != MUTANT_none && search->check != CHECK_NONE;
 }
 
 static bool is_alive(const struct mutants *mutants, enum mutant mutant)
 {
-    return mutants->wanted[mutant] && mutants->hunts[mutant].check == CHECK_NONE &&
-           mutants->hunts[mutant].seeds < mutants->runs_max;
+    return mutants->wanted[mutant] && mutants->searches[mutant].check == CHECK_NONE &&
+           mutants->searches[mutant].seeds < mutants->runs_max;
 }
 
 static unsigned count_alive(const struct mutants *mutants)
@@ -340,7 +341,7 @@ static unsigned count_alive(const struct mutants *mutants)
     return alive;
 }
 
-/* What all hunts have taken, for each job. */
+/* Return the CPU seconds that all children have used, divided by the number of jobs. */
 static double seconds_used(const struct mutants *mutants)
 {
     struct rusage usage;
@@ -349,7 +350,7 @@ static double seconds_used(const struct mutants *mutants)
     return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) / mutants->arguments->jobs;
 }
 
-/* Each that is alive is hunted for an equal share of `seconds`. */
+/* Give each surviving mutant an equal share of `seconds`. */
 static void round_of(struct mutants *mutants, double seconds)
 {
     unsigned waiting = count_alive(mutants), jobs = mutants->arguments->jobs;
@@ -365,25 +366,25 @@ static void round_of(struct mutants *mutants, double seconds)
             finish_one(mutants);
         }
         start(mutants, mutant, 1 + share);
-        tell_progress(mutants, --waiting);
+        print_progress(mutants, --waiting);
     }
     while (mutants->active > 0) {
         finish_one(mutants);
-        tell_progress(mutants, 0);
+        print_progress(mutants, 0);
     }
 }
 
 static void print_table(const struct mutants *mutants)
 {
-    (void)printf("%-24s %-6s %-10s %-30s %7s  %s\n", "mutant", "hazard", "aim", "killed by",
-                 "seeds", "bug");
+    (void)printf("%-32s %-10s %-32s %7s  %s\n", "mutant", "profile", "killed by", "seeds",
+                 "disabled guard");
     for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
-        const struct hunt *hunt = &mutants->hunts[mutant];
+        const struct search *search = &mutants->searches[mutant];
         if (mutants->wanted[mutant]) {
-            (void)printf("%-24s %-6s %-10s %-30s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
-                         MUTANTS[mutant].hazard, aim_word(AIMS[mutant]),
-                         hunt->check == CHECK_NONE ? "SURVIVED" : check_words(hunt->check),
-                         hunt->seeds, MUTANTS[mutant].words);
+            (void)printf("%-32s %-10s %-32s %7" PRIu64 "  %s\n", MUTANTS[mutant].name,
+                         profile_name(PROFILES[mutant]),
+                         search->check == CHECK_NONE ? "SURVIVED" : check_name(search->check),
+                         search->seeds, MUTANTS[mutant].guard);
         }
     }
     (void)printf("killed %u of %u in %ld s\n", mutants->killed, mutants->total,
@@ -391,21 +392,22 @@ static void print_table(const struct mutants *mutants)
     (void)printf("COUNT mutants_killed %u\n", mutants->killed);
 }
 
-/* Mark those whose names are in the list; all without one. */
+/* Select the mutants in the comma-separated list; NULL selects all. Return false for an unknown
+ * name. */
 static bool choose(struct mutants *mutants, const char *names)
 {
-    char words[1024];
-    (void)snprintf(words, sizeof(words), "%s", names == NULL ? "" : names);
+    char guard[1024];
+    (void)snprintf(guard, sizeof(guard), "%s", names == NULL ? "" : names);
     for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
         mutants->wanted[mutant] = names == NULL;
     }
-    for (char *rest = names == NULL ? NULL : words, *word; (word = strsep(&rest, ",")) != NULL;) {
+    for (char *rest = names == NULL ? NULL : guard, *name; (name = strsep(&rest, ",")) != NULL;) {
         enum mutant mutant = MUTANT_none + 1;
-        while (mutant < MUTANTS_END && strcmp(word, MUTANTS[mutant].name) != 0) {
+        while (mutant < MUTANTS_END && strcmp(name, MUTANTS[mutant].name) != 0) {
             mutant++;
         }
         if (mutant == MUTANTS_END) {
-            (void)fprintf(stderr, "no mutant '%s'; base/mutant.h lists them\n", word);
+            (void)fprintf(stderr, "unknown mutant '%s'; see base/mutant.h for the list\n", name);
             return false;
         }
         mutants->wanted[mutant] = true;
@@ -414,17 +416,17 @@ static bool choose(struct mutants *mutants, const char *names)
     return true;
 }
 
-/* Whether a story is told to any that is hunted. */
-static bool has_story(const struct mutants *mutants)
+/* Return whether any selected mutant has a transcript. */
+static bool has_transcript(const struct mutants *mutants)
 {
     bool found = false;
     for (enum mutant mutant = MUTANT_none + 1; mutant < MUTANTS_END; mutant++) {
-        found |= mutants->wanted[mutant] && HAS_STORY[mutant];
+        found |= mutants->wanted[mutant] && HAS_TRANSCRIPT[mutant];
     }
     return found;
 }
 
-/* Nothing may be noticed where nothing is wrong. */
+/* Return whether the first seeds pass without a mutant. */
 static bool baseline_passes(struct mutants *mutants)
 {
     uint64_t runs_max = mutants->runs_max;
@@ -432,13 +434,13 @@ static bool baseline_passes(struct mutants *mutants)
     start(mutants, MUTANT_none, MINUTES_DEFAULT * 60);
     finish_one(mutants);
     mutants->runs_max = runs_max;
-    const struct hunt *hunt = &mutants->hunts[MUTANT_none];
-    if (hunt->check != CHECK_NONE) {
-        (void)printf("without any mutant seed %" PRIu64 " fails: %s\n",
-                     mutants->arguments->run.swarm.seed + hunt->seeds - 1,
-                     check_words(hunt->check));
+    const struct search *search = &mutants->searches[MUTANT_none];
+    if (search->check != CHECK_NONE) {
+        (void)printf("without a mutant, seed %" PRIu64 " fails: %s\n",
+                     mutants->arguments->run.swarm.seed + search->seeds - 1,
+                     check_name(search->check));
     }
-    return hunt->check == CHECK_NONE;
+    return search->check == CHECK_NONE;
 }
 
 int mutants_run(char **argv, const struct sim_arguments *arguments)
@@ -447,10 +449,10 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
     struct mutants mutants = {
         .program = argv[0],
         .arguments = arguments,
-        .hunts = trial_shared(sizeof(struct hunt) * MUTANTS_END),
+        .searches = trial_shared(sizeof(struct search) * MUTANTS_END),
         .runs_max = arguments->runs_given ? arguments->runs : UINT64_MAX,
         .begun = time(NULL),
-        .told = time(NULL),
+        .printed = time(NULL),
     };
     if (!choose(&mutants, arguments->mutant_names)) {
         return 2;
@@ -458,8 +460,8 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
     if (!baseline_passes(&mutants)) {
         return 1;
     }
-    if (has_story(&mutants) && stories_differ(argv[0], "")) {
-        (void)printf("without any mutant a story of tests/transcripts is told otherwise\n");
+    if (has_transcript(&mutants) && transcripts_differ(argv[0], "")) {
+        (void)printf("a transcript in tests/transcripts fails without a mutant\n");
         return 1;
     }
     round_of(&mutants, minutes * 60 * FIRST_PERCENT / 100);

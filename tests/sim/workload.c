@@ -8,7 +8,7 @@
 #include "quorum/record/key.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
-#include "tests/sim/check/touch.h"
+#include "tests/sim/check/ttl.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -48,7 +48,7 @@ uint64_t workload_new_value(struct sim *sim, unsigned key)
         workload->value_msets = mem_resize(
             workload->value_msets, workload->values_capacity * sizeof(*workload->value_msets));
     }
-    uint64_t value = ++workload->values_count; /* From 1: 0 is nil. */
+    uint64_t value = ++workload->values_count; /* Ids start at 1, and 0 means nil. */
     workload->value_keys[value] = key;
     workload->value_msets[value] = 0;
     size_t size = 8 + (size_t)prng_below(&sim->prng, 24);
@@ -94,8 +94,8 @@ uint64_t workload_value(struct sim *sim, unsigned key, struct bytes text)
         good = text.data[at + i] == 'a' + (value + i) % 26;
     }
     if (!good) {
-        sim_fail(sim, CHECK_GHOST, "key %s shows %.*s, which nobody wrote there", name,
-                 (int)MIN(text.size, (size_t)60), (const char *)text.data);
+        sim_fail(sim, CHECK_UNWRITTEN_VALUE, "key %s returned %.*s, which was never written to it",
+                 name, (int)MIN(text.size, (size_t)60), (const char *)text.data);
         return 0;
     }
     return value;
@@ -112,11 +112,11 @@ static struct sim_key *key_of(struct sim *sim, struct bytes stored)
     return i < sim->workload.keys_count ? &sim->workload.keys[i] : NULL;
 }
 
-/* A write of unknown outcome may be applied until then. */
+/* The longest delay after which a write with an unknown outcome can still apply. */
 static const uint64_t LATE_NS = 10ULL * 1000 * 1000 * 1000;
 
-/* All nodes have applied the same writes, so that none of a sibling is under way, and none is being
- * filled. */
+/* Return whether all nodes have the same version vector for the key's partition and none is
+ * catching up. */
 static bool are_in_step(const struct sim *sim, struct bytes stored)
 {
     const struct clock *first = NULL;
@@ -133,8 +133,8 @@ static bool are_in_step(const struct sim *sim, struct bytes stored)
     return same;
 }
 
-/* All other nodes have the same record, one at least is asked, and nothing is under way: so nothing
- * may be missed. */
+/* Return whether the loss on `node` must be invisible to clients: all other nodes hold the same
+ * record, every read queries one of them, and no write is in flight. */
 static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *key,
                         struct bytes stored)
 {
@@ -166,19 +166,19 @@ static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *ke
     return keep;
 }
 
-void workload_on_vanish(struct sim *sim, unsigned node, struct bytes stored)
+void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored)
 {
     struct sim_key *key = key_of(sim, stored);
     if (key != NULL) {
         key->missed = key->missed || !others_keep(sim, node, key, stored);
-        key->vanished = true;
+        key->silently_lost = true;
     }
 }
 
-bool workload_has_vanished(struct sim *sim, struct bytes stored)
+bool workload_is_silently_lost(struct sim *sim, struct bytes stored)
 {
-    const struct sim_key *key = sim->swarm.faults[FAULT_VANISH] ? key_of(sim, stored) : NULL;
-    return key != NULL && key->vanished;
+    const struct sim_key *key = sim->swarm.faults[FAULT_SILENT_LOSS] ? key_of(sim, stored) : NULL;
+    return key != NULL && key->silently_lost;
 }
 
 /* -- Commands. */
@@ -194,7 +194,7 @@ static size_t begin_op(struct sim *sim, const struct sim_client *client, unsigne
         .expiry_ms = expiry_ms,
         .client = client->index,
     };
-    touch_begun(sim, &sim->workload.keys[key], &op);
+    ttl_op_begun(sim, &sim->workload.keys[key], &op);
     return history_add(&sim->workload.keys[key].history, &op);
 }
 
@@ -205,7 +205,7 @@ static void add_key(struct command *command, unsigned key, size_t op)
     command->ops[command->keys_count++] = op;
 }
 
-/* Between the least that is asked for and all owners. */
+/* Write a random quorum size from `least` to N into `text` and return `text`. */
 static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
 {
     uint64_t room = sim->swarm.shape.n - least + 1;
@@ -213,8 +213,8 @@ static char *raised(struct sim *sim, unsigned least, char *text, size_t size)
     return text;
 }
 
-/* Commands on a key of class quorum are wrapped; others may ask for more than the default of R and
- * W. */
+/* Begin a command on `key`. Quorum and sloppy keys use RF.WITH CONSISTENCY, and commands on other
+ * keys sometimes raise R and W. */
 static void begin_args(struct sim *sim, struct args *args, unsigned key, const char *name)
 {
     *args = (struct args){0};
@@ -228,12 +228,14 @@ static void begin_args(struct sim *sim, struct args *args, unsigned key, const c
             args_add(args, "yes");
         }
     } else if (percent(&sim->prng, sim->swarm.raised_percent)) {
-        sim_mark(sim, MARK_RAISED);
+        sim_mark(sim, MARK_QUORUM_RAISED);
         args_add(args, "RF.WITH");
         args_add(args, "R");
         args_add(args, raised(sim, sim->swarm.shape.r, args->numbers[1], sizeof(args->numbers[1])));
         if (sim->swarm.late ==
-            0) { /* Else W grows (tests/sim/faults/members.h), and this would lower it. */
+            /* In runs with joins the default W grows (tests/sim/faults/members.h), and an explicit
+             * W could lower it. */
+            0) {
             args_add(args, "W");
             args_add(args,
                      raised(sim, sim->swarm.shape.w, args->numbers[2], sizeof(args->numbers[2])));
@@ -257,7 +259,7 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     struct command command = {.kind = COMMAND_DEL};
     struct args args;
     bool alone = client->count == 0;
-    bool expire = sim->swarm.touch_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
+    bool expire = sim->swarm.ttl_percent > 0 && sim->workload.keys[key].class == KEY_PLAIN &&
                   prng_chance(&sim->prng, 4);
     begin_args(sim, &args, key, expire ? "EXPIRE" : "DEL");
     if (expire) {
@@ -266,9 +268,9 @@ static void send_del(struct sim *sim, struct sim_client *client, unsigned key)
     add_key(&command, key, begin_op(sim, client, key, LIN_DEL, 0, 0));
     client_send(sim, client, &command, args.items, args.count);
     if (sim->workload.keys[key].class == KEY_SLOPPY && alone) {
-        const struct bytes words[] = {BYTES_LITERAL("RF.FALLBACKS")};
-        command.kind = COMMAND_FALLBACKS; /* How many of them does the delete count? */
-        client_send(sim, client, &command, words, ARRAY_COUNT(words));
+        const struct bytes fallbacks_args[] = {BYTES_LITERAL("RF.FALLBACKS")};
+        command.kind = COMMAND_FALLBACKS; /* Ask how many fallbacks the delete counted. */
+        client_send(sim, client, &command, fallbacks_args, ARRAY_COUNT(fallbacks_args));
     }
 }
 
@@ -294,20 +296,21 @@ static void send_set(struct sim *sim, struct sim_client *client, unsigned key)
     if (get) {
         args_add(&args, "GET");
     }
-    if (sim->swarm.touch_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2)) {
-        if (touch_follows(sim, to)) {
+    if (sim->swarm.ttl_percent > 0 && to->class == KEY_PLAIN && prng_chance(&sim->prng, 2)) {
+        if (ttl_is_tracked(sim, to)) {
             (void)snprintf(args.numbers[0], sizeof(args.numbers[0]), "%" PRIu64,
-                           touch_length_ms(value));
+                           ttl_for_value_ms(value));
             args_add(&args, "PX");
         }
-        args_add(&args, touch_follows(sim, to) ? args.numbers[0] : "KEEPTTL");
+        args_add(&args, ttl_is_tracked(sim, to) ? args.numbers[0] : "KEEPTTL");
     }
     add_key(&command, key,
             begin_op(sim, client, key, get ? LIN_GETSET : LIN_SET, value, expiry_ms));
     client_send(sim, client, &command, args.items, args.count);
 }
 
-/* One command on several keys written in one round, if there are some. */
+/* Randomly begin a multi-key command with quorum consistency, if the run has several such keys.
+ * Return whether one was begun. */
 static bool begin_weak(struct sim *sim, struct args *args)
 {
     const unsigned *keys = sim->swarm.keys;
@@ -324,7 +327,8 @@ static bool begin_weak(struct sim *sim, struct args *args)
     return weak;
 }
 
-/* One command on several plain keys: an operation on each, all within the command's time. */
+/* Send MGET, MSET or a multi-key DEL. Each key's history gets one operation that spans the
+ * command. */
 static void send_multi(struct sim *sim, struct sim_client *client, enum command_kind kind)
 {
     struct sim_workload *workload = &sim->workload;
@@ -363,7 +367,7 @@ static void send_multi(struct sim *sim, struct sim_client *client, enum command_
     arena_release(&arena);
 }
 
-/* FLUSHDB: a delete of all keys there are. Only where their histories take deletes. */
+/* Send FLUSHDB, which is recorded as a delete of every key. */
 static void send_flush(struct sim *sim, struct sim_client *client)
 {
     struct command command = {.kind = COMMAND_FLUSH};
@@ -375,7 +379,7 @@ static void send_flush(struct sim *sim, struct sim_client *client)
     client_send(sim, client, &command, args.items, args.count);
 }
 
-/* Commands that must not disturb the order of replies. */
+/* Send ECHO or an invalid command, to check the order of replies. */
 static void send_odd(struct sim *sim, struct sim_client *client)
 {
     struct args args = {0};
@@ -414,8 +418,8 @@ static void key_init(struct sim *sim, enum key_class class, bool once)
     causal_init(&key->causal);
 }
 
-/* Write a key that nobody wrote before or will again, or read one of those; or, of class sloppy,
- * delete it, once. */
+/* Write a new write-once key, read an existing one, or delete the newest one if it is a sloppy
+ * key. */
 static void send_once(struct sim *sim, struct sim_client *client, enum key_class class, bool write)
 {
     struct sim_workload *workload = &sim->workload;
@@ -430,8 +434,8 @@ static void send_once(struct sim *sim, struct sim_client *client, enum key_class
         send_set(sim, client, workload->keys_count - 1);
     } else if (workload->once_count > 0) {
         unsigned back = (unsigned)prng_below(&sim->prng, workload->once_count);
-        if (sim->swarm.touch_percent > 0 && percent(&sim->prng, sim->swarm.touch_percent)) {
-            touch_send(sim, client, workload->keys_count - 1 - back);
+        if (sim->swarm.ttl_percent > 0 && percent(&sim->prng, sim->swarm.ttl_percent)) {
+            ttl_send(sim, client, workload->keys_count - 1 - back);
         } else {
             send_get(sim, client, workload->keys_count - 1 - back, false);
         }
@@ -477,8 +481,8 @@ static void send_one(struct sim *sim, struct sim_client *client)
         break;
     }
     bool plain = workload->keys[key].class == KEY_PLAIN;
-    if (swarm->touch_percent > 0 && plain && percent(&sim->prng, swarm->touch_percent)) {
-        touch_send(sim, client, key);
+    if (swarm->ttl_percent > 0 && plain && percent(&sim->prng, swarm->ttl_percent)) {
+        ttl_send(sim, client, key);
         return;
     }
     if (!write) {
@@ -495,13 +499,13 @@ void workload_on_wake(struct sim *sim, struct sim_client *client)
     struct sim_workload *workload = &sim->workload;
     bool settled = client->count == 0 || client->commands[client->first].kind != COMMAND_SETUP;
     if (!settled || sim->failed != CHECK_NONE) {
-        return; /* Its replies wake the client. */
+        return; /* The replies to the setup commands wake the client. */
     }
     if (client->index >= CLIENTS_AUDIT) {
         audit_on_wake(sim, client);
         return;
     }
-    if (sim->healed || workload->started >= sim->swarm.ops_max ||
+    if (sim->faults_ended || workload->started >= sim->swarm.ops_max ||
         client->count >= MIN(sim->swarm.pipeline_max, (unsigned)COMMANDS_MAX)) {
         return;
     }

@@ -26,7 +26,7 @@ static void connect(struct sim *sim, struct sim_client *client)
         client->node = (unsigned)prng_below(&sim->prng, nodes);
     }
     client->listener_mode = LISTENER_STANDALONE;
-    if (!is_audit(client) && percent(&sim->prng, sim->swarm.cluster_face_percent)) {
+    if (!is_audit(client) && percent(&sim->prng, sim->swarm.cluster_mode_percent)) {
         client->listener_mode = LISTENER_CLUSTER;
     }
     client->resp3 = percent(&sim->prng, sim->swarm.resp3_percent);
@@ -51,12 +51,12 @@ static void wake_run(struct sim *sim, struct sim_event *event)
     struct sim_client *client = &sim->clients.items[index];
     if (client->open) {
         workload_on_wake(sim, client);
-    } else if (!client->connecting && (is_audit(client) || !sim->healed)) {
+    } else if (!client->connecting && (is_audit(client) || !sim->faults_ended)) {
         connect(sim, client);
     }
 }
 
-/* Watch over the oldest command in flight. */
+/* Restart the timeout of the oldest command in flight. */
 static void watch(struct sim *sim, struct sim_client *client)
 {
     if (client->count == 0) {
@@ -64,7 +64,7 @@ static void watch(struct sim *sim, struct sim_client *client)
         return;
     }
     uint64_t wait_ns = (uint64_t)CLIENT_WAIT_MAX_MS * MILLI;
-    if (!sim->healed) {
+    if (!sim->faults_ended) {
         wait_ns = around(&sim->prng, 4 * (uint64_t)sim->swarm.request_timeout_ms * MILLI);
     }
     sim_after(sim, &client->events->give_up, wait_ns);
@@ -74,16 +74,16 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
 {
     unsigned index = CONTAINER_OF(event, struct sim_client_events, give_up)->index;
     struct sim_client *client = &sim->clients.items[index];
-    if (!sim->healed) {
+    if (!sim->faults_ended) {
         sim_mark(sim, MARK_CLIENT_TIMEOUT);
         client_drop(sim, index);
         return;
     }
-    /* Who is paused answers when that has ended. */
+    /* The time limit starts when the node's pause ends. */
     uint64_t from_ns = MAX(client->commands[client->first].sent_ns,
                            MIN(sim->nodes[client->node].paused_until_ns, sim->now_ns));
     uint64_t waited_ms = (sim->now_ns - from_ns) / MILLI;
-    if (waited_ms < CLIENT_WAIT_MAX_MS) { /* It was sent before healing. */
+    if (waited_ms < CLIENT_WAIT_MAX_MS) { /* The timeout was set during the fault phase. */
         sim_after(sim, event, (CLIENT_WAIT_MAX_MS - waited_ms) * MILLI);
         return;
     }
@@ -139,8 +139,8 @@ void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 static void take_reply(struct sim *sim, struct sim_client *client, const struct resp_value *reply)
 {
     if (client->count == 0) {
-        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent a reply to no command: %.*s", client->index,
-                 client->node + 1, (int)MIN(reply->text.size, (size_t)80),
+        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent a reply without a command: %.*s",
+                 client->index, client->node + 1, (int)MIN(reply->text.size, (size_t)80),
                  reply->text.size > 0 ? (const char *)reply->text.data : "");
         return;
     }
@@ -167,13 +167,13 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
         }
     }
     if (err != OK && err != ERR_INCOMPLETE) {
-        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent bytes that are no RESP: %s", index,
-                 client->node + 1, err_text(err));
+        sim_fail(sim, CHECK_REPLY, "client %u: n%u sent invalid RESP: %s", index, client->node + 1,
+                 err_text(err));
     }
 }
 
-/* The outcome of everything in flight stays unknown, as it was from the start. */
-static void forget(struct sim *sim, struct sim_client *client)
+/* Reset the client after its connection ended. Commands in flight keep an unknown outcome. */
+static void reset_client(struct sim *sim, struct sim_client *client)
 {
     client->open = client->connecting = false;
     client->first = client->count = 0;
@@ -188,7 +188,7 @@ void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
     if (client->open) {
         sim_mark(sim, MARK_CLIENT_LOST);
     }
-    forget(sim, client);
+    reset_client(sim, client);
 }
 
 void client_drop(struct sim *sim, unsigned index)
@@ -199,7 +199,7 @@ void client_drop(struct sim *sim, unsigned index)
             sim_mark(sim, MARK_CLIENT_DROP);
         }
         net_close(sim, client->conn);
-        forget(sim, client);
+        reset_client(sim, client);
     }
 }
 

@@ -1,4 +1,4 @@
-/* tests/sim/world/stream.c - the two streams of a connection, and how its ends close. */
+/* tests/sim/world/stream.c - delivers the two streams of a connection and closes its ends. */
 #include "tests/sim/world/conn.h"
 
 #include <string.h>
@@ -17,7 +17,7 @@ bool conn_is_blocked(const struct sim *sim, const struct sim_conn *conn, unsigne
 {
     const struct sim_end *a = &conn->ends[from], *b = &conn->ends[1 - from];
     if (a->is_client || b->is_client) {
-        return false; /* Clients sit beside the node they talk to. */
+        return false; /* Network partitions do not affect clients. */
     }
     return sim->net.blocked[a->index][b->index];
 }
@@ -71,12 +71,12 @@ void end_close(struct sim *sim, struct sim_conn *conn, unsigned end)
     sim_cancel(sim, &at->open_event);
     sim_cancel(sim, &at->gone);
     sim_cancel(sim, &at->unblock);
-    stream_drop(&conn->streams[1 - end]); /* Nobody reads it any more. */
+    stream_drop(&conn->streams[1 - end]); /* The incoming stream has no reader now. */
     sim_cancel(sim, &conn->streams[1 - end].deliver);
     sim_cancel(sim, &conn->streams[1 - end].give_up);
 }
 
-/* The end learns that its connection is lost. */
+/* Close an end and notify its client or node. */
 static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
     struct sim_end *at = &conn->ends[end];
@@ -89,13 +89,13 @@ static void end_gone(struct sim *sim, struct sim_conn *conn, unsigned end)
         struct event event = {.type = peer ? EVENT_PEER_CLOSED : EVENT_CLIENT_CLOSED};
         *(peer ? &event.peer_closed : &event.client_closed) = (struct connection_id){at->id};
         node_deliver(sim, at->index, &event);
-    } else if (end == 0) { /* The dial had succeeded, but nobody was told. */
+    } else if (end == 0) { /* The connection was lost before its open event. */
         struct event event = {.type = EVENT_PEER_FAILED, .peer_failed = {.member = at->member}};
         node_deliver(sim, at->index, &event);
     }
 }
 
-bool end_put_off(struct sim *sim, const struct sim_end *end, struct sim_event *event)
+bool end_defer_if_paused(struct sim *sim, const struct sim_end *end, struct sim_event *event)
 {
     if (end->is_client) {
         return false;
@@ -110,7 +110,7 @@ bool end_put_off(struct sim *sim, const struct sim_end *end, struct sim_event *e
 
 static void gone_run(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
-    if (!end_put_off(sim, &conn->ends[end], &conn->ends[end].gone)) {
+    if (!end_defer_if_paused(sim, &conn->ends[end], &conn->ends[end].gone)) {
         end_gone(sim, conn, end);
     }
 }
@@ -138,7 +138,7 @@ static void unblock_run(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
     struct sim_end *at = &conn->ends[end];
     bool full = stream_left(&conn->streams[end]) > sim->swarm.peer_queue_max_bytes;
-    if (at->open && at->blocked != full && !end_put_off(sim, at, &at->unblock)) {
+    if (at->open && at->blocked != full && !end_defer_if_paused(sim, at, &at->unblock)) {
         at->blocked = full;
         sim_mark(sim, MARK_PEER_BLOCKED);
         struct event event = {.type = EVENT_PEER_BLOCKED,
@@ -162,8 +162,8 @@ void stream_measure(struct sim *sim, struct sim_conn *conn, unsigned from)
     struct sim_end *sender = &conn->ends[from];
     size_t left = stream_left(&conn->streams[from]);
     uint64_t bound = sim->swarm.peer_queue_max_bytes;
-    bool tell = sender->blocked ? left < bound / 2 : left > bound;
-    if (!conn->ends[0].is_client && sender->open && tell && !sim_is_pending(&sender->unblock)) {
+    bool notify = sender->blocked ? left < bound / 2 : left > bound;
+    if (!conn->ends[0].is_client && sender->open && notify && !sim_is_pending(&sender->unblock)) {
         sim_after(sim, &sender->unblock, 0);
     }
 }
@@ -201,7 +201,7 @@ static void hand_over(struct sim *sim, struct sim_conn *conn, unsigned from, str
     node_deliver(sim, to->index, &event);
 }
 
-/* Return true when nothing can be delivered now. Who ends the hindrance kicks the stream. */
+/* Return whether delivery must wait. The code that removes the obstacle calls stream_kick. */
 static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
 {
     struct sim_stream *stream = &conn->streams[from];
@@ -212,7 +212,7 @@ static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
         }
         return true;
     }
-    if (to->opening || to->paused || end_put_off(sim, to, &stream->deliver)) {
+    if (to->opening || to->paused || end_defer_if_paused(sim, to, &stream->deliver)) {
         return true;
     }
     if (stream->stalled_until_ns > sim->now_ns) {
@@ -242,7 +242,7 @@ static void deliver_run(struct sim *sim, struct sim_conn *conn, unsigned from)
     }
     hand_over(sim, conn, from, (struct bytes){stream->bytes.data + stream->head, size});
     if (!conn->ends[1 - from].open) {
-        return; /* The receiver closed or died over it. */
+        return; /* The receiver closed the connection or exited. */
     }
     stream->head += size;
     if (stream_left(stream) == 0) {

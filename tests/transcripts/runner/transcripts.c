@@ -1,11 +1,11 @@
-/* tests/transcripts/runner/transcripts.c - does each story still go as it is written down?
+/* tests/transcripts/runner/transcripts.c - runs transcripts and compares their output.
  *
- *     transcripts FILE...            with UPDATE=1 in the environment: write down how it goes now
- *     transcripts --sessions N       N random stories of tests/transcripts/runner/sessions.h
- *     transcripts --expiries N       and of tests/transcripts/runner/expiries.h
+ *     transcripts FILE...       check the files, or rewrite their output if UPDATE=1 is set
+ *     transcripts --sessions N  run N random scripts of tests/transcripts/runner/sessions.h
+ *     transcripts --expiries N  run N random scripts of tests/transcripts/runner/expiries.h
  *
- * A file is a script (tests/lib/transcript.h), a line of four dashes, and the story. Every script
- * is run twice: the same script must tell the same story. */
+ * A file holds a script (tests/lib/transcript.h), a line of four dashes, and the expected output.
+ * Each script runs twice, to check that its output is deterministic. */
 #include "tests/lib/transcript.h"
 #include "tests/transcripts/runner/expiries.h"
 #include "tests/transcripts/runner/sessions.h"
@@ -31,7 +31,7 @@ static bool read_file(const char *path, struct buf *out)
     return fclose(file) == 0;
 }
 
-static bool write_file(const char *path, struct bytes script, struct bytes story)
+static bool write_file(const char *path, struct bytes script, struct bytes output)
 {
     FILE *file = fopen(path, "wb");
 
@@ -40,22 +40,22 @@ static bool write_file(const char *path, struct bytes script, struct bytes story
     }
     bool good = fwrite(script.data, 1, script.size, file) == script.size;
     good = good && fputs(SEPARATOR, file) >= 0;
-    good = good && fwrite(story.data, 1, story.size, file) == story.size;
+    good = good && fwrite(output.data, 1, output.size, file) == output.size;
     return fclose(file) == 0 && good;
 }
 
-/* Cut a file in two at the separator; without one, the story is empty. */
-static void split(struct bytes all, struct bytes *script, struct bytes *story)
+/* Split a file at the separator. Without a separator, the expected output is empty. */
+static void split(struct bytes all, struct bytes *script, struct bytes *output)
 {
     size_t size = strlen(SEPARATOR);
 
     *script = all;
-    *story = (struct bytes){NULL, 0};
+    *output = (struct bytes){NULL, 0};
     for (size_t at = 0; at + size <= all.size; at++) {
         bool begins = at == 0 || all.data[at - 1] == '\n';
         if (begins && memcmp(all.data + at, SEPARATOR, size) == 0) {
             *script = (struct bytes){all.data, at};
-            *story = (struct bytes){all.data + at + size, all.size - at - size};
+            *output = (struct bytes){all.data + at + size, all.size - at - size};
             return;
         }
     }
@@ -72,7 +72,7 @@ static struct bytes line_next(struct bytes *text)
     return line;
 }
 
-/* The first lines that differ, with what came before them. */
+/* Print the first line that differs, after three lines of context. */
 static void print_difference(const char *path, struct bytes wanted, struct bytes got)
 {
     struct bytes before[3] = {{NULL, 0}};
@@ -81,7 +81,7 @@ static void print_difference(const char *path, struct bytes wanted, struct bytes
     for (;; number++) {
         struct bytes a = line_next(&wanted), b = line_next(&got);
         if (!bytes_equal(a, b)) {
-            printf("%s: line %u of the story\n", path, number);
+            printf("%s: line %u of the output differs\n", path, number);
             for (unsigned i = 0; i < 3; i++) {
                 printf("   %.*s\n", (int)before[i].size, (const char *)before[i].data);
             }
@@ -98,7 +98,7 @@ static void print_difference(const char *path, struct bytes wanted, struct bytes
 static bool check(const char *path, bool update)
 {
     struct buf all, first, second;
-    struct bytes script, story;
+    struct bytes script, output;
     bool good = true;
 
     buf_init(&all, SIZE_MAX);
@@ -108,19 +108,19 @@ static bool check(const char *path, bool update)
         printf("%s: cannot be read\n", path);
         good = false;
     } else {
-        split(buf_bytes(&all), &script, &story);
+        split(buf_bytes(&all), &script, &output);
         bool understood = transcript_run(script, &first);
         good = understood && transcript_run(script, &second) == understood;
         if (!bytes_equal(buf_bytes(&first), buf_bytes(&second)) && understood) {
-            printf("%s: told otherwise the second time\n", path);
+            printf("%s: the output differs between two runs\n", path);
             print_difference(path, buf_bytes(&first), buf_bytes(&second));
             good = false;
         } else if (!understood) {
             printf("%s: %.*s", path, (int)first.size, (char *)first.data);
         } else if (update) {
             good = write_file(path, script, buf_bytes(&first));
-        } else if (!bytes_equal(story, buf_bytes(&first))) {
-            print_difference(path, story, buf_bytes(&first));
+        } else if (!bytes_equal(output, buf_bytes(&first))) {
+            print_difference(path, output, buf_bytes(&first));
             good = false;
         }
     }
@@ -148,8 +148,8 @@ int main(int argc, char **argv)
     }
     printf("COUNT transcripts %d\n", argc - 1);
     if (failed > 0) {
-        printf("%d of %d differ; if that is right: UPDATE=1 ctest -R transcripts, and explain each "
-               "line in the commit\n",
+        printf("%d of %d transcripts differ. If the change is intended, run UPDATE=1 ctest -R "
+               "transcripts and explain the difference in the commit.\n",
                failed, argc - 1);
     }
     return failed == 0 && argc > 1 ? EXIT_SUCCESS : EXIT_FAILURE;

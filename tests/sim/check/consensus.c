@@ -1,4 +1,4 @@
-#include "tests/sim/check/votes.h"
+#include "tests/sim/check/consensus.h"
 
 #include <string.h>
 
@@ -7,11 +7,11 @@
 
 enum { VOTERS_MAX = 5, PROPOSERS_MAX = 3, POST_MAX = 48, STEPS = 250, NUMBER = 2, ROUNDS = 8 };
 
-/* To a voter, or back to the proposer who asked. */
+/* A message in flight from a proposer to an acceptor, or back. */
 struct packet {
     unsigned voter, proposer;
     struct paxos_message message;
-    uint8_t value; /* 0: none. */
+    uint8_t value; /* 0 if the message has no value. */
 };
 
 struct votes {
@@ -19,9 +19,9 @@ struct votes {
     unsigned voters_count, proposers_count, post_count;
     struct voter voters[VOTERS_MAX];
     struct proposal proposals[PROPOSERS_MAX];
-    uint64_t lives[PROPOSERS_MAX];
+    uint64_t run_ids[PROPOSERS_MAX];
     struct packet post[POST_MAX];
-    uint8_t values, chosen; /* How many were proposed; 0: none was chosen. */
+    uint8_t values, chosen; /* Number of proposed values; the chosen value, or 0. */
     bool disagree;
 };
 
@@ -55,17 +55,18 @@ static void propose(struct votes *votes, unsigned proposer)
 {
     const uint8_t value = ++votes->values;
 
-    if (prng_chance(&votes->prng, 4)) { /* Its process has ended, and another one begun. */
+    if (prng_chance(&votes->prng, 4)) { /* Restart the proposer. */
         proposal_release(&votes->proposals[proposer]);
         proposal_init(&votes->proposals[proposer]);
-        votes->lives[proposer] = prng_next(&votes->prng);
+        votes->run_ids[proposer] = prng_next(&votes->prng);
     }
-    proposal_begin(&votes->proposals[proposer], NUMBER, votes->lives[proposer], votes->voters_count,
-                   (struct bytes){&value, 1});
+    proposal_begin(&votes->proposals[proposer], NUMBER, votes->run_ids[proposer],
+                   votes->voters_count, (struct bytes){&value, 1});
     ask(votes, proposer, PAXOS_PREPARE);
 }
 
-/* What it answers is durable, as node/cluster/paxos.c has it. */
+/* Deliver a request to an acceptor. Its state is durable before it replies, as in
+ * node/cluster/paxos.c. */
 static void on_question(struct votes *votes, const struct packet *packet)
 {
     struct paxos_message answer;
@@ -73,7 +74,7 @@ static void on_question(struct votes *votes, const struct packet *packet)
 
     (void)voter_on_message(&votes->voters[packet->voter], &packet->message, &answer);
     post(votes, packet->voter, packet->proposer, &answer);
-    if (prng_chance(&votes->prng, 8)) { /* It restarts. */
+    if (prng_chance(&votes->prng, 8)) { /* Restart the acceptor. */
         buf_init(&record, 1024);
         voter_encode(&votes->voters[packet->voter], &record);
         enum err err = voter_decode(&votes->voters[packet->voter], buf_bytes(&record));
@@ -101,11 +102,11 @@ static void deliver(struct votes *votes)
     unsigned at = (unsigned)prng_below(&votes->prng, votes->post_count);
     struct packet packet = votes->post[at];
 
-    if (!prng_chance(&votes->prng, 8)) { /* Else it comes again. */
+    if (!prng_chance(&votes->prng, 8)) { /* Otherwise the message is delivered again later. */
         votes->post[at] = votes->post[--votes->post_count];
     }
     if (prng_chance(&votes->prng, 8)) {
-        return; /* Lost. */
+        return; /* The message is lost. */
     }
     packet.message.value = (struct bytes){&packet.value, packet.value != 0};
     if (packet.message.kind == PAXOS_PREPARE || packet.message.kind == PAXOS_ACCEPT) {
@@ -128,7 +129,7 @@ static bool one_agrees(uint64_t seed)
     }
     for (unsigned i = 0; i < votes.proposers_count; i++) {
         proposal_init(&votes.proposals[i]);
-        votes.lives[i] = prng_next(&votes.prng);
+        votes.run_ids[i] = prng_next(&votes.prng);
     }
     for (unsigned step = 0; step < STEPS; step++) {
         if (votes.post_count == 0 || prng_chance(&votes.prng, 16)) {
@@ -146,7 +147,7 @@ static bool one_agrees(uint64_t seed)
     return !votes.disagree;
 }
 
-bool votes_agree(uint64_t seed)
+bool consensus_check(uint64_t seed)
 {
     for (unsigned i = 0; i < ROUNDS; i++) {
         if (!one_agrees(seed * ROUNDS + i)) {
