@@ -6,7 +6,7 @@
 
 enum { PUSH_MS = 30000 };
 
-/* One datagram on its way. */
+/* A datagram in flight. */
 struct packet {
     struct heap_item item;
     uint16_t from, to;
@@ -20,7 +20,7 @@ static bool is_timer(const struct gossip_world *world, const struct heap_item *i
     return at >= (uintptr_t)world->nodes && at < (uintptr_t)(world->nodes + world->count);
 }
 
-/* -- What a node asks of its owner. */
+/* -- Callbacks of the gossip module. */
 
 void gossip_world_deliver(struct gossip_world *world, uint16_t from, uint16_t to,
                           struct bytes datagram, uint64_t delay_ns)
@@ -64,7 +64,7 @@ static void on_moved(void *context, uint16_t member, struct bytes address)
     struct gossip_world *world = node->world;
 
     ASSERT(bytes_equal(address, bytes_of(world->nodes[member].address)));
-    if (member != world->heard_from) {
+    if (member != world->delivering_from) {
         world->found |= 1ULL << (world->count * node->number + member) % 64;
     }
 }
@@ -105,12 +105,12 @@ static void deliver(struct gossip_world *world, struct packet *packet)
     struct gossip_node *node = &world->nodes[packet->to];
 
     if (node->gossip != NULL && node->paused_until_ns > world->now_ns) {
-        /* It waits in the socket; timers come first. */
+        /* The datagram waits in the socket buffer, and timers run first. */
         heap_insert(&world->queue, &packet->item, node->paused_until_ns + 1);
         return;
     }
     if (node->gossip != NULL) {
-        world->heard_from = packet->from;
+        world->delivering_from = packet->from;
         gossip_on_datagram(node->gossip, world->now_ns, world->nodes[packet->from].address,
                            (struct bytes){packet->data, packet->size});
         set_timer(node);
@@ -293,7 +293,7 @@ void gossip_world_release(struct gossip_world *world)
     mem_free(world->nodes);
 }
 
-/* -- Looking. */
+/* -- Queries. */
 
 void gossip_world_watch(struct gossip_world *world, uint16_t node)
 {

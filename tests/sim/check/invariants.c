@@ -51,8 +51,10 @@ uint64_t invariants_timestamp(const struct sim *sim, uint64_t value)
     return value < sim->invariants.timestamps_count ? sim->invariants.timestamps[value] : 0;
 }
 
-/* A tombstone of what has expired on a key that is counted: it has the rank of what it ends. */
-static bool is_reaped(const struct sim *sim, uint64_t key_hash, const struct version *version)
+/* Return whether `version` is the tombstone of an expired counter, which reuses the timestamp of
+ * the version that it ends. */
+static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
+                               const struct version *version)
 {
     const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
     while (dot != NULL && dot->timestamp != version->timestamp) {
@@ -61,8 +63,7 @@ static bool is_reaped(const struct sim *sim, uint64_t key_hash, const struct ver
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* A value of an MSET is stored for the first time: all its keys have one timestamp, and no other
- * MSET has it. */
+/* Check a newly stored value of an MSET: all keys share one timestamp, and no other MSET has it. */
 static void check_mset(struct sim *sim, unsigned node, uint64_t first, uint64_t timestamp)
 {
     const struct sim_workload *workload = &sim->workload;
@@ -86,7 +87,7 @@ static void check_mset(struct sim *sim, unsigned node, uint64_t first, uint64_t 
     }
 }
 
-/* A dot is stored for the first time. */
+/* Record and check a dot that is stored for the first time. */
 static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
                      const struct version *version)
 {
@@ -101,19 +102,19 @@ static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
         invariants->timestamps_count = count;
     }
     invariants->timestamps[value] = version->timestamp;
-    bool writes = value != 0 && version->kind == VERSION_STRING; /* A clear's payload is no text. */
+    /* A range tombstone has no value id. */
+    bool writes = value != 0 && version->kind == VERSION_STRING;
     uint64_t mset = writes ? sim->workload.value_msets[value] : 0;
     if (mset != 0) {
         check_mset(sim, node, mset, version->timestamp);
     }
-    /* What EXPIRE leaves has the rank of the write that it has touched, a counter that of what it
-     * was added to. */
+    /* TTL updates and increments keep the timestamp of an earlier write, so they are exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
                (version->flags & VERSION_TOUCHED) == 0 && version->kind <= VERSION_STRING;
     if (own && mset == 0 && version->timestamp <= sim->nodes[node].applied_max &&
-        !is_reaped(sim, key_hash, version)) {
+        !is_expired_counter(sim, key_hash, version)) {
         sim_fail(sim, CHECK_DOT,
-                 "n%u ranks a write of its own at %" PRIx64 ", though it had stored %" PRIx64,
+                 "n%u gives its write the timestamp %" PRIx64 " although it has stored %" PRIx64,
                  node + 1, version->timestamp, sim->nodes[node].applied_max);
     }
 }
@@ -145,7 +146,7 @@ bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const s
     for (uint32_t i = 0; i < clock->count; i++) {
         const struct clock_interval *interval = &clock->intervals[i];
         if (interval->actor == 0) {
-            continue; /* All of earlier generations. */
+            continue; /* This interval stands for all collected actors. */
         }
         const uint64_t *last =
             map_get(&sim->invariants.issued, dot_name(partition, (struct dot){interval->actor, 0}));
@@ -161,7 +162,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
 {
     struct sim_invariants *invariants = &sim->invariants;
     if ((version->flags & VERSION_IMPLIED) != 0) {
-        return; /* The dot is that of a clear, which stands for a delete of this key too. */
+        return; /* The dot belongs to a range tombstone that covers this key. */
     }
     uint64_t id = dot_name(invariants_partition(sim, key), version->dot);
     struct sim_dot now = {
@@ -175,7 +176,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         .flags = version->flags,
         .is_tombstone = version->kind == VERSION_TOMBSTONE,
         .expires = version->expiry_ms != 0,
-        .of_two = clone_has_two(sim, node),
+        .of_duplicate = clone_is_duplicated(sim, node),
     };
     struct sim_dot *first = map_get(&invariants->dots, id);
     if (first == NULL) {
@@ -187,11 +188,11 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         return;
     }
     first->expires |= now.expires;
-    first->of_two |= now.of_two;
+    first->of_duplicate |= now.of_duplicate;
     bool same = first->key_hash == now.key_hash && first->timestamp == now.timestamp &&
                 first->flags == now.flags;
     if (first->is_tombstone != now.is_tombstone) {
-        same = same && first->expires; /* Its time had come. */
+        same = same && first->expires; /* An expired version becomes a tombstone. */
         if (!now.is_tombstone) {
             first->payload_hash = now.payload_hash;
             first->is_tombstone = false;
@@ -202,15 +203,14 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
     if (!same) {
         sim_fail(sim, CHECK_DOT,
                  "dot (%" PRIx64 ", %" PRIu64
-                 ") of partition %u is one write at n%u and another at "
-                 "n%u",
+                 ") of partition %u identifies different writes on n%u and n%u",
                  version->dot.actor, version->dot.counter, invariants_partition(sim, key),
                  first->node + 1, node + 1);
     }
 }
 
-/* A write of an MSET in one round may be outranked by what its coordinator holds: then it is in the
- * log and in no record. */
+/* Record the dots that a node issued in a log segment. A one-phase MSET write that is superseded on
+ * its coordinator appears only in the log. */
 static void note_logged(struct sim *sim, unsigned node, struct bytes segment)
 {
     struct reader in = reader_of(segment);
@@ -240,7 +240,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     arena_reset(&sim->invariants.scratch);
     enum err err = object_decode(effect->value, effect->key, &sim->invariants.scratch, &object);
     if (err != OK) {
-        sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be read: %s", node + 1,
+        sim_fail(sim, CHECK_DOT, "n%u stores a record that cannot be decoded: %s", node + 1,
                  err_text(err));
         return;
     }
@@ -283,29 +283,29 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.replica_rejected_busy, MARK_BUSY_REFUSAL},
         {stats.outcome_no_quorum, MARK_NO_QUORUM},
         {stats.outcome_uncertain, MARK_UNCERTAIN},
-        {stats.replica_writes_duplicate, MARK_DELTA_DUPLICATE},
+        {stats.replica_writes_duplicate, MARK_WRITE_DUPLICATE},
         {stats.read_repair_applied, MARK_REPAIR},
-        {stats.replica_reads, MARK_ASK},
-        {stats.anti_entropy_responses_applied, MARK_STATE_JOINED},
+        {stats.replica_reads, MARK_REQUERY},
+        {stats.anti_entropy_responses_applied, MARK_STATE_MERGED},
         {stats.log_truncated, MARK_LOG_TRUNCATED},
         {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
         {stats.versions_expired, MARK_VERSION_EXPIRED},
         {stats.cache_misses, MARK_CACHE_MISS},
         {stats.corrupt_records, MARK_CORRUPT_RECORD},
         {stats.outcome_corrupt, MARK_UNREADABLE},
-        {stats.transfers_started, MARK_SYNC_BEGUN},
-        {stats.transfers_completed, MARK_SYNC_ENDED},
-        {stats.scrub_rebuilds_completed, MARK_ROT_HEALED},
-        {stats.transfer_batches_received, MARK_SYNC_CHUNK},
-        {stats.transfer_batches_retried, MARK_SYNC_AGAIN},
-        {stats.replica_rejected_syncing, MARK_SYNC_REFUSED},
-        {stats.orphan_writes_resolved, MARK_ADOPTED},
-        {stats.counters_compacted, MARK_FOLDED},
-        {stats.actors_closed, MARK_CLOCK_CLOSED},
+        {stats.transfers_started, MARK_TRANSFER_BEGUN},
+        {stats.transfers_completed, MARK_TRANSFER_ENDED},
+        {stats.scrub_rebuilds_completed, MARK_CORRUPTION_REBUILT},
+        {stats.transfer_batches_received, MARK_TRANSFER_CHUNK},
+        {stats.transfer_batches_retried, MARK_TRANSFER_CHUNK_RETRY},
+        {stats.replica_rejected_syncing, MARK_CATCH_UP_REFUSED},
+        {stats.orphan_writes_resolved, MARK_ORPHAN_RESOLVED},
+        {stats.counters_compacted, MARK_COUNTER_COMPACTED},
+        {stats.actors_closed, MARK_ACTORS_COLLECTED},
         {stats.cleanup_keys_deleted, MARK_MOVE_DROPPED},
         {stats.older_epoch_requests, MARK_EPOCH_REFUSED},
         {stats.newer_epoch_messages, MARK_EPOCH_BEHIND},
-        {stats.large_chunks_fetched, MARK_PIECE_FETCHED},
+        {stats.large_chunks_fetched, MARK_CHUNK_FETCHED},
         {stats.stamps_read, MARK_STAMP_READ},
         {stats.stamps_refused, MARK_STAMP_REFUSED},
     };
@@ -316,26 +316,28 @@ void invariants_on_end(struct sim *sim, unsigned node)
         sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
                  stats.hedges_sent, stats.hedgeable_requests);
     }
-    if (stats.startup_check_failures > 0 && !sim->swarm.faults[FAULT_ROT] &&
-        !sim->swarm.faults[FAULT_VANISH]) {
-        sim_fail(sim, CHECK_CONVERGENCE, "n%u misses records that no disk has lost", node + 1);
+    if (stats.startup_check_failures > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
+        !sim->swarm.faults[FAULT_SILENT_LOSS]) {
+        sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
+                 node + 1);
     }
-    /* A copy that is healed gives up its log; and whose disk has an earlier epoch than that in
-     * which the others have closed their clocks may find nobody's log that lists what it lacks. */
+    /* A partition transfer is legitimate after a rebuild, which discards the log, and after actor
+     * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
     bool closed = false;
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || clock_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
     }
-    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_FORGET] &&
-                      !sim->swarm.faults[FAULT_ROT] && !sim->swarm.faults[FAULT_VANISH] &&
-                      !sim->clone.made && !closed && !members_or_owners_move(sim);
+    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
+                      !sim->swarm.faults[FAULT_CORRUPTION] &&
+                      !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
+                      !members_replicas_change(sim);
     if (stats.transfers_started > 0 && logs_whole) {
-        sim_fail(sim, CHECK_CONVERGENCE, "n%u needed a full sync, though no log was ever cut",
-                 node + 1);
+        sim_fail(sim, CHECK_CONVERGENCE,
+                 "n%u needed a partition transfer although no log was truncated", node + 1);
     }
 }
 
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node)
 {
-    return sim->nodes[node].reads_spoilt;
+    return sim->nodes[node].reads_failed;
 }

@@ -1,44 +1,44 @@
-/* tests/sim/world/reply.c - a client's replies: what each one says is noted, and checked. */
+/* tests/sim/world/reply.c - checks each reply and records it in the key's history. */
 #include <stdio.h>
 #include <string.h>
 
 #include "node/env/state.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
-#include "tests/sim/check/touch.h"
+#include "tests/sim/check/ttl.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
 
-enum { CLEAN_FROM_MS = 3000 }; /* By then every node serves, when nothing is wrong. */
+enum { CLEAN_FROM_MS = 3000 }; /* Without faults, every node is serving by this time. */
 
-/* What an error reply promises. */
+/* What an error reply says about the outcome of a write. */
 enum refusal {
     REFUSAL_CERTAIN, /* Nothing was applied. */
     REFUSAL_UNKNOWN,
-    REFUSAL_NONSENSE,
+    REFUSAL_INVALID,
 };
 
 static enum refusal classify(struct sim *sim, const struct command *command,
                              const struct resp_value *reply)
 {
     static const struct {
-        const char *word;
+        const char *prefix;
         enum refusal refusal;
         enum mark mark;
-    } WORDS[] = {
+    } ERRORS[] = {
         {"TRYAGAIN", REFUSAL_CERTAIN, MARK_REPLY_TRYAGAIN},
         {"UNCERTAIN", REFUSAL_UNKNOWN, MARK_REPLY_UNCERTAIN},
         {"LOADING", REFUSAL_CERTAIN, MARK_REPLY_LOADING},
         {"BUSY", REFUSAL_CERTAIN, MARK_REPLY_BUSY},
-        {"MISCONF", REFUSAL_CERTAIN, MARK_REPLY_NO_ROOM},
+        {"MISCONF", REFUSAL_CERTAIN, MARK_REPLY_DISK_FULL},
         {"CLUSTERDOWN", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
-        {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* Slots have moved. */
+        {"MOVED", REFUSAL_CERTAIN, MARK_REPLY_OTHER}, /* The slot has moved. */
         {"CROSSSLOT", REFUSAL_CERTAIN, MARK_REPLY_OTHER},
     };
-    for (size_t i = 0; i < ARRAY_COUNT(WORDS); i++) {
-        if (resp_is_error(reply, WORDS[i].word)) {
-            sim_mark(sim, WORDS[i].mark);
-            return WORDS[i].refusal;
+    for (size_t i = 0; i < ARRAY_COUNT(ERRORS); i++) {
+        if (resp_is_error(reply, ERRORS[i].prefix)) {
+            sim_mark(sim, ERRORS[i].mark);
+            return ERRORS[i].refusal;
         }
     }
     bool siblings = command->kind == COMMAND_CAUSAL_SET || command->kind == COMMAND_CAUSAL_DEL;
@@ -48,26 +48,26 @@ static enum refusal classify(struct sim *sim, const struct command *command,
         sim_mark(sim, MARK_REPLY_OTHER);
         return REFUSAL_CERTAIN;
     }
-    return REFUSAL_NONSENSE;
+    return REFUSAL_INVALID;
 }
 
-/* Without faults only what the client asked for wrongly may be refused. */
+/* In a run without faults, fail on any error that the client did not cause. */
 static void check_clean(struct sim *sim, const struct sim_client *client,
                         const struct resp_value *reply)
 {
-    /* Whoever joins or leaves takes slots along, which each client is told once. */
+    /* A membership change moves slots, so -MOVED is expected. */
     bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
                     resp_is_error(reply, "MOVED");
     if (!sim->swarm.faults_any && !expected && !member_has_left(sim, client->node) &&
         sim->now_ns > (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
-        sim_fail(sim, CHECK_CLEAN, "client %u, no fault anywhere, and n%u says -%.*s",
+        sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
                  client->index, client->node + 1, (int)MIN(reply->text.size, (size_t)200),
                  (const char *)reply->text.data);
     }
 }
 
-static void nonsense(struct sim *sim, const struct sim_client *client,
-                     const struct command *command, const struct resp_value *reply)
+static void fail_invalid_reply(struct sim *sim, const struct sim_client *client,
+                               const struct command *command, const struct resp_value *reply)
 {
     sim_fail(sim, CHECK_REPLY, "client %u: n%u answers command kind %d with type %d: %.*s",
              client->index, client->node + 1, command->kind, reply->type,
@@ -82,8 +82,8 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     if (command->must_fail && resp_is_error(reply, "ERR")) {
         refusal = REFUSAL_CERTAIN;
     }
-    if (refusal == REFUSAL_NONSENSE) {
-        nonsense(sim, client, command, reply);
+    if (refusal == REFUSAL_INVALID) {
+        fail_invalid_reply(sim, client, command, reply);
         return;
     }
     check_clean(sim, client, reply);
@@ -97,7 +97,7 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
     for (unsigned i = 0; refused && i < command->keys_count; i++) {
         struct sim_key *key = &sim->workload.keys[command->keys[i]];
         history_refused(&key->history, command->ops[i]);
-        touch_refused(sim, key, command->ops[i]);
+        ttl_op_refused(sim, key, command->ops[i]);
     }
 }
 
@@ -105,11 +105,10 @@ static void op_done(struct sim *sim, const struct command *command, unsigned ind
 {
     struct sim_key *key = &sim->workload.keys[command->keys[index]];
     history_done(&key->history, command->ops[index], ++sim->stamp, sim->now_ns, result);
-    touch_done(sim, key, command->ops[index], result);
+    ttl_op_done(sim, key, command->ops[index], result);
 }
 
-/* Nothing is there: was the last value that was written one that could expire, and its time over?
- */
+/* After a nil reply, count a coverage mark if the last written value has expired. */
 static void note_expired(struct sim *sim, const struct sim_key *key)
 {
     const struct history_op *last = NULL;
@@ -125,7 +124,7 @@ static void note_expired(struct sim *sim, const struct sim_key *key)
     }
 }
 
-/* A value or nil; returns false when the reply is neither. */
+/* Record a value or nil. Return false for any other reply. */
 static bool read_done(struct sim *sim, const struct command *command, unsigned index,
                       const struct resp_value *reply)
 {
@@ -158,7 +157,7 @@ static bool multi_done(struct sim *sim, const struct command *command,
     return true;
 }
 
-/* A write of a sloppy key says how many fallbacks it has counted. */
+/* Record a sloppy write, and check the number of fallbacks in its reply. */
 static bool sloppy_done(struct sim *sim, const struct command *command,
                         const struct resp_value *reply)
 {
@@ -171,11 +170,11 @@ static bool sloppy_done(struct sim *sim, const struct command *command,
     memcpy(text, reply->text.data, reply->text.size);
     text[reply->text.size] = '\0';
     if (sscanf(text, "OK %u of %u durable, %u on fallbacks", &got, &needed, &fallbacks) != 3 ||
-        got < needed || fallbacks > got || (fallbacks == got && !members_or_owners_move(sim))) {
+        got < needed || fallbacks > got || (fallbacks == got && !members_replicas_change(sim))) {
         return false;
     }
     key->on_fallbacks = fallbacks > 0;
-    key->forgotten = sim->forgotten;
+    key->data_losses = sim->data_losses;
     hints_on_reply(sim, key->name, key->history.ops[command->ops[0]].value, 0, fallbacks);
     op_done(sim, command, 0, LIN_ANY);
     return true;
@@ -189,7 +188,7 @@ static bool fallbacks_done(struct sim *sim, const struct command *command,
         return false;
     }
     const struct history_op *op = &key->history.ops[command->ops[0]];
-    if (op->status == HISTORY_DONE) { /* Else an earlier write is spoken of. */
+    if (op->status == HISTORY_DONE) { /* Otherwise the count refers to an earlier write. */
         hints_on_reply(sim, key->name, 0, op->invoke, (unsigned)reply->integer);
     }
     return true;
@@ -203,14 +202,14 @@ static bool mset_done(struct sim *sim, const struct command *command,
     }
     for (unsigned i = 0; i < command->keys_count; i++) {
         struct sim_key *key = &sim->workload.keys[command->keys[i]];
-        key->on_fallbacks = true; /* As far as is known. */
-        key->forgotten = sim->forgotten;
+        key->on_fallbacks = true; /* The reply does not say, so assume the worst. */
+        key->data_losses = sim->data_losses;
         op_done(sim, command, i, LIN_ANY);
     }
     return true;
 }
 
-/* How many of them were there is told in one number. */
+/* Record a multi-key DEL. Its count gives per-key results only if it is none or all. */
 static bool mdel_done(struct sim *sim, const struct command *command,
                       const struct resp_value *reply)
 {
@@ -242,7 +241,7 @@ static bool echo_done(const struct command *command, const struct resp_value *re
     return reply->type == RESP_BULK && bytes_equal(reply->text, bytes_of(number));
 }
 
-/* Return false when this cannot be the reply to this command. */
+/* Record a successful reply. Return false if the reply is invalid for the command. */
 static bool on_success(struct sim *sim, struct sim_client *client, const struct command *command,
                        const struct resp_value *reply)
 {
@@ -255,7 +254,7 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
     case COMMAND_ECHO:
         return echo_done(command, reply);
     case COMMAND_BAD:
-    case COMMAND_INCR: /* Of keys that are counted. */
+    case COMMAND_INCR: /* Counter keys were handled above. */
         return false;
     case COMMAND_GET:
     case COMMAND_GETSET:
@@ -263,9 +262,9 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
     case COMMAND_DEL:
     case COMMAND_EXISTS:
         return number_done(sim, command, reply);
-    case COMMAND_TOUCH:
+    case COMMAND_TTL_UPDATE:
     case COMMAND_TTL:
-        return touch_on_reply(sim, command, reply);
+        return ttl_on_reply(sim, command, reply);
     case COMMAND_FALLBACKS:
         return fallbacks_done(sim, command, reply);
     case COMMAND_SET:
@@ -274,7 +273,7 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
         }
         return mset_done(sim, command, reply);
     case COMMAND_FLUSH:
-        sim_mark(sim, MARK_CLEARED);
+        sim_mark(sim, MARK_FLUSHED);
         return mset_done(sim, command, reply);
     case COMMAND_MSET:
         return mset_done(sim, command, reply);
@@ -302,7 +301,7 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
 {
     if (reply->type != RESP_ERROR) {
         if (!on_success(sim, client, command, reply)) {
-            nonsense(sim, client, command, reply);
+            fail_invalid_reply(sim, client, command, reply);
             return;
         }
         sim->workload.done++;
@@ -310,12 +309,12 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
         return;
     }
     switch (command->kind) {
-    case COMMAND_SETUP: /* Refused while the node is loading: try elsewhere. */
+    case COMMAND_SETUP: /* The node is still loading, so reconnect. */
         client_drop(sim, client->index);
         return;
     case COMMAND_ECHO:
     case COMMAND_FALLBACKS:
-        nonsense(sim, client, command, reply);
+        fail_invalid_reply(sim, client, command, reply);
         return;
     case COMMAND_BAD:
         sim_mark(sim, MARK_REPLY_USAGE);
@@ -330,7 +329,7 @@ void workload_on_reply(struct sim *sim, struct sim_client *client, const struct 
 {
     take(sim, client, command, reply);
     if (command->kind == COMMAND_OPERATOR) {
-        return; /* Who asks asks again. */
+        return; /* tests/sim/faults/recover.c retries by itself. */
     }
     if (client->index >= CLIENTS_AUDIT && command->kind != COMMAND_SETUP) {
         audit_on_reply(sim, client, command, reply);

@@ -1,17 +1,17 @@
-#include "tests/sim/check/quiet.h"
+#include "tests/sim/check/idle.h"
 
 #include "quorum/stats.h"
 #include "tests/sim/sim.h"
 
 enum {
-    SEEDS = 4, /* One in so many runs is looked at: it takes time. */
+    SEEDS = 4, /* The check is slow, so only one seed in SEEDS runs it. */
     WINDOW_MS = 2000,
-    QUIET_MAX_MS = 30000, /* Until then what is done seldom has been done. */
-    EVENTS_BASE = 100,    /* In a second a node has no more events than this, */
-    EVENTS_EACH = 50,     /* and so many for each member: pings, and looks at the time. */
+    IDLE_WAIT_MAX_MS = 30000, /* Time for infrequent background work to finish. */
+    EVENTS_BASE = 100,        /* Allowed events per node and second. */
+    EVENTS_EACH = 50,         /* Additional events per member, for pings and timers. */
 };
 
-/* What nodes have done for each other, and read. */
+/* Return the total of record reads and replication messages on all nodes. */
 static uint64_t work_of(const struct sim *sim)
 {
     uint64_t work = 0;
@@ -28,10 +28,10 @@ static uint64_t work_of(const struct sim *sim)
     return work;
 }
 
-void quiet_run(struct sim *sim)
+void idle_check(struct sim *sim)
 {
     unsigned nodes = sim->swarm.shape.nodes;
-    uint64_t until_ns = sim->now_ns + QUIET_MAX_MS * 1000000ULL;
+    uint64_t until_ns = sim->now_ns + IDLE_WAIT_MAX_MS * 1000000ULL;
     uint64_t most = (uint64_t)(EVENTS_BASE + EVENTS_EACH * nodes) * nodes * WINDOW_MS / 1000;
     while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0) {
         uint64_t work = work_of(sim), events = sim->trace.events;
@@ -42,9 +42,10 @@ void quiet_run(struct sim *sim)
             return;
         }
         if (sim->now_ns >= until_ns) {
-            sim_fail(sim, CHECK_QUIET,
-                     "%d s after all was read nodes still do %u things in %d s, and have %u events",
-                     QUIET_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
+            sim_fail(
+                sim, CHECK_IDLE,
+                "%d s after the audit, nodes still do %u operations in %d s and handle %u events",
+                IDLE_WAIT_MAX_MS / 1000, (unsigned)work, WINDOW_MS / 1000, (unsigned)events);
         }
     }
 }

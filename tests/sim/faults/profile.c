@@ -1,4 +1,4 @@
-#include "tests/sim/faults/aim.h"
+#include "tests/sim/faults/profile.h"
 
 #include <string.h>
 
@@ -24,7 +24,7 @@ static void only_keys(struct swarm *swarm, enum key_class class, unsigned count)
     swarm->odd_percent = swarm->multi_percent = 0;
 }
 
-/* Ample limits, so that requests live long enough to meet what they are to meet. */
+/* Raise the limits, so that requests live long enough to meet the faults. */
 static void wide_limits(struct swarm *swarm)
 {
     swarm->requests_max = 1000;
@@ -34,7 +34,7 @@ static void wide_limits(struct swarm *swarm)
     swarm->log_partition_max_bytes = 16 << 20;
 }
 
-/* Often, so that `ops_max` commands meet many faults. */
+/* Spread `ops` commands from six clients over four seconds. */
 static void busy(struct swarm *swarm, unsigned ops)
 {
     swarm->clients_count = 6;
@@ -45,7 +45,7 @@ static void busy(struct swarm *swarm, unsigned ops)
     swarm->locality = true;
 }
 
-/* Many writes to the keys of one partition, within a load of so long. */
+/* Send 600 commands, mostly writes, to a single partition within `load_ms`. */
 static void busy_partition(struct swarm *swarm, uint64_t load_ms)
 {
     wide_limits(swarm);
@@ -56,9 +56,9 @@ static void busy_partition(struct swarm *swarm, uint64_t load_ms)
     swarm->write_percent = 60;
 }
 
-/* W is more than half, connections break all the time, syncs take longer than connecting anew: an
- * owner gets one delta twice and acknowledges both. */
-static void aim_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Connections break often and syncs are slower than reconnects, so a replica receives and
+ * acknowledges one write twice. */
+static void profile_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -75,9 +75,9 @@ static void aim_resend(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 1000;
 }
 
-/* R is more than two, links break: one of those asked has a write, another what it replaced, and
- * the coordinator neither. */
-static void aim_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* With R = 3 and broken links, one replica has a write, another has the version that it replaced,
+ * and the coordinator has neither. */
+static void profile_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -96,9 +96,8 @@ static void aim_holes(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->disk_sync = (struct delay){50 * US, 500 * US, 1, 0};
 }
 
-/* Wall clocks agree and stand still between steps: whoever writes first after a step draws the same
- * timestamp as the others. */
-static void aim_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Wall clocks agree and advance in 50 ms steps, so different nodes pick equal timestamps. */
+static void profile_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -113,15 +112,15 @@ static void aim_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->faults[FAULT_CLOCK] = false;
 }
 
-/* Logs are cut at once: whoever misses a little needs a full sync, of many chunks, while both sides
- * die, what was sent before comes late, and keys are overwritten, deleted and slow to read. */
-static void aim_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Tiny dot logs force a multi-chunk partition transfer after any missed write. Meanwhile both sides
+ * crash, old messages arrive late, keys change and disk reads are slow. */
+static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
             prng_chance(prng, 4) ? (struct shape){4, 4, 2, 3} : (struct shape){3, 3, 2, 2};
     }
-    /* Rank hides a plain version that comes late; among causal ones it is a sibling. */
+    /* A late plain version is hidden by its timestamp, but a late causal version is a sibling. */
     only_keys(swarm, prng_chance(prng, 2) ? KEY_PLAIN : KEY_CAUSAL, 6);
     only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_STALL | 1U << FAULT_KILL |
                            (prng_chance(prng, 2) ? 1U << FAULT_LINK : 1U << FAULT_POWER));
@@ -144,8 +143,8 @@ static void aim_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Connections break all the time while clocks are on their way, in many partitions. */
-static void aim_clocks(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Connections break constantly while the version vectors of many partitions are in flight. */
+static void profile_version_vectors(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -163,7 +162,7 @@ static void aim_clocks(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-static void aim_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     (void)any_shape;
     only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_POWER_ALL |
@@ -177,8 +176,8 @@ static void aim_crash(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* All lose power at once, again and again, while syncs are slow and everybody reads. */
-static void aim_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* All nodes repeatedly lose power at once, while syncs are slow and most commands are reads. */
+static void profile_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
@@ -197,8 +196,8 @@ static void aim_blackout(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Processes die and are back at once, before what they asked of others is synced there. */
-static void aim_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Processes die and restart before the replicas have synced their earlier requests. */
+static void profile_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
@@ -219,8 +218,8 @@ static void aim_restart(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->slow_reads = false;
 }
 
-/* Deletes beside writes, and replicas that miss either. */
-static void aim_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Deletes race with writes, and replicas miss some of each. */
+static void profile_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -238,7 +237,7 @@ static void aim_deletes(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
 }
 
-static void aim_unreadable(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_unreadable(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     (void)any_shape;
     only_faults(swarm, 1U << FAULT_DISK_READ | (uint32_t)prng_below(prng, 2) << FAULT_KILL);
@@ -249,7 +248,7 @@ static void aim_unreadable(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->outage_ns = 100 * MS;
     swarm->cache_bytes = 0;
     swarm->disk_miss_percent = 50;
-    /* New keys all the time, and long turns: one is made while others are counted. */
+    /* Frequent new keys and long loop iterations create keys during the startup key count. */
     swarm->keys[KEY_QUORUM] = 1;
     swarm->keys[KEY_EXPIRY] = 0;
     swarm->once_max = 300;
@@ -257,7 +256,7 @@ static void aim_unreadable(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->turn_events_max = 30;
 }
 
-static void aim_expiry(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_expiry(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     (void)any_shape;
     only_keys(swarm, KEY_EXPIRY, 2);
@@ -270,7 +269,7 @@ static void aim_expiry(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->wall_drift_ppm = 50;
 }
 
-static void aim_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{5, 3, 2, 2}, {4, 3, 2, 2}, {5, 3, 1, 3}, {7, 3, 2, 2}};
     if (any_shape || swarm->shape.nodes <= swarm->shape.n) {
@@ -293,8 +292,8 @@ static void aim_sloppy(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Owners change all the time, and nobody knows them all. */
-static void aim_moves(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Replica sets change faster than the nodes learn of the changes. */
+static void profile_handoff(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -318,9 +317,9 @@ static void aim_moves(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->moves_gap_ns = (5 + prng_below(prng, 20)) * MS;
 }
 
-/* Strict keys beside fallbacks that could be counted: links break and stall all the time, and all
- * owners are asked soon after. */
-static void aim_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Links break and stall constantly in a cluster with fallbacks, which strict writes must not
+ * count. */
+static void profile_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape || swarm->shape.nodes <= swarm->shape.n) {
         swarm->shape =
@@ -340,14 +339,14 @@ static void aim_strict(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->peer_alive_ms = 600;
 }
 
-/* Disks lose a long synced tail, with many deletes in it: what they hold still is long gone. */
-static void aim_old(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Disks lose a long run of synced commits, so they hold values that were deleted long ago. */
+static void profile_stale_disk(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
     }
     only_keys(swarm, KEY_PLAIN, 8);
-    only_faults(swarm, 1U << FAULT_FORGET);
+    only_faults(swarm, 1U << FAULT_DATA_LOSS);
     wide_limits(swarm);
     busy(swarm, 600);
     swarm->write_percent = 80;
@@ -358,8 +357,8 @@ static void aim_old(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 20;
 }
 
-/* Disks lose what was synced, one after the other, while everybody writes. */
-static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Disks lose synced data, one at a time, during a write-heavy workload. */
+static void profile_data_loss(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -367,7 +366,7 @@ static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
     }
     only_keys(swarm, KEY_PLAIN, 2);
     swarm->keys[KEY_CAUSAL] = 1;
-    only_faults(swarm, 1U << FAULT_FORGET | 1U << FAULT_STOP |
+    only_faults(swarm, 1U << FAULT_DATA_LOSS | 1U << FAULT_STOP |
                            (prng_chance(prng, 2) ? 1U << FAULT_LINK : 0));
     wide_limits(swarm);
     busy(swarm, 900);
@@ -378,11 +377,11 @@ static void aim_forget(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-/* Full sync where reads from the disk fail for a while, and little is in memory. */
-static void aim_rot(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Disk reads fail during partition transfers, and the cache is disabled. */
+static void profile_rebuild_errors(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
-    aim_forget(swarm, prng, any_shape);
-    only_faults(swarm, 1U << FAULT_FORGET | 1U << FAULT_DISK_READ);
+    profile_data_loss(swarm, prng, any_shape);
+    only_faults(swarm, 1U << FAULT_DATA_LOSS | 1U << FAULT_DISK_READ);
     swarm->keys[KEY_PLAIN] = 6;
     swarm->faults_gap_ns = (20 + prng_below(prng, 60)) * MS;
     swarm->outage_ns = 200 * MS;
@@ -390,8 +389,8 @@ static void aim_rot(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->disk_miss_percent = 50;
 }
 
-/* Whatever else was drawn goes on while owners change. */
-static void aim_members(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Nodes join and leave in addition to the generated faults. */
+static void profile_members(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{4, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 1, 3}, {6, 5, 3, 3}};
     if (any_shape) {
@@ -400,14 +399,16 @@ static void aim_members(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->late = swarm->shape.nodes > 1 ? 1 + (unsigned)prng_below(prng, 2) : 0;
     swarm->late = MIN(swarm->late, swarm->shape.nodes - 1);
     swarm->leavers = swarm->shape.nodes > swarm->shape.n ? (unsigned)prng_below(prng, 2) : 0;
-    swarm->faults[FAULT_FORGET] = swarm->faults_any && prng_chance(prng, 3);
+    swarm->faults[FAULT_DATA_LOSS] = swarm->faults_any && prng_chance(prng, 3);
     if (swarm->shape.nodes - swarm->late == 1) {
-        swarm->faults[FAULT_FORGET] = false; /* Who began alone needs `ringfort join` then. */
+        /* A sole initial member would need `ringfort join` after data loss. */
+        swarm->faults[FAULT_DATA_LOSS] = false;
     }
-    swarm->faults[FAULT_ROT] = swarm->faults[FAULT_ROT] && !swarm->faults[FAULT_FORGET];
+    swarm->faults[FAULT_CORRUPTION] =
+        swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_DATA_LOSS];
 }
 
-static void aim_count(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_counters(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
@@ -420,17 +421,17 @@ static void aim_count(struct swarm *swarm, struct prng *prng, bool any_shape)
     busy(swarm, 500);
     swarm->write_percent = 70;
     swarm->delete_percent = 20;
-    swarm->touch_percent = (unsigned)prng_below(prng, 2) * 15;
+    swarm->ttl_percent = (unsigned)prng_below(prng, 2) * 15;
     swarm->down_max = 1;
     swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
     swarm->outage_ns = 100 * MS;
     swarm->wall_spread_ms = 5;
 }
 
-/* Many commands for one key at once: those that wait become one operation. */
-static void aim_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Clients pipeline commands for one key, so that waiting commands are coalesced. */
+static void profile_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
-    aim_count(swarm, prng, any_shape);
+    profile_counters(swarm, prng, any_shape);
     only_keys(swarm, prng_chance(prng, 2) ? KEY_COUNTER : KEY_PLAIN, 1);
     swarm->pipeline_max = 12;
     swarm->client_pipeline_max = 1000;
@@ -440,22 +441,22 @@ static void aim_pipeline(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->net = (struct delay){500 * US, 5 * MS, 10, 10};
 }
 
-/* One node's records rot, again and again, or disks forget; each time copies are healed, beside
- * writes that come half-way and moves. Most keys are causal: what a write has replaced there only
- * the write knows. */
-static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Replicas are rebuilt after repeated corruption or data loss, during partial writes and handoffs.
+ * Most keys are causal, because only a causal write knows which versions it replaced. */
+static void profile_corruption(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {4, 3, 2, 2}, {5, 5, 3, 3}, {4, 4, 2, 3}};
     if (any_shape) {
         swarm->shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
     }
-    bool flush = prng_chance(prng, 4); /* Deletes keys of all classes: here only what may be. */
+    bool flush = prng_chance(prng, 4); /* FLUSHDB needs keys whose checker allows deletes. */
     only_keys(swarm, flush ? KEY_PLAIN : KEY_CAUSAL, 1 + (unsigned)prng_below(prng, 3));
-    swarm->keys[KEY_PLAIN] += (unsigned)prng_below(prng, 2); /* One command may name them all. */
+    /* One command must be able to name all keys. */
+    swarm->keys[KEY_PLAIN] += (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_COUNTER] = !flush && prng_chance(prng, 4);
     swarm->flush_percent = flush ? 5 : 0;
-    swarm->touch_percent = prng_chance(prng, 2) ? 25 : 0;
-    only_faults(swarm, 1U << (prng_chance(prng, 5) ? FAULT_FORGET : FAULT_ROT) |
+    swarm->ttl_percent = prng_chance(prng, 2) ? 25 : 0;
+    only_faults(swarm, 1U << (prng_chance(prng, 5) ? FAULT_DATA_LOSS : FAULT_CORRUPTION) |
                            1U << FAULT_PARTITION | 1U << FAULT_LINK |
                            (uint32_t)prng_below(prng, 2) << FAULT_KILL |
                            (uint32_t)prng_below(prng, 2) << FAULT_RESET |
@@ -473,15 +474,15 @@ static void aim_heal(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->moves_gap_ns = prng_chance(prng, 2) ? (100 + prng_below(prng, 1000)) * MS : 0;
 }
 
-/* Stored records vanish, and restarts lose the memory of what there was. */
-static void aim_vanish(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* A disk silently loses records, and restarts clear the caches that could reveal the loss. */
+static void profile_silent_loss(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape = (struct shape){3, 3, 2, 2};
     }
     only_keys(swarm, KEY_PLAIN, 8);
     swarm->keys[KEY_CAUSAL] = 4;
-    only_faults(swarm, 1U << FAULT_VANISH | 1U << FAULT_KILL);
+    only_faults(swarm, 1U << FAULT_SILENT_LOSS | 1U << FAULT_KILL);
     wide_limits(swarm);
     busy(swarm, 300);
     swarm->down_max = 1;
@@ -490,9 +491,8 @@ static void aim_vanish(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 200;
 }
 
-/* Nodes go and come and hear each other now and then, so that original and copy meet different
- * ones. */
-static void aim_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Restarts and partitions let the original and the clone reach different nodes. */
+static void profile_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {5, 5, 3, 3}};
     if (any_shape) {
@@ -509,8 +509,8 @@ static void aim_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->outage_ns = (50 + prng_below(prng, 1000)) * MS;
 }
 
-/* Hardly any causal write knows another: a key has more siblings than a context can name. */
-static void aim_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Almost no causal write has a context, so a key gets more siblings than a context can name. */
+static void profile_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
         swarm->shape =
@@ -531,9 +531,9 @@ static void aim_siblings(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->outage_ns = 200 * MS;
 }
 
-/* Values in pieces: each is written, offered and fetched while nodes die, disks are full or cannot
- * be read, and connections end. */
-static void aim_large(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Large values are written and fetched while nodes die, disks fill up or fail, and connections
+ * break. */
+static void profile_large(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {2, 2, 2, 1}, {4, 4, 2, 3}};
     if (any_shape) {
@@ -555,9 +555,9 @@ static void aim_large(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->value_big_one_in = 3;
 }
 
-/* Power fails again and again, with time enough between for all to begin anew; then disks forget,
- * hints come late, and links break. */
-static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
+/* Repeated power failures leave enough time for actor GC, which then meets data loss, late hints
+ * and broken links. */
+static void profile_actor_gc(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {4, 4, 2, 3}, {4, 3, 2, 2}};
     if (any_shape) {
@@ -568,7 +568,7 @@ static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->keys[KEY_COUNTER] = (unsigned)prng_below(prng, 2);
     swarm->keys[KEY_SLOPPY] = swarm->shape.nodes > swarm->shape.n;
     only_faults(swarm, 1U << FAULT_POWER | (uint32_t)prng_below(prng, 2) << FAULT_LINK |
-                           (uint32_t)prng_below(prng, 2) << FAULT_FORGET |
+                           (uint32_t)prng_below(prng, 2) << FAULT_DATA_LOSS |
                            (uint32_t)prng_below(prng, 2) << FAULT_DISK_SLOW);
     busy_partition(swarm, 30000);
     swarm->delete_percent = 30;
@@ -578,7 +578,7 @@ static void aim_retire(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->clock_exchange_ms = 50;
 }
 
-static void aim_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
+static void profile_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {4, 3, 2, 2}, {5, 3, 1, 3}};
     if (any_shape) {
@@ -604,58 +604,58 @@ static void aim_msets(struct swarm *swarm, struct prng *prng, bool any_shape)
 }
 
 static const struct {
-    const char *word;
+    const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
-} AIMS[AIMS_COUNT] = {
-    [AIM_DRAWN] = {"drawn", NULL},
-    [AIM_RESEND] = {"resend", aim_resend},
-    [AIM_HOLES] = {"holes", aim_holes},
-    [AIM_TIES] = {"ties", aim_ties},
-    [AIM_LOGS] = {"logs", aim_logs},
-    [AIM_CLOCKS] = {"clocks", aim_clocks},
-    [AIM_CRASH] = {"crash", aim_crash},
-    [AIM_BLACKOUT] = {"blackout", aim_blackout},
-    [AIM_RESTART] = {"restart", aim_restart},
-    [AIM_DELETES] = {"deletes", aim_deletes},
-    [AIM_UNREADABLE] = {"unreadable", aim_unreadable},
-    [AIM_EXPIRY] = {"expiry", aim_expiry},
-    [AIM_SLOPPY] = {"sloppy", aim_sloppy},
-    [AIM_MOVES] = {"moves", aim_moves},
-    [AIM_STRICT] = {"strict", aim_strict},
-    [AIM_FORGET] = {"forget", aim_forget},
-    [AIM_OLD] = {"old", aim_old},
-    [AIM_ROT] = {"rot", aim_rot},
-    [AIM_MEMBERS] = {"members", aim_members},
-    [AIM_COUNT] = {"count", aim_count},
-    [AIM_HEAL] = {"heal", aim_heal},
-    [AIM_VANISH] = {"vanish", aim_vanish},
-    [AIM_CLONE] = {"clone", aim_clone},
-    [AIM_PIPELINE] = {"pipeline", aim_pipeline},
-    [AIM_SIBLINGS] = {"siblings", aim_siblings},
-    [AIM_LARGE] = {"large", aim_large},
-    [AIM_RETIRE] = {"retire", aim_retire},
-    [AIM_MSETS] = {"msets", aim_msets},
+} PROFILES[PROFILES_COUNT] = {
+    [PROFILE_RANDOM] = {"drawn", NULL},
+    [PROFILE_RESEND] = {"resend", profile_resend},
+    [PROFILE_HOLES] = {"holes", profile_holes},
+    [PROFILE_TIES] = {"ties", profile_ties},
+    [PROFILE_LOGS] = {"logs", profile_logs},
+    [PROFILE_VERSION_VECTORS] = {"clocks", profile_version_vectors},
+    [PROFILE_CRASH] = {"crash", profile_crash},
+    [PROFILE_BLACKOUT] = {"blackout", profile_blackout},
+    [PROFILE_RESTART] = {"restart", profile_restart},
+    [PROFILE_DELETES] = {"deletes", profile_deletes},
+    [PROFILE_UNREADABLE] = {"unreadable", profile_unreadable},
+    [PROFILE_EXPIRY] = {"expiry", profile_expiry},
+    [PROFILE_SLOPPY] = {"sloppy", profile_sloppy},
+    [PROFILE_HANDOFF] = {"moves", profile_handoff},
+    [PROFILE_STRICT] = {"strict", profile_strict},
+    [PROFILE_DATA_LOSS] = {"forget", profile_data_loss},
+    [PROFILE_STALE_DISK] = {"old", profile_stale_disk},
+    [PROFILE_REBUILD_ERRORS] = {"rot", profile_rebuild_errors},
+    [PROFILE_MEMBERS] = {"members", profile_members},
+    [PROFILE_COUNTERS] = {"count", profile_counters},
+    [PROFILE_CORRUPTION] = {"heal", profile_corruption},
+    [PROFILE_SILENT_LOSS] = {"vanish", profile_silent_loss},
+    [PROFILE_CLONE] = {"clone", profile_clone},
+    [PROFILE_PIPELINE] = {"pipeline", profile_pipeline},
+    [PROFILE_SIBLINGS] = {"siblings", profile_siblings},
+    [PROFILE_LARGE] = {"large", profile_large},
+    [PROFILE_ACTOR_GC] = {"retire", profile_actor_gc},
+    [PROFILE_MSETS] = {"msets", profile_msets},
 };
 
-const char *aim_word(enum aim aim)
+const char *profile_name(enum profile profile)
 {
-    ASSERT(aim < AIMS_COUNT);
-    return AIMS[aim].word;
+    ASSERT(profile < PROFILES_COUNT);
+    return PROFILES[profile].name;
 }
 
-enum aim aim_of(const char *word)
+enum profile profile_by_name(const char *name)
 {
-    enum aim aim = AIM_DRAWN;
-    while (aim < AIMS_COUNT && strcmp(word, AIMS[aim].word) != 0) {
-        aim++;
+    enum profile profile = PROFILE_RANDOM;
+    while (profile < PROFILES_COUNT && strcmp(name, PROFILES[profile].name) != 0) {
+        profile++;
     }
-    return aim;
+    return profile;
 }
 
-void aim_apply(enum aim aim, struct swarm *swarm, struct prng *prng, bool any_shape)
+void profile_apply(enum profile profile, struct swarm *swarm, struct prng *prng, bool any_shape)
 {
-    ASSERT(aim < AIMS_COUNT);
-    if (AIMS[aim].apply != NULL) {
-        AIMS[aim].apply(swarm, prng, any_shape);
+    ASSERT(profile < PROFILES_COUNT);
+    if (PROFILES[profile].apply != NULL) {
+        PROFILES[profile].apply(swarm, prng, any_shape);
     }
 }
