@@ -165,7 +165,7 @@ static inline void apply(struct replay *replay, struct replica *replica, const j
     struct version version = version_of(dot_of(member(line, "dot")), member(line, "value"),
                                         member(line, "hlc"), member(line, "plain"));
 
-    version_touched(&version, json_object_get(line, "origin"));
+    version_set_origin(&version, json_object_get(line, "origin"));
     if (version.payload_absent && !object_recall(&object, &replica->partition.clock, &version)) {
         return;
     }

@@ -101,7 +101,7 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
 
 /* Apply the origin [dot, touches] of a TTL update, if present. The value "&" stands for the
  * origin's value. */
-static inline void version_touched(struct version *version, const json_t *origin)
+static inline void version_set_origin(struct version *version, const json_t *origin)
 {
     if (json_is_array(origin)) {
         version->flags |= VERSION_TOUCHED;
@@ -123,7 +123,7 @@ static inline struct version *versions_of(struct arena *arena, const json_t *lis
         const json_t *item = json_array_get(list, i);
         versions[i] = version_of(dot_of(json_array_get(item, 0)), json_array_get(item, 1),
                                  json_array_get(item, 2), json_array_get(item, 3));
-        version_touched(&versions[i], json_array_get(item, 4));
+        version_set_origin(&versions[i], json_array_get(item, 4));
     }
     return versions;
 }

@@ -373,7 +373,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     }
     static const struct {
         const char *command, *words;
-        enum memory_corruption rot;
+        enum memory_corruption damage;
     } DAMAGES[] = {{"spoil", "damaged", MEMORY_CORRUPT_BIT},
                    {"vanish", "gone", MEMORY_CORRUPT_LOST},
                    {"tear", "in a block that cannot be read", MEMORY_CORRUPT_UNREADABLE}};
@@ -384,7 +384,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
                                      : key_encode(&world->step, 0, line->words[2]);
             print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
                        it->name, DAMAGES[i].words);
-            return memory_corrupt(it->storage, STORAGE_DATA, key, DAMAGES[i].rot, 0);
+            return memory_corrupt(it->storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);
         }
     }
     if (line_is(line, "twin", 2) && world->nodes_count < WORLD_NODES_MAX) {

@@ -1,7 +1,7 @@
 /* tests/lib/transcript_world.c - advances time, steps the nodes and executes their effects. */
 #include "tests/lib/transcript_world.h"
 
-#include "tests/lib/owners_step.h"
+#include "tests/lib/replicas_step.h"
 
 #include "base/prng.h"
 #include "storage/memory.h"

@@ -294,7 +294,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
     sim_until(sim, sim->swarm.load_ns);
     if (sim->failed == CHECK_NONE) {
         note_suspected(sim);
-        faults_heal(sim);
+        faults_end(sim);
         clone_end(sim);
         drain(sim);
         converge(sim);

@@ -171,7 +171,7 @@ void sim_explain(struct sim *sim, const char *text, size_t size);
 /* Start injecting random faults (tests/sim/faults/fault.c). */
 void faults_begin(struct sim *sim);
 /* End the fault phase: restore the network and the disks, and start all nodes that are down. */
-void faults_heal(struct sim *sim);
+void faults_end(struct sim *sim);
 
 /* Run events until virtual time `until_ns` or until the run fails. */
 void sim_until(struct sim *sim, uint64_t until_ns);

@@ -38,19 +38,19 @@ static uint64_t syncs_begun(const struct sim *sim, unsigned node)
     return stats.syncs_begun + stats.syncs_ended + stats.scrub_healed + stats.scrub_called_off;
 }
 
-/* Return the map key of a request. `question` distinguishes repeated queries of one request, whose
+/* Return the map key of a request. `query` distinguishes repeated queries of one request, whose
  * responses can overlap, and is 0 for a write. */
-static uint64_t asked_id(unsigned asker, unsigned node, uint64_t request, uint16_t question)
+static uint64_t request_key(unsigned coordinator, unsigned node, uint64_t request, uint16_t query)
 {
-    const uint64_t parts[4] = {asker, node, request, question};
+    const uint64_t parts[4] = {coordinator, node, request, query};
     return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
 }
 
-static void note(struct sim *sim, unsigned asker, unsigned node, const struct frame *frame)
+static void note(struct sim *sim, unsigned coordinator, unsigned node, const struct frame *frame)
 {
     struct asked asked = {.partition = frame->partition, .boots = sim->nodes[node].boots};
-    uint16_t question = frame->type == MESSAGE_ASK ? frame->flags : 0;
-    uint64_t id = asked_id(asker, node, frame->request, question);
+    uint16_t query = frame->type == MESSAGE_ASK ? frame->flags : 0;
+    uint64_t id = request_key(coordinator, node, frame->request, query);
     const struct asked *before = map_get(&sim->invariants.asked, id);
     asked.ready = !is_syncing(sim, node, frame->partition);
     if (asked.ready ? frame->type == MESSAGE_ASK
@@ -62,20 +62,21 @@ static void note(struct sim *sim, unsigned asker, unsigned node, const struct fr
                   arena_copy(&sim->invariants.arena, &asked, sizeof(asked)));
 }
 
-static void check(struct sim *sim, unsigned node, unsigned asker, uint64_t request,
-                  uint16_t question)
+static void check(struct sim *sim, unsigned node, unsigned coordinator, uint64_t request,
+                  uint16_t query)
 {
     const struct asked *asked =
-        map_get(&sim->invariants.asked, asked_id(asker, node, request, question));
+        map_get(&sim->invariants.asked, request_key(coordinator, node, request, query));
     if (asked != NULL && !asked->ready && asked->boots == sim->nodes[node].boots &&
         is_syncing(sim, node, asked->partition) && asked->begun == syncs_begun(sim, node)) {
         sim_fail(sim, CHECK_CATCH_UP, "n%u is catching up on partition %u but %s n%u", node + 1,
-                 asked->partition,
-                 question != 0 ? "answers a read from" : "acknowledges a write from", asker + 1);
+                 asked->partition, query != 0 ? "answers a read from" : "acknowledges a write from",
+                 coordinator + 1);
     }
 }
 
-static void check_acks(struct sim *sim, unsigned node, unsigned asker, const struct frame *frame)
+static void check_acks(struct sim *sim, unsigned node, unsigned coordinator,
+                       const struct frame *frame)
 {
     struct message message;
     arena_reset(&sim->invariants.scratch);
@@ -83,7 +84,7 @@ static void check_acks(struct sim *sim, unsigned node, unsigned asker, const str
         return;
     }
     for (size_t i = 0; i + 8 <= message.acks.size; i += 8) {
-        check(sim, node, asker, be64_at(message.acks.data + i), 0);
+        check(sim, node, coordinator, be64_at(message.acks.data + i), 0);
     }
 }
 

@@ -262,7 +262,7 @@ static void set_clocks(struct sim *sim)
     }
 }
 
-void faults_heal(struct sim *sim)
+void faults_end(struct sim *sim)
 {
     trace_line(&sim->trace, sim->now_ns, "all faults end");
     sim->faults_ended = true;
@@ -277,7 +277,7 @@ void faults_heal(struct sim *sim)
     net_settle(sim);
     set_clocks(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        disk_heal(sim, i);
+        disk_end_faults(sim, i);
         if (!node_is_up(sim, i) && member_may_run(sim, i)) {
             node_start(sim, i);
         }

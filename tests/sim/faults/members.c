@@ -9,7 +9,7 @@
 #include "quorum/membership.h"
 #include "tests/sim/sim.h"
 
-enum { MILLI = 1000000, ASK_MS = 100 };
+enum { MILLI = 1000000, RETRY_MS = 100 };
 
 static unsigned first_late(const struct sim *sim)
 {
@@ -76,8 +76,8 @@ void member_rejoins(struct sim *sim, unsigned index, const char *address)
 }
 
 /* Submit a change about node `about` to a random node. Return whether the change was committed. */
-static bool ask(struct sim *sim, struct change_request *change, unsigned about,
-                struct change_result *result)
+static bool submit(struct sim *sim, struct change_request *change, unsigned about,
+                   struct change_result *result)
 {
     unsigned index = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
 
@@ -202,7 +202,7 @@ static void join_step(struct sim *sim, unsigned index)
         (void)snprintf(change.replaces, sizeof(change.replaces), "%s",
                        sim->nodes[sim->members.leaver].name);
     }
-    if (ask(sim, &change, index, &result)) {
+    if (submit(sim, &change, index, &result)) {
         buf_put_bytes(&sim->nodes[index].configuration, result.configuration);
         sim_mark(sim, replaces ? MARK_REPLACED : MARK_JOIN);
         trace_line(&sim->trace, sim->now_ns, "%s: joined", sim->nodes[index].name);
@@ -226,7 +226,7 @@ static void leave_step(struct sim *sim)
     if (sim->nodes[leaver].left) {
         change.kind = CHANGE_REMOVE;
     }
-    if (ask(sim, &change, leaver, &result) && result.done) {
+    if (submit(sim, &change, leaver, &result) && result.done) {
         sim_mark(sim, change.kind == CHANGE_REMOVE ? MARK_REMOVED : MARK_LEAVE);
         trace_line(&sim->trace, sim->now_ns, "%s: has left", sim->nodes[leaver].name);
         sim->members.leaving = false;
@@ -351,7 +351,7 @@ static void members_run(struct sim *sim, struct sim_event *event)
     if ((!joins && !leaves) || (sim->swarm.at_once && sim->members.turn < CHANGES_CONCURRENT)) {
         change_step(sim);
     }
-    sim_after(sim, event, ASK_MS * MILLI);
+    sim_after(sim, event, RETRY_MS * MILLI);
 }
 
 void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes)

@@ -75,7 +75,7 @@ static bool has_copy(const struct sim *sim, const struct sim_key *key)
 }
 
 /* Send a command to n1 repeatedly until it succeeds. */
-static void ask(struct sim *sim, const struct bytes *args, size_t count, const char *what)
+static void submit(struct sim *sim, const struct bytes *args, size_t count, const char *what)
 {
     const struct command command = {.kind = COMMAND_OPERATOR, .must_fail = true};
     struct sim_client *client = &sim->clients.items[CLIENTS_AUDIT];
@@ -141,7 +141,7 @@ void recover_run(struct sim *sim)
             kept[i] = has_copy(sim, &workload->keys[i]);
         }
         wait_until(sim, all_failures_detected, "n1 has not detected the failed nodes");
-        ask(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
+        submit(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
         wait_until(sim, is_settled, "the survivors have not restored the missing replicas");
         audit_again(sim);
         for (unsigned i = 0; i < workload->keys_count && sim->failed == CHECK_NONE; i++) {
@@ -155,7 +155,7 @@ void recover_run(struct sim *sim)
                          key->name, before[i], now, kept[i]);
             }
         }
-        ask(sim, set, ARRAY_COUNT(set), "a write after RF.RECOVER");
+        submit(sim, set, ARRAY_COUNT(set), "a write after RF.RECOVER");
         sim_mark(sim, MARK_RECOVERED);
     }
     mem_free(before);

@@ -377,7 +377,7 @@ void disk_fail_write(struct sim *sim, unsigned index)
     }
 }
 
-void disk_heal(struct sim *sim, unsigned index)
+void disk_end_faults(struct sim *sim, unsigned index)
 {
     struct sim_node *node = &sim->nodes[index];
     node_disk_short(sim, index, 0);

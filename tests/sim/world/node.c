@@ -6,7 +6,7 @@
 
 #include "base/mutant.h"
 #include "quorum/quorum.h"
-#include "tests/lib/owners_step.h"
+#include "tests/lib/replicas_step.h"
 #include "tests/sim/check/catch_up.h"
 #include "tests/sim/sim.h"
 

@@ -140,6 +140,6 @@ void disk_start(struct sim *sim, unsigned index);
 void disk_fail_write(struct sim *sim, unsigned index);
 
 /* End all faults of the disk and complete its pending requests at once. */
-void disk_heal(struct sim *sim, unsigned index);
+void disk_end_faults(struct sim *sim, unsigned index);
 /* Cancel the requests of a process that has exited. With `power`, also lose unsynced commits. */
 void disk_node_gone(struct sim *sim, unsigned index, bool power);

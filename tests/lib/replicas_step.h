@@ -1,4 +1,4 @@
-/* tests/lib/owners_step.h - gives a node a new replica set without a membership change. */
+/* tests/lib/replicas_step.h - gives a node a new replica set without a membership change. */
 #pragma once
 
 #include "node/env/state.h"
