@@ -260,7 +260,6 @@ enum mutant {
 extern enum mutant mutant_on; /* The enabled mutant. The test program defines it. */
 #define MUTANT(name) (mutant_on == MUTANT_##name)
 #else
-#define MUTANT(name)                                                                               \
-    (MUTANT_##name < 0) /* Always false, but an unlisted name fails to compile.                    \
-                         */
+/* Always false, but an unlisted name fails to compile. */
+#define MUTANT(name) (MUTANT_##name < 0)
 #endif

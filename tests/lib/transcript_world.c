@@ -199,7 +199,7 @@ void world_set_replicas(struct world *world, unsigned index, const struct owners
                       WORLD_WALL_START_MS + (int64_t)(world->now_ns / MS) + node->skew_ms};
     struct effects effects;
 
-    owners_step(node->core, now, 0, owners, &effects);
+    replicas_step(node->core, now, 0, owners, &effects);
     after_step(world, index, false, &effects);
 }
 

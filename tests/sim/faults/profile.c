@@ -607,7 +607,7 @@ static const struct {
     const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
 } PROFILES[PROFILES_COUNT] = {
-    [PROFILE_RANDOM] = {"drawn", NULL},
+    [PROFILE_RANDOM] = {"random", NULL},
     [PROFILE_RESEND] = {"resend", profile_resend},
     [PROFILE_HOLES] = {"holes", profile_holes},
     [PROFILE_TIES] = {"ties", profile_ties},

@@ -359,7 +359,7 @@ void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
     struct event event = {.type = EVENT_STATS, .now_ns = node_mono_ns(sim, node)};
     struct now now = {event.now_ns, node_wall_ms(sim, index)};
     struct effects effects;
-    owners_step(node->core, now, (uint16_t)partition, owners, &effects);
+    replicas_step(node->core, now, (uint16_t)partition, owners, &effects);
     after_step(sim, index, &event, &effects);
 }
 
