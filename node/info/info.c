@@ -181,27 +181,27 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"ops_causal_get", s.ops[OP_CAUSAL_GET]},
         {"ops_causal_set", s.ops[OP_CAUSAL_SET]},
         {"ops_causal_del", s.ops[OP_CAUSAL_DEL]},
-        {"ops_touch", s.ops[OP_TOUCH]},
+        {"ops_ttl_update", s.ops[OP_TOUCH]},
         {"ops_increment", s.ops[OP_INCREMENT]},
-        {"ops_forwarded", s.forwarded},
-        {"fast_reads", s.fast_reads},
-        {"write_backs", s.write_backs},
-        {"hedges", s.hedges},
+        {"ops_forwarded", s.ops_forwarded},
+        {"reads_without_repair", s.reads_without_repair},
+        {"read_repair_started", s.read_repair_started},
+        {"hedges_sent", s.hedges_sent},
         {"hedges_denied", s.hedges_denied},
         {"hedges_late", s.hedges_late},
-        {"slow_probes", s.probes},
-        {"outcome_no_quorum", s.no_quorum},
-        {"waited_for_silent_owners", s.hoped},
-        {"outcome_uncertain", s.uncertain},
-        {"outcome_busy", s.busy},
-        {"outcome_unreadable", s.unreadable},
-        {"outcome_no_room", s.no_room},
-        {"busy_refusals", s.busy_refusals},
-        {"deltas_applied", s.deltas_applied},
-        {"deltas_duplicate", s.deltas_duplicate},
-        {"repairs_applied", s.repairs_applied},
-        {"asks", s.asks},
-        {"answers_same", s.answers_same},
+        {"slow_replica_probes", s.slow_replica_probes},
+        {"outcome_no_quorum", s.outcome_no_quorum},
+        {"suspect_replica_waits", s.suspect_replica_waits},
+        {"outcome_uncertain", s.outcome_uncertain},
+        {"outcome_busy", s.outcome_busy},
+        {"outcome_corrupt", s.outcome_corrupt},
+        {"outcome_disk_full", s.outcome_disk_full},
+        {"replica_rejected_busy", s.replica_rejected_busy},
+        {"replica_writes_applied", s.replica_writes_applied},
+        {"replica_writes_duplicate", s.replica_writes_duplicate},
+        {"read_repair_applied", s.read_repair_applied},
+        {"replica_reads", s.replica_reads},
+        {"replica_reads_matching", s.replica_reads_matching},
         {"cache_hits", s.cache_hits},
         {"cache_misses", s.cache_misses},
         {"cache_bytes", s.cache_bytes},
@@ -215,13 +215,13 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"tombstones_collected", s.tombstones_collected},
         {"versions_expired", s.versions_expired},
         {"corrupt_records", s.corrupt_records},
-        {"large_values", s.blobs},
-        {"large_pieces_fetched", s.blob_pieces_fetched},
-        {"large_messages_waiting", s.blob_messages_waiting},
+        {"large_values", s.large_values},
+        {"large_chunks_fetched", s.large_chunks_fetched},
+        {"large_messages_waiting", s.large_messages_waiting},
         {"large_bytes_in_memory", clients->large_bytes},
-        {"requests_in_flight", s.requests},
-        {"loads_in_flight", s.loads},
-        {"waiting_durable", s.waiting_durable},
+        {"requests_in_flight", s.requests_in_flight},
+        {"disk_reads_in_flight", s.disk_reads_in_flight},
+        {"waiting_for_fsync", s.waiting_for_fsync},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(FIELDS); i++) {
@@ -237,19 +237,20 @@ static void put_shell(struct clients *clients, struct buf *out)
         return;
     }
     const struct storage_stats *storage = &shell->storage;
-    buf_printf(out, "syscalls_read:%llu\r\nsyscalls_write:%llu\r\nsyncs:%llu\r\n",
+    buf_printf(out, "syscalls_read:%llu\r\nsyscalls_write:%llu\r\nfsyncs:%llu\r\n",
                (ull)shell->syscalls_read, (ull)shell->syscalls_write, (ull)shell->syncs);
-    buf_printf(out, "operations_max_now:%u\r\nclients_queued:%u\r\n", clients->running,
+    buf_printf(out, "admission_limit:%u\r\nclients_queued:%u\r\n", clients->running,
                clients->queued_count);
-    buf_printf(out, "loop_slice_ms_max:%llu\r\n", (ull)shell->slice_us_max / 1000);
-    static const char *const ROOM[] = {"enough", "short", "none"};
+    buf_printf(out, "event_loop_stall_ms_max:%llu\r\n", (ull)shell->slice_us_max / 1000);
+    static const char *const ROOM[] = {"ok", "low", "full"};
     buf_printf(out, "disk_free_bytes:%llu\r\ndisk_bytes:%llu\r\n", (ull)shell->disk_free_bytes,
                (ull)storage->disk_bytes);
     const struct view *view = clients_view(clients);
-    buf_printf(out, "disk_reserve_bytes:%llu\r\ndisk_room:%s\r\ndisk_missing_bytes:%llu\r\n",
+    buf_printf(out,
+               "disk_reserve_bytes:%llu\r\ndisk_space_level:%s\r\ndisk_shortfall_bytes:%llu\r\n",
                (ull)clients->options->disk_reserve_bytes, ROOM[view->room],
                view->members_count == 0 ? 0 : (ull)view->members[view->self].missing);
-    buf_printf(out, "storage_gets:%llu\r\nstorage_gets_missed_memory:%llu\r\n", (ull)storage->gets,
+    buf_printf(out, "storage_gets:%llu\r\nstorage_gets_from_disk:%llu\r\n", (ull)storage->gets,
                (ull)storage->gets_missed_memory);
     buf_printf(out, "storage_puts:%llu\r\nstorage_deletes:%llu\r\nstorage_commits:%llu\r\n",
                (ull)storage->puts, (ull)storage->deletes, (ull)storage->commits);
@@ -280,7 +281,7 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
     buf_printf(out, "ringfort_version:%s\r\ncluster_name:%s\r\nnode_name:%s\r\nnode_id:%s\r\n",
                RINGFORT_VERSION, view->cluster_name, self == NULL ? "" : self->name,
                self == NULL ? "" : self->id);
-    buf_printf(out, "boot:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n", (ull)view->boot,
+    buf_printf(out, "boot_count:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n", (ull)view->boot,
                (ull)view->actor, (ull)view->configuration);
     buf_printf(out, "serving:%d\r\nn:%u\r\nr:%u\r\nw:%u\r\n", view->ready, view->n, view->r,
                view->w);
@@ -288,18 +289,18 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
                alerts_why_not_ready(clients) == NULL, view->partitions_behind,
                alerts_count(alerts_list(clients), ALERT_KINDS_COUNT));
     buf_printf(out, "waiting:%s\r\n", view->waiting == NULL ? "" : view->waiting);
-    buf_printf(out, "amnesiac:%d\r\nstore_epoch:%u\r\n", view->rebuilding, view->store_epoch);
+    buf_printf(out, "rebuilding:%d\r\nstore_epoch:%u\r\n", view->rebuilding, view->store_epoch);
     buf_printf(out, "members:%u\r\nmembers_live:%u\r\npartitions:%u\r\npartitions_reachable:%u\r\n",
                view->present_count, info_count_live(view), view->partitions_count,
                view->partitions_reachable);
-    buf_printf(out, "partitions_lost:%u\r\npartitions_moving:%u\r\ncopies_left:%u\r\n", view->lost,
-               view->moving, view->copies_left);
+    buf_printf(out, "partitions_without_quorum:%u\r\npartitions_moving:%u\r\ncopies_left:%u\r\n",
+               view->lost, view->moving, view->copies_left);
     put_member_states(view, out);
     buf_printf(out, "peer_messages_sent:%llu\r\npeer_messages_received:%llu\r\n",
                (ull)view->peer_messages_sent, (ull)view->peer_messages_received);
     buf_printf(
-        out, "peer_bytes_sent:%llu\r\npeer_bytes_received:%llu\r\npeer_deltas_dropped:%llu\r\n",
-        (ull)view->peer_bytes_sent, (ull)view->peer_bytes_received, (ull)view->peer_deltas_dropped);
+        out, "peer_bytes_sent:%llu\r\npeer_bytes_received:%llu\r\npeer_writes_dropped:%llu\r\n",
+        (ull)view->peer_bytes_sent, (ull)view->peer_bytes_received, (ull)view->peer_writes_dropped);
     buf_printf(out,
                "pubsub_published:%llu\r\npubsub_delivered:%llu\r\npeer_publishes_dropped:%llu\r\n",
                (ull)clients->pubsub.published, (ull)clients->pubsub.delivered,

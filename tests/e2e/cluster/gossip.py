@@ -20,7 +20,7 @@ def verdicts(node):
     """What a node says of each member: the state and its accusers."""
     with node.connect() as connection:
         status = json.loads(connection.call("RF.STATUS", "JSON"))
-    return {member["name"]: (member["gossip"], member["accusers"]) for member in status["members"]}
+    return {member["name"]: (member["gossip"], member["reported_by"]) for member in status["members"]}
 
 
 def all_say(observers, name, state):
@@ -47,7 +47,7 @@ def a_stopped_process_dies_on_more_than_one_word(cluster):
             with node.connect() as connection:
                 line = connection.info("gossip")["gossip_member2"]
                 check(line.startswith("name=n3,state=dead,"), line)
-                check(b", says n" in connection.call("RF.STATUS"), "RF.STATUS names the accusers")
+                check(b", reported by n" in connection.call("RF.STATUS"), "RF.STATUS names the accusers")
                 check_equal(connection.call("SET", f"by {node.name}", "1"), "OK", "a write")
         count("gossip_accusers", min(len(verdicts(node)["n3"][1]) for node in others))
     finally:
@@ -114,7 +114,7 @@ def metrics(node):
 
 def tools_read_it_by_http(cluster):
     check("<title>Ringfort</title>" in page(cluster[0], "/")[1], "/ is for people")
-    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_lost"], 0, "partitions without a quorum")
+    check_equal(json.loads(page(cluster[0], "/status.json")[1])["partitions_without_quorum"], 0, "partitions without a quorum")
     check_equal(page(cluster[0], "/healthz"), (200, "ok\n"), "/healthz")
     wait_until(lambda: page(cluster[0], "/readyz")[0] == 200, "n1 is ready")
     check_equal(page(cluster[0], "/nothing")[0], 404, "status of another path")

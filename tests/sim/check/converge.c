@@ -223,9 +223,9 @@ static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t deta
             continue;
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
-        bool noticed =
-            stats.corrupt_records > 0 || (sim->swarm.faults[FAULT_CORRUPTION] && stats.doubts > 0);
-        if (stats.scrub_damaged > 0 && !noticed) {
+        bool noticed = stats.corrupt_records > 0 ||
+                       (sim->swarm.faults[FAULT_CORRUPTION] && stats.startup_check_failures > 0);
+        if (stats.scrub_corrupt_vnodes > 0 && !noticed) {
             (void)snprintf(detail, detail_size,
                            "the replica comparison on n%u found a difference without a fault",
                            i + 1);
@@ -247,7 +247,7 @@ static bool clocks_are_short(const struct sim *sim, char *detail, size_t detail_
             there++;
             quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         }
-        most = stats.doubts > 0 ? 0 : most;
+        most = stats.startup_check_failures > 0 ? 0 : most;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes && most > 0 && members_agree(sim); i++) {
         unsigned actors =
