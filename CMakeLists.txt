@@ -1,7 +1,7 @@
 cmake_minimum_required(VERSION 3.25)
 project(ringfort VERSION 0.1.0 LANGUAGES C CXX)
 
-# C++ is only here to link: RocksDB is linked statically into a C program.
+# The program is C. C++ is enabled only to link RocksDB statically.
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -17,7 +17,7 @@ add_compile_options(-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Wstrict-prot
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
   add_compile_options(-Wimplicit-fallthrough=5 -Wno-format-truncation)
 else()
-  # A second opinion, which only who builds the fuzzers hears: it must not keep them from it.
+  # Clang builds only the fuzzers, so its additional warnings are not errors.
   add_compile_options(-Wimplicit-fallthrough -Wno-error)
 endif()
 add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}" _GNU_SOURCE)

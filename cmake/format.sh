@@ -1,5 +1,5 @@
 #!/bin/sh
-# Fail and name the places when clang-format would change a C file; `./dev format` changes them.
+# Fail if clang-format would change a C file, and show where. `./dev format` applies the changes.
 set -eu
 cd "$(dirname "$0")/.."
 command -v clang-format-14 >/dev/null || { echo "clang-format-14 is missing: ./dev deps"; exit 1; }

@@ -6,7 +6,7 @@ if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize" AND (CMAKE_C_FLAGS MATCHES "-O[23s]" O
                 -Wno-unused-result)
 endif()
 
-# One library per folder; arrows only downward. A new file needs no registration.
+# Define the library of one folder, which links only lower layers. New files are found by globbing.
 function(folder_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;LINK")
   if(NOT arg_FILES)
@@ -62,7 +62,7 @@ folder_library(rf_node FILES ${NODE_SHELL_FILES}
   LINK rf_node_pure rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS
        PkgConfig::MICROHTTPD)
 
-# The dashboard is a page of its own; the program holds it.
+# Embed the dashboard page in the program.
 add_custom_command(OUTPUT ${CMAKE_BINARY_DIR}/node/dashboard.inc
   COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_SOURCE_DIR}/node/info/dashboard.html
           -DTO=${CMAKE_BINARY_DIR}/node/dashboard.inc -P ${CMAKE_SOURCE_DIR}/cmake/embed.cmake

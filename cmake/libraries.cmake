@@ -1,4 +1,4 @@
-# Libraries from Debian, one place each (see packages.txt for why).
+# Find the third-party libraries. packages.txt lists their Debian packages and their purpose.
 find_package(PkgConfig REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Threads REQUIRED)
@@ -8,16 +8,16 @@ pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
 pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
 pkg_check_modules(CHECK REQUIRED IMPORTED_TARGET check)
-pkg_check_modules(JANSSON IMPORTED_TARGET jansson) # Of one test; whoever only builds can do without.
+pkg_check_modules(JANSSON IMPORTED_TARGET jansson) # Optional: only one test needs it.
 find_path(MSGPACK_INCLUDE msgpack.h REQUIRED)
 find_library(MSGPACK_LIBRARY NAMES msgpackc msgpack-c REQUIRED)
 
-# RocksDB and what it compresses with, statically: a third cheaper per write than the shared
-# library, and one file less to install beside the program.
+# RocksDB and its compression libraries are linked statically. A write then costs a third less CPU
+# than with the shared library, and the program does not need RocksDB at run time.
 add_library(rocksdb_static INTERFACE)
 if(CMAKE_C_FLAGS MATCHES "-fsanitize=thread")
-  # Its own threads are not instrumented: as a library of its own, ThreadSanitizer can leave it out
-  # (ignore_noninstrumented_modules, see the test preset).
+  # RocksDB is not instrumented. ThreadSanitizer can ignore it only if it is a shared library
+  # (ignore_noninstrumented_modules in the test preset).
   find_library(ROCKS_shared NAMES librocksdb.so REQUIRED)
   target_link_libraries(rocksdb_static INTERFACE ${ROCKS_shared})
 else()

@@ -1,18 +1,18 @@
-# map.awk FILE... - a line for each module: its name, and the sentence that its first comment begins with.
+# map.awk FILE... - print each module's name and the first sentence of its first comment.
 #
-# NAME.h and NAME.c are one module; the header comes first, as it does for a reader.
+# NAME.h and NAME.c form one module. The header must come first.
 
 FNR == 1 {
     name = FILENAME
     sub(/\.[ch]$/, "", name)
-    if (name != module) { told = 0 }
+    if (name != module) { printed = 0 }
     module = name
     reading = 0
-    words = ""
-    over = told
+    summary = ""
+    over = printed
 }
 over { next }
-!reading && /^[a-z{]/ { over = 1; next } # Code has begun: what comes now is about a part.
+!reading && /^[a-z{]/ { over = 1; next } # Comments after the first code do not describe the module.
 /^\/\*/ { reading = 1 }
 reading {
     line = $0
@@ -21,10 +21,10 @@ reading {
     sub(/^ \* ?/, "", line)
     sub(/ *\*\/.*/, "", line)
     sub("^" name "\\.[ch] - ", "", line)
-    words = words (words == "" ? "" : " ") line
+    summary = summary (summary == "" ? "" : " ") line
     if (last) {
-        sub(/\. .*|[.: ]+$/, "", words)
-        printf "%-32s %s\n", module, words
-        over = told = 1
+        sub(/\. .*|[.: ]+$/, "", summary)
+        printf "%-32s %s\n", module, summary
+        over = printed = 1
     }
 }

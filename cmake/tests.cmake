@@ -1,8 +1,8 @@
-# `./dev test` has five places on two cores. busy(SECONDS TEST...): these keep a core busy and take two of
-# them; waits(SECONDS TEST...): these mostly wait, for partitions that move, nodes that start, time that passes.
-# So neither a core is idle nor a cluster starved: two of the busy ones run, and one that waits. For that the
-# busy ones come first, or others would fill their places; the longest of each begin, or one runs alone in the end.
-# long(SECONDS TEST...): these need a core for less than half of their time, and must begin early all the same.
+# Scheduling hints for `./dev test`, which runs five ctest slots on two cores. SECONDS is the expected duration.
+#   busy(SECONDS TEST...)   CPU-bound tests. Each takes two slots, so at most two run at once.
+#   long(SECONDS TEST...)   Tests that use less than half a core but must start early.
+#   waits(SECONDS TEST...)  Tests that mostly wait, for example for nodes to start. They fill the remaining slots.
+# ctest starts the highest COST first. Busy and long tests get 1000 extra, so that they start before the others.
 function(busy seconds)
   math(EXPR cost "${seconds} + 1000")
   set_tests_properties(${ARGN} PROPERTIES COST ${cost} PROCESSORS 2)
@@ -45,14 +45,14 @@ function(unit_test file)
     endif()
     list(APPEND libraries PkgConfig::JANSSON)
   endif()
-  if(name STREQUAL "test_place") # A hundred thousand clusters: sanitizers would make half a minute more of them.
+  if(name STREQUAL "test_place") # It places 100,000 clusters; sanitizers would add half a minute.
     add_executable(${name} ${file} ${RING_FILES} ${BASE_FILES})
     target_compile_options(${name} PRIVATE -O2 -fno-sanitize=all)
     target_link_options(${name} PRIVATE -fno-sanitize=all)
     set(libraries ${BASE_LIBRARIES})
   else()
     add_executable(${name} ${file})
-    # Compiled in a third of the time: what works for long is in the libraries, but for test_linearizability.
+    # -O0 compiles three times as fast. The hot code is in the libraries, except in test_linearizability.
     if(CMAKE_C_FLAGS MATCHES "-fsanitize=address" AND NOT name STREQUAL "test_linearizability")
       target_compile_options(${name} PRIVATE -O0)
     endif()
@@ -70,7 +70,7 @@ if(TEST test_model_replay)
   set_tests_properties(test_model_replay PROPERTIES COST 20)
 endif()
 
-# These models have no trace to replay: they run by themselves, and show that they can fail.
+# These models have no trace to replay. Each runs by itself, and --alarm checks that it can fail.
 find_program(MODEL_PYTHON python3 REQUIRED)
 add_test(NAME hint_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py 500 1)
 add_test(NAME hint_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/hint_model.py --mutants)
@@ -84,7 +84,7 @@ add_test(NAME expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/
 add_test(NAME expiry_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py --mutants)
 add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py 100 1)
 add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py --mutants)
-# test_model_replay replays most of this one; full syncs, crashes and times to live of counters run here only.
+# test_model_replay covers most of this model. Partition transfers, crashes and counter TTLs run only here.
 add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 150 110900)
 add_test(NAME mset_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/mset_model.py 4000 1)
 add_test(NAME mset_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/mset_model.py --mutants)
@@ -96,8 +96,8 @@ add_test(NAME sibling_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model
 add_test(NAME sibling_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py --mutants)
 busy(15 hint_model topology_model range_tombstone_model partition_model mset_model blob_model silent_loss_model)
 
-# Those of the files that match, in `out`. It is looked for when CMake runs; a new bug is a new name in
-# base/mutant.h, and makes it run.
+# Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
+# base/mutant.h triggers a new one.
 function(files_with pattern out)
   set(found)
   foreach(file ${ARGN})
@@ -110,9 +110,9 @@ function(files_with pattern out)
 endfunction()
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/mutant.h)
 
-# Production code with the known bugs of base/mutant.h in it, for programs that switch them on one by one.
-# Files that have none are not compiled again. The others are objects, no library: so all of them are there
-# before the linker looks for anything in the libraries, which have the same functions without bugs.
+# Production code with the mutants of base/mutant.h compiled in. Only files that contain a mutant are
+# compiled again. They form an object library, so the linker takes them before the ordinary libraries,
+# which define the same functions.
 files_with("MUTANT[(]|COVERAGE_MARK[(]" MUTANT_FILES ${STORAGE_FILES} ${NODE_PURE_FILES} ${QUORUM_FILES} ${GOSSIP_FILES}
            ${RING_FILES} ${BASE_FILES})
 add_library(rf_mutant_files OBJECT ${MUTANT_FILES})
@@ -122,8 +122,8 @@ target_sources(rf_mutants INTERFACE $<TARGET_OBJECTS:rf_mutant_files>)
 target_compile_definitions(rf_mutants INTERFACE RINGFORT_MUTANTS)
 target_link_libraries(rf_mutants INTERFACE rf_testlib rf_node_pure rf_storage_memory m)
 
-# The simulator is production code and a model of the world in one program. ringfort-sim-mutants comes
-# from the same sources with the known bugs of base/mutant.h in them, to be switched on one by one.
+# The simulator runs production code against a simulated network, disk and clock. ringfort-sim-mutants
+# is the same program with the mutants of base/mutant.h, which it enables one at a time.
 file(GLOB_RECURSE SIM_FILES CONFIGURE_DEPENDS tests/sim/*.c)
 list(FILTER SIM_FILES EXCLUDE REGEX "/tests/sim/gossip/")
 set(SIM_MAIN ${SIM_FILES})
@@ -140,14 +140,14 @@ if(SIM_MAIN)
   target_link_libraries(ringfort-sim-mutants PRIVATE rf_mutants)
 endif()
 
-# What else these folders build and run they say themselves.
+# These folders define their own targets and tests.
 foreach(folder sim sim/gossip fuzz transcripts bench e2e compat/differential crash chaos docs)
   if(EXISTS ${CMAKE_SOURCE_DIR}/tests/${folder}/CMakeLists.txt)
     add_subdirectory(tests/${folder})
   endif()
 endforeach()
 
-# The house rules that no compiler knows, and proof that their alarm rings.
+# Checks of the source tree and the documents, each with a negative test.
 add_test(NAME tidy COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy.py ${CMAKE_BINARY_DIR})
 add_test(NAME tidy_alarm COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/cmake/format.sh)

@@ -92,7 +92,7 @@ void node_init_quorum(struct node *node)
         .hedge_ms = options->hedge_ms,
         .requests_max = options->requests_max,
         .siblings_max = options->siblings_max,
-        .clock_exchange_ms = options->clock_exchange_ms,
+        .clock_exchange_ms = options->anti_entropy_interval_ms,
         .place = &node->place,
         .io = io_of_quorum(node),
     };

@@ -1,7 +1,9 @@
-/* node/cli/demo.c - configuration files and processes. demo_probe.c asks whether they serve. */
 #include "node/cli/demo.h"
 
+#include "node/cli/demo_config.h"
+#include "node/cli/demo_probe.h"
 #include "node/io/memory_budget.h"
+#include "node/io/process.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -17,17 +19,32 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
-uint64_t demo_now_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
+enum {
+    DEMO_START_MS = 15000,
+    DEMO_STOP_MS = 10000,
+    DUPLICATE_SIGNAL_MS = 300, /* A signal within this time of the first one is a duplicate. */
+    TAIL_BYTES = 4096,
+    TAIL_LINES = 10,
+};
 
-/* --- before the start ------------------------------------------------------------------------- */
+struct demo_node {
+    unsigned number; /* Counted from 1. */
+    pid_t pid;       /* 0 once the process has exited. */
+    int exit_status; /* From waitpid(). */
+    struct demo_probe probe;
+};
+
+struct demo {
+    struct demo_config config;
+    char directory_full[OPTIONS_TEXT_MAX * 4]; /* Absolute path of config.directory. */
+    char program[OPTIONS_TEXT_MAX * 4];        /* Absolute path of this executable. */
+    struct demo_node nodes[DEMO_NODES_MAX];
+    int signal_fd;
+};
+
+/* --- Directories and configuration files ------------------------------------------------------ */
 
 static bool port_is_free(unsigned port)
 {
@@ -39,11 +56,10 @@ static bool port_is_free(unsigned port)
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
     bool is_free = bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0;
     if (!is_free) {
-        fprintf(
-            stderr,
-            "ringfort demo: port %u is taken: %s; stop what listens there or choose others with "
-            "--port\n",
-            port, strerror(errno));
+        fprintf(stderr,
+                "ringfort demo: port %u is taken: %s; stop the program that uses it, or choose "
+                "other ports with --port\n",
+                port, strerror(errno));
     }
     close(fd);
     return is_free;
@@ -51,8 +67,8 @@ static bool port_is_free(unsigned port)
 
 static bool ports_are_free(const struct demo *demo)
 {
-    for (unsigned i = 0; i < demo->nodes_count; i++) {
-        unsigned port = demo->port + i;
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        unsigned port = demo->config.port + i;
         if (!port_is_free(port) || !port_is_free(port + DEMO_CLUSTER_PORT) ||
             !port_is_free(port + DEMO_PEER_PORT) || !port_is_free(port + DEMO_HTTP_PORT)) {
             return false;
@@ -64,7 +80,7 @@ static bool ports_are_free(const struct demo *demo)
 static bool make_directory(const char *path)
 {
     if (mkdir(path, 0700) != 0 && errno != EEXIST) {
-        fprintf(stderr, "ringfort demo: %s cannot be made: %s\n", path, strerror(errno));
+        fprintf(stderr, "ringfort demo: cannot create %s: %s\n", path, strerror(errno));
         return false;
     }
     return true;
@@ -83,29 +99,29 @@ static bool write_configuration(const struct demo *demo, unsigned number)
         fprintf(stderr, "ringfort demo: %s cannot be written: %s\n", path, strerror(errno));
         return false;
     }
-    unsigned port = demo->port + number - 1;
-    fprintf(file, "# Written by ringfort demo, anew at each of its starts.\n");
+    unsigned port = demo->config.port + number - 1;
+    fprintf(file, "# ringfort demo rewrites this file at every start.\n");
     fprintf(file, "node-name = n%u\ndata-dir = %s/n%u\n", number, demo->directory_full, number);
     fprintf(file, "client-listen = 127.0.0.1:%u\n", port);
     fprintf(file, "cluster-listen = 127.0.0.1:%u\n", port + DEMO_CLUSTER_PORT);
     fprintf(file, "peer-listen = 127.0.0.1:%u\n", port + DEMO_PEER_PORT);
     fprintf(file, "http-listen = 127.0.0.1:%u\n", port + DEMO_HTTP_PORT);
     fprintf(file, "initial-members = ");
-    for (unsigned i = 0; i < demo->nodes_count; i++) {
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
         fprintf(file, "%sn%u@127.0.0.1:%u", i == 0 ? "" : ", ", i + 1,
-                demo->port + DEMO_PEER_PORT + i);
+                demo->config.port + DEMO_PEER_PORT + i);
     }
-    fprintf(file, "\nn = %u\nr = %u\nw = %u\n", demo->options->n, demo->options->r,
-            demo->options->w);
-    if (!demo_was_passed(demo, "enable-debug-command")) {
-        fprintf(file, "enable-debug-command = local\n"); /* It is there to be tried out. */
+    fprintf(file, "\nn = %u\nr = %u\nw = %u\n", demo->config.options->n, demo->config.options->r,
+            demo->config.options->w);
+    if (!demo_config_has(&demo->config, "enable-debug-command")) {
+        fprintf(file, "enable-debug-command = local\n"); /* The demo is meant for experiments. */
     }
-    for (unsigned i = 0; i < demo->passed_count; i++) {
-        fprintf(file, "%s = %s\n", demo->passed[i][0], demo->passed[i][1]);
+    for (unsigned i = 0; i < demo->config.passed_count; i++) {
+        fprintf(file, "%s = %s\n", demo->config.passed[i][0], demo->config.passed[i][1]);
     }
-    if (demo->options->cache_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
+    if (demo->config.options->cache_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
         fprintf(file, "cache-bytes = %llumb\n",
-                (unsigned long long)ration_cache_bytes(demo->nodes_count) >> 20);
+                (unsigned long long)memory_budget_cache_bytes(demo->config.nodes_count) >> 20);
     }
     bool is_ok = ferror(file) == 0;
     if (fclose(file) != 0 || !is_ok) {
@@ -115,8 +131,8 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     return true;
 }
 
-/* Of how many nodes an earlier demo was whose data is still there; 0: of none. */
-static unsigned nodes_before(const struct demo *demo)
+/* Return the number of nodes of an earlier demo whose data is in the directory, or 0. */
+static unsigned previous_nodes_count(const struct demo *demo)
 {
     char path[OPTIONS_TEXT_MAX * 4 + 64], line[DEMO_NODES_MAX * 32];
     unsigned count = 0;
@@ -149,29 +165,29 @@ static bool prepare(struct demo *demo)
         fprintf(stderr, "ringfort demo: /proc/self/exe: %s\n", strerror(errno));
         return false;
     }
-    if (!ports_are_free(demo) || !make_directory(demo->directory)) {
+    if (!ports_are_free(demo) || !make_directory(demo->config.directory)) {
         return false;
     }
     char full[4096];
-    if (realpath(demo->directory, full) == NULL || strlen(full) >= OPTIONS_TEXT_MAX - 16) {
+    if (realpath(demo->config.directory, full) == NULL || strlen(full) >= OPTIONS_TEXT_MAX - 16) {
         fprintf(stderr, "ringfort demo: the path of %s is longer than %d characters\n",
-                demo->directory, OPTIONS_TEXT_MAX - 17);
+                demo->config.directory, OPTIONS_TEXT_MAX - 17);
         return false;
     }
-    if (!demo_fits_file(full)) {
+    if (!demo_config_is_writable(full)) {
         fprintf(stderr, "ringfort demo: the path %s cannot be written to a file\n", full);
         return false;
     }
     snprintf(demo->directory_full, sizeof(demo->directory_full), "%s", full);
-    unsigned before = nodes_before(demo);
-    if (before != 0 && before != demo->nodes_count) {
+    unsigned before = previous_nodes_count(demo);
+    if (before != 0 && before != demo->config.nodes_count) {
         fprintf(stderr,
                 "ringfort demo: %s holds a demo of %u nodes: start it with --nodes %u, or name "
                 "another directory with --dir\n",
-                demo->directory, before, before);
+                demo->config.directory, before, before);
         return false;
     }
-    for (unsigned number = 1; number <= demo->nodes_count; number++) {
+    for (unsigned number = 1; number <= demo->config.nodes_count; number++) {
         if (!write_configuration(demo, number)) {
             return false;
         }
@@ -179,9 +195,9 @@ static bool prepare(struct demo *demo)
     return true;
 }
 
-/* --- processes -------------------------------------------------------------------------------- */
+/* --- Processes -------------------------------------------------------------------------------- */
 
-/* In the child: become the node. */
+/* Execute the node. This runs in the child process. */
 NORETURN static void node_exec(const struct demo *demo, unsigned number, pid_t parent)
 {
     char path[OPTIONS_TEXT_MAX * 4 + 64];
@@ -194,7 +210,7 @@ NORETURN static void node_exec(const struct demo *demo, unsigned number, pid_t p
     dup2(null, STDIN_FILENO);
     dup2(log, STDOUT_FILENO);
     dup2(log, STDERR_FILENO);
-    /* A group of its own: Ctrl-C is for the demo, which then ends the nodes in order. */
+    /* Use a separate process group, so that Ctrl-C reaches only the demo, which stops the nodes. */
     setpgid(0, 0);
     prctl(PR_SET_PDEATHSIG, SIGTERM);
     if (getppid() != parent) {
@@ -212,18 +228,17 @@ NORETURN static void node_exec(const struct demo *demo, unsigned number, pid_t p
 static bool nodes_start(struct demo *demo)
 {
     pid_t parent = getpid();
-    for (unsigned i = 0; i < demo->nodes_count; i++) {
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
         struct demo_node *node = &demo->nodes[i];
         node->number = i + 1;
-        node->probe_fd = -1;
+        demo_probe_init(&node->probe, demo->config.port + i, demo->config.options);
         fflush(NULL);
         pid_t pid = fork();
         if (pid == 0) {
             node_exec(demo, node->number, parent);
         }
         if (pid < 0) {
-            fprintf(stderr, "ringfort demo: no process for n%u: %s\n", node->number,
-                    strerror(errno));
+            fprintf(stderr, "ringfort demo: cannot start n%u: %s\n", node->number, strerror(errno));
             return false;
         }
         node->pid = pid;
@@ -231,11 +246,12 @@ static bool nodes_start(struct demo *demo)
     return true;
 }
 
-struct demo_node *demo_reap(struct demo *demo)
+/* Collect one child that has exited and return its node, or NULL if there is none. */
+static struct demo_node *reap_node(struct demo *demo)
 {
     int status;
     pid_t pid = waitpid(-1, &status, WNOHANG);
-    for (unsigned i = 0; pid > 0 && i < demo->nodes_count; i++) {
+    for (unsigned i = 0; pid > 0 && i < demo->config.nodes_count; i++) {
         if (demo->nodes[i].pid == pid) {
             demo->nodes[i].pid = 0;
             demo->nodes[i].exit_status = status;
@@ -248,7 +264,7 @@ struct demo_node *demo_reap(struct demo *demo)
 static unsigned running_count(const struct demo *demo)
 {
     unsigned count = 0;
-    for (unsigned i = 0; i < demo->nodes_count; i++) {
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
         count += demo->nodes[i].pid != 0 ? 1 : 0;
     }
     return count;
@@ -256,26 +272,26 @@ static unsigned running_count(const struct demo *demo)
 
 static void signal_all(const struct demo *demo, int number)
 {
-    for (unsigned i = 0; i < demo->nodes_count; i++) {
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
         if (demo->nodes[i].pid != 0) {
             kill(demo->nodes[i].pid, number);
         }
     }
 }
 
-/* SIGTERM to all; SIGKILL to those that have not ended in DEMO_STOP_MS, or at a second Ctrl-C. Not
- * at a signal that comes with the first: timeout(1) sends one to us and one to our group. */
+/* Send SIGTERM to all nodes, and SIGKILL after DEMO_STOP_MS or a second Ctrl-C. An immediate second
+ * signal is ignored, because timeout(1) signals both the process and its group. */
 static void nodes_stop(struct demo *demo)
 {
-    uint64_t begun_ms = demo_now_ms(), until_ms = begun_ms + DEMO_STOP_MS;
+    uint64_t begun_ms = process_now_ms(), until_ms = begun_ms + DEMO_STOP_MS;
     signal_all(demo, SIGTERM);
     for (;;) {
-        while (demo_reap(demo) != NULL) {
+        while (reap_node(demo) != NULL) {
         }
         if (running_count(demo) == 0) {
             return;
         }
-        uint64_t now_ms = demo_now_ms();
+        uint64_t now_ms = process_now_ms();
         struct pollfd wait = {.fd = demo->signal_fd, .events = POLLIN};
         struct signalfd_siginfo info = {0};
         if (now_ms < until_ms && poll(&wait, 1, (int)(until_ms - now_ms)) > 0) {
@@ -283,44 +299,154 @@ static void nodes_stop(struct demo *demo)
             (void)size;
         }
         bool asked = info.ssi_signo == SIGINT || info.ssi_signo == SIGTERM;
-        if (now_ms >= until_ms || (asked && demo_now_ms() >= begun_ms + DEMO_AGAIN_MS)) {
-            fprintf(stderr, "ringfort demo: %u nodes do not end: killed\n", running_count(demo));
+        if (now_ms >= until_ms || (asked && process_now_ms() >= begun_ms + DUPLICATE_SIGNAL_MS)) {
+            fprintf(stderr, "ringfort demo: killing %u nodes that have not stopped\n",
+                    running_count(demo));
             signal_all(demo, SIGKILL);
             until_ms = now_ms + DEMO_STOP_MS;
         }
     }
 }
 
-/* --- what is printed -------------------------------------------------------------------------- */
+/* --- Waiting until the nodes serve ------------------------------------------------------------ */
+
+/* Fill in what to poll, and return the poll timeout in milliseconds. */
+static int probes_prepare(struct demo *demo, struct pollfd *polls, uint64_t until_ms)
+{
+    uint64_t now_ms = process_now_ms();
+    uint64_t next_ms = until_ms;
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        uint64_t retry_ms = demo_probe_prepare(&demo->nodes[i].probe, &polls[i]);
+        next_ms = MIN(next_ms, retry_ms);
+    }
+    return next_ms > now_ms ? (int)(next_ms - now_ms) : 0;
+}
+
+static bool all_serve(const struct demo *demo)
+{
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        if (!demo->nodes[i].probe.serves) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void print_log_tail(const struct demo *demo, const struct demo_node *node)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64];
+    snprintf(path, sizeof(path), "%s/n%u/log", demo->directory_full, node->number);
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return;
+    }
+    char text[TAIL_BYTES + 1];
+    if (fseek(file, -TAIL_BYTES, SEEK_END) != 0) {
+        rewind(file);
+    }
+    size_t size = fread(text, 1, TAIL_BYTES, file);
+    fclose(file);
+    text[size] = '\0';
+    char *from = text + size;
+    for (int lines = 0; from > text; from--) {
+        if (from[-1] == '\n' && from != text + size && ++lines == TAIL_LINES) {
+            break;
+        }
+    }
+    fprintf(stderr, "The end of %s:\n%s%s", path, from,
+            size > 0 && text[size - 1] != '\n' ? "\n" : "");
+}
+
+/* Report the node that exited or did not start in time, with the end of its log. */
+static void report_failure(const struct demo *demo, const struct demo_node *ended)
+{
+    if (ended != NULL) {
+        fprintf(stderr, "ringfort demo: n%u exited during startup\n", ended->number);
+        print_log_tail(demo, ended);
+        fprintf(stderr,
+                "ringfort demo: to start without the data of earlier demos, delete %s or choose "
+                "another directory with --dir\n",
+                demo->config.directory);
+        return;
+    }
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        const struct demo_node *node = &demo->nodes[i];
+        if (!node->probe.serves) {
+            fprintf(stderr, "ringfort demo: n%u is not ready after %d s: %s\n", node->number,
+                    DEMO_START_MS / 1000, node->probe.reason);
+            print_log_tail(demo, node);
+            return;
+        }
+    }
+}
+
+/* Return true once all nodes serve. Return false after printing an error if a node exits or
+ * DEMO_START_MS pass, or with `*interrupted` set if a signal arrives. */
+static bool wait_until_serving(struct demo *demo, bool *interrupted)
+{
+    uint64_t until_ms = process_now_ms() + DEMO_START_MS;
+    bool failed = false;
+    while (!failed && !*interrupted && !all_serve(demo)) {
+        struct pollfd polls[DEMO_NODES_MAX + 1];
+        int timeout_ms = probes_prepare(demo, polls, until_ms);
+        polls[demo->config.nodes_count] = (struct pollfd){.fd = demo->signal_fd, .events = POLLIN};
+        int ready = poll(polls, demo->config.nodes_count + 1, timeout_ms);
+        for (unsigned i = 0; ready > 0 && i < demo->config.nodes_count; i++) {
+            if (polls[i].fd >= 0 && polls[i].revents != 0) {
+                demo_probe_on_ready(&demo->nodes[i].probe);
+            }
+        }
+        struct signalfd_siginfo info;
+        if (ready > 0 && polls[demo->config.nodes_count].revents != 0 &&
+            read(demo->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
+            *interrupted = info.ssi_signo != SIGCHLD;
+        }
+        const struct demo_node *ended = reap_node(demo);
+        failed = ended != NULL || (process_now_ms() >= until_ms && !all_serve(demo));
+        if (failed) {
+            report_failure(demo, ended);
+        }
+    }
+    bool serving = !failed && !*interrupted;
+    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+        demo_probe_release(&demo->nodes[i].probe);
+    }
+    return serving;
+}
+
+/* --- Output ----------------------------------------------------------------------------------- */
 
 static void print_banner(const struct demo *demo, uint64_t took_ms)
 {
-    const struct options *options = demo->options;
-    bool is_alone = demo->nodes_count == 1;
-    unsigned last = demo->nodes_count;
+    const struct options *options = demo->config.options;
+    bool is_alone = demo->config.nodes_count == 1;
+    unsigned last = demo->config.nodes_count;
     const char *auth = options->requirepass[0] == '\0' ? "" : " -a PASSWORD";
-    printf("%u node%s after %.1f s; every key on %u, read from %u, written to %u; data in %s\n\n",
-           last, is_alone ? " serves" : "s serve", (double)took_ms / 1000,
-           MIN(options->n, demo->nodes_count), options->r, options->w, demo->directory);
-    printf("  node  pid      plain clients    cluster clients  peers            web page\n");
+    printf("%u node%s ready after %.1f s, with N=%u replicas per key, R=%u and W=%u. Data is in "
+           "%s\n\n",
+           last, is_alone ? " is" : "s are", (double)took_ms / 1000,
+           MIN(options->n, demo->config.nodes_count), options->r, options->w,
+           demo->config.directory);
+    printf("  node  pid      clients          cluster clients  peers            dashboard\n");
     for (unsigned i = 0; i < last; i++) {
-        unsigned port = demo->port + i;
+        unsigned port = demo->config.port + i;
         printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u http://127.0.0.1:%u\n",
                i + 1, (int)demo->nodes[i].pid, port, port + DEMO_CLUSTER_PORT,
                port + DEMO_PEER_PORT, port + DEMO_HTTP_PORT);
     }
-    printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", demo->port, auth);
-    printf("  redis-cli -p %u%s get greeting\n", demo->port + (is_alone ? 0 : 1), auth);
+    printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", demo->config.port,
+           auth);
+    printf("  redis-cli -p %u%s get greeting\n", demo->config.port + (is_alone ? 0 : 1), auth);
     if (!is_alone) {
         printf("  kill -9 %d\n", (int)demo->nodes[last - 1].pid);
-        printf("  redis-cli -p %u%s get greeting\n", demo->port, auth);
+        printf("  redis-cli -p %u%s get greeting\n", demo->config.port, auth);
     }
-    printf("  %s%s status -p %u\n\nCtrl-C ends all nodes.\n",
-           auth[0] == '\0' ? "" : "REDISCLI_AUTH=PASSWORD ", demo->program, demo->port);
+    printf("  %s%s status -p %u\n\nCtrl-C stops all nodes.\n",
+           auth[0] == '\0' ? "" : "REDISCLI_AUTH=PASSWORD ", demo->program, demo->config.port);
 }
 
-/* Print in a way that a shell reads back as one word. */
-static void print_word(const char *text)
+/* Print `text`, quoted for a shell if necessary. */
+static void print_shell_quoted(const char *text)
 {
     if (strpbrk(text, " \t'\"$`\\&;|<>()*?[]#~!{}") == NULL) {
         printf("%s", text);
@@ -333,7 +459,7 @@ static void print_word(const char *text)
     putchar('\'');
 }
 
-static void print_end(const struct demo *demo, const struct demo_node *node, pid_t pid)
+static void print_node_exit(const struct demo *demo, const struct demo_node *node, pid_t pid)
 {
     char path[OPTIONS_TEXT_MAX * 4 + 64];
     snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, node->number);
@@ -342,17 +468,17 @@ static void print_end(const struct demo *demo, const struct demo_node *node, pid
     if (WIFSIGNALED(status)) {
         printf("was killed by signal %d", WTERMSIG(status));
     } else {
-        printf("ended with status %d", WEXITSTATUS(status));
+        printf("exited with status %d", WEXITSTATUS(status));
     }
     printf("%s; start it again with: ",
-           running_count(demo) > 0 ? "; the other nodes go on" : "; no node is left");
-    print_word(demo->program);
+           running_count(demo) > 0 ? "; the other nodes keep running" : "; no node is left");
+    print_shell_quoted(demo->program);
     printf(" server -c ");
-    print_word(path);
+    print_shell_quoted(path);
     printf("\n");
 }
 
-/* Until a signal asks for the end or the last node has ended. Return the exit status. */
+/* Report exiting nodes until a signal arrives or no node is left. Return the exit status. */
 static int watch(struct demo *demo)
 {
     while (running_count(demo) > 0) {
@@ -364,12 +490,12 @@ static int watch(struct demo *demo)
             return 0;
         }
         pid_t pids[DEMO_NODES_MAX];
-        for (unsigned i = 0; i < demo->nodes_count; i++) {
+        for (unsigned i = 0; i < demo->config.nodes_count; i++) {
             pids[i] = demo->nodes[i].pid;
         }
         struct demo_node *node;
-        while ((node = demo_reap(demo)) != NULL) {
-            print_end(demo, node, pids[node->number - 1]);
+        while ((node = reap_node(demo)) != NULL) {
+            print_node_exit(demo, node, pids[node->number - 1]);
         }
     }
     return 1;
@@ -394,11 +520,11 @@ static int demo_run(struct demo *demo)
         fprintf(stderr, "ringfort demo: signalfd: %s\n", strerror(errno));
         return 1;
     }
-    uint64_t begin_ms = demo_now_ms();
+    uint64_t begin_ms = process_now_ms();
     bool interrupted = false;
     int status = 1;
-    if (nodes_start(demo) && demo_wait_serving(demo, &interrupted)) {
-        print_banner(demo, demo_now_ms() - begin_ms);
+    if (nodes_start(demo) && wait_until_serving(demo, &interrupted)) {
+        print_banner(demo, process_now_ms() - begin_ms);
         status = watch(demo);
     } else if (interrupted) {
         status = 0;
@@ -411,13 +537,13 @@ static int demo_run(struct demo *demo)
 int demo_main(int count, char **arguments)
 {
     struct demo *demo = mem_alloc_zero(1, sizeof(*demo));
-    demo->options = mem_alloc(sizeof(*demo->options));
-    options_init(demo->options);
-    demo->nodes_count = 3;
-    demo->port = 7001;
-    snprintf(demo->directory, sizeof(demo->directory), "%s", "./ringfort-demo");
-    int status = demo_parse(demo, count, arguments) ? demo_run(demo) : 2;
-    mem_free(demo->options);
+    demo->config.options = mem_alloc(sizeof(*demo->config.options));
+    options_init(demo->config.options);
+    demo->config.nodes_count = 3;
+    demo->config.port = 7001;
+    snprintf(demo->config.directory, sizeof(demo->config.directory), "%s", "./ringfort-demo");
+    int status = demo_config_parse(&demo->config, count, arguments) ? demo_run(demo) : 2;
+    mem_free(demo->config.options);
     mem_free(demo);
     return status;
 }

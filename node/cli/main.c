@@ -1,14 +1,16 @@
-/* node/cli/main.c - the verbs of the one program, ringfort. */
+/* node/cli/main.c - the entry point of the `ringfort` program, with the table of subcommands and
+ * their help. */
 #include "node/cli/demo.h"
 #include "node/cli/join.h"
 #include "node/cli/members.h"
 #include "node/cli/recover.h"
 #include "node/cli/repair.h"
+#include "node/cli/server.h"
 #include "node/cli/status.h"
 #include "node/command/admin/help.h"
 #include "node/config/options.h"
+#include "node/config/parse.h"
 #include "node/io/config_file.h"
-#include "node/io/server.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -16,129 +18,135 @@
 #include <string.h>
 #include <unistd.h>
 
-struct verb {
+enum { HELP_COLUMNS = 80 };
+
+struct subcommand {
     const char *name;
     int (*run)(int count, char **arguments);
-    const char *usage, *summary, *help;
+    const char *usage, *summary;
+    const char *help; /* One paragraph per line. */
 };
 
-static const struct verb VERBS[] = {
-    {"server", server_main, "server [-c FILE] [--KEY VALUE ...]", "run one node",
-     "Runs one node until SIGTERM or SIGINT. FILE holds lines of `key = value`; every key is also "
-     "an\n"
-     "option and then overrides the file."},
+static const struct subcommand SUBCOMMANDS[] = {
+    {"server", server_main, "server [-c FILE] [--KEY VALUE ...]", "Run one node.",
+     "Runs one node until it receives SIGTERM or SIGINT. FILE contains lines of the form `key = "
+     "value`. Every option can also be given as --key value, which overrides the file."},
     {"demo", demo_main, "demo [--nodes 3] [--dir DIR] [--port 7001] [--KEY VALUE ...]",
-     "run a cluster on this machine, one process per node",
-     "Starts 1 to 64 nodes on 127.0.0.1: plain clients on PORT and the ports after it, cluster\n"
-     "clients on +100, peers on +1000, a web page on +2000. Data and logs stay in DIR\n"
-     "(./ringfort-demo) for the next start. Other options go to every node; see `ringfort help\n"
-     "server`. Ctrl-C ends all nodes."},
+     "Run a cluster on this machine, with one process per node.",
+     "Starts 1 to 64 nodes on 127.0.0.1. The nodes serve Redis clients on consecutive ports, "
+     "starting at --port. Each node also serves Redis Cluster clients on its port + 100, other "
+     "nodes on its port + 1000, and a dashboard on its port + 2000.\n"
+     "Data and logs are kept in DIR (default ./ringfort-demo) and reused by the next demo. All "
+     "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
     {"status", status_main, "status [-h HOST] [-p PORT] [--json] [--wait [SECONDS]]",
-     "print the cluster as one node sees it",
-     "Asks the node at HOST (127.0.0.1) and PORT (6379). A node with requirepass is given the\n"
-     "password in the environment variable REDISCLI_AUTH, as the user that RINGFORT_USER names.\n"
-     "Exit status 0: the node is ready and every partition has a quorum; 3: either is not the "
-     "case;\n"
-     "1: the node gave no status. A ready node has caught up with its peers and counts in the\n"
-     "quorums of all its partitions. --wait retries until the exit status is 0, also while the "
-     "node\n"
-     "is down, for at most SECONDS if they are given."},
+     "Show the state of the cluster as one node sees it.",
+     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). If the node requires a "
+     "password, put it in the environment variable REDISCLI_AUTH or use --password-file FILE. "
+     "RINGFORT_USER selects an ACL user.\n"
+     "The exit status is 0 if the node is ready and every partition has a quorum, 3 if not, and 1 "
+     "if the node returned no status. A node is ready when it has caught up with its peers and "
+     "counts in the quorums of all its partitions.\n"
+     "--wait retries until the exit status is 0, even while the node is down. SECONDS limits the "
+     "wait."},
     {"ring", ring_main, "ring [-h HOST] [-p PORT] [--json | --svg]",
-     "draw the ring, and what each node has of it",
-     "Asks as status does. Each letter is a node; a partition's owners stand one behind the "
-     "other,\n"
-     "the first one outermost. --json lists every partition with its slots and owners; --svg is a\n"
-     "drawing for a browser: ringfort ring --svg > ring.svg"},
-    {"repair", repair_main, "repair [-h HOST] [-p PORT] [--slots FIRST-LAST | --key KEY] [--anew]",
-     "have a node read all that it stores, and heal what is damaged",
-     "The node at HOST (127.0.0.1) and PORT (6379) verifies every checksum, compares what it "
-     "holds\n"
-     "with the other owners, and fetches damaged partitions from them; clients are served "
-     "meanwhile.\n"
-     "All of it by itself now and then (scrub-period-s): this is for at once. --anew fetches the\n"
-     "node's copy from the others whatever it says; where there are none it gives up what cannot "
-     "be\n"
-     "read. Exit status 0: all owners hold the same."},
+     "Draw the hash ring and show each node's share of it.",
+     "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). Each letter in the "
+     "drawing stands for a node. The replicas of a partition are drawn from the outside in, in the "
+     "order of its preference list.\n"
+     "--json lists every partition with its slots and replicas. --svg produces an image: ringfort "
+     "ring --svg > ring.svg"},
+    {"repair", repair_main,
+     "repair [-h HOST] [-p PORT] [--slots FIRST-LAST | --key KEY] [--rebuild]",
+     "Check a node's data and rebuild corrupt partitions.",
+     "The node at HOST (default 127.0.0.1) and PORT (default 6379) verifies all checksums, "
+     "compares its data with the other replicas, and fetches corrupt partitions from them. It "
+     "keeps serving clients. This scrub also runs by itself every scrub-period-s; this subcommand "
+     "starts it now.\n"
+     "--slots and --key limit the repair to the partitions of those slots or that key. --rebuild "
+     "replaces the node's copy with that of the other replicas even if it looks intact. If there "
+     "is no other replica, --rebuild discards the records that cannot be read.\n"
+     "The exit status is 0 if all replicas are identical afterwards."},
     {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
-     "run a node that a running cluster takes in",
-     "Runs one node, as `ringfort server --join HOST:PORT` does, with an empty data directory, a\n"
-     "node-name of its own and a peer-listen that the others reach. HOST:PORT is where any member\n"
-     "serves plain clients; when it dies, others that it told of are asked. The new node takes "
-     "its\n"
-     "share of the partitions while all go on serving; `ringfort status` shows how far that is.\n"
-     "Started again it needs no --join.\n"
-     "--plan only tells what would be copied, and what each member would have."},
+     "Run a node that joins a running cluster.",
+     "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "
+     "any member. If that member fails, the node continues with another one. The new node needs an "
+     "empty data directory, a unique node-name, and a peer-listen address that the members can "
+     "reach.\n"
+     "The node receives its share of the partitions while the cluster keeps serving; `ringfort "
+     "status` shows the progress. Later starts do not need --join.\n"
+     "--plan only shows what would be copied and what each member would store."},
     {"replace", replace_main, "replace OLD NEW HOST:PORT [--plan] [-c FILE] [--KEY VALUE ...]",
-     "run a node that takes the place of another",
-     "As `ringfort join HOST:PORT --node-name NEW --replace OLD`: the new node gets what OLD has, "
-     "and\n"
-     "OLD leaves, or is given up with `ringfort remove` when it is dead."},
+     "Run a node that replaces a member.",
+     "Runs one node, like `ringfort join HOST:PORT --node-name NEW --replace OLD`. The new node "
+     "receives the partitions of OLD, which then leaves the cluster. If OLD is dead, also run "
+     "`ringfort remove OLD`."},
     {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] [--force] NODE",
-     "have a node hand over its partitions and leave the cluster",
-     "Asks the member at HOST (127.0.0.1) and PORT (6379), any of them, and waits until NODE has\n"
-     "left; the change goes on without this command. The node then stops by itself, and its data\n"
-     "directory can be deleted. Its name is not given again.\n"
-     "Without --force the command is refused if fewer than n members would remain."},
+     "Make a node hand off its partitions and leave the cluster.",
+     "Sends the request to any member, at HOST (default 127.0.0.1) and PORT (default 6379), and "
+     "waits until NODE has left. The change continues if this subcommand is interrupted. NODE then "
+     "stops, and its data directory can be deleted. Its name cannot be used again.\n"
+     "Without --force, the request is refused if fewer than n members would remain. --plan only "
+     "shows what would be copied."},
     {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] [--force] NODE",
-     "have the others take over from a node that is dead for good",
-     "As leave, for a node that does not run and never will again: what only it held is lost."},
+     "Remove a node that is permanently dead.",
+     "Works like `ringfort leave`, for a node that is down and will never run again. The remaining "
+     "replicas restore the missing copies. Data that only NODE stored is lost."},
     {"rebalance", rebalance_main, "rebalance [-h HOST] [-p PORT] [--plan] [NODE=WEIGHT ...]",
-     "give nodes another share of the data",
-     "A node's share is proportional to its weight, from 1 to 1000 and 1 unless it was started "
-     "with\n"
-     "another. Waits until each has its share; the change goes on without this command."},
+     "Change the share of the data that nodes store.",
+     "A node's share is proportional to its weight, which ranges from 1 (the default) to 1000. "
+     "Waits until the partitions have moved. The change continues if this subcommand is "
+     "interrupted. --plan only shows what would be copied."},
     {"set-n", set_n_main, "set-n [-h HOST] [-p PORT] [--plan] N [R W]",
-     "keep another number of copies of every key",
-     "Reads then need R answers and writes W durable copies: majorities of N unless they are "
-     "given.\n"
-     "Clients are served meanwhile."},
+     "Change the replication factor.",
+     "Stores N replicas of every key. Reads then wait for R replicas and writes for W; both "
+     "default to a majority of N. The cluster keeps serving clients. --plan only shows what would "
+     "be copied."},
     {"pause", pause_main, "pause [-h HOST] [-p PORT]",
-     "stop the copying of join, leave, remove, rebalance and set-n",
-     "All members obey it, also after a restart, until `ringfort resume`. Clients are served; a "
-     "dead\n"
-     "node's partitions have a copy less meanwhile."},
-    {"resume", resume_main, "resume [-h HOST] [-p PORT]", "go on with what was paused", ""},
-    {"cancel", cancel_main, "cancel [-h HOST] [-p PORT] [--plan]", "take back what is under way",
-     "Who was to leave stays, who was taken in leaves again, weights and n are as before; what "
-     "has\n"
-     "been moved already comes back. Who has left for good, or was removed, does not return."},
+     "Pause the partition transfers of a membership change.",
+     "Pauses the transfers that join, replace, leave, remove, rebalance and set-n have started. "
+     "All members stay paused, even across restarts, until `ringfort resume`. The cluster keeps "
+     "serving clients, but the partitions of a removed node have one replica fewer until their "
+     "transfers finish."},
+    {"resume", resume_main, "resume [-h HOST] [-p PORT]", "Resume paused partition transfers.",
+     "Resumes the transfers that `ringfort pause` has paused."},
+    {"cancel", cancel_main, "cancel [-h HOST] [-p PORT] [--plan]",
+     "Cancel the membership change in progress.",
+     "Leaving nodes stay, joining nodes are removed, and weights and n return to their previous "
+     "values. Partitions that have already moved are moved back. A node that has finished leaving, "
+     "or was removed, does not return. --plan only shows what would be copied."},
     {"recover", recover_main,
      "recover [-h HOST] [-p PORT] | --data-dir DIR [--plan | --i-accept-data-loss]",
-     "go on after a loss that nothing else can mend",
-     "MEMBERS: when half of them or more are lost for good, or were put back from a backup, the\n"
-     "members can agree on no changes any more.\n"
-     "Asked of one that is left (-h, -p) this verb says who is lost and what is lost with them; "
-     "with\n"
-     "--i-accept-data-loss those that are left go on alone. Who was lost is turned away if it "
-     "comes\n"
-     "back. Start what can be started first, and be sure that the lost ones do not run elsewhere.\n"
-     "\n"
-     "ONE NODE (--data-dir): one that cannot prove that it remembers every write it acknowledged\n"
-     "(amnesiac) serves nothing until it has caught up from its peers, by itself. Where that "
-     "cannot\n"
-     "be, because it is the only copy or too many members are amnesiac, this marks its directory, "
-     "so\n"
-     "that the next start takes what is there as the truth. Acknowledged writes that are missing "
-     "are\n"
-     "then lost for good, and deleted keys may be back. The node must not run. Put the lost files\n"
-     "back instead if you can; and if others have joined this node, `ringfort join` fills it from\n"
-     "them. Without --i-accept-data-loss, or with --plan, nothing is changed."},
+     "Accept a loss of nodes or data that cannot be repaired.",
+     "This is a last resort. Without --i-accept-data-loss, or with --plan, it only reports what "
+     "would be lost.\n"
+     "Lost members (-h, -p): if half of the members or more are permanently lost or were restored "
+     "from a backup, the cluster cannot agree on membership changes. Run this subcommand against a "
+     "surviving member to make the survivors continue alone. Lost members are rejected if they "
+     "return. First start every member that can be started, and make sure that the others are not "
+     "running anywhere.\n"
+     "Lost data (--data-dir): a node that may have lost acknowledged writes serves nothing until "
+     "it has rebuilt its data from other replicas. That is impossible if it holds the only copy, "
+     "or if too many nodes have lost data. In that case, stop the node and run this subcommand on "
+     "its data directory. The next start accepts the remaining data as complete: missing writes "
+     "are lost permanently, and deleted keys may reappear.\n"
+     "If you can, restore the lost files instead. If other nodes have joined this node, `ringfort "
+     "join` rebuilds it from them."},
 };
 
-static const char *verb_name(unsigned index)
+static const char *subcommand_name(unsigned index)
 {
-    return index < ARRAY_COUNT(VERBS) ? VERBS[index].name : NULL;
+    return index < ARRAY_COUNT(SUBCOMMANDS) ? SUBCOMMANDS[index].name : NULL;
 }
 
-static const struct verb *verb_find(const char *name)
+static const struct subcommand *subcommand_find(const char *name)
 {
-    for (size_t i = 0; i < ARRAY_COUNT(VERBS); i++) {
-        if (strcmp(VERBS[i].name, name) == 0) {
-            return &VERBS[i];
+    for (size_t i = 0; i < ARRAY_COUNT(SUBCOMMANDS); i++) {
+        if (strcmp(SUBCOMMANDS[i].name, name) == 0) {
+            return &SUBCOMMANDS[i];
         }
     }
-    fprintf(stderr, "ringfort: unknown verb '%s'", name);
-    const char *nearest = options_nearest(name, verb_name);
+    fprintf(stderr, "ringfort: unknown subcommand '%s'", name);
+    const char *nearest = parse_suggest(name, subcommand_name);
     if (nearest != NULL) {
         fprintf(stderr, "; did you mean %s?\n", nearest);
     } else {
@@ -149,51 +157,72 @@ static const struct verb *verb_find(const char *name)
 
 static void print_help(void)
 {
-    printf("ringfort %s: a key-value store without a leader that speaks the Redis protocol\n\n",
+    printf("ringfort %s: a leaderless key-value store that speaks the Redis "
+           "protocol\n\nSubcommands:\n",
            RINGFORT_VERSION);
-    for (size_t i = 0; i < ARRAY_COUNT(VERBS); i++) {
-        printf("  ringfort %s\n      %s\n", VERBS[i].usage, VERBS[i].summary);
+    for (size_t i = 0; i < ARRAY_COUNT(SUBCOMMANDS); i++) {
+        printf("  ringfort %s\n      %s\n", SUBCOMMANDS[i].usage, SUBCOMMANDS[i].summary);
     }
-    printf("  ringfort help VERB\n      more about one of them\n"
-           "  ringfort help commands|config [--markdown]\n      list the Redis commands, or the "
-           "options\n"
+    printf("  ringfort help SUBCOMMAND\n"
+           "      Show the details of a subcommand.\n"
+           "  ringfort help commands|config [--markdown]\n"
+           "      List the Redis commands, or the options.\n"
            "  ringfort --version\n\n"
-           "Subcommands that ask a node take its password from --password-file FILE or "
-           "REDISCLI_AUTH.\n"
-           "Exit status: 0 done, 1 failed, 2 bad usage.\n");
+           "Subcommands that query a node read its password from --password-file FILE or\n"
+           "from the environment variable REDISCLI_AUTH.\n"
+           "Exit status: 0 success, 1 failure, 2 bad usage.\n");
 }
 
-static void print_keys(void)
+/* Print one paragraph, wrapped at spaces, and return the text after it. */
+static const char *print_paragraph(const char *text, int indent)
 {
-    struct options *options = mem_alloc(sizeof(*options));
-    struct arena arena;
-    options_init(options);
-    arena_init(&arena, 4096);
-    printf("\nKeys, with their defaults (sizes take kb, mb, gb):\n");
-    for (unsigned i = 0; options_key(i) != NULL; i++) {
-        if (strncmp(options_key(i), "db.", 3) != 0) {
-            printf("  %-24s %-17s %s\n", options_key(i),
-                   options_get(options, options_key(i), &arena), options_help(i));
-        }
+    size_t width = (size_t)(HELP_COLUMNS - indent);
+    const char *end = text + strcspn(text, "\n");
+
+    while (text < end) {
+        const char *space = (size_t)(end - text) > width ? memrchr(text, ' ', width + 1) : NULL;
+        printf("%*s%.*s\n", indent, "", (int)((space != NULL ? space : end) - text), text);
+        text = space != NULL ? space + 1 : end;
     }
-    printf("  %-24s %-17s %s\n", "db.0.r ... db.15.r", "default",
-           "r of one database; so too db.N.w");
-    printf("  %-24s %-17s %s\n", "db.0.consistency ...", "default",
-           "consistency of one database; so too db.N.sloppy-quorum");
-    arena_release(&arena);
-    mem_free(options);
+    return *end == '\0' ? end : end + 1;
 }
 
-static int print_verb(const struct verb *verb)
+static void print_options(void)
 {
-    printf("ringfort %s\n\n%s\n", verb->usage, verb->help);
-    if (verb->run == server_main) {
-        print_keys();
+    struct buf allowed;
+
+    buf_init(&allowed, SIZE_MAX);
+    printf("Options. Sizes take the units kb, mb and gb. The db.0.* options exist for each\n"
+           "database from 0 to 15.\n\n");
+    for (unsigned i = 0; options_key(i) != NULL; i++) {
+        const char *key = options_key(i), *initial = options_default(i);
+        if (strncmp(key, "db.", 3) == 0 && strncmp(key, "db.0.", 5) != 0) {
+            continue;
+        }
+        buf_clear(&allowed);
+        options_put_allowed(i, &allowed);
+        printf("  %s (%.*s%s%s)\n", key, (int)allowed.size, (const char *)allowed.data,
+               initial[0] == '\0' ? "" : "; default: ", initial);
+        (void)print_paragraph(options_help(i), 6);
+    }
+    buf_release(&allowed);
+}
+
+static int print_subcommand(const struct subcommand *subcommand)
+{
+    printf("Usage: ringfort %s\n", subcommand->usage);
+    for (const char *text = subcommand->help; *text != '\0';) {
+        putchar('\n');
+        text = print_paragraph(text, 0);
+    }
+    if (subcommand->run == server_main) {
+        putchar('\n');
+        print_options();
     }
     return 0;
 }
 
-/* ringfort help commands|config [--markdown] */
+/* Run `ringfort help commands|config [--markdown]`. */
 static int print_reference(int count, char **arguments)
 {
     bool markdown = count == 2 && strcmp(arguments[1], "--markdown") == 0;
@@ -209,7 +238,7 @@ static int print_reference(int count, char **arguments)
     } else if (markdown) {
         config_reference(&text);
     } else {
-        print_keys();
+        print_options();
     }
     bool written = text.size == 0 || fwrite(text.data, text.size, 1, stdout) == 1;
     buf_release(&text);
@@ -229,12 +258,12 @@ static int run_help(int count, char **arguments)
     if (strcmp(arguments[0], "commands") == 0 || strcmp(arguments[0], "config") == 0) {
         return print_reference(count, arguments);
     }
-    const struct verb *verb = verb_find(arguments[0]);
-    return verb == NULL ? 2 : print_verb(verb);
+    const struct subcommand *subcommand = subcommand_find(arguments[0]);
+    return subcommand == NULL ? 2 : print_subcommand(subcommand);
 }
 
-/* Who starts this program may have closed its standard files. Those that are opened next would get
- * their numbers, and what is printed: files of the store, too. */
+/* Open /dev/null on any standard descriptor that the parent process has closed. Otherwise a file of
+ * the store could get that descriptor and receive log output. */
 static void keep_standard_files(void)
 {
     int file;
@@ -247,12 +276,12 @@ static void keep_standard_files(void)
     }
 }
 
-/* Remove `--password-file FILE` from the arguments, and put its password where status_connect looks
- * for one. Return false after printing an error. */
-static bool take_password_file(const struct verb *verb, int *count, char **arguments)
+/* Remove `--password-file FILE` from the arguments, and put the password into REDISCLI_AUTH for
+ * target_connect(). Return false after printing an error. */
+static bool take_password_file(const struct subcommand *subcommand, int *count, char **arguments)
 {
     char password[OPTIONS_TEXT_MAX];
-    struct buf words;
+    struct buf error;
     int at = 0;
 
     while (at < *count - 1 && strcmp(arguments[at], "--password-file") != 0) {
@@ -261,31 +290,33 @@ static bool take_password_file(const struct verb *verb, int *count, char **argum
     if (at >= *count - 1) {
         return true;
     }
-    buf_init(&words, 8192);
-    bool is_ok = config_password_file("--password-file", arguments[at + 1], password, &words) == OK;
+    buf_init(&error, 8192);
+    bool is_ok =
+        config_file_read_password("--password-file", arguments[at + 1], password, &error) == OK;
     if (is_ok) {
         setenv("REDISCLI_AUTH", password, 1);
         *count -= 2;
         memmove(arguments + at, arguments + at + 2, (size_t)(*count - at + 1) * sizeof(*arguments));
     } else {
-        fprintf(stderr, "ringfort %s: %.*s\n", verb->name, (int)words.size,
-                (const char *)words.data);
+        fprintf(stderr, "ringfort %s: %.*s\n", subcommand->name, (int)error.size,
+                (const char *)error.data);
     }
-    buf_release(&words);
+    buf_release(&error);
     return is_ok;
 }
 
-static int run_verb(const struct verb *verb, int count, char **arguments)
+static int run_subcommand(const struct subcommand *subcommand, int count, char **arguments)
 {
-    bool runs_node = strstr(verb->usage, "--KEY VALUE") != NULL; /* Those have requirepass-file. */
+    bool runs_node =
+        strstr(subcommand->usage, "--KEY VALUE") != NULL; /* Nodes use requirepass-file. */
     struct arena arena;
 
-    if (!runs_node && !take_password_file(verb, &count, arguments)) {
+    if (!runs_node && !take_password_file(subcommand, &count, arguments)) {
         return 2;
     }
     arena_init(&arena, 1024);
-    config_hide_passwords(count, arguments, &arena);
-    int status = verb->run(count, arguments);
+    config_file_hide_passwords(count, arguments, &arena);
+    int status = subcommand->run(count, arguments);
     arena_release(&arena);
     return status;
 }
@@ -305,12 +336,12 @@ int main(int count, char **arguments)
     if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0 || strcmp(name, "help") == 0) {
         return run_help(count - 2, arguments + 2);
     }
-    const struct verb *verb = verb_find(name);
-    if (verb == NULL) {
+    const struct subcommand *subcommand = subcommand_find(name);
+    if (subcommand == NULL) {
         return 2;
     }
     if (count > 2 && strcmp(arguments[2], "--help") == 0) {
-        return print_verb(verb);
+        return print_subcommand(subcommand);
     }
-    return run_verb(verb, count - 2, arguments + 2);
+    return run_subcommand(subcommand, count - 2, arguments + 2);
 }

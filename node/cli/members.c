@@ -1,114 +1,101 @@
 #include "node/cli/members.h"
 
-#include "node/cli/status.h"
-#include "node/config/options.h"
+#include "node/cli/target.h"
+#include "node/io/process.h"
+#include "node/io/redis_client.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
-enum { WORDS_MAX = 2 * 256 + 2, AGAIN_MS = 100, STILL_S = 10 };
+enum { ARGS_MAX = 2 * 256 + 2, POLL_MS = 100, STALL_S = 10 };
 
-static const char PARTITIONS[] = "partitions left to hand over";
-static const char COPIES[] = "copies of partitions left to make";
+static const char PARTITIONS[] = "partitions left to hand off";
+static const char COPIES[] = "partition copies left to make";
 
-struct verb {
+struct subcommand {
     const char *name, *command;
-    int words_min, words_max;
-    const char *missing; /* Said when there are fewer words. */
-    const char *left;    /* What is counted until it is done, */
-    const char *done;    /* and what is said then. */
+    int args_min, args_max;
+    const char *missing; /* The error message for too few arguments. */
+    const char *left;    /* The unit of the progress count. */
+    const char *done;    /* The message on success. */
 };
 
 struct request {
-    const struct verb *verb;
-    const char *host;
-    int port;
-    bool plans, follows, forces;
-    const char *words[WORDS_MAX]; /* The command and what follows it. */
+    const struct subcommand *subcommand;
+    struct target target;
+    bool plan_only, follows, force;
+    const char *args[ARGS_MAX]; /* The RF.* command and its arguments. */
     int count;
 };
 
-/* -- The command line. */
+/* --- The command line ------------------------------------------------------------------------- */
 
-/* NODE=WEIGHT becomes two words. Return false when there is no room. */
-static bool add_word(struct request *request, char *word)
+/* Append an argument; NODE=WEIGHT becomes two. Return false if there are too many. */
+static bool add_argument(struct request *request, char *argument)
 {
-    char *equals = strchr(word, '=');
+    char *equals = strchr(argument, '=');
 
-    if (request->count + 3 > WORDS_MAX) {
+    if (request->count + 3 > ARGS_MAX) {
         return false;
     }
-    request->words[request->count++] = word;
+    request->args[request->count++] = argument;
     if (equals != NULL) {
         *equals = '\0';
-        request->words[request->count++] = equals + 1;
+        request->args[request->count++] = equals + 1;
     }
-    return true;
-}
-
-static bool parse_port(struct request *request, const char *value)
-{
-    uint64_t port;
-
-    if (!options_digits(value, strlen(value), &port) || port < 1 || port > UINT16_MAX) {
-        fprintf(stderr, "ringfort %s: -p must be a port from 1 to 65535, not '%s'\n",
-                request->verb->name, value);
-        return false;
-    }
-    request->port = (int)port;
     return true;
 }
 
 static bool parse(struct request *request, int count, char **arguments)
 {
-    const struct verb *verb = request->verb;
+    const struct subcommand *subcommand = request->subcommand;
 
-    request->words[request->count++] = verb->command;
+    request->args[request->count++] = subcommand->command;
     for (int i = 0; i < count; i++) {
         bool has_value = i + 1 < count;
         if (strcmp(arguments[i], "-h") == 0 && has_value) {
-            request->host = arguments[++i];
+            request->target.host = arguments[++i];
         } else if (strcmp(arguments[i], "-p") == 0 && has_value) {
-            if (!parse_port(request, arguments[++i])) {
+            if (!target_set_port(&request->target, arguments[++i])) {
                 return false;
             }
         } else if (strcmp(arguments[i], "--plan") == 0) {
-            request->plans = true;
-        } else if (strcmp(arguments[i], "--force") == 0 && verb->left == PARTITIONS) {
-            request->forces = true;
-        } else if (arguments[i][0] == '-' || request->count > verb->words_max ||
-                   !add_word(request, arguments[i])) {
-            fprintf(stderr, "ringfort %s: '%s' is not understood; see ringfort help %s\n",
-                    verb->name, arguments[i], verb->name);
+            request->plan_only = true;
+        } else if (strcmp(arguments[i], "--force") == 0 && subcommand->left == PARTITIONS) {
+            request->force = true;
+        } else if (arguments[i][0] == '-' || request->count > subcommand->args_max ||
+                   !add_argument(request, arguments[i])) {
+            fprintf(stderr, "ringfort %s: unexpected argument '%s'; see ringfort help %s\n",
+                    subcommand->name, arguments[i], subcommand->name);
             return false;
         }
     }
-    if (request->count <= verb->words_min) {
-        fprintf(stderr, "ringfort %s: %s\n", verb->name, verb->missing);
+    if (request->count <= subcommand->args_min) {
+        fprintf(stderr, "ringfort %s: %s\n", subcommand->name, subcommand->missing);
         return false;
     }
-    if (request->forces) {
-        request->words[request->count++] = "FORCE";
+    if (request->force) {
+        request->args[request->count++] = "FORCE";
     }
-    if (request->plans) {
-        request->words[request->count++] = "PLAN";
+    if (request->plan_only) {
+        request->args[request->count++] = "PLAN";
     }
     return true;
 }
 
-/* -- Progress. */
+/* --- Progress --------------------------------------------------------------------------------- */
 
-struct pace {
+struct progress {
     redisContext *redis;
-    long long left, began; /* Now, and when it was first told. */
-    time_t began_at, told_at;
+    long long left, began; /* The current count, and the count when the estimate started. */
+    time_t began_at, printed_at;
     bool paused, waits;
 };
 
-/* Print the lines of RF.STATUS that begin with one of two words. Return whether there is any. */
-static bool tell_status(redisContext *redis, const char *word, const char *other)
+/* Print the lines of RF.STATUS that start with either prefix. Return whether there were any. */
+static bool print_status_lines(redisContext *redis, const char *prefix, const char *other)
 {
     redisReply *reply = redisCommand(redis, "RF.STATUS");
     bool found = false;
@@ -116,7 +103,8 @@ static bool tell_status(redisContext *redis, const char *word, const char *other
     for (char *line = reply == NULL ? NULL : reply->str, *end; line != NULL; line = end) {
         end = strchr(line, '\n');
         end = end == NULL ? NULL : end + 1;
-        if (strncmp(line, word, strlen(word)) == 0 || strncmp(line, other, strlen(other)) == 0) {
+        if (strncmp(line, prefix, strlen(prefix)) == 0 ||
+            strncmp(line, other, strlen(other)) == 0) {
             const char *text = strchr(line, ':') + 1;
             printf("%.*s\n", (int)strcspn(text, "\n"), text);
             found = true;
@@ -126,79 +114,72 @@ static bool tell_status(redisContext *redis, const char *word, const char *other
     return found;
 }
 
-static void tell_left(const struct request *request, struct pace *pace, long long left)
+static void print_progress(const struct request *request, struct progress *progress, long long left)
 {
     time_t now = time(NULL);
 
-    if (left == pace->left && !pace->paused) {
-        if (now - pace->told_at >= STILL_S) {
-            pace->told_at = now;
-            printf("%lld %s; nothing has moved for %d s\n", left, request->verb->left, STILL_S);
-            if (!tell_status(pace->redis, "blocked:", "stuck:")) {
-                printf("`ringfort status` may say why\n");
+    if (left == progress->left && !progress->paused) {
+        if (now - progress->printed_at >= STALL_S) {
+            progress->printed_at = now;
+            printf("%lld %s; no progress for %d s\n", left, request->subcommand->left, STALL_S);
+            if (!print_status_lines(progress->redis, "blocked:", "stuck:")) {
+                printf("`ringfort status` may show why\n");
             }
             fflush(stdout);
         }
         return;
     }
-    if (now == pace->told_at && !pace->paused) {
-        return; /* A line a second is enough. */
+    if (now == progress->printed_at && !progress->paused) {
+        return; /* Print at most one line per second. */
     }
-    pace->told_at = now;
-    bool is_first = pace->left < 0;
-    if (is_first || left > pace->began || pace->paused) {
-        pace->began = left;
-        pace->began_at = now;
+    progress->printed_at = now;
+    bool is_first = progress->left < 0;
+    if (is_first || left > progress->began || progress->paused) {
+        progress->began = left;
+        progress->began_at = now;
     }
-    pace->left = left;
-    pace->paused = false;
-    printf("%lld %s", left, request->verb->left);
-    if (left < pace->began && now > pace->began_at) {
+    progress->left = left;
+    progress->paused = false;
+    printf("%lld %s", left, request->subcommand->left);
+    if (left < progress->began && now > progress->began_at) {
         printf(", about %lld s",
-               (long long)(now - pace->began_at) * left / (pace->began - left) + 1);
+               (long long)(now - progress->began_at) * left / (progress->began - left) + 1);
     }
     printf("\n");
     if (is_first) {
-        (void)tell_status(pace->redis, "blocked:", "space:");
+        (void)print_status_lines(progress->redis, "blocked:", "space:");
     }
     fflush(stdout);
 }
 
-/* Whether to ask again after this reply. */
-static bool is_passing(const redisReply *reply)
-{
-    return reply->type == REDIS_REPLY_NIL ||
-           (reply->type == REDIS_REPLY_ERROR &&
-            (strncmp(reply->str, "LOADING", 7) == 0 || strncmp(reply->str, "TRYAGAIN", 8) == 0));
-}
-
-/* It is not agreed yet: at once when something is in its way, and now and then. */
-static void tell_waiting(const redisReply *reply, struct pace *pace)
+/* Report that the members have not agreed yet: at once if the node names an obstacle, and otherwise
+ * every STALL_S. */
+static void print_waiting(const redisReply *reply, struct progress *progress)
 {
     bool waits = reply->type == REDIS_REPLY_ERROR;
     time_t now = time(NULL);
 
-    pace->told_at = pace->told_at == 0 ? now : pace->told_at;
-    if (now - pace->told_at >= STILL_S || (waits && !pace->waits)) {
-        pace->told_at = now;
-        printf("%s\n", waits
-                           ? strchr(reply->str, ' ') + 1
-                           : "the members have not agreed yet: are more than half of them there?");
-        (void)tell_status(pace->redis, "changes:", "changes:");
+    progress->printed_at = progress->printed_at == 0 ? now : progress->printed_at;
+    if (now - progress->printed_at >= STALL_S || (waits && !progress->waits)) {
+        progress->printed_at = now;
+        printf("%s\n", waits ? strchr(reply->str, ' ') + 1
+                             : "the members have not agreed yet; a majority of them must be up");
+        (void)print_status_lines(progress->redis, "changes:", "changes:");
         fflush(stdout);
     }
-    pace->waits = waits;
+    progress->waits = waits;
 }
 
-/* Return the exit status, or -1: ask again. */
-static int take_reply(const struct request *request, const redisReply *reply, struct pace *pace)
+/* Return the exit status, or -1 to poll again. */
+static int on_reply(const struct request *request, const redisReply *reply,
+                    struct progress *progress)
 {
-    if (is_passing(reply)) {
-        tell_waiting(reply, pace);
+    if (redis_client_is_retryable(reply)) {
+        print_waiting(reply, progress);
         return -1;
     }
     if (reply->type == REDIS_REPLY_INTEGER) {
-        tell_left(request, pace, reply->integer);
+        print_progress(request, progress, reply->integer);
         return -1;
     }
     if (reply->type == REDIS_REPLY_STRING) {
@@ -206,112 +187,117 @@ static int take_reply(const struct request *request, const redisReply *reply, st
         return 0;
     }
     if (reply->type == REDIS_REPLY_STATUS && strcmp(reply->str, "PAUSED") == 0) {
-        if (!pace->paused) {
-            printf("paused: `ringfort resume` lets it go on, `ringfort cancel` takes it back\n");
+        if (!progress->paused) {
+            printf(
+                "paused: `ringfort resume` continues the change, `ringfort cancel` reverts it\n");
             fflush(stdout);
         }
-        pace->paused = true;
+        progress->paused = true;
         return -1;
     }
     if (reply->type == REDIS_REPLY_STATUS) {
-        const char *about = request->verb->words_max == 1 ? request->words[1] : "";
-        printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->verb->done);
-        if (request->verb->left == COPIES || request->forces) {
-            (void)tell_status(pace->redis, "replicas:", "replicas:");
+        const char *about = request->subcommand->args_max == 1 ? request->args[1] : "";
+        printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
+        if (request->subcommand->left == COPIES || request->force) {
+            (void)print_status_lines(progress->redis, "replicas:", "replicas:");
         }
         return 0;
     }
-    fprintf(stderr, "ringfort %s: %s:%d answered: %s\n", request->verb->name, request->host,
-            request->port, reply->str == NULL ? "something else" : reply->str);
+    fprintf(stderr, "ringfort %s: %s:%d answered: %s\n", request->subcommand->name,
+            request->target.host, request->target.port,
+            reply->str == NULL ? "an unexpected reply" : reply->str);
     return 1;
 }
 
-static int run(const struct verb *verb, int count, char **arguments)
+static int run(const struct subcommand *subcommand, int count, char **arguments)
 {
-    struct request request = {.verb = verb, .host = "127.0.0.1", .port = STATUS_PORT};
-    struct pace pace = {.left = -1};
+    struct request request = {.subcommand = subcommand, .target = target_default(subcommand->name)};
+    struct progress progress = {.left = -1};
     int status = -1;
 
     if (!parse(&request, count, arguments)) {
         return 2;
     }
-    redisContext *redis = status_connect(verb->name, request.host, request.port);
-    pace.redis = redis;
+    redisContext *redis = target_connect(&request.target);
+    progress.redis = redis;
     while (redis != NULL && status < 0) {
-        redisReply *reply = redisCommandArgv(redis, request.count, request.words, NULL);
+        redisReply *reply = redisCommandArgv(redis, request.count, request.args, NULL);
         if (reply == NULL) {
-            fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", verb->name, request.host,
-                    request.port, status_why_silent(redis),
-                    pace.left >= 0 ? "; the change goes on without it" : "");
+            fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", subcommand->name,
+                    request.target.host, request.target.port, redis_client_error(redis),
+                    progress.left >= 0 ? "; the change continues in the cluster" : "");
             break;
         }
-        status = take_reply(&request, reply, &pace);
-        bool agreed = status < 0 && !is_passing(reply);
+        status = on_reply(&request, reply, &progress);
+        bool agreed = status < 0 && !redis_client_is_retryable(reply);
         freeReplyObject(reply);
-        if (agreed && !request.follows) { /* To ask again would undo what others do meanwhile. */
-            request.words[request.count++] = "FOLLOW";
+        /* From now on only observe the change. Repeating the request could undo a concurrent
+         * change, such as a cancel. */
+        if (agreed && !request.follows) {
+            request.args[request.count++] = "FOLLOW";
             request.follows = true;
         }
         if (status < 0) {
-            (void)nanosleep(&(struct timespec){.tv_nsec = AGAIN_MS * 1000000L}, NULL);
+            process_sleep_ms(POLL_MS);
         }
     }
     redisFree(redis);
     return status < 0 ? 1 : status;
 }
 
-/* -- The verbs. */
+/* --- The subcommands -------------------------------------------------------------------------- */
 
-static const char WHICH[] = "which node? ringfort status lists them";
+static const char MISSING_NODE[] = "missing the node name; `ringfort status` lists the members";
 
 int leave_main(int count, char **arguments)
 {
-    static const struct verb LEAVE = {
-        "leave", "RF.LEAVE", 1, 1, WHICH, PARTITIONS, "has left the cluster"};
+    static const struct subcommand LEAVE = {
+        "leave", "RF.LEAVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster"};
     return run(&LEAVE, count, arguments);
 }
 
 int remove_main(int count, char **arguments)
 {
-    static const struct verb REMOVE = {"remove",   "RF.REMOVE",           1, 1, WHICH,
-                                       PARTITIONS, "has left the cluster"};
+    static const struct subcommand REMOVE = {"remove",   "RF.REMOVE",           1, 1, MISSING_NODE,
+                                             PARTITIONS, "has left the cluster"};
     return run(&REMOVE, count, arguments);
 }
 
 int rebalance_main(int count, char **arguments)
 {
-    static const struct verb REBALANCE = {
-        "rebalance", "RF.REBALANCE", 0, WORDS_MAX, "", COPIES, "each member has its share"};
+    static const struct subcommand REBALANCE = {
+        "rebalance", "RF.REBALANCE", 0, ARGS_MAX, "", COPIES, "the cluster is balanced"};
     return run(&REBALANCE, count, arguments);
 }
 
 int set_n_main(int count, char **arguments)
 {
-    static const struct verb SET_N = {"set-n",
-                                      "RF.SETN",
-                                      1,
-                                      3,
-                                      "how many copies of every key? ringfort set-n N [R W]",
-                                      COPIES,
-                                      "every key has its copies"};
+    static const struct subcommand SET_N = {
+        "set-n",
+        "RF.SETN",
+        1,
+        3,
+        "missing the replication factor. Usage: ringfort set-n N [R W]",
+        COPIES,
+        "the replication factor has been changed"};
     return run(&SET_N, count, arguments);
 }
 
 int pause_main(int count, char **arguments)
 {
-    static const struct verb PAUSE = {"pause", "RF.PAUSE", 0, 0, "", "", "paused"};
+    static const struct subcommand PAUSE = {"pause", "RF.PAUSE", 0, 0, "", "", "paused"};
     return run(&PAUSE, count, arguments);
 }
 
 int resume_main(int count, char **arguments)
 {
-    static const struct verb RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "it goes on"};
+    static const struct subcommand RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "resumed"};
     return run(&RESUME, count, arguments);
 }
 
 int cancel_main(int count, char **arguments)
 {
-    static const struct verb CANCEL = {
-        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is under way any more"};
+    static const struct subcommand CANCEL = {
+        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is in progress any more"};
     return run(&CANCEL, count, arguments);
 }

@@ -1,8 +1,10 @@
 #include "node/cli/recover.h"
 
-#include "node/cli/status.h"
+#include "node/cli/target.h"
+#include "node/config/parse.h"
 #include "node/io/commit_marker.h"
-#include "node/io/format.h"
+#include "node/io/datadir.h"
+#include "node/io/redis_client.h"
 #include "storage/rocks.h"
 
 #include <hiredis/hiredis.h>
@@ -10,12 +12,12 @@
 #include <string.h>
 
 struct recover {
-    const char *directory; /* Of a node that has lost data; NULL: members are lost. */
-    const char *host;
-    int port;
+    const char *directory; /* The argument of --data-dir; NULL to recover from lost members. */
+    struct target target;
     bool is_accepted, is_plan;
-    struct commit_marker store; /* What the store says; no name: nothing. */
-    char problem[512];          /* Why the store cannot be opened. */
+    /* What the store records; the name is empty if it records nothing. */
+    struct commit_marker store;
+    char problem[512]; /* Why the store cannot be opened. */
 };
 
 static bool recover_parse(struct recover *recover, int count, char **arguments)
@@ -34,12 +36,13 @@ static bool recover_parse(struct recover *recover, int count, char **arguments)
         if (strcmp(arguments[i], "--data-dir") == 0 && value[0] != '\0') {
             recover->directory = value;
         } else if (strcmp(arguments[i], "-h") == 0 && value[0] != '\0') {
-            recover->host = value;
-        } else if (strcmp(arguments[i], "-p") == 0 && options_digits(value, strlen(value), &port) &&
+            recover->target.host = value;
+        } else if (strcmp(arguments[i], "-p") == 0 && parse_digits(value, strlen(value), &port) &&
                    port >= 1 && port <= UINT16_MAX) {
-            recover->port = (int)port;
+            recover->target.port = (int)port;
         } else {
-            fprintf(stderr, "ringfort recover: '%s' is not understood; see ringfort help recover\n",
+            fprintf(stderr,
+                    "ringfort recover: unexpected argument '%s'; see ringfort help recover\n",
                     arguments[i]);
             return false;
         }
@@ -53,53 +56,55 @@ static bool recover_parse(struct recover *recover, int count, char **arguments)
     return true;
 }
 
-/* -- Members that are lost. */
+/* --- Lost members ----------------------------------------------------------------------------- */
 
 static int recover_members(const struct recover *recover)
 {
-    redisContext *redis = status_connect("recover", recover->host, recover->port);
-    const char *words[] = {"RF.RECOVER", "I-ACCEPT-DATA-LOSS"};
+    redisContext *redis = target_connect(&recover->target);
+    const char *command[] = {"RF.RECOVER", "I-ACCEPT-DATA-LOSS"};
 
     if (redis == NULL) {
         return 1;
     }
-    redisReply *reply = redisCommandArgv(redis, recover->is_accepted ? 2 : 1, words, NULL);
+    redisReply *reply = redisCommandArgv(redis, recover->is_accepted ? 2 : 1, command, NULL);
     bool is_ok = reply != NULL && reply->type == REDIS_REPLY_STRING;
-    bool all_there = is_ok && strncmp(reply->str, "lost: nobody\n", 13) == 0;
+    bool none_lost = is_ok && strncmp(reply->str, "lost: nobody\n", 13) == 0;
     if (!is_ok) {
-        fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->host, recover->port,
-                reply == NULL || reply->str == NULL ? status_why_silent(redis) : reply->str);
-    } else if (all_there) { /* They were put back from a backup, say. */
+        fprintf(stderr, "ringfort recover: %s:%d: %s\n", recover->target.host, recover->target.port,
+                reply == NULL || reply->str == NULL ? redis_client_error(redis) : reply->str);
+    } else if (none_lost) { /* For example, after a restore from a backup. */
         printf("%s", reply->str);
         if (recover->is_accepted) {
-            printf("They agree on changes again, and compare all copies: see ringfort status.\n");
+            printf("The members can agree on changes again and are comparing all replicas; see "
+                   "ringfort status.\n");
         } else {
-            printf("Nothing was changed. To have them agree on changes again, and give up nobody:\n"
+            printf("Nothing was changed. To let the members agree on changes again, without "
+                   "removing any:\n"
                    "ringfort recover -h %s -p %d --i-accept-data-loss\n",
-                   recover->host, recover->port);
+                   recover->target.host, recover->target.port);
         }
     } else if (recover->is_accepted) {
-        printf(
-            "%sThose that are left go on without the lost ones, and make the missing copies anew:\n"
-            "ringfort status shows how far that is.\n",
-            reply->str);
+        printf("%sThe surviving members continue without the lost ones and restore the missing "
+               "replicas.\n"
+               "ringfort status shows the progress.\n",
+               reply->str);
     } else {
-        printf(
-            "%sNothing was changed. The lost ones would be turned away for good, with all that "
-            "only\n"
-            "they have, even if they run somewhere that this node does not reach. If no other of\n"
-            "them can be started again: ringfort recover -h %s -p %d --i-accept-data-loss\n",
-            reply->str, recover->host, recover->port);
+        printf("%sNothing was changed. Recovery permanently rejects the lost members, even if they "
+               "are still\n"
+               "running out of this node's reach, and loses all data that only they have. If none "
+               "of them\n"
+               "can be started again, run: ringfort recover -h %s -p %d --i-accept-data-loss\n",
+               reply->str, recover->target.host, recover->target.port);
     }
     freeReplyObject(reply);
     redisFree(redis);
     return is_ok ? 0 : 1;
 }
 
-/* -- A node that has lost data. */
+/* --- A node that has lost data ---------------------------------------------------------------- */
 
-/* Read one name of the meta family into `out`. Return false when it is not there. */
-static bool meta(struct storage *storage, struct bytes name, struct buf *out)
+/* Read a record of the meta column family into `out`. Return false if that fails. */
+static bool read_meta(struct storage *storage, struct bytes name, struct buf *out)
 {
     buf_clear(out);
     return storage_get(storage, STORAGE_META, name, STORAGE_TIER_ALL, out) == OK;
@@ -111,47 +116,48 @@ static void read_store(struct recover *recover, struct storage *storage)
     struct buf value;
 
     buf_init(&value, 64 * 1024);
-    if (meta(storage, BYTES_LITERAL("name"), &value) && value.size < sizeof(store->name)) {
+    if (read_meta(storage, BYTES_LITERAL("name"), &value) && value.size < sizeof(store->name)) {
         memcpy(store->name, value.data, value.size);
     }
-    if (meta(storage, BYTES_LITERAL("node"), &value) && value.size == sizeof(store->node_id)) {
+    if (read_meta(storage, BYTES_LITERAL("node"), &value) && value.size == sizeof(store->node_id)) {
         memcpy(store->node_id, value.data, value.size);
     }
-    if (meta(storage, BYTES_LITERAL("cluster"), &value) && value.size > 16) {
+    if (read_meta(storage, BYTES_LITERAL("cluster"), &value) && value.size > 16) {
         memcpy(store->cluster_id, value.data, 16);
         store->bootstrapped = true;
     }
-    if (meta(storage, BYTES_LITERAL("boot"), &value) && value.size == 8) {
+    if (read_meta(storage, BYTES_LITERAL("boot"), &value) && value.size == 8) {
         store->boot = be64_at(value.data);
     }
-    if (meta(storage, BYTES_LITERAL("commit"), &value) && value.size >= 16) {
+    if (read_meta(storage, BYTES_LITERAL("commit"), &value) && value.size >= 16) {
         store->commit = be64_at(value.data);
         store->hash = be64_at(value.data + 8);
     }
     buf_release(&value);
 }
 
-/* Return false after words: the node runs, or nothing can be done. */
+/* Read the identity and last commit of the store, which may be corrupt or missing. Return false
+ * after printing an error if the store is in use or has an unsupported format. */
 static bool open_store(struct recover *recover)
 {
     char path[OPTIONS_TEXT_MAX + 16];
     struct storage *storage = NULL;
-    struct buf words;
+    struct buf message;
 
     snprintf(path, sizeof(path), "%s/store", recover->directory);
     const struct rocks_options rocks = {.directory = path, .cache_bytes = 1 << 20, .sync = true};
-    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = rocks_open(&rocks, &storage, &words);
+    buf_init(&message, ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = rocks_open(&rocks, &storage, &message);
     if (err == OK) {
-        err = format_check(storage, recover->directory, &words);
+        err = datadir_check_format(storage, recover->directory, &message);
         read_store(recover, storage);
         storage_close(storage);
     }
     if (err != OK) {
-        snprintf(recover->problem, sizeof(recover->problem), "%.*s", (int)words.size,
-                 (const char *)words.data);
+        snprintf(recover->problem, sizeof(recover->problem), "%.*s", (int)message.size,
+                 (const char *)message.data);
     }
-    buf_release(&words);
+    buf_release(&message);
     if (err != OK && err != ERR_CORRUPT && err != ERR_NOT_FOUND) {
         fprintf(stderr, "ringfort recover: %s\n", recover->problem);
         return false;
@@ -165,37 +171,37 @@ static void explain(const struct recover *recover, const struct commit_marker *c
 
     printf("%s\n", recover->directory);
     if (commit_marker != NULL) {
-        printf("  anchor: node %s, commit %llu was durable\n", commit_marker->name,
+        printf("  commit marker: node %s, commit %llu was durable\n", commit_marker->name,
                (unsigned long long)commit_marker->commit);
     } else {
-        printf("  anchor: missing or damaged\n");
+        printf("  commit marker: missing or corrupt\n");
     }
     if (store->name[0] != '\0') {
-        printf("  store:  node %s, ends at commit %llu\n", store->name,
+        printf("  store:         node %s, ends at commit %llu\n", store->name,
                (unsigned long long)store->commit);
     } else {
-        printf("  store:  %s\n", recover->problem[0] != '\0' ? recover->problem : "empty");
+        printf("  store:         %s\n", recover->problem[0] != '\0' ? recover->problem : "empty");
     }
 }
 
-/* Write the mark. Return 0 or errno. */
-static int accept_loss(struct anchor_file *file, struct commit_marker *commit_marker)
+/* Set the `recovered` flag in the commit marker file. Return 0 or an errno value. */
+static int accept_loss(struct commit_marker_file *file, struct commit_marker *commit_marker)
 {
     commit_marker->recovered = true;
-    int error = anchor_write(file, commit_marker);
-    return error != 0 ? error : anchor_sync(file, 0);
+    int error = commit_marker_write(file, commit_marker);
+    return error != 0 ? error : commit_marker_sync(file, 0);
 }
 
 static int recover_run(struct recover *recover)
 {
-    struct anchor_file file;
+    struct commit_marker_file file;
     struct commit_marker commit_marker;
     bool is_found = false;
 
     if (!open_store(recover)) {
         return 1;
     }
-    int error = anchor_open(&file, recover->directory, &commit_marker, &is_found);
+    int error = commit_marker_open(&file, recover->directory, &commit_marker, &is_found);
     if (error != 0) {
         fprintf(stderr, "ringfort recover: %s/anchor cannot be used: %s\n", recover->directory,
                 strerror(error));
@@ -204,13 +210,14 @@ static int recover_run(struct recover *recover)
     explain(recover, is_found ? &commit_marker : NULL);
     int status = 1;
     if (!is_found && recover->store.name[0] == '\0') {
-        fprintf(stderr,
-                "ringfort recover: neither store nor anchor can be read, so it is not known "
-                "whose directory this is\n");
+        fprintf(stderr, "ringfort recover: neither the store nor the commit marker can be read, so "
+                        "the node that this directory belongs to is unknown\n");
     } else if (!recover->is_accepted) {
-        printf("Nothing was changed. Acknowledged writes that are missing here would be lost for\n"
-               "good, and deleted keys could be back. If no peer can fill this node again and no\n"
-               "file can be put back: ringfort recover --data-dir %s --i-accept-data-loss\n",
+        printf("Nothing was changed. Recovery permanently loses the acknowledged writes that are "
+               "missing\n"
+               "here, and deleted keys may reappear. If no other replica can rebuild this node and "
+               "no\n"
+               "backup can be restored, run: ringfort recover --data-dir %s --i-accept-data-loss\n",
                recover->directory);
     } else {
         struct commit_marker *from = is_found ? &commit_marker : &recover->store;
@@ -220,16 +227,16 @@ static int recover_run(struct recover *recover)
             fprintf(stderr, "ringfort recover: %s/anchor cannot be written: %s\n",
                     recover->directory, strerror(error));
         } else {
-            printf("Marked: the next start takes what is there as the truth.\n");
+            printf("Done: the next start accepts the data in this directory as complete.\n");
         }
     }
-    anchor_close(&file);
+    commit_marker_close(&file);
     return status;
 }
 
 int recover_main(int count, char **arguments)
 {
-    struct recover recover = {.host = "127.0.0.1", .port = STATUS_PORT};
+    struct recover recover = {.target = target_default("recover")};
 
     if (!recover_parse(&recover, count, arguments)) {
         return 2;

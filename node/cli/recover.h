@@ -1,9 +1,10 @@
-/* node/cli/recover.h - `ringfort recover`: an operator accepts what a data directory holds.
+/* node/cli/recover.h - the subcommand `ringfort recover`, by which an operator accepts data loss.
  *
- * Shell. Marks the file `anchor`, and makes one from the store where it is missing; the next start
- * begins a new store epoch with what is there (node/identity/durability_check.c, MEMORY_ACCEPTED).
- */
+ * With -h and -p it sends RF.RECOVER, which forces a reconfiguration without the lost members. With
+ * --data-dir it sets the `recovered` flag in the commit marker of a stopped node, so that the next
+ * start passes the durability check (node/identity/durability_check.c). */
 #pragma once
 
-/* The verb. Return the exit status: 0 marked, 1 refused or only explained, 2 bad usage. */
+/* Run `ringfort recover` and return its exit status: 0 on success, 1 on failure or if a data
+ * directory was only inspected, 2 for bad usage. */
 int recover_main(int count, char **arguments);

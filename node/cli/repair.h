@@ -1,9 +1,9 @@
-/* node/cli/repair.h - the verb `ringfort repair`: has a running node read what it stores, and heal
- * it.
+/* node/cli/repair.h - the subcommand `ringfort repair`, which scrubs or rebuilds a node's data.
  *
- * Shell. Speaks RF.SCRUB, RF.REPAIR and RF.VERIFY; the node does the work, and goes on when this
- * program is interrupted. */
+ * It sends RF.SCRUB or RF.REPAIR and then polls RF.VERIFY. The node does the work and continues if
+ * the subcommand is interrupted. */
 #pragma once
 
-/* Return the exit status: 0 when all owners hold the same in the end. */
+/* Run `ringfort repair` and return its exit status: 0 if all replicas are identical in the end, 1
+ * if not or on failure, 2 for bad usage. */
 int repair_main(int count, char **arguments);

@@ -88,13 +88,13 @@ void retire_facts(const struct node *node, struct generation_facts *facts)
     }
     uint64_t waited_ms = (node->now.ns - topology->promised_ns) / 1000000;
     *facts = (struct generation_facts){
-        .long_vectors = node->options.retire_actors > 0 &&
-                        quorum_actors(node->quorum) > active + node->options.retire_actors,
+        .long_vectors = node->options.actor_gc_threshold > 0 &&
+                        quorum_actors(node->quorum) > active + node->options.actor_gc_threshold,
         .promised = promised + regret > 0,
         .all_promised = promised + MUTANT(actor_gc_missing_replica) >= active,
         .promises_stuck = regret > 0 || (promised > 0 && topology->promised_ns != 0 &&
                                          waited_ms >= (uint64_t)PROMISE_EXCHANGES *
-                                                          node->options.clock_exchange_ms),
+                                                          node->options.anti_entropy_interval_ms),
     };
 }
 
@@ -154,7 +154,7 @@ void retire_on_timer(struct node *node)
     if (node->now.ns < topology->retire_at_ns || topology->in_force != topology->known.number) {
         return;
     }
-    uint64_t exchange_ns = (uint64_t)node->options.clock_exchange_ms * 1000000;
+    uint64_t exchange_ns = (uint64_t)node->options.anti_entropy_interval_ms * 1000000;
     topology->retire_at_ns =
         node->now.ns + (is_closing(topology) ? exchange_ns / 2 : COUNT_EXCHANGES * exchange_ns);
     if (is_closing(topology)) {

@@ -21,7 +21,7 @@ uint64_t share_room(const struct node *node, uint16_t member)
     if (member != node->self) {
         return node->members[member].share_room;
     }
-    return options_share_room(&node->options, node->shell.disk_free_bytes);
+    return options_usable_disk_bytes(&node->options, node->shell.disk_free_bytes);
 }
 
 uint64_t share_held(const struct node *node)

@@ -14,6 +14,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/pack.h"
+#include "node/config/address.h"
 #include "node/config/secret.h"
 #include "quorum/membership.h"
 
@@ -92,7 +93,7 @@ void hello_note_own(struct connection *connection, const char *address)
     uint16_t port;
 
     /* A loopback address says nothing of how clients on other machines get here. */
-    if (address != NULL && options_address(address, host, &port) && !options_is_loopback(host) &&
+    if (address != NULL && address_parse(address, host, &port) && !address_is_loopback(host) &&
         strlen(host) < sizeof(connection->own_ip)) {
         memcpy(connection->own_ip, host, strlen(host) + 1);
     }
@@ -102,8 +103,8 @@ void hello_cluster_ip(const struct node *node, const char own_ip[48], char out[4
 {
     char host[128];
     uint16_t port;
-    bool is_one = options_address(node->options.cluster_listen, host, &port) &&
-                  !options_is_hostname(host) && !options_is_wildcard(host) && strlen(host) < 48;
+    bool is_one = address_parse(node->options.cluster_listen, host, &port) &&
+                  !address_is_hostname(host) && !address_is_wildcard(host) && strlen(host) < 48;
     const char *ip = is_one ? host : own_ip;
 
     memcpy(out, ip, strlen(ip) + 1);

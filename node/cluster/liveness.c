@@ -5,6 +5,7 @@
  * finds changes neither routing nor ownership: a request asks the peers that are live by our own
  * connection to them (node/peer/link.c), and gossip adds who is really dead, and on whose word. */
 #include "node/cluster/handshake.h"
+#include "node/config/address.h"
 #include "node/env/state.h"
 
 #include <string.h>
@@ -85,7 +86,7 @@ static void io_moved(void *context, uint16_t index, struct bytes address)
     }
     memcpy(text, address.data, address.size);
     text[address.size] = '\0';
-    if (!options_address(text, host, &port)) {
+    if (!address_parse(text, host, &port)) {
         return;
     }
     memcpy(member->moved, text, sizeof(text));
@@ -151,7 +152,7 @@ static void begin(struct node *node, uint64_t incarnation)
     ASSERT(added);
     node->gossip = gossip_new(&options, node->now.ns);
     node->gossip_incarnation = incarnation;
-    node->push_at_ns = node->now.ns + (uint64_t)node->options.gossip_push_ms * 1000000;
+    node->push_at_ns = node->now.ns + (uint64_t)node->options.gossip_push_pull_ms * 1000000;
 }
 
 /* Whoever is a member takes part, under the node id that it has. */
@@ -204,7 +205,7 @@ static void push_one(struct node *node)
     if (chosen != NULL) {
         push(node, chosen, PUSH_ASKS);
     }
-    node->push_at_ns = node->now.ns + (uint64_t)node->options.gossip_push_ms * 1000000;
+    node->push_at_ns = node->now.ns + (uint64_t)node->options.gossip_push_pull_ms * 1000000;
 }
 
 void detect_step(struct node *node)

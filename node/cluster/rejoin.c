@@ -17,6 +17,7 @@
 #include "node/env/state.h"
 
 #include "gossip/datagram.h"
+#include "node/config/address.h"
 
 #include <string.h>
 
@@ -95,8 +96,8 @@ static bool is_reached(const char *client, const char *peer)
     char client_host[128], peer_host[128];
     uint16_t port;
 
-    return options_address(client, client_host, &port) && options_address(peer, peer_host, &port) &&
-           (!options_is_loopback(client_host) || options_is_loopback(peer_host));
+    return address_parse(client, client_host, &port) && address_parse(peer, peer_host, &port) &&
+           (!address_is_loopback(client_host) || address_is_loopback(peer_host));
 }
 
 void known_begin_anew(struct node *node, const char *peer, struct bytes name, struct bytes client)

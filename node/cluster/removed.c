@@ -8,6 +8,7 @@
  *
  * Who has been told of a twin (node/identity/duplicate.c) knocks at once, so that all members know
  * of both. */
+#include "node/config/address.h"
 #include "node/env/state.h"
 
 #include <string.h>
@@ -57,7 +58,7 @@ void gone_fatal(struct node *node, struct bytes member)
                "more. To bring this machine back, have it taken in as a new node, with another "
                "name and an empty data-dir: ringfort join %s --node-name NAME --data-dir DIRECTORY",
                node->options.node_name, node->options.data_dir,
-               options_address(address, host, &port) ? address : "HOST:PORT");
+               address_parse(address, host, &port) ? address : "HOST:PORT");
 }
 
 void gone_in_order(struct node *node)

@@ -1,5 +1,6 @@
 /* node/cluster/view.c - what clients and people may know of the cluster. */
 #include "node/cluster/handshake.h"
+#include "node/config/address.h"
 #include "node/env/state.h"
 #include "quorum/membership.h"
 
@@ -54,7 +55,7 @@ static void fill_cluster_ip(const struct node *node, uint16_t index, struct view
     } else {
         memcpy(ip, node->members[index].cluster_ip, sizeof(ip));
     }
-    if (options_is_hostname(view->cluster_host) && ip[0] != '\0') {
+    if (address_is_hostname(view->cluster_host) && ip[0] != '\0') {
         memcpy(view->cluster_ip, ip, sizeof(ip));
     }
 }

@@ -60,7 +60,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->acl = acl_new(options->requirepass);
     buf_init(&words, 4096);
     bool good = acl_load(clients->acl, bytes_of(options->users), &words);
-    ASSERT(good); /* config_finish has read them, too. */
+    ASSERT(good); /* config_file_finish has read them, too. */
     buf_release(&words);
     clients->uses = mem_alloc_zero(USES_COUNT, sizeof(*clients->uses));
     redis_settings_init(&clients->redis_settings, options);

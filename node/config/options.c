@@ -1,15 +1,16 @@
-/* node/config/options.c - a key of the configuration is set, shown, and checked by its row in the
- * table.
- */
 #include "node/config/options.h"
 
+#include "node/config/address.h"
+#include "node/config/parse.h"
 #include "node/config/table.h"
 
 #include <stdio.h>
 #include <string.h>
 
 enum {
-    PAUSE_PART = 8, /* Of maxmemory-clients: replies are held twice, and requests take room, too. */
+    /* Unsent replies may use this fraction of maxmemory-clients: they are held twice, and requests
+       need memory too. */
+    PAUSE_DIVISOR = 8,
     PAUSE_SHARE_MIN = 16 * 1024,
 };
 
@@ -23,19 +24,19 @@ static const struct option *option_find(const char *key)
     return NULL;
 }
 
-/* "KEY must be ALLOWED, not 'VALUE'". */
-static enum err refuse(struct buf *words, const char *name, const char *allowed, const char *value)
+/* Append "NAME must be ALLOWED, not 'VALUE'" and return ERR_INVALID. */
+static enum err refuse(struct buf *error, const char *name, const char *allowed, const char *value)
 {
-    buf_printf(words, "%s must be %s, not ", name, allowed);
-    options_put_shown(words, value);
+    buf_printf(error, "%s must be %s, not ", name, allowed);
+    parse_put_quoted(error, value);
     return ERR_INVALID;
 }
 
-static void put_choices(struct buf *words, const char *const *choices)
+static void put_choices(struct buf *error, const char *const *choices)
 {
     for (size_t i = 0; choices[i] != NULL; i++) {
         const char *between = i == 0 ? "" : choices[i + 1] == NULL ? " or " : ", ";
-        buf_printf(words, "%s%s", between, choices[i]);
+        buf_printf(error, "%s%s", between, choices[i]);
     }
 }
 
@@ -55,14 +56,14 @@ static bool parse_size(const char *text, uint64_t *out)
         }
     }
     uint64_t value;
-    if (!options_digits(text, size, &value) || value > UINT64_MAX / unit) {
+    if (!parse_digits(text, size, &value) || value > UINT64_MAX / unit) {
         return false;
     }
     *out = value * unit;
     return true;
 }
 
-/* The shortest text that parse_size reads back: 64mb, 100kb, 1000. Return `text`. */
+/* Write the shortest form that parse_size() accepts, such as 64mb, and return `text`. */
 static const char *size_text(uint64_t value, char text[32])
 {
     static const char *const SUFFIXES[] = {"", "kb", "mb", "gb"};
@@ -75,13 +76,13 @@ static const char *size_text(uint64_t value, char text[32])
     return text;
 }
 
-/* --- one key ---------------------------------------------------------------------------------- */
+/* --- Setting and getting one option ----------------------------------------------------------- */
 
 static enum err set_number(const struct option *option, void *field, const char *value,
-                           struct buf *words)
+                           struct buf *error)
 {
     uint64_t number;
-    bool fits = options_digits(value, strlen(value), &number) && number >= option->min &&
+    bool fits = parse_digits(value, strlen(value), &number) && number >= option->min &&
                 number <= option->max;
     if (option->kind == KIND_OR_DEFAULT && strcmp(value, "default") == 0) {
         fits = true;
@@ -107,11 +108,11 @@ static enum err set_number(const struct option *option, void *field, const char 
              option->kind == KIND_OR_DEFAULT ? " or default"
              : option->kind == KIND_OR_NEVER ? " or -1"
                                              : "");
-    return refuse(words, option->name, allowed, value);
+    return refuse(error, option->name, allowed, value);
 }
 
 static enum err set_size(const struct option *option, void *field, const char *value,
-                         struct buf *words)
+                         struct buf *error)
 {
     uint64_t number = OPTIONS_AUTO;
     bool is_auto = strcmp(value, "auto") == 0 && strcmp(option->initial, "auto") == 0;
@@ -127,11 +128,11 @@ static enum err set_size(const struct option *option, void *field, const char *v
     char allowed[128];
     snprintf(allowed, sizeof(allowed), "a size from %s to %s (kb, mb and gb are powers of 1024)",
              min, max);
-    return refuse(words, option->name, allowed, value);
+    return refuse(error, option->name, allowed, value);
 }
 
 static enum err set_choice(const struct option *option, void *field, const char *value,
-                           struct buf *words)
+                           struct buf *error)
 {
     for (uint32_t i = 0; option->choices[i] != NULL; i++) {
         if (strcmp(option->choices[i], value) != 0) {
@@ -146,10 +147,10 @@ static enum err set_choice(const struct option *option, void *field, const char 
         }
         return OK;
     }
-    buf_printf(words, "%s must be ", option->name);
-    put_choices(words, option->choices);
-    buf_printf(words, ", not ");
-    options_put_shown(words, value);
+    buf_printf(error, "%s must be ", option->name);
+    put_choices(error, option->choices);
+    buf_printf(error, ", not ");
+    parse_put_quoted(error, value);
     return ERR_INVALID;
 }
 
@@ -157,13 +158,13 @@ static bool are_addresses(const char *list)
 {
     char address[OPTIONS_TEXT_MAX];
 
-    while (options_address_next(&list, address)) {
+    while (address_list_next(&list, address)) {
     }
     return *list == '\0';
 }
 
 static enum err set_text(const struct option *option, char *field, const char *value,
-                         struct buf *words)
+                         struct buf *error)
 {
     char host[128];
     uint16_t port;
@@ -171,20 +172,22 @@ static enum err set_text(const struct option *option, char *field, const char *v
     if (option->kind == KIND_LISTEN && strcmp(value, "off") == 0) {
         value = "";
         size = 0;
-    } else if (option->kind == KIND_LISTEN && !options_address(value, host, &port)) {
-        return refuse(words, option->name, "host:port or off", value);
-    } else if (option->kind == KIND_ADDRESS && size > 0 && !options_address(value, host, &port)) {
-        return refuse(words, option->name, "host:port", value);
+    } else if (option->kind == KIND_LISTEN && !address_parse(value, host, &port)) {
+        return refuse(error, option->name, "host:port or off", value);
+    } else if (option->kind == KIND_ADDRESS && size > 0 && !address_parse(value, host, &port)) {
+        return refuse(error, option->name, "host:port", value);
     } else if (option->kind == KIND_ADDRESSES && !are_addresses(value)) {
-        return refuse(words, option->name, "host:port,host:port...", value);
-    } else if (option->kind == KIND_NAME && !options_is_name(value, "._-")) {
-        return refuse(words, option->name, "1 to 63 letters, digits, '.', '_' and '-'", value);
-    } else if (option->kind == KIND_RACK && size > 0 && !options_is_name(value, "._-/")) {
-        return refuse(words, option->name,
-                      "a path of at most 63 letters, digits, '.', '_' and '-', as dc1/r1", value);
+        return refuse(error, option->name, "host:port,host:port...", value);
+    } else if (option->kind == KIND_NAME && !parse_is_name(value, "._-")) {
+        return refuse(error, option->name, "1 to 63 letters, digits, '.', '_' and '-'", value);
+    } else if (option->kind == KIND_RACK && size > 0 && !parse_is_name(value, "._-/")) {
+        return refuse(error, option->name,
+                      "a path of at most 63 letters, digits, '.', '_' and '-', such as dc1/r1",
+                      value);
     }
-    if (size < option->min || size >= option->size) { /* A secret is not repeated. */
-        buf_printf(words, "%s must have %llu to %zu characters, not %zu", option->name,
+    /* The message omits the value, which may be a password. */
+    if (size < option->min || size >= option->size) {
+        buf_printf(error, "%s must have %llu to %zu characters, not %zu", option->name,
                    (unsigned long long)option->min, option->size - 1, size);
         return ERR_INVALID;
     }
@@ -193,11 +196,11 @@ static enum err set_text(const struct option *option, char *field, const char *v
     return OK;
 }
 
-static enum err set_members(struct options *options, const char *value, struct buf *words)
+static enum err set_members(struct options *options, const char *value, struct buf *error)
 {
     struct options *changed = mem_alloc(sizeof(*changed));
     *changed = *options;
-    enum err err = options_members_parse(changed, value, words);
+    enum err err = parse_initial_members(changed, value, error);
     if (err == OK) {
         *options = *changed;
     }
@@ -205,25 +208,26 @@ static enum err set_members(struct options *options, const char *value, struct b
     return err;
 }
 
-/* What somebody who comes from Redis, or has misspelled it, may have meant; NULL: nobody knows. */
-static const char *name_here(const char *key)
+/* Return the option that an unknown key probably means, either as a Redis setting or as a typo.
+ * Return NULL if there is none. */
+static const char *suggest_key(const char *key)
 {
-    static const char *const OF_REDIS[][2] = {{"port", "client-listen"},
-                                              {"bind", "client-listen"},
-                                              {"dir", "data-dir"},
-                                              {"appendfsync", "sync"},
-                                              {"cluster-enabled", "cluster-listen"}};
+    static const char *const REDIS_NAMES[][2] = {{"port", "client-listen"},
+                                                 {"bind", "client-listen"},
+                                                 {"dir", "data-dir"},
+                                                 {"appendfsync", "sync"},
+                                                 {"cluster-enabled", "cluster-listen"}};
 
-    for (size_t i = 0; i < ARRAY_COUNT(OF_REDIS); i++) {
-        if (strcmp(key, OF_REDIS[i][0]) == 0) {
-            return OF_REDIS[i][1];
+    for (size_t i = 0; i < ARRAY_COUNT(REDIS_NAMES); i++) {
+        if (strcmp(key, REDIS_NAMES[i][0]) == 0) {
+            return REDIS_NAMES[i][1];
         }
     }
-    return options_nearest(key, options_key);
+    return parse_suggest(key, options_key);
 }
 
 static enum err set(struct options *options, const struct option *option, const char *value,
-                    struct buf *words)
+                    struct buf *error)
 {
     void *field = (char *)options + option->offset;
     char text[sizeof(options->latency_percentiles)] = "";
@@ -232,29 +236,29 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_POWER:
     case KIND_OR_DEFAULT:
     case KIND_OR_NEVER:
-        return set_number(option, field, value, words);
+        return set_number(option, field, value, error);
     case KIND_SIZE:
-        return set_size(option, field, value, words);
+        return set_size(option, field, value, error);
     case KIND_SWITCH:
         if (strcmp(value, "yes") != 0 && strcmp(value, "no") != 0) {
-            return refuse(words, option->name, "yes or no", value);
+            return refuse(error, option->name, "yes or no", value);
         }
         *(bool *)field = value[0] == 'y';
         return OK;
     case KIND_CHOICE:
     case KIND_CONSISTENCY:
-        return set_choice(option, field, value, words);
+        return set_choice(option, field, value, error);
     case KIND_MEMBERS:
-        return set_members(options, value, words);
+        return set_members(options, value, error);
     case KIND_EVENTS:
-        if (!options_events_parse(value, field)) { /* In Redis's words. */
-            buf_printf(words, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+        if (!parse_notify_events(value, field)) { /* The error text is Redis's. */
+            buf_printf(error, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
             return ERR_INVALID;
         }
         return OK;
     case KIND_PERCENTILES:
-        if (!options_percentiles_parse(value, text, sizeof(text))) {
-            return refuse(words, option->name, "some numbers from 0 to 100", value);
+        if (!parse_percentiles(value, text, sizeof(text))) {
+            return refuse(error, option->name, "a list of numbers from 0 to 100", value);
         }
         memcpy(field, text, sizeof(text));
         return OK;
@@ -267,38 +271,38 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_ADDRESSES:
         break;
     }
-    return set_text(option, field, value, words);
+    return set_text(option, field, value, error);
 }
 
-enum err options_set(struct options *options, const char *key, const char *value, struct buf *words)
+enum err options_set(struct options *options, const char *key, const char *value, struct buf *error)
 {
     const struct option *option = option_find(key);
 
     if (option == NULL) {
-        buf_printf(words, "unknown key ");
-        options_put_shown(words, key);
-        const char *nearest = name_here(key);
+        buf_printf(error, "unknown key ");
+        parse_put_quoted(error, key);
+        const char *nearest = suggest_key(key);
         if (nearest != NULL) {
-            buf_printf(words, "; did you mean %s?", nearest);
+            buf_printf(error, "; did you mean %s?", nearest);
         }
         return ERR_NOT_FOUND;
     }
-    return set(options, option, value, words);
+    return set(options, option, value, error);
 }
 
 void options_init(struct options *options)
 {
     memset(options, 0, sizeof(*options));
-    struct buf words;
-    buf_init(&words, 1024);
+    struct buf error;
+    buf_init(&error, 1024);
     for (size_t i = 0; i < ARRAY_COUNT(OPTIONS); i++) {
         if (OPTIONS[i].kind == KIND_NAME && OPTIONS[i].initial[0] == '\0') {
-            continue; /* node-name: the shell knows the host's name. */
+            continue; /* The shell sets node-name to the host name. */
         }
-        enum err err = set(options, &OPTIONS[i], OPTIONS[i].initial, &words);
+        enum err err = set(options, &OPTIONS[i], OPTIONS[i].initial, &error);
         ASSERT(err == OK);
     }
-    buf_release(&words);
+    buf_release(&error);
 }
 
 bool options_range(const char *key, int64_t *min, int64_t *max)
@@ -352,9 +356,9 @@ const char *options_get(const struct options *options, const char *key, struct a
         return option->choices[database->consistency_set ? database->consistency + 1 : 0];
     }
     case KIND_MEMBERS:
-        return options_members_text(options, arena);
+        return parse_format_members(options, arena);
     case KIND_EVENTS:
-        return options_events_text(number, arena);
+        return parse_format_notify_events(number, arena);
     case KIND_SECRET:
         return *(const char *)field == '\0' ? "" : "(set)";
     case KIND_LISTEN:
@@ -372,14 +376,14 @@ const char *options_get(const struct options *options, const char *key, struct a
 
 uint64_t options_pause_bytes(const struct options *options, uint32_t connections)
 {
-    uint64_t share = options->clients_max_bytes / PAUSE_PART / MAX(connections, 1U);
+    uint64_t share = options->clients_max_bytes / PAUSE_DIVISOR / MAX(connections, 1U);
 
     return options->clients_max_bytes == 0
                ? options->client_pause_bytes
                : MIN(options->client_pause_bytes, MAX(share, (uint64_t)PAUSE_SHARE_MIN));
 }
 
-uint64_t options_share_room(const struct options *options, uint64_t free_bytes)
+uint64_t options_usable_disk_bytes(const struct options *options, uint64_t free_bytes)
 {
     uint64_t kept = options->disk_reserve_bytes + options->disk_reserve_bytes / 4;
 
@@ -437,4 +441,201 @@ void options_put_allowed(unsigned index, struct buf *out)
     if ((size_t)kind < ARRAY_COUNT(FORMS) && FORMS[kind] != NULL) {
         buf_printf(out, "%s", FORMS[kind]);
     }
+}
+
+/* --- Checks across options -------------------------------------------------------------------- */
+
+/* With R + W > N, every read quorum intersects every write quorum (Attiya, Bar-Noy and Dolev 1995).
+ * It is enough to check the settings of each database, because a request can only raise R and W. */
+static enum err check_database(const struct options *options, unsigned index, struct buf *error)
+{
+    const struct options_database *database = &options->databases[index];
+    unsigned r = database->r != 0 ? database->r : options->r;
+    unsigned w = database->w != 0 ? database->w : options->w;
+    if (r > options->n || w > options->n) {
+        bool is_r = r > options->n;
+        unsigned own = is_r ? database->r : database->w;
+        if (own != 0) {
+            buf_printf(error, "db.%u.", index);
+        }
+        buf_printf(error, "%s must be at most n, which is %u, not %u", is_r ? "r" : "w", options->n,
+                   is_r ? r : w);
+        return ERR_INVALID;
+    }
+    enum consistency consistency =
+        database->consistency_set ? database->consistency : options->consistency;
+    if (consistency == CONSISTENCY_QUORUM || r + w > options->n) {
+        return OK;
+    }
+    bool is_own = database->r != 0 || database->w != 0 || database->consistency_set;
+    if (is_own) {
+        buf_printf(error, "database %u: ", index);
+    }
+    buf_printf(error,
+               "consistency linearizable needs r + w above n, but r %u and w %u are not above n "
+               "%u; raise r or w, or set consistency quorum",
+               r, w, options->n);
+    return ERR_INVALID;
+}
+
+bool options_database_sloppy(const struct options *options, unsigned index)
+{
+    const struct options_database *database = &options->databases[index];
+    enum consistency consistency =
+        database->consistency_set ? database->consistency : options->consistency;
+    bool wanted = database->sloppy == SLOPPY_DEFAULT ? options->sloppy_quorum
+                                                     : database->sloppy == SLOPPY_YES;
+
+    return wanted && consistency == CONSISTENCY_QUORUM;
+}
+
+/* With a sloppy quorum, read and write quorums need not intersect, so it cannot be linearizable. */
+static enum err check_sloppy(const struct options *options, struct buf *error)
+{
+    static const char WHY[] = "a read may miss a write that fallback nodes acknowledged";
+
+    if (options->sloppy_quorum && options->consistency == CONSISTENCY_LINEARIZABLE) {
+        buf_printf(error,
+                   "sloppy-quorum yes needs consistency quorum, not linearizable: %s; set "
+                   "consistency quorum, or db.N.consistency and db.N.sloppy-quorum of one database",
+                   WHY);
+        return ERR_INVALID;
+    }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (options->databases[i].sloppy == SLOPPY_YES && !options_database_sloppy(options, i)) {
+            buf_printf(error,
+                       "db.%u.sloppy-quorum yes needs consistency quorum, not linearizable: %s; "
+                       "set db.%u.consistency quorum",
+                       i, WHY, i);
+            return ERR_INVALID;
+        }
+    }
+    return OK;
+}
+
+/* A listener needs authentication if other hosts can reach it, and an advertised address if it is a
+ * wildcard. */
+struct listen_rule {
+    const char *key, *listen, *advertise_key, *advertise, *guard_key;
+    bool guarded;
+};
+
+/* The HTTP pages show no keys or values, so they can be opened separately. */
+static bool may_be_open(const struct options *options, const struct listen_rule *rule)
+{
+    return options->allow_open == ALLOW_OPEN_YES ||
+           (options->allow_open == ALLOW_OPEN_HTTP && rule->listen == options->http_listen);
+}
+
+static enum err check_listen(const struct options *options, const struct listen_rule *rule,
+                             struct buf *error)
+{
+    char host[128];
+    uint16_t port;
+    if (!address_parse(rule->listen, host, &port)) {
+        return OK; /* The listener is off. */
+    }
+    if (address_is_wildcard(host) && rule->advertise[0] == '\0') {
+        buf_printf(error,
+                   "%s %s is a wildcard: set %s to the host:port at which others reach this node",
+                   rule->key, rule->listen, rule->advertise_key);
+        return ERR_INVALID;
+    }
+    if (!address_is_loopback(host) && !rule->guarded && !may_be_open(options, rule)) {
+        buf_printf(error,
+                   "%s %s can be reached from other hosts: set %s, or set allow-open %s to accept "
+                   "the risk",
+                   rule->key, rule->listen, rule->guard_key,
+                   rule->listen == options->http_listen ? "http" : "yes");
+        return ERR_INVALID;
+    }
+    return OK;
+}
+
+static enum err check_members(const struct options *options, struct buf *error)
+{
+    if (options->join[0] != '\0' &&
+        (options->members_count > 0 || options->peer_listen[0] == '\0')) {
+        buf_printf(error, options->members_count > 0
+                              ? "join and initial-members cannot be used together: a joining node "
+                                "gets the member list from the cluster"
+                              : "peer-listen must not be off with join");
+        return ERR_INVALID;
+    }
+    if (options->join[0] != '\0' && strcmp(options->join, options->client_listen) == 0) {
+        buf_printf(
+            error,
+            "join must name another node, not this one's own client-listen %s; the first node "
+            "of a cluster starts without join",
+            options->client_listen);
+        return ERR_INVALID;
+    }
+    if (options->members_count == 0) {
+        return OK;
+    }
+    for (unsigned i = 0; i < options->members_count; i++) {
+        if (strcmp(options->members[i].name, options->node_name) == 0) {
+            if (options->peer_listen[0] == '\0' && options->members_count > 1) {
+                buf_printf(error, "peer-listen must not be off when initial-members names others");
+                return ERR_INVALID;
+            }
+            return OK;
+        }
+    }
+    buf_printf(error, "node-name ");
+    parse_put_quoted(error, options->node_name);
+    buf_printf(error, " is not among initial-members:");
+    for (unsigned i = 0; i < options->members_count && i < 8; i++) {
+        buf_printf(error, " %s", options->members[i].name);
+    }
+    if (options->members_count > 8) {
+        buf_printf(error, " and %u more", options->members_count - 8);
+    }
+    return ERR_INVALID;
+}
+
+bool options_has_password(const struct options *options)
+{
+    return options->default_user == DEFAULT_USER_AS_REQUIREPASS
+               ? options->requirepass[0] != '\0'
+               : options->default_user == DEFAULT_USER_CLOSED;
+}
+
+enum err options_check(const struct options *options, struct buf *error)
+{
+    bool has_password = options_has_password(options);
+    const char *password = options->default_user == DEFAULT_USER_OPEN
+                               ? "a password for the user default in users-file"
+                               : "requirepass";
+    const struct listen_rule rules[] = {
+        {"client-listen", options->client_listen, "advertise-client", options->advertise_client,
+         password, has_password},
+        {"cluster-listen", options->cluster_listen, "advertise-cluster", options->advertise_cluster,
+         password, has_password},
+        {"peer-listen", options->peer_listen, "advertise-peer", options->advertise_peer,
+         "secret-file", options->secret_file[0] != '\0'},
+        {"http-listen", options->http_listen, "", "any" /* The address is never advertised. */,
+         "it to 127.0.0.1 behind a proxy that authenticates requests", false},
+    };
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        enum err err = check_database(options, i, error);
+        if (err != OK) {
+            return err;
+        }
+    }
+    enum err sloppy = check_sloppy(options, error);
+    if (sloppy != OK) {
+        return sloppy;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
+        enum err err = check_listen(options, &rules[i], error);
+        if (err != OK) {
+            return err;
+        }
+    }
+    if (options->max_request_bytes < options->max_value_bytes) {
+        buf_printf(error, "max-request-bytes must not be smaller than max-value-bytes");
+        return ERR_INVALID;
+    }
+    return check_members(options, error);
 }

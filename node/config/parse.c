@@ -1,5 +1,6 @@
-/* node/config/parse.c - the small grammars of option values: names, numbers, addresses, members. */
-#include "node/config/options.h"
+#include "node/config/parse.h"
+
+#include "node/config/address.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -8,22 +9,20 @@
 
 enum { SHOWN_MAX = 80, NEAREST_WORD_MAX = 63 };
 
-/* A value as it may stand in a message: short and printable. */
-void options_put_shown(struct buf *words, const char *value)
+void parse_put_quoted(struct buf *error, const char *value)
 {
-    buf_put_u8(words, '\'');
+    buf_put_u8(error, '\'');
     for (size_t i = 0; value[i] != '\0'; i++) {
         if (i == SHOWN_MAX) {
-            buf_printf(words, "...");
+            buf_printf(error, "...");
             break;
         }
-        buf_put_u8(words, isprint((unsigned char)value[i]) != 0 ? (uint8_t)value[i] : '?');
+        buf_put_u8(error, isprint((unsigned char)value[i]) != 0 ? (uint8_t)value[i] : '?');
     }
-    buf_put_u8(words, '\'');
+    buf_put_u8(error, '\'');
 }
 
-/* Digits only, at most 18 of them, so that nothing overflows. */
-bool options_digits(const char *text, size_t size, uint64_t *out)
+bool parse_digits(const char *text, size_t size, uint64_t *out)
 {
     if (size == 0 || size > 18) {
         return false;
@@ -39,7 +38,7 @@ bool options_digits(const char *text, size_t size, uint64_t *out)
     return true;
 }
 
-bool options_is_name(const char *text, const char *more)
+bool parse_is_name(const char *text, const char *more)
 {
     for (size_t i = 0; text[i] != '\0'; i++) {
         if (isalnum((unsigned char)text[i]) == 0 && strchr(more, text[i]) == NULL) {
@@ -49,132 +48,59 @@ bool options_is_name(const char *text, const char *more)
     return text[0] != '\0' && strlen(text) < 64;
 }
 
-bool options_address(const char *text, char host[128], uint16_t *port)
+static enum err members_refuse(struct buf *error, const char *what, const char *item)
 {
-    const char *colon = strrchr(text, ':');
-    if (colon == NULL) {
-        return false;
-    }
-    const char *from = text;
-    size_t size = (size_t)(colon - text);
-    bool is_v6 = size >= 2 && text[0] == '[' && colon[-1] == ']';
-    if (is_v6) {
-        from++;
-        size -= 2;
-    }
-    uint64_t number;
-    if (size == 0 || size >= 128 || !options_digits(colon + 1, strlen(colon + 1), &number) ||
-        number == 0 || number > UINT16_MAX) {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        bool allowed = is_v6
-                           ? strchr("0123456789abcdefABCDEF:.%", from[i]) != NULL
-                           : isalnum((unsigned char)from[i]) != 0 || strchr(".-_", from[i]) != NULL;
-        if (!allowed) {
-            return false;
-        }
-    }
-    memcpy(host, from, size);
-    host[size] = '\0';
-    *port = (uint16_t)number;
-    return true;
-}
-
-bool options_address_next(const char **list, char address[OPTIONS_TEXT_MAX])
-{
-    size_t size = strcspn(*list, ",");
-    char host[128];
-    uint16_t port;
-
-    if (size >= OPTIONS_TEXT_MAX) {
-        return false;
-    }
-    memcpy(address, *list, size);
-    address[size] = '\0';
-    if (!options_address(address, host, &port)) {
-        return false;
-    }
-    bool more = (*list)[size] == ',' && (*list)[size + 1] != '\0';
-    *list += size + more;
-    return true;
-}
-
-bool options_is_loopback(const char *host)
-{
-    if (bytes_equal_nocase(bytes_of(host), "localhost") || strcmp(host, "::1") == 0) {
-        return true;
-    }
-    if (strncmp(host, "127.", 4) != 0) {
-        return false;
-    }
-    /* A name may begin with "127." too: only digits and dots are an address. */
-    return strspn(host, "0123456789.") == strlen(host);
-}
-
-bool options_is_hostname(const char *host)
-{
-    return strchr(host, ':') == NULL && host[strspn(host, "0123456789.")] != '\0';
-}
-
-bool options_is_wildcard(const char *host)
-{
-    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
-}
-
-static enum err members_refuse(struct buf *words, const char *what, const char *item)
-{
-    buf_printf(words, "initial-members: ");
-    options_put_shown(words, item);
-    buf_printf(words, " %s", what);
+    buf_printf(error, "initial-members: ");
+    parse_put_quoted(error, item);
+    buf_printf(error, " %s", what);
     return ERR_INVALID;
 }
 
-/* "rack=dc1/r1" or "weight=1". */
-static enum err member_attribute(struct options_member *member, const char *text, struct buf *words)
+/* Parse "rack=dc1/r1" or "weight=1". */
+static enum err member_attribute(struct options_member *member, const char *text, struct buf *error)
 {
     if (strncmp(text, "rack=", 5) == 0) {
-        if (!options_is_name(text + 5, "._-/")) {
-            return members_refuse(words, "must be rack=PATH, as rack=dc1/r1", text);
+        if (!parse_is_name(text + 5, "._-/")) {
+            return members_refuse(error, "must be rack=PATH, such as rack=dc1/r1", text);
         }
         snprintf(member->rack, sizeof(member->rack), "%s", text + 5);
         return OK;
     }
     uint64_t weight;
     if (strncmp(text, "weight=", 7) != 0) {
-        return members_refuse(words, "is neither rack=PATH nor weight=NUMBER", text);
+        return members_refuse(error, "is neither rack=PATH nor weight=NUMBER", text);
     }
-    if (!options_digits(text + 7, strlen(text + 7), &weight) || weight < 1 || weight > 1000) {
-        return members_refuse(words, "must be weight=NUMBER from 1 to 1000", text);
+    if (!parse_digits(text + 7, strlen(text + 7), &weight) || weight < 1 || weight > 1000) {
+        return members_refuse(error, "must be weight=NUMBER from 1 to 1000", text);
     }
     member->weight = (unsigned)weight;
     return OK;
 }
 
-/* One item, already cut out: "n1@127.0.0.1:8001 rack=dc1/r1 weight=1". Changes `item`. */
-static enum err member_parse(struct options_member *member, char *item, struct buf *words)
+/* Parse one member, such as "n1@127.0.0.1:8001 rack=dc1/r1 weight=1". This modifies `item`. */
+static enum err member_parse(struct options_member *member, char *item, struct buf *error)
 {
     char *save = NULL;
     char *word = strtok_r(item, " \t", &save);
     if (word == NULL) {
-        return members_refuse(words, "must be name@host:port", "");
+        return members_refuse(error, "must be name@host:port", "");
     }
     char *at = strchr(word, '@');
     char host[128];
     uint16_t port;
     if (at == NULL || strlen(at + 1) >= sizeof(member->address) ||
-        !options_address(at + 1, host, &port)) {
-        return members_refuse(words, "must be name@host:port", word);
+        !address_parse(at + 1, host, &port)) {
+        return members_refuse(error, "must be name@host:port", word);
     }
     *at = '\0';
-    if (!options_is_name(word, "._-")) {
-        return members_refuse(words, "must be a name of letters, digits, '.', '_' and '-'", word);
+    if (!parse_is_name(word, "._-")) {
+        return members_refuse(error, "must be a name of letters, digits, '.', '_' and '-'", word);
     }
     *member = (struct options_member){.weight = 1};
     snprintf(member->name, sizeof(member->name), "%s", word);
     snprintf(member->address, sizeof(member->address), "%s", at + 1);
     while ((word = strtok_r(NULL, " \t", &save)) != NULL) {
-        enum err err = member_attribute(member, word, words);
+        enum err err = member_attribute(member, word, error);
         if (err != OK) {
             return err;
         }
@@ -183,39 +109,39 @@ static enum err member_parse(struct options_member *member, char *item, struct b
 }
 
 static enum err members_check_new(const struct options *options, const struct options_member *new,
-                                  struct buf *words)
+                                  struct buf *error)
 {
     if (options->members_count == OPTIONS_MEMBERS_MAX) {
-        buf_printf(words, "initial-members must name at most %d nodes", OPTIONS_MEMBERS_MAX);
+        buf_printf(error, "initial-members must name at most %d nodes", OPTIONS_MEMBERS_MAX);
         return ERR_INVALID;
     }
     for (unsigned i = 0; i < options->members_count; i++) {
         const struct options_member *old = &options->members[i];
         if (strcmp(old->name, new->name) == 0) {
-            return members_refuse(words, "is named twice", new->name);
+            return members_refuse(error, "is named twice", new->name);
         }
         if (strcmp(old->address, new->address) == 0) {
-            return members_refuse(words, "is the address of two nodes", new->address);
+            return members_refuse(error, "is the address of two nodes", new->address);
         }
     }
     return OK;
 }
 
-enum err options_members_parse(struct options *options, const char *value, struct buf *words)
+enum err parse_initial_members(struct options *options, const char *value, struct buf *error)
 {
     options->members_count = 0;
     while (*value != '\0') {
         size_t size = strcspn(value, ",");
         char item[320];
         if (size >= sizeof(item)) {
-            return members_refuse(words, "is too long for one node", value);
+            return members_refuse(error, "is too long for one node", value);
         }
         memcpy(item, value, size);
         item[size] = '\0';
         struct options_member member;
-        enum err err = member_parse(&member, item, words);
+        enum err err = member_parse(&member, item, error);
         if (err == OK) {
-            err = members_check_new(options, &member, words);
+            err = members_check_new(options, &member, error);
         }
         if (err != OK) {
             return err;
@@ -225,14 +151,14 @@ enum err options_members_parse(struct options *options, const char *value, struc
         if (*value == ',') {
             value++;
             if (*value == '\0') {
-                return members_refuse(words, "must be name@host:port", "");
+                return members_refuse(error, "must be name@host:port", "");
             }
         }
     }
     return OK;
 }
 
-const char *options_members_text(const struct options *options, struct arena *arena)
+const char *parse_format_members(const struct options *options, struct arena *arena)
 {
     const char *text = "";
     for (unsigned i = 0; i < options->members_count; i++) {
@@ -246,7 +172,7 @@ const char *options_members_text(const struct options *options, struct arena *ar
 
 static const char EVENT_LETTERS[] = "g$lshzxetdnKEm";
 
-bool options_events_parse(const char *text, uint32_t *out)
+bool parse_notify_events(const char *text, uint32_t *out)
 {
     uint32_t events = 0;
 
@@ -261,8 +187,8 @@ bool options_events_parse(const char *text, uint32_t *out)
     return true;
 }
 
-/* Beside A Redis 7.0.15 does not show n; so do we. */
-const char *options_events_text(uint32_t events, struct arena *arena)
+/* Like Redis 7.0.15, omit the letter n if A is shown. */
+const char *parse_format_notify_events(uint32_t events, struct arena *arena)
 {
     bool all = (events & NOTIFY_ALL) == NOTIFY_ALL;
     char text[sizeof(EVENT_LETTERS) + 1] = "";
@@ -280,7 +206,7 @@ const char *options_events_text(uint32_t events, struct arena *arena)
     return arena_copy(arena, text, sizeof(text));
 }
 
-bool options_percentiles_parse(const char *text, char *out, size_t size)
+bool parse_percentiles(const char *text, char *out, size_t size)
 {
     size_t used = 0;
 
@@ -302,7 +228,7 @@ bool options_percentiles_parse(const char *text, char *out, size_t size)
     return true;
 }
 
-/* Levenshtein's distance; words longer than NEAREST_WORD_MAX are like nothing. */
+/* Return the Levenshtein distance, or SIZE_MAX if a word is longer than NEAREST_WORD_MAX. */
 static size_t distance(const char *a, const char *b)
 {
     size_t a_size = strlen(a);
@@ -326,10 +252,10 @@ static size_t distance(const char *a, const char *b)
     return row[b_size];
 }
 
-const char *options_nearest(const char *word, const char *(*names)(unsigned index))
+const char *parse_suggest(const char *word, const char *(*names)(unsigned index))
 {
     const char *best = NULL;
-    /* Further away, or nothing in common, is another word. */
+    /* A word with more edits than this, or with nothing in common, is not a typo. */
     size_t best_distance = MIN(MAX(strlen(word) / 3, 1) + 1, strlen(word));
     for (unsigned i = 0; names(i) != NULL; i++) {
         size_t candidate = distance(word, names(i));

@@ -233,19 +233,19 @@ static bool is_one_of(struct bytes text, const char *first, const char *second, 
            (third != NULL && bytes_match_option(text, third));
 }
 
-/* Pairs of numbers with spaces between, or nothing. */
+/* Return whether `text` is empty or consists of space-separated pairs of numbers. */
 static bool is_save(struct bytes text)
 {
-    unsigned words = 0;
+    unsigned numbers = 0;
 
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.data[i];
         if (byte != ' ' && (byte < '0' || byte > '9')) {
             return false;
         }
-        words += byte != ' ' && (i == 0 || text.data[i - 1] == ' ');
+        numbers += byte != ' ' && (i == 0 || text.data[i - 1] == ' ');
     }
-    return words % 2 == 0;
+    return numbers % 2 == 0;
 }
 
 /* Return Redis's error text if a setting of this kind rejects `text`, else NULL. */
@@ -284,7 +284,7 @@ static const char *problem_with(enum redis_setting_kind kind, struct bytes text)
     return NULL;
 }
 
-bool config_memory(struct bytes text, int64_t *out)
+bool redis_settings_parse_size(struct bytes text, int64_t *out)
 {
     static const struct {
         const char *name;
@@ -314,7 +314,7 @@ static const char *set_number(char *value, enum redis_setting_kind kind, int64_t
     int64_t max = kind == SETTING_INT32 ? INT32_MAX : INT64_MAX;
     int64_t number;
 
-    if (kind == SETTING_MEMORY && !config_memory(text, &number)) {
+    if (kind == SETTING_MEMORY && !redis_settings_parse_size(text, &number)) {
         return "argument must be a memory value";
     }
     if (kind != SETTING_MEMORY && !bytes_to_i64(text, &number)) {

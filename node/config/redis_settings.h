@@ -1,9 +1,8 @@
-/* node/config/redis_settings.h - Redis settings that CONFIG knows but that have no effect on a
- * node.
+/* node/config/redis_settings.h - Redis settings that CONFIG accepts but that have no effect.
  *
  * Tools and frameworks read and set Redis's settings. One table lists those without a counterpart
  * among the node's options. An *ignored* setting accepts any valid value and reports it until the
- * node stops; these settings describe Redis's memory encodings, file formats and replication. A
+ * node stops; these settings describe Redis's memory encodings, persistence and replication. A
  * *read-only* setting accepts only the value that it reports. Pure. */
 #pragma once
 
@@ -37,9 +36,9 @@ enum redis_setting_kind {
 struct redis_setting {
     const char *name;
     const char *alias; /* An older name, or NULL. */
-    const char *value; /* At startup. */
+    const char *value; /* The value at startup. */
     enum redis_setting_kind kind;
-    int64_t min; /* Of a number. */
+    int64_t min; /* The minimum of a numeric setting. */
 };
 
 /* The current values of the ignored settings. May be copied by assignment. */
@@ -67,4 +66,4 @@ const char *redis_settings_set(struct redis_settings *settings, const struct red
 
 /* Parse a size in bytes with an optional unit: 1k is 1000 and 1kb is 1024, as in Redis. Return
  * false if `text` is not a size or overflows. */
-bool config_memory(struct bytes text, int64_t *out);
+bool redis_settings_parse_size(struct bytes text, int64_t *out);

@@ -1,25 +1,28 @@
-/* node/config/table.h - all keys of the configuration: a row says where a key lies, what it may be,
- * its default, and its line in `ringfort help server`. For options.c only. */
+/* node/config/table.h - the table of all options, with the field, type, range, default and
+ * description of each.
+ *
+ * Only options.c includes this file. `ringfort help config` and the configuration reference are
+ * generated from it. */
 #pragma once
 
 #include "node/config/options.h"
 
 enum kind {
-    KIND_NUMBER,      /* 32 bits, min..max. */
-    KIND_POWER,       /* As KIND_NUMBER, a power of two. */
-    KIND_OR_NEVER,    /* As KIND_NUMBER, or -1, which is UINT32_MAX. */
-    KIND_OR_DEFAULT,  /* As KIND_NUMBER, or the word "default", which is 0. */
-    KIND_SIZE,        /* 64 bits, min..max, kb, mb, gb; or "auto" if that is the default. */
-    KIND_SWITCH,      /* bool: yes or no. */
+    KIND_NUMBER,      /* A 32-bit number from min to max. */
+    KIND_POWER,       /* A KIND_NUMBER that is a power of two. */
+    KIND_OR_NEVER,    /* A KIND_NUMBER, or -1, stored as UINT32_MAX. */
+    KIND_OR_DEFAULT,  /* A KIND_NUMBER, or "default", stored as 0. */
+    KIND_SIZE,        /* A 64-bit size with an optional unit; "auto" if that is the default. */
+    KIND_SWITCH,      /* A bool: yes or no. */
     KIND_CHOICE,      /* An enum: one of `choices`. */
-    KIND_CONSISTENCY, /* db.N.consistency: lies in a struct options_database. */
-    KIND_TEXT,        /* Anything that fits. */
-    KIND_SECRET,      /* As KIND_TEXT, never shown. */
-    KIND_NAME,        /* Letters, digits, '.', '_' and '-', 1..63. */
-    KIND_RACK,        /* As KIND_NAME with '/', or nothing. */
+    KIND_CONSISTENCY, /* db.N.consistency; the field is a struct options_database. */
+    KIND_TEXT,        /* Any text that fits the field. */
+    KIND_SECRET,      /* A KIND_TEXT that is never shown. */
+    KIND_NAME,        /* 1 to 63 letters, digits, '.', '_' and '-'. */
+    KIND_RACK,        /* A KIND_NAME that may contain '/' or be empty. */
     KIND_LISTEN,      /* host:port, or off. */
-    KIND_ADDRESS,     /* host:port, or nothing. */
-    KIND_ADDRESSES,   /* host:port,... or nothing. */
+    KIND_ADDRESS,     /* host:port, or empty. */
+    KIND_ADDRESSES,   /* Comma-separated host:port, or empty. */
     KIND_MEMBERS,
     KIND_EVENTS, /* Letters of notify-keyspace-events. */
     KIND_PERCENTILES,
@@ -31,7 +34,7 @@ struct option {
     size_t offset, size;
     uint64_t min, max;
     const char *initial;
-    const char *const *choices; /* Ends with NULL; its index is the enum's value. */
+    const char *const *choices; /* NULL-terminated; the index is the value of the enum. */
     const char *help;
 };
 
@@ -40,7 +43,7 @@ struct option {
 #define MB (1024 * KB)
 #define GB (1024 * MB)
 
-/* Enums and counts are written through one 32-bit path. */
+/* options.c stores enums and counts as 32-bit numbers. */
 _Static_assert(sizeof(enum consistency) == 4 && sizeof(enum sync_mode) == 4, "enums have 32 bits");
 _Static_assert(sizeof(enum sloppy_option) == 4, "enums have 32 bits");
 _Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
@@ -62,7 +65,7 @@ static const char *const LOG_FORMATS[] = {"text", "json", NULL};
      OPTIONS_N_MAX,                                                                                \
      "default",                                                                                    \
      NULL,                                                                                         \
-     "answers that a read of database " #i " waits for"},                                          \
+     "Overrides r for database " #i "."},                                                          \
         {"db." #i ".w",                                                                            \
          KIND_OR_DEFAULT,                                                                          \
          FIELD(databases[i].w),                                                                    \
@@ -70,7 +73,7 @@ static const char *const LOG_FORMATS[] = {"text", "json", NULL};
          OPTIONS_N_MAX,                                                                            \
          "default",                                                                                \
          NULL,                                                                                     \
-         "acknowledgements that a write of database " #i " waits for"},                            \
+         "Overrides w for database " #i "."},                                                      \
         {"db." #i ".consistency",                                                                  \
          KIND_CONSISTENCY,                                                                         \
          FIELD(databases[i]),                                                                      \
@@ -78,174 +81,202 @@ static const char *const LOG_FORMATS[] = {"text", "json", NULL};
          0,                                                                                        \
          "default",                                                                                \
          DATABASE_CONSISTENCIES,                                                                   \
-         "linearizable or quorum, for database " #i},                                              \
+         "Overrides consistency for database " #i "."},                                            \
     {                                                                                              \
         "db." #i ".sloppy-quorum", KIND_CHOICE, FIELD(databases[i].sloppy), 0, 0, "default",       \
-            SLOPPIES, "fallbacks count for writes of database " #i                                 \
+            SLOPPIES, "Overrides sloppy-quorum for database " #i "."                               \
     }
 
 static const struct option OPTIONS[] = {
     {"data-dir", KIND_TEXT, FIELD(data_dir), 1, 0, "./ringfort-data", NULL,
-     "directory of this node's data; made when missing"},
+     "Directory for this node's data. It is created if it does not exist."},
     {"client-listen", KIND_LISTEN, FIELD(client_listen), 0, 0, "127.0.0.1:6379", NULL,
-     "host:port for plain Redis clients, or off"},
+     "Address for clients that expect a standalone Redis server."},
     {"cluster-listen", KIND_LISTEN, FIELD(cluster_listen), 0, 0, "off", NULL,
-     "host:port for Redis Cluster clients, or off"},
+     "Address for Redis Cluster clients."},
     {"http-listen", KIND_LISTEN, FIELD(http_listen), 0, 0, "off", NULL,
-     "host:port for the dashboard at /, /healthz, /readyz, /metrics and more, or off"},
+     "Address for the dashboard, /healthz, /readyz and /metrics."},
     {"peer-listen", KIND_LISTEN, FIELD(peer_listen), 0, 0, OPTIONS_PEER_LISTEN, NULL,
-     "host:port for the other nodes, or off"},
+     "Address for the other nodes of the cluster (TCP and UDP)."},
     {"advertise-client", KIND_ADDRESS, FIELD(advertise_client), 0, 0, "", NULL,
-     "host:port under which others reach client-listen"},
+     "Address at which others reach client-listen, if it differs."},
     {"advertise-cluster", KIND_ADDRESS, FIELD(advertise_cluster), 0, 0, "", NULL,
-     "host:port under which others reach cluster-listen"},
+     "Address at which others reach cluster-listen, if it differs."},
     {"advertise-peer", KIND_ADDRESS, FIELD(advertise_peer), 0, 0, "", NULL,
-     "host:port under which others reach peer-listen"},
+     "Address at which other nodes reach peer-listen, if it differs."},
     {"initial-members", KIND_MEMBERS, FIELD(members), 0, 0, "", NULL,
-     "name@host:port rack=dc1/r1 weight=1, ... the same on every node"},
+     "Members of a new cluster, separated by commas, each as name@host:port with optional "
+     "rack=dc1/r1 and weight=1. The list must be the same on all of them."},
     {"join", KIND_ADDRESSES, FIELD(join), 0, 0, "", NULL,
-     "host:port,... where members of a running cluster serve plain clients: it takes this node in"},
+     "Client addresses of members of a running cluster that this node joins."},
     {"replace", KIND_RACK, FIELD(replace), 0, 0, "", NULL,
-     "with join: the member that leaves the cluster for this one"},
+     "With join: name of the member that this node replaces."},
     {"cluster-name", KIND_NAME, FIELD(cluster_name), 0, 0, "ringfort", NULL,
-     "name of the cluster, for people"},
+     "Name of the cluster, as shown in status output."},
     {"node-name", KIND_NAME, FIELD(node_name), 0, 0, "", NULL,
-     "name of this node; the host's name when not given"},
-    {"rack", KIND_RACK, FIELD(rack), 0, 0, "", NULL, "where this node stands, as dc1/r1"},
+     "Name of this node. The default is the host name."},
+    {"rack", KIND_RACK, FIELD(rack), 0, 0, "", NULL,
+     "Location of this node, such as dc1/r1. Replicas are spread across racks."},
     {"weight", KIND_NUMBER, FIELD(weight), 1, 1000, "1", NULL,
-     "share of the data that this node takes"},
+     "Relative share of the data that this node stores."},
     {"partitions", KIND_POWER, FIELD(partitions), 1, 16384, "1024", NULL,
-     "arcs of the ring; fixed when the cluster is made"},
-    {"n", KIND_NUMBER, FIELD(n), 1, OPTIONS_N_MAX, "3", NULL, "copies of every key"},
-    {"r", KIND_NUMBER, FIELD(r), 1, OPTIONS_N_MAX, "2", NULL, "answers that a read waits for"},
+     "Number of partitions of the ring. It cannot be changed after the cluster is created."},
+    {"n", KIND_NUMBER, FIELD(n), 1, OPTIONS_N_MAX, "3", NULL,
+     "Replication factor: the number of replicas of each key."},
+    {"r", KIND_NUMBER, FIELD(r), 1, OPTIONS_N_MAX, "2", NULL,
+     "Number of replicas that must answer a read."},
     {"w", KIND_NUMBER, FIELD(w), 1, OPTIONS_N_MAX, "2", NULL,
-     "acknowledgements that a write waits for"},
+     "Number of replicas that must acknowledge a write."},
     {"consistency", KIND_CHOICE, FIELD(consistency), 0, 0, "linearizable", CONSISTENCIES,
-     "linearizable, or quorum: one round, the newest write wins"},
+     "Consistency level. With quorum, a request takes one round trip and the last write wins."},
     {"sloppy-quorum", KIND_SWITCH, FIELD(sloppy_quorum), 0, 0, "no", NULL,
-     "with consistency quorum, the next live nodes stand in for owners that are down"},
+     "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
+     "(hinted handoff)."},
     {"sync", KIND_CHOICE, FIELD(sync), 0, 0, "always", SYNCS,
-     "when a write is durable: fsynced, or handed to the system"},
+     "When writes are synced to disk: before they are acknowledged (always), every "
+     "sync-interval-ms (interval), or when the operating system decides (os)."},
     {"sync-interval-ms", KIND_NUMBER, FIELD(sync_interval_ms), 10, 60000, "1000", NULL,
-     "period of fsync with sync interval"},
-    {"anchor-sync-ms", KIND_NUMBER, FIELD(anchor_sync_ms), 0, 60000, "1000", NULL,
-     "how far the anchor on the disk may lag behind; 0: before every ack"},
+     "Time between syncs if sync is interval."},
+    {"commit-marker-sync-ms", KIND_NUMBER, FIELD(commit_marker_sync_ms), 0, 60000, "1000", NULL,
+     "Longest delay before the commit marker, which detects lost writes at startup, is synced to "
+     "disk. 0 syncs it before every acknowledgement."},
     {"request-timeout-ms", KIND_NUMBER, FIELD(request_timeout_ms), 10, 60000, "1000", NULL,
-     "after this a request is answered as it stands"},
+     "Request timeout. The reply is -TRYAGAIN, or -UNCERTAIN if a write may have been applied."},
     {"max-clock-drift-ms", KIND_NUMBER, FIELD(max_clock_drift_ms), 1, 60000, "500", NULL,
-     "how far clocks of nodes may differ"},
+     "Largest tolerated difference between the clocks of two nodes."},
     {"secret-file", KIND_TEXT, FIELD(secret_file), 0, 0, "", NULL,
-     "file with the secret that the nodes share"},
+     "File with the secret that nodes use to authenticate each other."},
     {"accept-secret-file", KIND_TEXT, FIELD(accept_secret_file), 0, 0, "", NULL,
-     "file with another secret that nodes may come with, while it is being changed"},
+     "File with a second secret that this node accepts while the secret is rotated."},
     {"requirepass", KIND_SECRET, FIELD(requirepass), 0, 0, "", NULL,
-     "password that clients must give"},
+     "Password that clients must send with AUTH."},
     {"requirepass-file", KIND_TEXT, FIELD(requirepass_file), 0, 0, "", NULL,
-     "file with the password that clients must give, instead of requirepass"},
+     "File with the client password, as an alternative to requirepass."},
     {"users-file", KIND_TEXT, FIELD(users_file), 0, 0, "", NULL,
-     "file with what users may do, a line each, as ACL LIST shows them"},
+     "File with ACL users, one per line, in the format of ACL LIST."},
     {"allow-open", KIND_CHOICE, FIELD(allow_open), 0, 0, "no", ALLOW_OPENS,
-     "listen beyond this host without a password or secret: no, http-listen alone (http), or yes"},
+     "Allow listening on a non-loopback address without a password or secret: never (no), for "
+     "http-listen only (http), or for all ports (yes)."},
     {"log-level", KIND_CHOICE, FIELD(log_level), 0, 0, "info", LOG_LEVELS,
-     "debug, info, warning or error"},
-    {"log-format", KIND_CHOICE, FIELD(log_format), 0, 0, "text", LOG_FORMATS, "text or json"},
+     "Lowest level that is logged."},
+    {"log-format", KIND_CHOICE, FIELD(log_format), 0, 0, "text", LOG_FORMATS,
+     "Format of log lines."},
     {"slowlog-log-slower-than", KIND_OR_NEVER, FIELD(slowlog_slower_than_us), 0, UINT32_MAX - 1,
-     "10000", NULL, "microseconds from which on SLOWLOG keeps a command; -1: never"},
+     "10000", NULL,
+     "SLOWLOG records commands that take at least this many microseconds. -1 disables it."},
     {"slowlog-max-len", KIND_NUMBER, FIELD(slowlog_max_len), 0, 100000, "128", NULL,
-     "commands that SLOWLOG keeps"},
+     "Number of commands that SLOWLOG keeps."},
     {"latency-monitor-threshold", KIND_NUMBER, FIELD(latency_threshold_ms), 0, 3600000, "0", NULL,
-     "milliseconds from which on LATENCY keeps a command; 0: never"},
+     "LATENCY records commands that take at least this many milliseconds. 0 disables it."},
     {"latency-tracking", KIND_SWITCH, FIELD(latency_tracking), 0, 0, "yes", NULL,
-     "histograms of how long commands take, for LATENCY HISTOGRAM and INFO latencystats"},
+     "Keep a latency histogram per command for LATENCY HISTOGRAM and INFO latencystats."},
     {"latency-tracking-info-percentiles", KIND_PERCENTILES, FIELD(latency_percentiles), 0, 0,
-     "50 99 99.9", NULL, "what INFO latencystats shows"},
+     "50 99 99.9", NULL, "Percentiles that INFO latencystats reports."},
     {"notify-keyspace-events", KIND_EVENTS, FIELD(notify_events), 0, 0, "", NULL,
-     "what happens to keys is published, as in Redis: KEA for everything"},
+     "Classes of keyspace events to publish, with the letters of Redis. KEA selects the usual "
+     "ones."},
     {"enable-debug-command", KIND_CHOICE, FIELD(enable_debug_command), 0, 0, "no", DEBUG_COMMANDS,
-     "DEBUG is for nobody (no), everybody (yes) or clients of this host (local)"},
+     "Clients that may use DEBUG: none (no), all (yes), or those on this host (local)."},
     {"max-clients", KIND_NUMBER, FIELD(max_clients), 1, 1000000, "10000", NULL,
-     "connections of clients"},
+     "Maximum number of client connections."},
     {"timeout", KIND_NUMBER, FIELD(client_idle_s), 0, INT32_MAX, "0", NULL,
-     "seconds of silence after which a client is closed; 0: never"},
+     "Close a client connection after this many idle seconds. 0 disables the timeout."},
     {"large-value-bytes", KIND_SIZE, FIELD(large_value_bytes), 4 * KB, 512 * MB, "256kb", NULL,
-     "from this size on a value is kept and sent in pieces"},
+     "Values of at least this size are stored and replicated in chunks."},
     {"large-bytes-per-second", KIND_SIZE, FIELD(large_bytes_per_second), 64 * KB, 64 * GB, "512mb",
-     NULL, "maximum rate at which this node writes, reads and fetches large values"},
+     NULL, "Maximum rate at which this node writes, reads and fetches large values."},
     {"max-value-bytes", KIND_SIZE, FIELD(max_value_bytes), KB, 512 * MB, "64mb", NULL,
-     "size of a value"},
+     "Maximum size of a value."},
     {"max-request-bytes", KIND_SIZE, FIELD(max_request_bytes), KB, GB, "128mb", NULL,
-     "size of a command with all its arguments"},
+     "Maximum size of a command with all its arguments."},
     {"cache-bytes", KIND_SIZE, FIELD(cache_bytes), MB, 1024 * GB, "auto", NULL,
-     "memory for caches, half of it the store's block cache; auto: an eighth of the usable memory"},
+     "Memory for caches; half of it is the RocksDB block cache. auto uses an eighth of the usable "
+     "memory."},
     {"write-buffer-bytes", KIND_SIZE, FIELD(write_buffer_bytes), 64 * KB, GB, "32mb", NULL,
-     "new data in memory before the store writes a table file"},
+     "Size of a RocksDB memtable."},
     {"disk-reserve", KIND_SIZE, FIELD(disk_reserve_bytes), 0, 1024 * GB, "2gb", NULL,
-     "free space on the disk of data-dir below which other owners write; 0 switches it off"},
+     "Disk space to keep free. Below it, the node forwards writes to other replicas. 0 disables "
+     "the check."},
     {"client-pipeline-max", KIND_NUMBER, FIELD(client_pipeline_max), 1, 1000000, "1024", NULL,
-     "commands in flight per connection; then reading pauses"},
+     "Maximum number of commands in flight per connection. Above it, the node stops reading from "
+     "the connection."},
     {"client-output-max-bytes", KIND_SIZE, FIELD(client_output_max_bytes), 64 * KB,
-     OPTIONS_OUTPUT_MAX, "256mb", NULL, "unread replies per connection; then it is closed"},
+     OPTIONS_OUTPUT_MAX, "256mb", NULL,
+     "A connection with more unsent replies than this is closed."},
     {"client-pause-bytes", KIND_SIZE, FIELD(client_pause_bytes), 4 * KB, GB, "1mb", NULL,
-     "unread replies per connection; then reading pauses"},
+     "The node stops reading from a connection with more unsent replies than this."},
     {"maxmemory-clients", KIND_SIZE, FIELD(clients_max_bytes), 0, 1024 * GB, "1gb", NULL,
-     "buffers of all connections together; then those that hold most are closed; 0: no bound"},
+     "Memory limit for the buffers of all connections. Above it, the largest connections are "
+     "closed. 0 means no limit."},
     {"pubsub-max-bytes", KIND_SIZE, FIELD(pubsub_max_bytes), 0, 64 * GB, "256mb", NULL,
-     "memory for what clients subscribe to; then more is refused"},
+     "Memory limit for subscriptions. Above it, new subscriptions are refused."},
     {"pubsub-output-max-bytes", KIND_SIZE, FIELD(pubsub_output_max_bytes), 4 * KB,
-     OPTIONS_OUTPUT_MAX, "32mb", NULL, "unread messages of a subscriber; then it is closed"},
+     OPTIONS_OUTPUT_MAX, "32mb", NULL,
+     "A subscriber with more unsent messages than this is disconnected."},
     {"pubsub-output-soft-bytes", KIND_SIZE, FIELD(pubsub_output_soft_bytes), 4 * KB,
      OPTIONS_OUTPUT_MAX, "8mb", NULL,
-     "unread messages that a subscriber may keep for pubsub-output-soft-ms"},
+     "A subscriber with more unsent messages than this for pubsub-output-soft-ms is disconnected."},
     {"pubsub-output-soft-ms", KIND_NUMBER, FIELD(pubsub_output_soft_ms), 0, 3600000, "60000", NULL,
-     "how long a subscriber may be above pubsub-output-soft-bytes"},
+     "Time for which a subscriber may exceed pubsub-output-soft-bytes."},
     {"requests-max", KIND_NUMBER, FIELD(requests_max), 1, 10000000, "100000", NULL,
-     "operations in flight; then -BUSY"},
-    {"running-max", KIND_NUMBER, FIELD(running_max), 1, 10000000, "1024", NULL,
-     "operations of clients in flight; then connections take turns"},
+     "Maximum number of operations in flight on this node. Further requests fail with -BUSY."},
+    {"admitted-requests-max", KIND_NUMBER, FIELD(admitted_requests_max), 1, 10000000, "1024", NULL,
+     "Admission control: maximum number of client operations that run at once. Further operations "
+     "wait, and connections are served round-robin."},
     {"peer-queue-max-bytes", KIND_SIZE, FIELD(peer_queue_max_bytes), MB, 16 * GB, "64mb", NULL,
-     "unsent bytes per peer; then deltas are dropped"},
+     "Maximum size of the send queue of a peer. Above it, replicated writes are dropped and later "
+     "repaired by anti-entropy."},
     {"log-partition-max-bytes", KIND_SIZE, FIELD(log_partition_max_bytes), 4 * KB, GB, "256kb",
-     NULL, "log of one partition; then its oldest entries go"},
+     NULL,
+     "Maximum size of a partition's log of recent writes, which anti-entropy reads. Above it, the "
+     "oldest entries are dropped."},
     {"transfer-chunk-keys", KIND_NUMBER, FIELD(transfer_chunk_keys), 1, 100000, "200", NULL,
-     "keys that a member is sent at a time when it needs whole partitions"},
+     "Number of keys in one message of a partition transfer."},
     {"transfer-bytes-per-second", KIND_SIZE, FIELD(transfer_bytes_per_second), 64 * KB, 64 * GB,
-     "50mb", NULL, "what this node sends to members that need whole partitions"},
+     "50mb", NULL, "Maximum rate at which this node sends partition transfers."},
     {"scrub-bytes-per-second", KIND_SIZE, FIELD(scrub_bytes_per_second), 4 * KB, 64 * GB, "4mb",
-     NULL, "rate at which what is stored is read again, to find what has rotted"},
+     NULL, "Maximum rate at which scrubbing reads stored data to detect corruption."},
     {"scrub-period-s", KIND_NUMBER, FIELD(scrub_period_s), 1, 31536000, "86400", NULL,
-     "all is read again so many seconds after the last time began"},
+     "Time between the starts of two scrubs."},
     {"hint-bytes-max", KIND_SIZE, FIELD(hint_bytes_max), KB, 1024 * GB, "256mb", NULL,
-     "hints that this node keeps for others; then it refuses more"},
+     "Maximum size of the hints that this node stores for other nodes. Further hints are refused."},
     {"hint-bytes-per-second", KIND_SIZE, FIELD(hint_bytes_per_second), 64 * KB, 16 * GB, "10mb",
-     NULL, "rate at which hints are delivered"},
+     NULL, "Maximum rate at which hinted handoff delivers hints."},
     {"siblings-max", KIND_NUMBER, FIELD(siblings_max), 1, 1024, "32", NULL,
-     "concurrent versions that a causal write may create"},
+     "Maximum number of siblings that causal writes may create for one key."},
     {"hedge-ms", KIND_NUMBER, FIELD(hedge_ms), 1, 60000, "50", NULL,
-     "silence of an owner after which the next is asked, until its usual times are known"},
+     "Time after which a request is also sent to another replica. It applies until the latency of "
+     "the first replica has been measured."},
     {"peer-alive-ms", KIND_NUMBER, FIELD(peer_alive_ms), 10, 60000, "1000", NULL,
-     "silence after which a peer is not live"},
-    /* gossip/timing.h has the formulas and their sources. Who is dead is suspected after 1.58
-     * periods and one more (SWIM: e / (e - 1)). */
+     "A peer that has sent nothing for this long is considered down."},
+    /* The gossip options are the parameters of SWIM and Lifeguard; gossip/ has the formulas. */
     {"gossip-probe-ms", KIND_NUMBER, FIELD(gossip.probe_ms), 0, 60000, "500", NULL,
-     "to know who is dead, a node probes one by UDP every gossip-probe-ms * (health + 1); 0: off"},
+     "Interval between UDP probes of the gossip failure detector, multiplied by the local health "
+     "score plus 1. 0 disables gossip."},
     {"gossip-timeout-min-ms", KIND_NUMBER, FIELD(gossip.timeout_min_ms), 1, 30000, "50", NULL,
-     "it may take srtt + 4 rttvar, from this to gossip-probe-ms / 2, times health + 1"},
-    {"gossip-indirect", KIND_NUMBER, FIELD(gossip.indirect), 1, TIMING_INDIRECT_MAX, "3", NULL,
-     "so many others are then asked to probe it: min(gossip-indirect, members - 2)"},
+     "Minimum timeout of a probe. The timeout follows the measured round-trip time, up to half of "
+     "gossip-probe-ms, and is multiplied by the local health score plus 1."},
+    {"gossip-indirect-probes", KIND_NUMBER, FIELD(gossip.indirect), 1, TIMING_INDIRECT_MAX, "3",
+     NULL,
+     "Number of other members that are asked to probe a member after a direct probe times out."},
     {"gossip-health-max", KIND_NUMBER, FIELD(gossip.health_max), 0, 32, "8", NULL,
-     "health of a node itself: 0 is well, min(health + 1, this) after each answer that it misses"},
-    {"gossip-tells", KIND_NUMBER, FIELD(gossip.retransmits), 2, 20, "4", NULL,
-     "a node passes on each rumor gossip-tells * ceil(log10(members + 1)) times"},
-    {"gossip-suspicion-min", KIND_NUMBER, FIELD(gossip.suspicion_min), 2, 100, "5", NULL,
-     "a suspect is dead after min = this * max(1, log10(members)) * gossip-probe-ms"},
-    {"gossip-suspicion-max", KIND_NUMBER, FIELD(gossip.suspicion_max), 1, 100, "6", NULL,
-     "or up to max = this * min: max - (max - min) * log(accusers) / log(min(4, members - 1))"},
-    {"gossip-push-ms", KIND_NUMBER, FIELD(gossip_push_ms), 1000, 3600000, "30000", NULL,
-     "period in which a node exchanges all that it knows of members with one, by TCP"},
-    {"clock-exchange-ms", KIND_NUMBER, FIELD(clock_exchange_ms), 10, 60000, "1000", NULL,
-     "period of the exchange of durable clocks"},
-    {"retire-actors", KIND_NUMBER, FIELD(retire_actors), 0, 65536, "16", NULL,
-     "so many identities that nodes had before an unclean stop may stay in a clock; 0: all"},
+     "Maximum local health score. The score starts at 0 and rises with each missed answer, so that "
+     "a slow node waits longer before it suspects others."},
+    {"gossip-retransmit-mult", KIND_NUMBER, FIELD(gossip.retransmits), 2, 20, "4", NULL,
+     "Each membership update is sent this value * ceil(log10(members + 1)) times."},
+    {"gossip-suspicion-mult", KIND_NUMBER, FIELD(gossip.suspicion_min), 2, 100, "5", NULL,
+     "Minimum time before a suspected member is declared dead: this value * max(1, log10(members)) "
+     "* gossip-probe-ms."},
+    {"gossip-suspicion-max-mult", KIND_NUMBER, FIELD(gossip.suspicion_max), 1, 100, "6", NULL,
+     "Initial suspicion timeout, as a multiple of the minimum. The timeout falls to the minimum as "
+     "other members confirm the suspicion."},
+    {"gossip-push-pull-ms", KIND_NUMBER, FIELD(gossip_push_pull_ms), 1000, 3600000, "30000", NULL,
+     "Interval at which a node exchanges its full member list with one other member over TCP."},
+    {"anti-entropy-interval-ms", KIND_NUMBER, FIELD(anti_entropy_interval_ms), 10, 60000, "1000",
+     NULL, "Interval at which replicas exchange version vectors to find missed writes."},
+    {"actor-gc-threshold", KIND_NUMBER, FIELD(actor_gc_threshold), 0, 65536, "16", NULL,
+     "Number of dead actors (node identities from before an unclean stop) that a version vector "
+     "may hold before they are garbage-collected. 0 disables actor GC."},
     DATABASE(0),
     DATABASE(1),
     DATABASE(2),

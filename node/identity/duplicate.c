@@ -24,6 +24,7 @@
 
 #include "base/mutant.h"
 #include "base/pack.h"
+#include "node/config/address.h"
 #include "quorum/membership.h"
 
 #include <stdio.h>
@@ -408,7 +409,7 @@ static void take_address(struct node *node, struct bytes said)
         where[i] = (char)said.data[i];
         clean = said.data[i] > ' ' && said.data[i] <= '~';
     }
-    if (clean && options_address(where, host, &port)) {
+    if (clean && address_parse(where, host, &port)) {
         memcpy(memory->twin_at, where, sizeof(where));
     } else if (node->now.ns >= memory->twin_until_ns) {
         memory->twin_at[0] = '\0';

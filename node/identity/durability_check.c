@@ -17,9 +17,9 @@
  *                                  part may be missing, see quorum/scrub/startup_check.c
  *     other names or ids           refused: one of the two is of another node
  *
- * The anchor reaches the disk itself up to anchor-sync-ms later than the store. After kill -9 the
- * page cache has it exactly; after the machine has failed the last moments are vouched for only by
- * what peers remember (node/identity/peer_record.c), and so is an older copy of both. */
+ * The anchor reaches the disk itself up to commit-marker-sync-ms later than the store. After kill
+ * -9 the page cache has it exactly; after the machine has failed the last moments are vouched for
+ * only by what peers remember (node/identity/peer_record.c), and so is an older copy of both. */
 #include "node/env/state.h"
 
 #include "base/hash.h"

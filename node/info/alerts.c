@@ -114,10 +114,11 @@ static void check_local_data(struct collector *to)
     }
     if (stats.scrub_undecided > 0) {
         add(to, ALERT_CORRUPTION,
-            arena_printf(to->arena,
-                         "the two replicas of %llu partitions differ: run `ringfort repair --anew` "
-                         "on the node that is corrupt",
-                         (ull)stats.scrub_undecided));
+            arena_printf(
+                to->arena,
+                "the two replicas of %llu partitions differ: run `ringfort repair --rebuild` "
+                "on the node that is corrupt",
+                (ull)stats.scrub_undecided));
     }
     if (stats.startup_check_failures > 0 && view->n == 1) {
         add(to, ALERT_CORRUPTION,

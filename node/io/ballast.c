@@ -1,5 +1,3 @@
-/* node/io/ballast.c - how much a disk has, the spare file, and the process that takes its own
- * place. */
 #include "node/io/ballast.h"
 
 #include "storage/storage.h"
@@ -20,16 +18,16 @@
 enum {
     MEGABYTE = 1024 * 1024,
     PATH_SIZE = OPTIONS_TEXT_MAX + 64,
-    RESERVE_PART = 4, /* Of a small disk. */
-    BUFFER_PART =
-        384, /* The same: merging has been seen to take 58 buffers, 60 percent of the reserve. */
-    SPARE_PART = 2, /* Of the reserve, at most. */
-    SPARE_MAX = 64 * MEGABYTE,
+    RESERVE_DIVISOR = 4, /* The default disk-reserve is at most this fraction of the disk. */
+    /* Compactions have used 58 write buffers, which is 60 percent of such a reserve. */
+    BUFFER_DIVISOR = 384,
+    BALLAST_DIVISOR = 2, /* The ballast file is at most this fraction of disk-reserve. */
+    BALLAST_MAX = 64 * MEGABYTE,
     START_SIZE_MIN = 2 * MEGABYTE,
-    FILES_MIN = 64, /* A store that merges files makes dozens before it deletes any. */
+    FILES_MIN = 64, /* Free inodes: a compaction creates dozens of files before it deletes any. */
     TRY_AGAIN_S = 10,
-    ARGUMENTS_MAX = 1024,   /* Of a command line. */
-    COMMAND_MAX = MEGABYTE, /* Its bytes. */
+    ARGUMENTS_MAX = 1024,   /* Arguments of the command line. */
+    COMMAND_MAX = MEGABYTE, /* Bytes of the command line. */
 };
 
 static const char NO_SPACE[] = "No space left";
@@ -40,14 +38,14 @@ static void path_of(const struct options *options, char path[PATH_SIZE])
     (void)snprintf(path, PATH_SIZE, "%s/spare", options->data_dir);
 }
 
-/* What replaying the store's log may write, usually. */
-static uint64_t spare_size(const struct options *options)
+/* The ballast file covers what replaying the write-ahead log usually writes. */
+static uint64_t ballast_size(const struct options *options)
 {
-    return MIN(options->disk_reserve_bytes / SPARE_PART, (uint64_t)SPARE_MAX);
+    return MIN(options->disk_reserve_bytes / BALLAST_DIVISOR, (uint64_t)BALLAST_MAX);
 }
 
-/* What is not there yet will be made on the file system of what is above it. */
-static bool look(const struct options *options, struct statvfs *files)
+/* Query the file system of data-dir, or of its nearest existing ancestor. */
+static bool stat_file_system(const struct options *options, struct statvfs *files)
 {
     char path[OPTIONS_TEXT_MAX + 1];
     int result;
@@ -68,32 +66,32 @@ static uint64_t total_bytes(const struct options *options)
 {
     struct statvfs files;
 
-    return look(options, &files) ? (uint64_t)files.f_blocks * files.f_frsize : 0;
+    return stat_file_system(options, &files) ? (uint64_t)files.f_blocks * files.f_frsize : 0;
 }
 
-void spare_fit(struct options *options)
+void ballast_fit_reserve(struct options *options)
 {
     struct options *initial = mem_alloc(sizeof(*initial));
     uint64_t total = total_bytes(options);
 
     options_init(initial);
     if (total > 0 && options->disk_reserve_bytes == initial->disk_reserve_bytes) {
-        options->disk_reserve_bytes = MIN(initial->disk_reserve_bytes, total / RESERVE_PART);
+        options->disk_reserve_bytes = MIN(initial->disk_reserve_bytes, total / RESERVE_DIVISOR);
     }
     mem_free(initial);
 }
 
-uint64_t spare_buffer_max(const struct options *options)
+uint64_t ballast_write_buffer_max(const struct options *options)
 {
     uint64_t total = total_bytes(options);
 
-    return total == 0 ? UINT64_MAX : total / BUFFER_PART;
+    return total == 0 ? UINT64_MAX : total / BUFFER_DIVISOR;
 }
 
-void spare_keep(const struct options *options, uint64_t free_bytes)
+void ballast_ensure(const struct options *options, uint64_t free_bytes)
 {
     char path[PATH_SIZE];
-    off_t size = (off_t)spare_size(options);
+    off_t size = (off_t)ballast_size(options);
 
     path_of(options, path);
     if (size == 0 || free_bytes / 2 < options->disk_reserve_bytes || access(path, F_OK) == 0) {
@@ -101,29 +99,29 @@ void spare_keep(const struct options *options, uint64_t free_bytes)
     }
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, S_IRUSR | S_IWUSR);
     if (fd < 0) {
-        return; /* The store will meet the same, and say so. */
+        return; /* The store will hit the same error and report it. */
     }
-    /* Not posix_fallocate: where it is not there, that would write the file. */
+    /* posix_fallocate() would write the whole file on file systems that lack fallocate(). */
     if (fallocate(fd, 0, 0, size) != 0 && errno != EOPNOTSUPP) {
-        (void)unlink(path); /* The next time, then. */
+        (void)unlink(path); /* The next call tries again. */
     }
     close(fd);
 }
 
-uint64_t spare_room(const struct options *options)
+uint64_t ballast_free_bytes(const struct options *options)
 {
     struct statvfs files;
 
-    if (!look(options, &files) || files.f_blocks == 0) {
-        return UINT64_MAX; /* Some file systems do not tell. */
+    if (!stat_file_system(options, &files) || files.f_blocks == 0) {
+        return UINT64_MAX; /* Some file systems report no size. */
     }
     bool has_files = files.f_files == 0 || files.f_favail >= FILES_MIN;
     return has_files ? (uint64_t)files.f_bavail * files.f_frsize : 0;
 }
 
-/* Replaying the store's log writes no more than the log has, and usually less than the spare file;
- * and then a new one begins. */
-static uint64_t start_needs(const struct options *options)
+/* Return the space needed to open the store. Replaying the write-ahead log writes at most the size
+ * of the log, and usually less than the ballast file. */
+static uint64_t startup_bytes(const struct options *options)
 {
     char path[PATH_SIZE];
     uint64_t size = 0;
@@ -141,38 +139,39 @@ static uint64_t start_needs(const struct options *options)
     if (dir != NULL) {
         closedir(dir);
     }
-    return MAX(MIN(size, spare_size(options) * 3 / 4), (uint64_t)START_SIZE_MIN);
+    return MAX(MIN(size, ballast_size(options) * 3 / 4), (uint64_t)START_SIZE_MIN);
 }
 
-void spare_wait(struct log *log, const struct options *options)
+void ballast_wait_for_space(struct log *log, const struct options *options)
 {
     char path[PATH_SIZE];
-    uint64_t needed = start_needs(options);
+    uint64_t needed = startup_bytes(options);
 
-    if (options->disk_reserve_bytes == 0 || spare_room(options) >= needed) {
+    if (options->disk_reserve_bytes == 0 || ballast_free_bytes(options) >= needed) {
         return;
     }
     path_of(options, path);
-    if (unlink(path) == 0 && spare_room(options) >= needed) {
-        log_line(log, LOG_WARNING, "the disk is full: the start uses the space of %s", path);
+    if (unlink(path) == 0 && ballast_free_bytes(options) >= needed) {
+        log_line(log, LOG_WARNING,
+                 "the disk is full: deleted the ballast file %s to make space for starting", path);
         return;
     }
     log_line(log, LOG_ERROR,
-             "the disk is full: this node starts by itself once %s has %llu MB and %d files free",
+             "the disk is full: this node will start once %s has %llu MB and %d inodes free",
              options->data_dir, (unsigned long long)needed / MEGABYTE + 1, FILES_MIN);
-    while (spare_room(options) < needed) {
+    while (ballast_free_bytes(options) < needed) {
         nanosleep(&(struct timespec){.tv_sec = 1}, NULL); /* A signal ends the process. */
     }
 }
 
-void spare_forgo(void)
+void ballast_disable_restart(void)
 {
     atomic_store(&is_stopping, true);
 }
 
-/* Take the process's place with the same command: all that it knew is gone, as after kill -9.
- * Return when that is not possible. */
-static void begin_anew(void)
+/* Execute the same command line again, which discards all state as a crash would. Returns only on
+ * failure. */
+static void restart_process(void)
 {
     static char command[COMMAND_MAX];
     char *arguments[ARGUMENTS_MAX + 1];
@@ -192,7 +191,7 @@ static void begin_anew(void)
     }
 }
 
-bool spare_failed_start(struct log *log, const struct options *options, const char *why)
+bool ballast_log_open_failure(struct log *log, const struct options *options, const char *why)
 {
     bool again = options->disk_reserve_bytes > 0 && strstr(why, NO_SPACE) != NULL;
 
@@ -203,27 +202,28 @@ bool spare_failed_start(struct log *log, const struct options *options, const ch
     return again;
 }
 
-void spare_try_again(void)
+void ballast_retry_start(void)
 {
     nanosleep(&(struct timespec){.tv_sec = TRY_AGAIN_S}, NULL);
-    begin_anew();
+    restart_process();
 }
 
-void spare_end(const struct log *log, const struct options *options, const char *why,
-               const char *format, ...)
+void ballast_exit(const struct log *log, const struct options *options, const char *why,
+                  const char *format, ...)
 {
     char text[LOG_LINE_MAX];
-    bool is_full = strstr(why, NO_SPACE) != NULL || spare_room(options) < (uint64_t)START_SIZE_MIN;
-    bool begins = is_full && options->disk_reserve_bytes > 0 && !atomic_load(&is_stopping);
+    bool is_full =
+        strstr(why, NO_SPACE) != NULL || ballast_free_bytes(options) < (uint64_t)START_SIZE_MIN;
+    bool restarts = is_full && options->disk_reserve_bytes > 0 && !atomic_load(&is_stopping);
     va_list arguments;
 
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     log_last(log, "%s: %s; %s", text, why,
-             begins ? "it starts again by itself; free disk space" : storage_advice(why));
-    if (begins) {
-        begin_anew();
+             restarts ? "it restarts automatically; free some disk space" : storage_advice(why));
+    if (restarts) {
+        restart_process();
     }
     _exit(1);
 }

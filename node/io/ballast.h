@@ -1,40 +1,41 @@
-/* node/io/ballast.h - a full disk: space set aside for the next start, and that start.
+/* node/io/ballast.h - the ballast file, and restarting a node after its disk has filled up.
  *
- * Shell. Who else writes to the disk can fill it between two looks of node/cluster/disk_space.c,
- * and then a write of the store fails, after which nothing may be acknowledged (disk.h). So the
- * process begins anew, as after kill -9, and serves what needs no space:
+ * Another program can fill the disk between two checks of the free space. A write to the store then
+ * fails, and the node must not acknowledge anything more (see disk.h). The process restarts itself,
+ * which is equivalent to a crash, and then serves the requests that need no space. Opening the
+ * store needs some space, which the ballast file DATA-DIR/spare reserves:
  *
- *     room enough             a write fails: disk full         start
- *     DATA-DIR/spare is kept  ------------------------------>  spare is deleted, the store opens
- *                                                              no room even so: wait for it
+ *     enough free space         a write fails: ENOSPC     restart
+ *     the ballast file exists   ---------------------->   delete the ballast file, open the store;
+ *                                                         if space is still short, wait for it
  *
- * All of it only with disk-reserve, of which the spare file has a half, up to 64 MB; without it the
- * process ends, as after any other error of the disk. */
+ * The file takes half of disk-reserve, up to 64 MB. If disk-reserve is 0, there is no ballast file
+ * and a full disk ends the process like any other disk error. */
 #pragma once
 
 #include "node/io/log.h"
 
-/* On a small file system the default of disk-reserve would leave no room for data: a quarter of it
- * takes its place. Other values stay. */
-void spare_fit(struct options *options);
-/* The write-buffer-bytes with which there is room for merging files: a 384th of the file system. */
-uint64_t spare_buffer_max(const struct options *options);
-/* Make the spare file if there is none and plenty of room. Called now and then. */
-void spare_keep(const struct options *options, uint64_t free_bytes);
-/* How many bytes are free on the disk of data-dir, or of where that will be made; 0 when it has no
- * more files to give, UINT64_MAX where that is not known. */
-uint64_t spare_room(const struct options *options);
-/* Return once a store can be opened on this disk, after words in the log if that takes time. */
-void spare_wait(struct log *log, const struct options *options);
-/* A store did not open, for this reason: log it. Return true if the disk is full: then it is to be
- * tried again. */
-bool spare_failed_start(struct log *log, const struct options *options, const char *why);
-/* Begin anew after some seconds. Whoever can connect meanwhile waits in vain, so no port may be
- * open. Return only where that is not possible. */
-void spare_try_again(void);
-/* The process has been asked to stop: from now on a full disk ends it, too. */
-void spare_forgo(void);
-/* End the process after a failure of the disk, with a last line as log_fatal does; `why` is the
- * system's words. A full disk lets it begin anew, under the same process id. Any thread. */
-NORETURN void spare_end(const struct log *log, const struct options *options, const char *why,
-                        const char *format, ...) PRINTF_LIKE(4, 5);
+/* If disk-reserve has its default value, lower it to at most a quarter of the file system. */
+void ballast_fit_reserve(struct options *options);
+/* Return the largest write-buffer-bytes that leaves enough space for compactions, or UINT64_MAX if
+ * the size of the file system is unknown. */
+uint64_t ballast_write_buffer_max(const struct options *options);
+/* Create the ballast file if it is missing and `free_bytes` is at least twice disk-reserve. Errors
+ * are ignored, because the caller repeats the call periodically. */
+void ballast_ensure(const struct options *options, uint64_t free_bytes);
+/* Return the free bytes on the file system of data-dir, which need not exist yet. Return 0 if the
+ * file system is out of inodes, and UINT64_MAX if the free space is unknown. */
+uint64_t ballast_free_bytes(const struct options *options);
+/* Block until there is enough space to open the store, deleting the ballast file if necessary. */
+void ballast_wait_for_space(struct log *log, const struct options *options);
+/* Log why the store could not be opened. Return true if the disk is full, in which case the caller
+ * should close its ports and call ballast_retry_start(). */
+bool ballast_log_open_failure(struct log *log, const struct options *options, const char *why);
+/* Sleep for some seconds and restart the process. Returns only if the restart fails. */
+void ballast_retry_start(void);
+/* Make a full disk end the process instead of restarting it. Call this when a shutdown begins. */
+void ballast_disable_restart(void);
+/* Log a last line about a disk failure and exit with status 1; `why` is the system's error text. If
+ * the disk is full, restart under the same process id instead. Thread-safe. */
+NORETURN void ballast_exit(const struct log *log, const struct options *options, const char *why,
+                           const char *format, ...) PRINTF_LIKE(4, 5);

@@ -22,53 +22,53 @@
 
 enum {
     PATH_SIZE = OPTIONS_TEXT_MAX + 64,
-    NICE = 10, /* Of the thread: whoever waits for a small request goes first. */
+    NICE = 10, /* Small requests get the CPU before this thread. */
     WRITEBACK = 1024 * 1024,
-    SPARE_MAX = BLOB_OWED_MAX / BLOB_PIECE_MAX, /* Jobs. */
-    SPARE_KEEP_S = 1,
+    POOL_MAX = BLOB_OWED_MAX / BLOB_PIECE_MAX,
+    POOL_IDLE_S = 1,
     FILE_MODE = 0600,
 };
 
-_Static_assert((int)PIECE_FILE_KEY_SIZE == (int)BLOB_PIECE_KEY_SIZE, "the core names pieces so");
+_Static_assert((int)BLOB_FILE_KEY_SIZE == (int)BLOB_PIECE_KEY_SIZE, "the core builds the keys");
 
-enum job_kind { JOB_WRITE, JOB_KEEP, JOB_REMOVE };
+enum job_kind { JOB_WRITE, JOB_SYNC, JOB_REMOVE };
 
 struct job {
     struct relay_link link;
-    struct list spare_link;
+    struct list pool_link;
     enum job_kind kind;
     uint8_t id[BLOB_ID_SIZE];
-    uint32_t index;   /* Of the piece. */
-    uint64_t request; /* To keep. */
+    uint32_t index;   /* Chunk index of a JOB_WRITE. */
+    uint64_t request; /* Request id of a JOB_SYNC. */
     size_t size;
     uint8_t stored[];
 };
 
-/* --- files ------------------------------------------------------------------------------------ */
+/* --- Files ------------------------------------------------------------------------------------ */
 
-static void path_of(const struct piece_files *files, const uint8_t *id, char path[PATH_SIZE])
+static void path_of(const struct blob_files *files, const uint8_t *id, char path[PATH_SIZE])
 {
     int size = snprintf(path, PATH_SIZE, "%s/store/pieces/", files->options->data_dir);
 
-    ASSERT(size > 0 && size + PIECE_FILE_NAME_SIZE <= PATH_SIZE);
+    ASSERT(size > 0 && size + BLOB_FILE_NAME_SIZE <= PATH_SIZE);
     for (size_t i = 0; i < BLOB_ID_SIZE; i++) {
         (void)snprintf(path + size + 2 * i, 3, "%02x", id[i]);
     }
 }
 
-static void file_close(struct piece_file *file)
+static void file_close(struct blob_file *file)
 {
     if (file->fd >= 0) {
-        (void)close(file->fd); /* What could fail here fails in the sync. */
+        (void)close(file->fd); /* A write error is reported by the sync. */
         file->fd = -1;
         file->grows = false;
         file->is_dirty = false;
     }
 }
 
-/* What is still coming is of no use any more, and a start on a full disk needs the space: only the
- * open store could tell that it may go. */
-static void drop_unfinished(struct piece_files *files)
+/* Delete the files of incomplete values before the process ends. A restart on a full disk needs
+ * their space before it can open the store to find them. */
+static void drop_unfinished(struct blob_files *files)
 {
     char path[PATH_SIZE];
 
@@ -81,9 +81,9 @@ static void drop_unfinished(struct piece_files *files)
     }
 }
 
-/* End the thread; the loop ends the process. A process that begins anew keeps the priority of the
- * thread that lets it, and this one's is low. */
-NORETURN static void die(struct piece_files *files, const char *what, int error)
+/* End the thread and let the event loop end the process. A restart from this thread would inherit
+ * its low priority. */
+NORETURN static void die(struct blob_files *files, const char *what, int error)
 {
     drop_unfinished(files);
     files->error = error;
@@ -92,20 +92,20 @@ NORETURN static void die(struct piece_files *files, const char *what, int error)
     pthread_exit(NULL);
 }
 
-/* The loop's side. */
-static void end_if_failed(struct piece_files *files)
+/* This runs in the event loop. */
+static void exit_if_failed(struct blob_files *files)
 {
     const char *what = atomic_load(&files->failed);
 
     if (what != NULL) {
-        spare_end(
+        ballast_exit(
             files->log, files->options, strerror(files->error),
             "a %s of a large value in %s failed, so this node stops and acknowledges nothing more",
             what, files->options->data_dir);
     }
 }
 
-static void file_sync(struct piece_files *files, struct piece_file *file)
+static void file_sync(struct blob_files *files, struct blob_file *file)
 {
     bool syncs = files->options->sync != SYNC_OS && !MUTANT(disk_ack_unsynced);
 
@@ -115,8 +115,8 @@ static void file_sync(struct piece_files *files, struct piece_file *file)
     file->is_dirty = false;
 }
 
-/* NULL: it is not open. */
-static struct piece_file *find_open(struct piece_files *files, const uint8_t *id)
+/* Return the open file of a value, or NULL. */
+static struct blob_file *find_open(struct blob_files *files, const uint8_t *id)
 {
     for (size_t i = 0; i < ARRAY_COUNT(files->open); i++) {
         if (files->open[i].fd >= 0 && memcmp(files->open[i].id, id, BLOB_ID_SIZE) == 0) {
@@ -126,27 +126,27 @@ static struct piece_file *find_open(struct piece_files *files, const uint8_t *id
     return NULL;
 }
 
-/* A place that is free, or was used least recently. Its file is synced first: that a write of it
- * has failed is told to who has it open, and may be forgotten else. */
-static struct piece_file *take_place(struct piece_files *files)
+/* Return a free slot, evicting the least recently used file if necessary. That file is synced
+ * first, because the kernel may report a write error only to a descriptor that was open. */
+static struct blob_file *take_slot(struct blob_files *files)
 {
-    struct piece_file *place = &files->open[0];
+    struct blob_file *slot = &files->open[0];
 
-    for (size_t i = 0; i < ARRAY_COUNT(files->open) && place->fd >= 0; i++) {
-        struct piece_file *file = &files->open[i];
-        place = file->fd < 0 || file->used < place->used ? file : place;
+    for (size_t i = 0; i < ARRAY_COUNT(files->open) && slot->fd >= 0; i++) {
+        struct blob_file *file = &files->open[i];
+        slot = file->fd < 0 || file->used < slot->used ? file : slot;
     }
-    if (place->fd >= 0 && place->is_dirty) {
-        file_sync(files, place);
+    if (slot->fd >= 0 && slot->is_dirty) {
+        file_sync(files, slot);
     }
-    file_close(place);
-    return place;
+    file_close(slot);
+    return slot;
 }
 
-/* The file of a value, opened to write; made, and the directory with it, when it is new. */
-static struct piece_file *file_of(struct piece_files *files, const uint8_t *id)
+/* Open the file of a value for writing, creating it and the directory if necessary. */
+static struct blob_file *file_of(struct blob_files *files, const uint8_t *id)
 {
-    struct piece_file *file = find_open(files, id);
+    struct blob_file *file = find_open(files, id);
     char path[PATH_SIZE], directory[PATH_SIZE];
     struct stat status;
 
@@ -154,7 +154,7 @@ static struct piece_file *file_of(struct piece_files *files, const uint8_t *id)
         file->used = ++files->uses;
         return file;
     }
-    file = take_place(files);
+    file = take_slot(files);
     path_of(files, id, path);
     file->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, FILE_MODE);
     if (file->fd < 0 && errno == ENOENT) {
@@ -174,23 +174,23 @@ static struct piece_file *file_of(struct piece_files *files, const uint8_t *id)
     return file;
 }
 
-/* The disk begins with each megabyte as soon as it is complete, so that a sync finds little to do
- * and holds up nobody else's. */
-static void write_back(struct piece_files *files, int fd, off_t end, size_t size)
+/* Start writeback for each completed megabyte, so that the final sync is short and does not delay
+ * the syncs of the store. */
+static void write_back(struct blob_files *files, int fd, off_t end, size_t size)
 {
     off_t done = (end - (off_t)size) / WRITEBACK * WRITEBACK;
 
     if (end / WRITEBACK * WRITEBACK > done &&
         sync_file_range(fd, done, WRITEBACK, SYNC_FILE_RANGE_WRITE) != 0 &&
         (errno == EIO || errno == ENOSPC)) {
-        die(files, "sync", errno); /* Else this file system or sandbox knows no such call. */
+        die(files, "sync", errno); /* Other errors mean that the call is unsupported. */
     }
 }
 
-static void write_piece(struct piece_files *files, const struct job *job)
+static void write_chunk(struct blob_files *files, const struct job *job)
 {
-    struct piece_file *file = file_of(files, job->id);
-    off_t at = (off_t)job->index * PIECE_FILE_STRIDE, end = at + (off_t)job->size;
+    struct blob_file *file = file_of(files, job->id);
+    off_t at = (off_t)job->index * BLOB_FILE_STRIDE, end = at + (off_t)job->size;
     size_t done = 0;
 
     file->grows = file->grows || end > file->size;
@@ -209,15 +209,15 @@ static void write_piece(struct piece_files *files, const struct job *job)
     write_back(files, file->fd, end, job->size);
 }
 
-static void sync_value(struct piece_files *files, const struct job *job)
+static void sync_value(struct blob_files *files, const struct job *job)
 {
     char path[PATH_SIZE];
 
     path_of(files, job->id, path);
     if (access(path, F_OK) != 0 && errno == ENOENT) {
-        return; /* It has been removed since. */
+        return; /* The value has been deleted in the meantime. */
     }
-    struct piece_file *file = file_of(files, job->id);
+    struct blob_file *file = file_of(files, job->id);
     file_sync(files, file);
     int error = files->options->sync != SYNC_OS ? directory_sync_parent(path) : 0;
     if (error != 0) {
@@ -226,9 +226,9 @@ static void sync_value(struct piece_files *files, const struct job *job)
     file->grows = false;
 }
 
-static void remove_value(struct piece_files *files, const struct job *job)
+static void remove_value(struct blob_files *files, const struct job *job)
 {
-    struct piece_file *file = find_open(files, job->id);
+    struct blob_file *file = find_open(files, job->id);
     char path[PATH_SIZE];
     struct stat status;
 
@@ -241,7 +241,7 @@ static void remove_value(struct piece_files *files, const struct job *job)
     }
 }
 
-/* Without waiting for a disk, or an error: a file whose name and inode are in memory. */
+/* Open a file only if its path and inode are cached, so that the call never blocks. */
 static int open_cached(const char *path)
 {
     const struct open_how how = {.flags = O_RDONLY | O_CLOEXEC, .resolve = RESOLVE_CACHED};
@@ -249,132 +249,130 @@ static int open_cached(const char *path)
     return (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof(how));
 }
 
-/* What is read has ended where the file does: nothing of it was left out for lack of time. */
-static bool is_whole(int fd, off_t end)
+/* Return whether a short read stopped at the end of the file rather than at an uncached page. */
+static bool ends_at(int fd, off_t end)
 {
     struct stat status;
 
     return fstat(fd, &status) == 0 && end == status.st_size;
 }
 
-enum err piece_files_read_cached(const struct piece_files *files, struct bytes key, struct buf *out)
+enum err blob_files_read_cached(const struct blob_files *files, struct bytes key, struct buf *out)
 {
     char path[PATH_SIZE];
 
-    ASSERT(key.size == PIECE_FILE_KEY_SIZE);
+    ASSERT(key.size == BLOB_FILE_KEY_SIZE);
     path_of(files, key.data, path);
     int fd = open_cached(path);
     if (fd < 0) {
-        return ERR_WOULD_BLOCK; /* Or an old kernel, or a sandbox: who waits finds out. */
+        return ERR_WOULD_BLOCK; /* A blocking read finds the real cause. */
     }
-    off_t at = (off_t)be32_at(key.data + BLOB_ID_SIZE) * PIECE_FILE_STRIDE;
-    struct iovec into = {buf_reserve(out, PIECE_FILE_STRIDE), PIECE_FILE_STRIDE};
+    off_t at = (off_t)be32_at(key.data + BLOB_ID_SIZE) * BLOB_FILE_STRIDE;
+    struct iovec into = {buf_reserve(out, BLOB_FILE_STRIDE), BLOB_FILE_STRIDE};
     ssize_t size = preadv2(fd, &into, 1, at, files->is_in_memory ? 0 : RWF_NOWAIT);
-    bool found = size == PIECE_FILE_STRIDE || (size > 0 && is_whole(fd, at + (off_t)size));
+    bool found = size == BLOB_FILE_STRIDE || (size > 0 && ends_at(fd, at + (off_t)size));
     (void)close(fd);
-    out->size -= PIECE_FILE_STRIDE - (found ? (size_t)size : 0);
+    out->size -= BLOB_FILE_STRIDE - (found ? (size_t)size : 0);
     return found ? OK : ERR_WOULD_BLOCK;
 }
 
-enum err piece_files_read(const struct piece_files *files, struct bytes key, struct buf *out)
+enum err blob_files_read(const struct blob_files *files, struct bytes key, struct buf *out)
 {
     char path[PATH_SIZE];
 
-    ASSERT(key.size == PIECE_FILE_KEY_SIZE);
+    ASSERT(key.size == BLOB_FILE_KEY_SIZE);
     path_of(files, key.data, path);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {
         return errno == ENOENT ? ERR_NOT_FOUND : ERR_IO;
     }
-    uint8_t *into = buf_reserve(out, PIECE_FILE_STRIDE);
-    ssize_t size = pread(fd, into, PIECE_FILE_STRIDE,
-                         (off_t)be32_at(key.data + BLOB_ID_SIZE) * PIECE_FILE_STRIDE);
+    uint8_t *into = buf_reserve(out, BLOB_FILE_STRIDE);
+    ssize_t size = pread(fd, into, BLOB_FILE_STRIDE,
+                         (off_t)be32_at(key.data + BLOB_ID_SIZE) * BLOB_FILE_STRIDE);
     (void)close(fd);
-    out->size -= (size_t)(PIECE_FILE_STRIDE - MAX(size, (ssize_t)0));
+    out->size -= (size_t)(BLOB_FILE_STRIDE - MAX(size, (ssize_t)0));
     return size < 0 ? ERR_IO : size == 0 ? ERR_NOT_FOUND : OK;
 }
 
-/* --- the thread ------------------------------------------------------------------------------- */
+/* --- The thread ------------------------------------------------------------------------------- */
 
-/* While pieces come their memory is kept: the loop would wait until the system has zeroed new one.
- */
-static void job_free(struct piece_files *files, struct job *job)
+/* Return a write job to the pool if there is space, and free any other job. */
+static void job_free(struct blob_files *files, struct job *job)
 {
     bool keeps = false;
 
-    if (job->kind == JOB_WRITE && uv_mutex_trylock(&files->spare_lock) == 0) {
-        keeps = files->spare_count < SPARE_MAX;
+    if (job->kind == JOB_WRITE && uv_mutex_trylock(&files->pool_lock) == 0) {
+        keeps = files->pool_count < POOL_MAX;
         if (keeps) {
-            list_push_back(&files->spare, &job->spare_link);
-            files->spare_count++;
+            list_push_back(&files->pool, &job->pool_link);
+            files->pool_count++;
         }
-        uv_mutex_unlock(&files->spare_lock);
+        uv_mutex_unlock(&files->pool_lock);
     }
     if (!keeps) {
         mem_free(job);
     }
 }
 
-static void job_do(struct piece_files *files, struct job *job)
+static void job_do(struct blob_files *files, struct job *job)
 {
     if (job->kind == JOB_WRITE) {
-        write_piece(files, job);
+        write_chunk(files, job);
     } else if (job->kind == JOB_REMOVE) {
         remove_value(files, job);
     } else {
         sync_value(files, job);
-        relay_put(&files->kept, &job->link);
+        relay_put(&files->synced, &job->link);
         wake_send(files->wake_loop);
         return;
     }
     job_free(files, job);
 }
 
-static struct job *take_spare(struct piece_files *files)
+static struct job *pool_take(struct blob_files *files)
 {
     struct job *job = NULL;
 
-    if (uv_mutex_trylock(&files->spare_lock) == 0) {
-        if (!list_empty(&files->spare)) {
-            /* The one used last: it is still in the processor's caches. */
-            job = CONTAINER_OF(files->spare.prev, struct job, spare_link);
-            list_remove(&job->spare_link);
-            files->spare_count--;
+    if (uv_mutex_trylock(&files->pool_lock) == 0) {
+        if (!list_empty(&files->pool)) {
+            /* The most recently used job is still in the CPU cache. */
+            job = CONTAINER_OF(files->pool.prev, struct job, pool_link);
+            list_remove(&job->pool_link);
+            files->pool_count--;
         }
-        uv_mutex_unlock(&files->spare_lock);
+        uv_mutex_unlock(&files->pool_lock);
     }
     return job;
 }
 
-/* Nobody else has any more to do with it, or takes one now and then. */
-static void free_spare(struct piece_files *files)
+static void pool_free(struct blob_files *files)
 {
-    for (struct job *job = take_spare(files); job != NULL; job = take_spare(files)) {
+    for (struct job *job = pool_take(files); job != NULL; job = pool_take(files)) {
         mem_free(job);
     }
 }
 
-static void wait_for_job(struct piece_files *files)
+static void wait_for_job(struct blob_files *files)
 {
     struct timespec until;
 
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += SPARE_KEEP_S;
-    if (files->spare_count == 0) {
+    until.tv_sec += POOL_IDLE_S;
+    if (files->pool_count == 0) {
         (void)sem_wait(&files->work);
     } else if (sem_timedwait(&files->work, &until) != 0 && errno == ETIMEDOUT) {
-        free_spare(files);
+        pool_free(files);
     }
 }
 
 static void run(void *context)
 {
-    struct piece_files *files = context;
+    struct blob_files *files = context;
 
     int result = setpriority(PRIO_PROCESS, 0 /* this thread */, NICE);
     MAYBE(result != 0);
     for (;;) {
-        bool is_stopping = atomic_load(&files->is_stopping); /* Then no more comes. */
+        bool is_stopping = atomic_load(&files->is_stopping); /* No job follows it. */
         struct relay_link *link = relay_take(&files->jobs);
         if (link == NULL && is_stopping) {
             return;
@@ -390,11 +388,11 @@ static void run(void *context)
     }
 }
 
-/* --- the loop's side -------------------------------------------------------------------------- */
+/* --- Calls from the event loop ---------------------------------------------------------------- */
 
-/* Not before there is something to do. After a kill -9 clients see their connections end when the
- * last thread has, and one of low priority takes ten times as long for that on a busy machine. */
-static void start_thread(struct piece_files *files)
+/* Start the thread only when it is needed. After kill -9, sockets close when the last thread has
+ * exited, and a low-priority thread takes ten times as long on a busy machine. */
+static void start_thread(struct blob_files *files)
 {
     if (!files->has_thread) {
         int result = uv_thread_create(&files->thread, run, files);
@@ -403,15 +401,14 @@ static void start_thread(struct piece_files *files)
     }
 }
 
-static struct job *job_new(struct piece_files *files, enum job_kind kind)
+static struct job *job_new(struct blob_files *files, enum job_kind kind)
 {
-    struct job *job = kind == JOB_WRITE ? take_spare(files) : NULL;
+    struct job *job = kind == JOB_WRITE ? pool_take(files) : NULL;
 
-    return job != NULL ? job
-                       : mem_alloc(sizeof(*job) + (kind == JOB_WRITE ? PIECE_FILE_STRIDE : 0));
+    return job != NULL ? job : mem_alloc(sizeof(*job) + (kind == JOB_WRITE ? BLOB_FILE_STRIDE : 0));
 }
 
-static void job_queue(struct piece_files *files, struct job *job, struct bytes key)
+static void job_queue(struct blob_files *files, struct job *job, struct bytes key)
 {
     ASSERT(key.size >= BLOB_ID_SIZE);
     memcpy(job->id, key.data, BLOB_ID_SIZE);
@@ -420,7 +417,7 @@ static void job_queue(struct piece_files *files, struct job *job, struct bytes k
     (void)sem_post(&files->work);
 }
 
-static void job_add(struct piece_files *files, enum job_kind kind, struct bytes key,
+static void job_add(struct blob_files *files, enum job_kind kind, struct bytes key,
                     uint64_t request, struct bytes stored)
 {
     struct job *job = job_new(files, kind);
@@ -433,43 +430,43 @@ static void job_add(struct piece_files *files, enum job_kind kind, struct bytes 
     job_queue(files, job, key);
 }
 
-void piece_files_write(struct piece_files *files, struct bytes key, struct bytes stored)
+void blob_files_write(struct blob_files *files, struct bytes key, struct bytes stored)
 {
-    ASSERT(key.size == PIECE_FILE_KEY_SIZE);
-    ASSERT(stored.size > 0 && stored.size <= PIECE_FILE_STRIDE);
+    ASSERT(key.size == BLOB_FILE_KEY_SIZE);
+    ASSERT(stored.size > 0 && stored.size <= BLOB_FILE_STRIDE);
     job_add(files, JOB_WRITE, key, 0, stored);
 }
 
-void piece_files_keep(struct piece_files *files, struct bytes id, uint64_t request)
+void blob_files_sync(struct blob_files *files, struct bytes id, uint64_t request)
 {
-    job_add(files, JOB_KEEP, id, request, (struct bytes){NULL, 0});
+    job_add(files, JOB_SYNC, id, request, (struct bytes){NULL, 0});
 }
 
-void piece_files_remove(struct piece_files *files, struct bytes id)
+void blob_files_remove(struct blob_files *files, struct bytes id)
 {
     job_add(files, JOB_REMOVE, id, 0, (struct bytes){NULL, 0});
 }
 
-bool piece_files_kept(struct piece_files *files, uint64_t *request)
+bool blob_files_take_synced(struct blob_files *files, uint64_t *request)
 {
-    end_if_failed(files);
-    files->told = files->told != NULL ? files->told : relay_take(&files->kept);
-    if (files->told == NULL) {
+    exit_if_failed(files);
+    files->taken = files->taken != NULL ? files->taken : relay_take(&files->synced);
+    if (files->taken == NULL) {
         return false;
     }
-    struct job *job = CONTAINER_OF(files->told, struct job, link);
-    files->told = files->told->next;
+    struct job *job = CONTAINER_OF(files->taken, struct job, link);
+    files->taken = files->taken->next;
     *request = job->request;
     mem_free(job);
     return true;
 }
 
-/* --- life cycle ------------------------------------------------------------------------------- */
+/* --- Startup and shutdown --------------------------------------------------------------------- */
 
-/* The name of a file as the id that it stands for. */
+/* Parse a file name into a value id. */
 static bool id_of(const char *name, uint8_t id[BLOB_ID_SIZE])
 {
-    if (strlen(name) != PIECE_FILE_NAME_SIZE - 1) {
+    if (strlen(name) != BLOB_FILE_NAME_SIZE - 1) {
         return false;
     }
     for (size_t i = 0; i < BLOB_ID_SIZE; i++) {
@@ -492,20 +489,20 @@ static bool is_known(struct storage *storage, const uint8_t *id)
     enum err err = storage_get(storage, STORAGE_META, (struct bytes){name, sizeof(name)},
                                STORAGE_TIER_ALL, &head);
     buf_release(&head);
-    return err != ERR_NOT_FOUND; /* Who cannot read it deletes nothing. */
+    return err != ERR_NOT_FOUND; /* After a read error the file is kept. */
 }
 
-/* How long the file of a whole value is. */
+/* Return the file size of a complete value. */
 static off_t size_of(const struct blob_ref *ref)
 {
     uint32_t last = (uint32_t)((ref->size - 1) / ref->piece_size);
 
-    return (off_t)last * PIECE_FILE_STRIDE + PIECE_FILE_STRIDE - (off_t)BLOB_PIECE_MAX +
+    return (off_t)last * BLOB_FILE_STRIDE + BLOB_FILE_STRIDE - (off_t)BLOB_PIECE_MAX +
            (off_t)blob_piece_size(ref, last);
 }
 
-/* The file of a value that this head says is whole is not, and so the core has to know. */
-static bool is_broken(const struct piece_files *files, const struct storage_entry *head)
+/* Return whether the store records the value as complete but its file is short or missing. */
+static bool is_truncated(const struct blob_files *files, const struct storage_entry *head)
 {
     char path[PATH_SIZE];
     struct blob_ref ref;
@@ -521,9 +518,9 @@ static bool is_broken(const struct piece_files *files, const struct storage_entr
     return stat(path, &status) == 0 ? status.st_size < size_of(&ref) : errno == ENOENT;
 }
 
-/* With `sync = os` a power failure can take a value's file and leave the records. What nothing is
- * noted of, and a record names, is fetched from the other owners (blob_on_named). */
-static void forget_broken(struct piece_files *files, struct storage *storage)
+/* With `sync = os`, a power failure can lose a file but keep its records. Delete the metadata of
+ * such values, so that the core fetches them from the other replicas. */
+static void forget_truncated(struct blob_files *files, struct storage *storage)
 {
     struct storage_range range = {.family = STORAGE_META,
                                   .from = BYTES_LITERAL("b"),
@@ -540,12 +537,12 @@ static void forget_broken(struct piece_files *files, struct storage *storage)
     buf_init(&from, SIZE_MAX);
     while (more && storage_scan(storage, &range, &arena, &heads, &count, &more) == OK) {
         for (size_t i = 0; i < count; i++) {
-            if (is_broken(files, &heads[i])) {
+            if (is_truncated(files, &heads[i])) {
                 storage_delete(storage, STORAGE_META, heads[i].key);
                 forgotten++;
             }
         }
-        if (more) { /* Behind the last one. */
+        if (more) { /* Continue after the last key. */
             buf_clear(&from);
             buf_put_bytes(&from, heads[count - 1].key);
             buf_put_u8(&from, 0);
@@ -557,16 +554,15 @@ static void forget_broken(struct piece_files *files, struct storage *storage)
     arena_release(&arena);
     if (forgotten > 0) {
         log_line(files->log, LOG_WARNING,
-                 "%zu large values have lost their files in %s: fetching them from their other "
-                 "owners",
+                 "%zu large values have lost their files in %s: fetching them from other replicas",
                  forgotten, files->options->data_dir);
         if (storage_commit(storage) != OK) {
-            return; /* The next commit says so, too. */
+            return; /* The next commit reports the failure. */
         }
     }
 }
 
-static void look_at_files(struct piece_files *files, struct storage *storage)
+static void remove_orphan_files(struct blob_files *files, struct storage *storage)
 {
     char path[PATH_SIZE];
     uint8_t id[BLOB_ID_SIZE];
@@ -591,24 +587,24 @@ static void look_at_files(struct piece_files *files, struct storage *storage)
     }
 }
 
-void piece_files_begin(struct piece_files *files, struct log *log, const struct options *options,
-                       struct storage *storage, const struct wake *wake_loop)
+void blob_files_init(struct blob_files *files, struct log *log, const struct options *options,
+                     struct storage *storage, const struct wake *wake_loop)
 {
-    *files = (struct piece_files){.log = log, .options = options, .wake_loop = wake_loop};
+    *files = (struct blob_files){.log = log, .options = options, .wake_loop = wake_loop};
     atomic_init(&files->bytes, 0);
     struct statfs system;
     files->is_in_memory = statfs(options->data_dir, &system) == 0 && system.f_type == TMPFS_MAGIC;
     for (size_t i = 0; i < ARRAY_COUNT(files->open); i++) {
         files->open[i].fd = -1;
     }
-    list_init(&files->spare);
-    forget_broken(files, storage);
-    look_at_files(files, storage);
-    uv_mutex_init(&files->spare_lock);
+    list_init(&files->pool);
+    forget_truncated(files, storage);
+    remove_orphan_files(files, storage);
+    uv_mutex_init(&files->pool_lock);
     (void)sem_init(&files->work, 0, 0);
 }
 
-void piece_files_end(struct piece_files *files)
+void blob_files_release(struct blob_files *files)
 {
     uint64_t request;
 
@@ -620,9 +616,9 @@ void piece_files_end(struct piece_files *files)
     for (size_t i = 0; i < ARRAY_COUNT(files->open); i++) {
         file_close(&files->open[i]);
     }
-    while (piece_files_kept(files, &request)) {
+    while (blob_files_take_synced(files, &request)) {
     }
-    free_spare(files);
+    pool_free(files);
     (void)sem_destroy(&files->work);
-    uv_mutex_destroy(&files->spare_lock);
+    uv_mutex_destroy(&files->pool_lock);
 }

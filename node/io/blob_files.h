@@ -1,18 +1,18 @@
-/* node/io/blob_files.h - pieces of large values, each value in a file of its own.
+/* node/io/blob_files.h - stores the chunks of each large value in a file of its own.
  *
- * Shell. What large values cost is processor time and the disk's: so their bytes go past the store,
- * whose log and files would take them twice, and past the loop, which only hands them over. One
- * thread writes them, syncs them and deletes files, in the order in which it was told to, and gives
- * way to all others. Files lie in the store's directory, so they go where it goes:
+ * Large values bypass RocksDB, which would write them twice (log and table files). One low-priority
+ * thread writes, syncs and deletes the files in the order of the requests, so the event loop only
+ * copies the chunks. The files are inside the store's directory and move with it:
  *
- *     store/pieces/ID of the value, in hex     piece i begins at i * PIECE_FILE_STRIDE
+ *     store/pieces/<value id in hex>     chunk i starts at offset i * BLOB_FILE_STRIDE
  *
- * They are no part of the store's commits. A value counts once it is kept (piece_files_keep), and
- * its file goes once the commit is durable after which nothing names it. A file that the store
- * knows nothing of was left by a power failure, and is deleted at the start; a value whose file is
- * not whole any more is forgotten there, so that the core fetches it again.
+ * The files are not part of the store's commits. A record may refer to a value only after
+ * blob_files_sync(), and the file is deleted only after the commit that removes the last reference
+ * is durable. At startup, files that the store does not know are deleted, and values whose file is
+ * incomplete are dropped from the store so that the core fetches them again.
  *
- * A write or sync that fails ends the process, as one of the store does. */
+ * A failed write or sync ends the process, as it does for the store. Unless noted otherwise, the
+ * functions must be called from the event loop. */
 #pragma once
 
 #include "base/list.h"
@@ -24,68 +24,70 @@
 
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <uv.h> /* Last: it brings the system's MIN and MAX, which then give way to ours. */
+#include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
 
 enum {
-    PIECE_FILE_NAME_SIZE = 2 * BLOB_ID_SIZE + 1,
-    PIECE_FILE_KEY_SIZE =
-        BLOB_ID_SIZE + 4, /* With the number of the piece, as the core names it. */
-    PIECE_FILES_OPEN = 64,
-    PIECE_FILE_STRIDE = 8 + BLOB_PIECE_MAX, /* A checksum goes before each. */
+    BLOB_FILE_NAME_SIZE = 2 * BLOB_ID_SIZE + 1,
+    BLOB_FILE_KEY_SIZE = BLOB_ID_SIZE + 4, /* The value id and the chunk index. */
+    BLOB_FILES_OPEN_MAX = 64,
+    BLOB_FILE_STRIDE = 8 + BLOB_PIECE_MAX, /* A checksum precedes each chunk. */
 };
 
-/* One that the thread has open. */
-struct piece_file {
+/* A file that the thread has open. */
+struct blob_file {
     uint8_t id[BLOB_ID_SIZE];
-    int fd; /* -1: none. */
+    int fd; /* -1 if the slot is free. */
     int64_t size;
-    uint64_t used; /* The larger, the later it was. */
-    bool grows;    /* It has since it was last kept: so nothing names the value yet. */
+    uint64_t used; /* Value of blob_files.uses at the last use, for LRU eviction. */
+    bool grows;    /* The file has grown since blob_files_sync(), so nothing refers to it. */
     bool is_dirty; /* Written since its last sync. */
 };
 
-struct piece_files {
+struct blob_files {
     struct log *log;
     const struct options *options;
-    const struct wake *wake_loop; /* Something is kept. */
-    bool is_in_memory;            /* The file system: then no read waits. */
-    atomic_uint_least64_t bytes;
-    struct piece_file open[PIECE_FILES_OPEN]; /* The thread's. */
+    const struct wake *wake_loop; /* Signalled when a sync completes or a job fails. */
+    bool is_in_memory;            /* The files are on tmpfs, so reads never block. */
+    atomic_uint_least64_t bytes;  /* Total size of the files. */
+    struct blob_file open[BLOB_FILES_OPEN_MAX]; /* Used only by the thread. */
     uint64_t uses;
-    uv_thread_t thread;           /* From the first job on; */
-    bool has_thread;              /* the loop's. */
-    sem_t work;                   /* Counts what was put into */
-    struct relay jobs;            /* this; as much as the core lets be owed: BLOB_OWED_MAX. */
-    struct relay kept;            /* Jobs that are done, */
-    struct relay_link *told;      /* and those that piece_files_kept has taken out of it. */
-    _Atomic(const char *) failed; /* NULL: nothing has. */
-    int error;
+    uv_thread_t thread; /* Started with the first job. */
+    bool has_thread;
+    sem_t work;               /* Posted once per job. */
+    struct relay jobs;        /* Jobs for the thread; the core's flow control bounds them. */
+    struct relay synced;      /* Completed sync jobs. */
+    struct relay_link *taken; /* Completed sync jobs taken from `synced` but not yet reported. */
+    _Atomic(const char *) failed; /* The operation that failed, or NULL. */
+    int error;                    /* Its errno value. */
     atomic_bool is_stopping;
-    /* Memory of jobs that are done: what is new has to be zeroed first. Who does not get the lock
-     * at once does without. */
-    uv_mutex_t spare_lock;
-    struct list spare;
-    atomic_uint spare_count;
+    /* Finished write jobs, kept because new memory causes page faults. The lock is only tried,
+     * never waited for. */
+    uv_mutex_t pool_lock;
+    struct list pool;
+    atomic_uint pool_count;
 };
 
-/* See to it that the store and the files know of each other, and start the thread. All is borrowed.
- */
-void piece_files_begin(struct piece_files *files, struct log *log, const struct options *options,
-                       struct storage *storage, const struct wake *wake_loop);
-/* Do what is left to do and end the thread. */
-void piece_files_end(struct piece_files *files);
-/* Write a piece, which is copied. `key` is the value's id and the number of the piece. */
-void piece_files_write(struct piece_files *files, struct bytes key, struct bytes stored);
-/* Make all durable that was written of a value so far; then piece_files_kept tells `request`. */
-void piece_files_keep(struct piece_files *files, struct bytes id, uint64_t request);
-/* Take one that is done. Return false when there is none. Ends the process after a failure. */
-bool piece_files_kept(struct piece_files *files, uint64_t *request);
-/* Delete a value's file. */
-void piece_files_remove(struct piece_files *files, struct bytes id);
-/* Append a piece, and perhaps bytes behind it. Any thread. Return OK, ERR_NOT_FOUND or ERR_IO. */
-MUST_CHECK enum err piece_files_read(const struct piece_files *files, struct bytes key,
-                                     struct buf *out);
-/* The same for the loop, from the system's memory, where new pieces are. Return OK; or
- * ERR_WOULD_BLOCK for all else, and append nothing then. */
-MUST_CHECK enum err piece_files_read_cached(const struct piece_files *files, struct bytes key,
-                                            struct buf *out);
+/* Reconcile the files with `storage` as described above. All arguments are borrowed. */
+void blob_files_init(struct blob_files *files, struct log *log, const struct options *options,
+                     struct storage *storage, const struct wake *wake_loop);
+/* Finish the queued jobs, stop the thread and free everything. */
+void blob_files_release(struct blob_files *files);
+/* Queue a write of one chunk with its checksum; `stored` is copied. `key` is the value id followed
+ * by the big-endian chunk index. */
+void blob_files_write(struct blob_files *files, struct bytes key, struct bytes stored);
+/* Queue a sync of all chunks written to the value so far. blob_files_take_synced() then returns
+ * `request`. */
+void blob_files_sync(struct blob_files *files, struct bytes id, uint64_t request);
+/* Get the request of one completed sync, or return false if there is none. Ends the process if a
+ * job has failed. */
+bool blob_files_take_synced(struct blob_files *files, uint64_t *request);
+/* Queue the deletion of a value's file. */
+void blob_files_remove(struct blob_files *files, struct bytes id);
+/* Append a chunk to `out`, possibly followed by padding. Blocks; thread-safe. Return OK,
+ * ERR_NOT_FOUND or ERR_IO. */
+MUST_CHECK enum err blob_files_read(const struct blob_files *files, struct bytes key,
+                                    struct buf *out);
+/* Append a chunk to `out` if it is in the page cache. Return OK, or ERR_WOULD_BLOCK without
+ * appending anything. */
+MUST_CHECK enum err blob_files_read_cached(const struct blob_files *files, struct bytes key,
+                                           struct buf *out);

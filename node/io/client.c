@@ -1,13 +1,40 @@
-/* node/io/client.c - one struct client per connection; map by id. */
 #include "node/io/client.h"
 
-#include "node/io/client_backlog.h"
+#include "node/io/socket.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
+
+enum {
+    BACKLOG_DIVISOR = 4, /* All backlogs may use this fraction of maxmemory-clients. */
+    BACKLOG_CHECK_MS = 100,
+    BACKLOG_TIMEOUTS = 60, /* A stuck client is closed after this many request timeouts. */
+};
+
+struct client {
+    struct stream stream;
+    struct client_set *set;
+    uint64_t id;
+    char address[64];
+    struct list closing_link; /* In set->closing. */
+    bool is_paused;           /* The core has paused reading. */
+    bool is_overflowing;      /* Reading is paused because too many replies are unsent. */
+    uint64_t above_soft_ns;   /* Start of the time above pubsub-output-soft-bytes, or 0. */
+    uint64_t message_bytes;   /* Extra output limit for the pub/sub messages that are queued. */
+
+    struct list backlog_link; /* In set->backlogged. */
+    struct buf backlog;       /* Requests that arrived while the client was stuck. */
+    size_t backlog_at;        /* Bytes of `backlog` that the core has received. */
+    size_t last_pending;      /* Unsent reply bytes at the last check. */
+    uint64_t next_check_ms;   /* Time of the next check. */
+    bool is_stuck;            /* The client read no reply between two checks. */
+    uint64_t full_since_ns;   /* Start of the time for which the backlog has been full, or 0. */
+    bool has_eof;             /* EOF follows the backlog. */
+};
 
 static struct client *client_of(struct stream *stream)
 {
@@ -19,20 +46,222 @@ static uint64_t pause_bytes(const struct client_set *set)
     return options_pause_bytes(set->options, set->open_count);
 }
 
-/* A client without TCP_NODELAY that writes a request in pieces holds the next one back until the
- * last is acknowledged (Nagle), and Linux delays that by 40 ms in hope of a reply to send it with.
- * There will be none to half a request, so it goes at once. A piece that happens to end as a line
- * waits as ever: whole requests end so, and a system call for each would cost more. So does one
- * that fills the buffer: more is there, and to acknowledge it would have this thread carry what the
- * client sends next. */
-static void acknowledge_piece(const struct stream *stream, struct bytes bytes)
+static void backlog_unwatch(struct client *client)
+{
+    list_remove(&client->backlog_link);
+    client->is_stuck = false;
+}
+
+/* Close the connection now, and log the reason. */
+static void client_abort(struct client *client, const char *why)
+{
+    struct client_set *set = client->set;
+    uint64_t id = client->id;
+
+    log_line(set->log, LOG_WARNING, "client %s closed: %s", client->address, why);
+    (void)map_remove(&set->clients, id);
+    backlog_unwatch(client);
+    stream_close(&client->stream);
+    loop_defer_event(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = id;
+}
+
+/* --- The backlog of a client that reads no replies -------------------------------------------- */
+
+static void backlog_on_timer(uv_timer_t *timer);
+
+static bool backlog_has_space(const struct client *client)
+{
+    const struct client_set *set = client->set;
+    uint64_t limit = set->options->clients_max_bytes;
+
+    return client->backlog.size < set->options->max_request_bytes / 2 &&
+           (limit == 0 || set->backlog_bytes < limit / BACKLOG_DIVISOR);
+}
+
+/* Start or stop reading from the socket, as the client's state requires. */
+static void update_reading(struct client *client)
+{
+    bool accepts = !client->is_paused && !client->is_overflowing;
+
+    if (accepts && (client->backlog.size > 0 || client->has_eof)) {
+        uv_timer_start(&client->set->backlog_timer, backlog_on_timer, 0, 0);
+        accepts = false;
+    }
+    stream_read(&client->stream, accepts || (client->is_stuck && backlog_has_space(client)));
+}
+
+static void backlog_free(struct client *client)
+{
+    ASSERT(client->set->backlog_bytes >= client->backlog.size);
+    client->set->backlog_bytes -= client->backlog.size;
+    buf_release(&client->backlog);
+    client->backlog_at = 0;
+}
+
+/* Pass the next part of the backlog, or the EOF after it, to the core. */
+static void backlog_deliver(struct client *client)
+{
+    struct client_set *set = client->set;
+    uint64_t id = client->id;
+    size_t size = MIN(client->backlog.size - client->backlog_at, (size_t)LOOP_READ_SIZE);
+    struct event event = {.type = EVENT_CLIENT_EOF, .client_eof = {.id = id}};
+
+    if (size > 0) {
+        event.type = EVENT_CLIENT_BYTES;
+        event.client_bytes =
+            (struct connection_bytes){id, {client->backlog.data + client->backlog_at, size}};
+        client->backlog_at += size;
+    } else {
+        client->has_eof = false;
+    }
+    loop_event(set->loop, &event);
+    if (map_get(&set->clients, id) == client) {
+        if (client->backlog_at == client->backlog.size) {
+            backlog_free(client);
+        }
+        update_reading(client);
+    }
+}
+
+/* Return whether the client has been deadlocked for too long: it reads nothing, has more to send,
+ * and its backlog is full. */
+static bool backlog_timed_out(struct client *client, size_t pending)
+{
+    uint64_t now_ns = uv_hrtime();
+    uv_os_fd_t fd;
+    int more = 0;
+    bool waits = pending >= client->last_pending && !backlog_has_space(client) &&
+                 uv_fileno((const uv_handle_t *)&client->stream.tcp, &fd) == 0 &&
+                 ioctl(fd, FIONREAD, &more) == 0 && more > 0;
+
+    if (!waits || client->full_since_ns == 0) {
+        client->full_since_ns = waits ? now_ns : 0;
+    }
+    return waits && now_ns - client->full_since_ns >=
+                        client->set->options->request_timeout_ms * (BACKLOG_TIMEOUTS * 1000000ULL);
+}
+
+static void backlog_check(struct client *client)
+{
+    size_t pending = stream_pending(&client->stream);
+
+    if (!client->is_overflowing) {
+        if (client->backlog.size == 0 && !client->has_eof) {
+            list_remove(&client->backlog_link);
+        } else if (!client->is_paused) {
+            backlog_deliver(client);
+        }
+        return;
+    }
+    uint64_t now_ms = uv_now(&client->set->loop->uv);
+    if (now_ms < client->next_check_ms) {
+        return; /* The timer fired for another client. */
+    }
+    client->next_check_ms = now_ms + BACKLOG_CHECK_MS;
+    if (backlog_timed_out(client, pending)) {
+        client_abort(client, "its pipeline exceeds the buffer limits, and it reads no replies "
+                             "(max-request-bytes, maxmemory-clients)");
+        return;
+    }
+    client->is_stuck = client->is_stuck || pending >= client->last_pending;
+    client->last_pending = pending;
+    if (client->is_stuck) {
+        update_reading(client);
+        struct event event = {.type = EVENT_CLIENT_BLOCKED,
+                              .client_blocked = {.id = client->id,
+                                                 .unsent_bytes = stream_memory(&client->stream) +
+                                                                 client->backlog.size}};
+        loop_event(client->set->loop, &event);
+    }
+}
+
+static void backlog_on_timer(uv_timer_t *timer)
+{
+    struct client_set *set = timer->data;
+    struct list seen;
+
+    list_init(&seen);
+    while (!list_empty(&set->backlogged)) {
+        struct list *link = set->backlogged.next;
+        list_remove(link);
+        list_push_back(&seen, link);
+        backlog_check(CONTAINER_OF(link, struct client, backlog_link));
+    }
+    while (!list_empty(&seen)) {
+        struct list *link = seen.next;
+        list_remove(link);
+        list_push_back(&set->backlogged, link);
+    }
+    if (!list_empty(&set->backlogged) && !uv_is_active((const uv_handle_t *)timer)) {
+        uv_timer_start(timer, backlog_on_timer, BACKLOG_CHECK_MS, 0);
+    }
+}
+
+static void backlog_set_init(struct client_set *set)
+{
+    list_init(&set->backlogged);
+    uv_timer_init(&set->loop->uv, &set->backlog_timer);
+    set->backlog_timer.data = set;
+}
+
+static void backlog_init(struct client *client)
+{
+    list_init(&client->backlog_link);
+    buf_init(&client->backlog, SIZE_MAX);
+}
+
+/* Start checking a client that has just begun to overflow. */
+static void backlog_watch(struct client *client)
+{
+    struct client_set *set = client->set;
+
+    client->last_pending = SIZE_MAX;
+    client->next_check_ms = 0;
+    if (list_empty(&client->backlog_link)) {
+        list_push_back(&set->backlogged, &client->backlog_link);
+    }
+    if (!uv_is_active((const uv_handle_t *)&set->backlog_timer)) {
+        uv_timer_start(&set->backlog_timer, backlog_on_timer, BACKLOG_CHECK_MS, 0);
+    }
+}
+
+/* Add `bytes` to the backlog if the client is stuck. Return whether they were added. */
+static bool backlog_append(struct client *client, struct bytes bytes)
+{
+    if (client->is_stuck) {
+        client->set->backlog_bytes += bytes.size;
+        if (client->backlog_at > client->backlog.size / 2) {
+            client->set->backlog_bytes -= client->backlog_at;
+            buf_consume(&client->backlog, client->backlog_at);
+            client->backlog_at = 0;
+        }
+        buf_put_bytes(&client->backlog, bytes);
+        update_reading(client);
+    }
+    return client->is_stuck;
+}
+
+static bool backlog_append_eof(struct client *client)
+{
+    client->has_eof = client->is_stuck;
+    return client->is_stuck;
+}
+
+/* --- Connections ------------------------------------------------------------------------------ */
+
+/* Acknowledge a partial request at once. A client without TCP_NODELAY holds back the rest until the
+ * first part is acknowledged (Nagle's algorithm), and Linux delays that ACK by 40 ms. To save
+ * system calls, skip reads that end in a newline, as complete requests do, and reads that fill the
+ * buffer, where more data is already waiting. */
+static void ack_partial_request(const struct stream *stream, struct bytes bytes)
 {
     uv_os_fd_t fd;
     const int on = 1;
 
     if (bytes.size < LOOP_READ_SIZE && bytes.data[bytes.size - 1] != '\n' &&
         uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0) {
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof(on)); /* For speed only. */
+        /* Only an optimisation. */
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof(on));
     }
 }
 
@@ -41,15 +270,15 @@ static void on_broken(struct stream *stream, const char *reason)
     struct client *client = client_of(stream);
     log_line(client->set->log, LOG_DEBUG, "client %s: %s", client->address, reason);
     (void)map_remove(&client->set->clients, client->id);
-    late_leave(client);
+    backlog_unwatch(client);
     struct event event = {.type = EVENT_CLIENT_CLOSED, .client_closed = {.id = client->id}};
     loop_event(stream->loop, &event);
     stream_close(stream);
 }
 
-/* Nobody waits any more for what it has asked. While this node stood still it may have gone to
- * another one, and written what this would replace. */
-static bool has_left(const struct stream *stream)
+/* Return whether the client has closed its side. If it did so while this process was paused, it may
+ * have retried on another node, and its old requests could overwrite newer writes. */
+static bool has_hung_up(const struct stream *stream)
 {
     struct pollfd it = {.events = POLLRDHUP};
 
@@ -59,12 +288,12 @@ static bool has_left(const struct stream *stream)
 static void on_bytes(struct stream *stream, struct bytes bytes)
 {
     struct client *client = client_of(stream);
-    if (loop_woke(stream->loop) && has_left(stream)) {
-        on_broken(stream, "it left while this node stood still");
+    if (loop_was_paused(stream->loop) && has_hung_up(stream)) {
+        on_broken(stream, "it disconnected while this node was paused");
         return;
     }
-    acknowledge_piece(stream, bytes);
-    if (late_keeps(client, bytes)) {
+    ack_partial_request(stream, bytes);
+    if (backlog_append(client, bytes)) {
         return;
     }
     struct event event = {.type = EVENT_CLIENT_BYTES,
@@ -72,10 +301,10 @@ static void on_bytes(struct stream *stream, struct bytes bytes)
     loop_event(stream->loop, &event);
 }
 
-static void on_ended(struct stream *stream)
+static void on_eof(struct stream *stream)
 {
     struct client *client = client_of(stream);
-    if (late_keeps_end(client)) {
+    if (backlog_append_eof(client)) {
         return;
     }
     struct event event = {.type = EVENT_CLIENT_EOF, .client_eof = {.id = client->id}};
@@ -87,32 +316,32 @@ static void on_drained(struct stream *stream)
     struct client *client = client_of(stream);
     if (client->is_overflowing && stream_pending(stream) < pause_bytes(client->set) / 2) {
         client->is_overflowing = client->is_stuck = false;
-        client_read(client);
+        update_reading(client);
         struct event event = {.type = EVENT_CLIENT_BLOCKED, .client_blocked = {.id = client->id}};
         loop_event(stream->loop, &event);
     }
 }
 
-static void ending_leave(struct client *client)
+static void closing_remove(struct client *client)
 {
-    client->set->ending_count -= !list_empty(&client->ending_link);
-    list_remove(&client->ending_link);
+    client->set->closing_count -= !list_empty(&client->closing_link);
+    list_remove(&client->closing_link);
 }
 
-/* The core bounds the open connections. Connections that it has ended linger for STREAM_END_MS, and
- * a flood of them must not use up the descriptors. */
-static void close_ending(struct client_set *set)
+/* Close lingering connections if descriptors run short. The core limits only open connections, and
+ * those that it has closed linger for STREAM_END_MS. */
+static void close_lingering(struct client_set *set)
 {
-    if (set->clients.count + set->ending_count < set->open_max) {
+    if (set->clients.count + set->closing_count < set->open_max) {
         return;
     }
     loop_slice(set->loop); /* Their last replies are written first. */
-    for (int pass = 0; pass < 2 && set->clients.count + set->ending_count >= set->open_max;
+    for (int pass = 0; pass < 2 && set->clients.count + set->closing_count >= set->open_max;
          pass++) {
-        LIST_FOR_SAFE (item, after, &set->ending) {
-            struct client *client = CONTAINER_OF(item, struct client, ending_link);
+        LIST_FOR_SAFE (item, after, &set->closing) {
+            struct client *client = CONTAINER_OF(item, struct client, closing_link);
             if (pass == 1 || stream_pending(&client->stream) == 0) {
-                ending_leave(client);
+                closing_remove(client);
                 stream_close(&client->stream);
             }
         }
@@ -124,13 +353,13 @@ static void on_released(struct stream *stream)
     struct client *client = client_of(stream);
     ASSERT(client->set->open_count > 0);
     client->set->open_count--;
-    ending_leave(client);
-    late_forget(client);
+    closing_remove(client);
+    backlog_free(client);
     mem_free(client);
 }
 
-static const struct stream_owner STREAM_OWNER = {on_bytes, on_broken, on_ended, on_drained,
-                                                 on_released};
+static const struct stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, on_eof, on_drained,
+                                                         on_released};
 
 static void on_accept(uv_stream_t *handle, int status)
 {
@@ -145,9 +374,10 @@ static void on_accept(uv_stream_t *handle, int status)
     struct client *client = mem_alloc_zero(1, sizeof(*client));
     client->set = set;
     client->id = set->id_next++;
-    late_init(client);
-    list_init(&client->ending_link);
-    stream_init(&client->stream, set->loop, &STREAM_OWNER, set->options->client_output_max_bytes);
+    backlog_init(client);
+    list_init(&client->closing_link);
+    stream_init(&client->stream, set->loop, &STREAM_CALLBACKS,
+                set->options->client_output_max_bytes);
     set->open_count++;
     int result = uv_accept(handle, (uv_stream_t *)&client->stream.tcp);
     if (result != 0) {
@@ -163,7 +393,7 @@ static void on_accept(uv_stream_t *handle, int status)
                                           .listener_mode = listener_mode,
                                           .address = client->address}};
     loop_event(set->loop, &event);
-    close_ending(set);
+    close_lingering(set);
 }
 
 void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
@@ -176,8 +406,8 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
     set->open_max = open_max;
     set->id_next = 1;
     map_init(&set->clients);
-    list_init(&set->ending);
-    late_set_init(set);
+    list_init(&set->closing);
+    backlog_set_init(set);
 }
 
 enum err client_set_listen(struct client_set *set)
@@ -193,7 +423,7 @@ enum err client_set_listen(struct client_set *set)
         uv_tcp_init(&set->loop->uv, &listener->tcp);
         listener->is_open = true;
         listener->tcp.data = set;
-        int result = loop_listen(set->loop, &listener->tcp, addresses[listener_mode], on_accept);
+        int result = socket_listen(set->loop, &listener->tcp, addresses[listener_mode], on_accept);
         if (result != 0) {
             log_line(set->log, LOG_ERROR, "%s %s cannot be opened: %s", keys[listener_mode],
                      addresses[listener_mode], uv_strerror(result));
@@ -203,8 +433,8 @@ enum err client_set_listen(struct client_set *set)
     return OK;
 }
 
-/* Redis's two bounds for subscribers: one at once, the other after a time. Who has read all may get
- * one message of any size. */
+/* Apply Redis's hard and soft output limits for subscribers. A subscriber with an empty queue may
+ * receive one message of any size. */
 static bool subscriber_is_slow(struct client *client, size_t size)
 {
     const struct options *options = client->set->options;
@@ -216,21 +446,9 @@ static bool subscriber_is_slow(struct client *client, size_t size)
     } else if (client->above_soft_ns == 0) {
         client->above_soft_ns = now_ns;
     }
-    bool late = client->above_soft_ns != 0 &&
-                now_ns - client->above_soft_ns > options->pubsub_output_soft_ms * 1000000ULL;
-    return late || (pending > 0 && pending + size > options->pubsub_output_max_bytes);
-}
-
-void client_cut(struct client *client, const char *why)
-{
-    struct client_set *set = client->set;
-    uint64_t id = client->id;
-
-    log_line(set->log, LOG_WARNING, "client %s closed: %s", client->address, why);
-    (void)map_remove(&set->clients, id);
-    late_leave(client);
-    stream_close(&client->stream);
-    loop_event_later(set->loop, EVENT_CLIENT_CLOSED, 1)->event.client_closed.id = id;
+    bool too_long = client->above_soft_ns != 0 &&
+                    now_ns - client->above_soft_ns > options->pubsub_output_soft_ms * 1000000ULL;
+    return too_long || (pending > 0 && pending + size > options->pubsub_output_max_bytes);
 }
 
 static void client_send(struct client *client, const struct effect_client_send *effect)
@@ -241,32 +459,32 @@ static void client_send(struct client *client, const struct effect_client_send *
     size_t pending = stream_pending(stream);
     uint64_t message_bytes = effect->message_size;
     if (message_bytes > 0 && subscriber_is_slow(client, message_bytes)) {
-        client_cut(client, "it does not read what it has subscribed to (pubsub-output-max-bytes, "
-                           "pubsub-output-soft-bytes)");
+        client_abort(client, "the subscriber reads its messages too slowly "
+                             "(pubsub-output-max-bytes, pubsub-output-soft-bytes)");
         return;
     }
     client->message_bytes = pending == 0 ? 0 : client->message_bytes;
-    if (message_bytes > 0) { /* Within bounds of its own; client-output-max-bytes is for replies. */
+    if (message_bytes > 0) { /* Messages do not count against client-output-max-bytes. */
         client->message_bytes = MAX(client->message_bytes, pending + message_bytes);
     }
     stream_limit(stream, set->options->client_output_max_bytes + client->message_bytes);
-    enum err err = effect->share != NULL ? stream_share(stream, effect->share, effect->bytes)
+    enum err err = effect->share != NULL ? stream_send_shared(stream, effect->share, effect->bytes)
                                          : stream_send(stream, effect->bytes);
     if (err != OK) {
-        client_cut(client, "more than client-output-max-bytes of unread replies");
+        client_abort(client, "more than client-output-max-bytes of unread replies");
         return;
     }
     if (!client->is_overflowing && stream_pending(stream) > pause_bytes(set)) {
         client->is_overflowing = true;
-        late_watch(client);
-        client_read(client);
-        struct loop_later *later = loop_event_later(set->loop, EVENT_CLIENT_BLOCKED, 1);
+        backlog_watch(client);
+        update_reading(client);
+        struct deferred_event *later = loop_defer_event(set->loop, EVENT_CLIENT_BLOCKED, 1);
         later->event.client_blocked.id = client->id;
-        later->event.client_blocked.unsent_bytes = stream_weight(stream);
+        later->event.client_blocked.unsent_bytes = stream_memory(stream);
     }
 }
 
-void client_set_carry_out(struct client_set *set, const struct effect *effect)
+void client_set_execute(struct client_set *set, const struct effect *effect)
 {
     uint64_t id = effect->type == EFFECT_CLIENT_SEND    ? effect->client_send.id
                   : effect->type == EFFECT_CLIENT_PAUSE ? effect->client_pause.id
@@ -280,14 +498,14 @@ void client_set_carry_out(struct client_set *set, const struct effect *effect)
         client_send(client, &effect->client_send);
     } else if (effect->type == EFFECT_CLIENT_PAUSE) {
         client->is_paused = effect->client_pause.paused;
-        client_read(client);
+        update_reading(client);
     } else {
         ASSERT(effect->type == EFFECT_CLIENT_CLOSE);
         (void)map_remove(&set->clients, id);
-        late_leave(client);
+        backlog_unwatch(client);
         stream_end(&client->stream);
-        list_push_back(&set->ending, &client->ending_link);
-        set->ending_count++;
+        list_push_back(&set->closing, &client->closing_link);
+        set->closing_count++;
     }
 }
 
@@ -304,7 +522,7 @@ void client_set_unlisten(struct client_set *set)
 void client_set_close(struct client_set *set)
 {
     client_set_unlisten(set);
-    uv_close((uv_handle_t *)&set->late_timer, NULL);
+    uv_close((uv_handle_t *)&set->backlog_timer, NULL);
     MAP_FOR (i, &set->clients) {
         struct client *client = set->clients.slots[i].value;
         stream_close(&client->stream);

@@ -9,29 +9,32 @@
 #include <string.h>
 #include <unistd.h>
 
-/* magic 8 | format u8 | flags u8 | name size u8 | serial u64 | node id 16 | cluster id 16 | epoch
- * u64 | boot u64 | commit u64 | hash u64 | machine 16 | name 64 | zeros | XXH3-64 of all before */
+/* Slot layout, with big-endian integers:
+ *
+ *     magic 8 | format u8 | flags u8 | name size u8 | serial u64 | node id 16 | cluster id 16 |
+ *     epoch u64 | boot u64 | commit u64 | hash u64 | boot id 16 | name | zeros | XXH3-64 of the
+ * rest */
 static const char MAGIC[] = "RFANCHOR";
 
 enum {
     FORMAT = 1,
-    FLAG_FORMED = 1,
-    FLAG_ACCEPTED = 2,
-    CHECKSUM_AT = ANCHOR_SLOT_SIZE - 8,
+    FLAG_BOOTSTRAPPED = 1,
+    FLAG_RECOVERED = 2,
+    CHECKSUM_AT = COMMIT_MARKER_SLOT_SIZE - 8,
     FILE_MODE = 0600,
 };
 
-void anchor_encode(const struct commit_marker *commit_marker, uint64_t serial,
-                   uint8_t out[ANCHOR_SLOT_SIZE])
+void commit_marker_encode(const struct commit_marker *commit_marker, uint64_t serial,
+                          uint8_t out[COMMIT_MARKER_SLOT_SIZE])
 {
     struct buf slot;
     size_t name_size = strlen(commit_marker->name);
 
-    buf_init(&slot, ANCHOR_SLOT_SIZE);
+    buf_init(&slot, COMMIT_MARKER_SLOT_SIZE);
     buf_put(&slot, MAGIC, 8);
     buf_put_u8(&slot, FORMAT);
-    buf_put_u8(&slot, (uint8_t)((commit_marker->bootstrapped ? FLAG_FORMED : 0) |
-                                (commit_marker->recovered ? FLAG_ACCEPTED : 0)));
+    buf_put_u8(&slot, (uint8_t)((commit_marker->bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
+                                (commit_marker->recovered ? FLAG_RECOVERED : 0)));
     buf_put_u8(&slot, (uint8_t)name_size);
     buf_put_be64(&slot, serial);
     buf_put(&slot, commit_marker->node_id, sizeof(commit_marker->node_id));
@@ -42,14 +45,14 @@ void anchor_encode(const struct commit_marker *commit_marker, uint64_t serial,
     buf_put_be64(&slot, commit_marker->hash);
     buf_put(&slot, commit_marker->boot_id, sizeof(commit_marker->boot_id));
     buf_put(&slot, commit_marker->name, name_size);
-    memset(out, 0, ANCHOR_SLOT_SIZE);
+    memset(out, 0, COMMIT_MARKER_SLOT_SIZE);
     memcpy(out, slot.data, slot.size);
     buf_release(&slot);
     be64_set(out + CHECKSUM_AT, hash_xxh3((struct bytes){out, CHECKSUM_AT}));
 }
 
-enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct commit_marker *commit_marker,
-                       uint64_t *serial)
+enum err commit_marker_decode(const uint8_t slot[COMMIT_MARKER_SLOT_SIZE],
+                              struct commit_marker *commit_marker, uint64_t *serial)
 {
     struct reader in = reader_of((struct bytes){slot, CHECKSUM_AT});
 
@@ -75,20 +78,21 @@ enum err anchor_decode(const uint8_t slot[ANCHOR_SLOT_SIZE], struct commit_marke
         return ERR_CORRUPT;
     }
     memcpy(out.name, reader_bytes(&in, name_size).data, name_size);
-    out.bootstrapped = (flags & FLAG_FORMED) != 0;
-    out.recovered = (flags & FLAG_ACCEPTED) != 0;
+    out.bootstrapped = (flags & FLAG_BOOTSTRAPPED) != 0;
+    out.recovered = (flags & FLAG_RECOVERED) != 0;
     *commit_marker = out;
     *serial = number;
     return in.failed ? ERR_CORRUPT : OK;
 }
 
-int anchor_open(struct anchor_file *file, const char *directory, struct commit_marker *found,
-                bool *is_found)
+int commit_marker_open(struct commit_marker_file *file, const char *directory,
+                       struct commit_marker *found, bool *is_found)
 {
-    uint8_t slot[ANCHOR_SLOT_SIZE];
+    uint8_t slot[COMMIT_MARKER_SLOT_SIZE];
 
-    /* Also when it is there: who made it may have had no time to sync its name. */
-    *file = (struct anchor_file){.fd = -1, .is_new = true};
+    /* An existing file also counts as new: its creator may have crashed before syncing the
+     * directory. */
+    *file = (struct commit_marker_file){.fd = -1, .is_new = true};
     *is_found = false;
     if (snprintf(file->path, sizeof(file->path), "%s/anchor", directory) >=
         (int)sizeof(file->path)) {
@@ -101,11 +105,12 @@ int anchor_open(struct anchor_file *file, const char *directory, struct commit_m
     if (file->fd < 0) {
         return errno;
     }
-    for (unsigned i = 0; i < ANCHOR_SLOTS; i++) {
+    for (unsigned i = 0; i < COMMIT_MARKER_SLOTS; i++) {
         struct commit_marker commit_marker;
         uint64_t serial;
-        ssize_t size = pread(file->fd, slot, sizeof(slot), (off_t)i * ANCHOR_SLOT_SIZE);
-        if (size == ANCHOR_SLOT_SIZE && anchor_decode(slot, &commit_marker, &serial) == OK &&
+        ssize_t size = pread(file->fd, slot, sizeof(slot), (off_t)i * COMMIT_MARKER_SLOT_SIZE);
+        if (size == COMMIT_MARKER_SLOT_SIZE &&
+            commit_marker_decode(slot, &commit_marker, &serial) == OK &&
             (!*is_found || serial > file->serial)) {
             *is_found = true;
             *found = commit_marker;
@@ -116,21 +121,21 @@ int anchor_open(struct anchor_file *file, const char *directory, struct commit_m
     return 0;
 }
 
-int anchor_write(struct anchor_file *file, const struct commit_marker *commit_marker)
+int commit_marker_write(struct commit_marker_file *file, const struct commit_marker *commit_marker)
 {
-    uint8_t slot[ANCHOR_SLOT_SIZE];
-    off_t at = (off_t)file->slot * ANCHOR_SLOT_SIZE;
+    uint8_t slot[COMMIT_MARKER_SLOT_SIZE];
+    off_t at = (off_t)file->slot * COMMIT_MARKER_SLOT_SIZE;
 
-    anchor_encode(commit_marker, ++file->serial, slot);
+    commit_marker_encode(commit_marker, ++file->serial, slot);
     ssize_t size = pwrite(file->fd, slot, sizeof(slot), at);
-    if (size != ANCHOR_SLOT_SIZE) {
+    if (size != COMMIT_MARKER_SLOT_SIZE) {
         return size < 0 ? errno : ENOSPC;
     }
     file->is_dirty = true;
     return 0;
 }
 
-int anchor_sync(struct anchor_file *file, uint64_t now_ns)
+int commit_marker_sync(struct commit_marker_file *file, uint64_t now_ns)
 {
     if (!file->is_dirty) {
         return 0;
@@ -147,7 +152,7 @@ int anchor_sync(struct anchor_file *file, uint64_t now_ns)
     return error;
 }
 
-void anchor_close(struct anchor_file *file)
+void commit_marker_close(struct commit_marker_file *file)
 {
     if (file->fd >= 0) {
         close(file->fd);

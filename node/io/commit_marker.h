@@ -1,37 +1,39 @@
-/* node/io/commit_marker.h - the file `anchor` beside the store: what the store must hold at least.
+/* node/io/commit_marker.h - the file DATA-DIR/anchor, which holds the commit marker.
  *
- * Shell. Two slots of 512 bytes, each with a serial number and a checksum; the valid one with the
- * higher serial counts. Between two fdatasyncs the same slot is written again and again; then the
- * other one is taken, so that the last one that is certainly on the disk is never written over. */
+ * The file has two slots of 512 bytes, each with a serial number and a checksum. The valid slot
+ * with the higher serial number is current. Writes go to one slot until it is synced and then
+ * switch to the other, so a torn write never destroys the last durable marker. */
 #pragma once
 
-#include "node/node.h"
+#include "node/env/event.h"
 
-enum { ANCHOR_SLOT_SIZE = 512, ANCHOR_SLOTS = 2 };
+enum { COMMIT_MARKER_SLOT_SIZE = 512, COMMIT_MARKER_SLOTS = 2 };
 
-struct anchor_file {
-    int fd; /* -1: closed. */
+struct commit_marker_file {
+    int fd; /* -1 if closed. */
     uint64_t serial;
-    unsigned slot;      /* The one to write. */
-    bool is_dirty;      /* Written, not synced. */
-    bool is_new;        /* Its name may not be durable yet. */
-    uint64_t synced_ns; /* Monotonic, of the last fdatasync. */
+    unsigned slot;      /* The slot that the next write goes to. */
+    bool is_dirty;      /* A write has not been synced yet. */
+    bool is_new;        /* The directory entry may not be durable yet. */
+    uint64_t synced_ns; /* Monotonic time of the last sync. */
     char path[OPTIONS_TEXT_MAX + 16];
 };
 
-/* A slot as it lies on the disk. */
-void anchor_encode(const struct commit_marker *commit_marker, uint64_t serial,
-                   uint8_t out[ANCHOR_SLOT_SIZE]);
-/* Return OK, ERR_CORRUPT, or ERR_UNSUPPORTED: of a later version. */
-MUST_CHECK enum err anchor_decode(const uint8_t in[ANCHOR_SLOT_SIZE],
-                                  struct commit_marker *commit_marker, uint64_t *serial);
+/* Encode one slot. */
+void commit_marker_encode(const struct commit_marker *commit_marker, uint64_t serial,
+                          uint8_t out[COMMIT_MARKER_SLOT_SIZE]);
+/* Decode one slot. Return OK, ERR_CORRUPT, or ERR_UNSUPPORTED for an unknown format version. */
+MUST_CHECK enum err commit_marker_decode(const uint8_t in[COMMIT_MARKER_SLOT_SIZE],
+                                         struct commit_marker *commit_marker, uint64_t *serial);
 
-/* Open DIRECTORY/anchor, or make it. *is_found: `found` was read from a valid slot. Return 0 or
- * errno. */
-int anchor_open(struct anchor_file *file, const char *directory, struct commit_marker *found,
-                bool *is_found);
-/* Hand it to the operating system: kill -9 does not lose it. Return 0 or errno. */
-int anchor_write(struct anchor_file *file, const struct commit_marker *commit_marker);
-/* Make it durable. Return 0 or errno. */
-int anchor_sync(struct anchor_file *file, uint64_t now_ns);
-void anchor_close(struct anchor_file *file);
+/* Open or create the file in `directory`. If it has a valid slot, store the current marker in
+ * `found` and set `*is_found`. Return 0 or an errno value. */
+int commit_marker_open(struct commit_marker_file *file, const char *directory,
+                       struct commit_marker *found, bool *is_found);
+/* Write a marker without syncing: it survives a crash of the process, but not of the machine.
+ * Return 0 or an errno value. */
+int commit_marker_write(struct commit_marker_file *file, const struct commit_marker *commit_marker);
+/* Make the last write durable. `now_ns` is the monotonic time. Return 0 or an errno value. */
+int commit_marker_sync(struct commit_marker_file *file, uint64_t now_ns);
+/* Close the file if it is open. */
+void commit_marker_close(struct commit_marker_file *file);

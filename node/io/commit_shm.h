@@ -1,19 +1,19 @@
-/* node/io/commit_shm.h - the last commit, in memory that outlives the process and not the machine.
+/* node/io/commit_shm.h - the last commit, in shared memory that survives a crash of the process.
  *
- * Shell. A page of shared memory (/dev/shm) per data directory. It is written with every commit,
- * after the store has handed it to the operating system and before anything of that turn leaves for
- * others. So a store that opens with just this commit has lost nothing that anybody can know,
- * whatever ended the process; and a machine that fails takes the page along. */
+ * Each data directory has one page in /dev/shm. The page is updated after every commit has reached
+ * the operating system, and before any message that depends on the commit is sent. A store that
+ * opens at exactly this commit has therefore lost nothing that another node or client has seen. A
+ * reboot discards the page. */
 #pragma once
 
-#include "node/node.h"
+#include "node/env/event.h"
 
-struct witness_page;
+struct commit_shm;
 
-/* The page of a data directory that no other process uses. `found`: what it said, all 0 where it is
- * new. Return NULL where there is no such memory: the node goes on without. */
-struct witness_page *witness_open(const char *directory, struct last_commit *found);
-/* Nothing happens without a page. */
-void witness_note(struct witness_page *page, uint64_t commit, uint64_t hash);
-/* After an orderly stop: the page goes. */
-void witness_close(struct witness_page *page);
+/* Map the page of `directory`, which the caller must have locked, and store its content in `found`
+ * (zero for a new page). Return NULL if shared memory is unavailable; the node works without it. */
+struct commit_shm *commit_shm_open(const char *directory, struct last_commit *found);
+/* Record a commit. Does nothing if `page` is NULL. */
+void commit_shm_write(struct commit_shm *page, uint64_t commit, uint64_t hash);
+/* Delete and free the page after a graceful shutdown. Does nothing if `page` is NULL. */
+void commit_shm_close(struct commit_shm *page);

@@ -1,7 +1,7 @@
-/* node/io/config_file.c - the only file that includes <ini.h>. */
 #include "node/io/config_file.h"
 
 #include "node/acl/acl.h"
+#include "node/config/parse.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 enum {
-    LINE_MAX_SIZE = 64 * 1024, /* initial-members of 256 nodes fit. */
-    PIECE_MAX = 150,           /* inih reads 200 bytes per line, see reader_next. */
+    LINE_MAX_SIZE = 64 * 1024, /* Enough for initial-members with 256 nodes. */
+    FRAGMENT_MAX = 150,        /* inih reads 200 bytes per line, see reader_next. */
     NAME_MAX_SIZE = 64,
     SECRET_MIN = 16,
 };
@@ -23,23 +23,22 @@ struct credential {
     size_t size;
 };
 
-/* inih as Debian builds it truncates lines at 200 bytes, but joins lines that begin with a blank.
- * So a long line is handed over in pieces, each after the first behind a blank, and on_value glues
- * them together. */
+/* Debian's inih truncates lines at 200 bytes but supports continuation lines. The reader therefore
+ * splits a long line into fragments, indents all but the first, and on_value() joins them again. */
 struct file_reader {
     FILE *file;
     struct options *options;
-    struct buf *words;
+    struct buf *error;
     const char *path;
-    char *line;               /* The current line of the file... */
-    size_t size, at;          /* ... and how much of it inih has seen. */
-    unsigned number;          /* Its number, from 1. */
-    bool glue;                /* The piece inih sees now goes on where the last one ended. */
-    bool goes_on;             /* It goes on with the key before it. */
-    char name[NAME_MAX_SIZE]; /* The key whose value is being collected; "" is none. */
-    unsigned name_number;     /* Its line. */
+    char *line;               /* The current line of the file. */
+    size_t size, at;          /* Its size, and the bytes already passed to inih. */
+    unsigned number;          /* Its line number, from 1. */
+    bool is_fragment;         /* inih is reading a later fragment of the line. */
+    bool is_continuation;     /* inih's current line continues the previous value. */
+    char name[NAME_MAX_SIZE]; /* The key whose value is being collected, or "". */
+    unsigned name_number;     /* The line number of that key. */
     struct buf value;
-    enum err err; /* The first error; nothing after it counts. */
+    enum err err; /* The first error; later ones are ignored. */
 };
 
 static void reader_fail(struct file_reader *reader, unsigned number, const char *text,
@@ -49,15 +48,15 @@ static void reader_fail(struct file_reader *reader, unsigned number, const char 
         return;
     }
     reader->err = ERR_INVALID;
-    buf_printf(reader->words, "%s:%u: %s", reader->path, number, text);
+    buf_printf(reader->error, "%s:%u: %s", reader->path, number, text);
     if (value != NULL) {
-        options_put_shown(reader->words, value);
+        parse_put_quoted(reader->error, value);
     }
 }
 
-/* What other programs' files mean by them would become part of a directory's name, or a password.
- */
-static void reader_check(struct file_reader *reader)
+/* Reject quotes and trailing # comments, which other formats allow. Here they would silently become
+ * part of a path or a password. */
+static void reader_check_value(struct file_reader *reader)
 {
     const struct buf *value = &reader->value;
     uint8_t first = value->size >= 2 ? value->data[0] : 0;
@@ -72,26 +71,26 @@ static void reader_check(struct file_reader *reader)
     }
 }
 
-/* The collected key is complete. */
+/* Apply the key whose value has been collected. */
 static void reader_set(struct file_reader *reader)
 {
     if (reader->name[0] != '\0' && reader->err == OK) {
-        reader_check(reader);
+        reader_check_value(reader);
     }
     if (reader->name[0] == '\0' || reader->err != OK) {
         return;
     }
-    struct buf words;
-    buf_init(&words, 1024);
+    struct buf error;
+    buf_init(&error, 1024);
     buf_put_u8(&reader->value, '\0');
     reader->err =
-        options_set(reader->options, reader->name, (const char *)reader->value.data, &words);
+        options_set(reader->options, reader->name, (const char *)reader->value.data, &error);
     if (reader->err != OK) {
         reader->err = ERR_INVALID;
-        buf_printf(reader->words, "%s:%u: ", reader->path, reader->name_number);
-        buf_put_bytes(reader->words, buf_bytes(&words));
+        buf_printf(reader->error, "%s:%u: ", reader->path, reader->name_number);
+        buf_put_bytes(reader->error, buf_bytes(&error));
     }
-    buf_release(&words);
+    buf_release(&error);
     reader->name[0] = '\0';
 }
 
@@ -99,10 +98,10 @@ static int on_value(void *context, const char *section, const char *name, const 
 {
     struct file_reader *reader = context;
     if (section[0] != '\0') {
-        return 1; /* Reported by reader_look. */
+        return 1; /* reader_check_line() reports sections. */
     }
-    if (reader->goes_on) {
-        if (!reader->glue) {
+    if (reader->is_continuation) {
+        if (!reader->is_fragment) {
             buf_put_u8(&reader->value, ' ');
         }
     } else {
@@ -121,13 +120,13 @@ static int on_value(void *context, const char *section, const char *name, const 
     return 1;
 }
 
-/* A word, then = or, as inih has it, a colon. */
+/* Return whether the line starts with a word followed by = or, as inih allows, a colon. */
 static bool has_key(const char *text)
 {
     size_t word = strcspn(text, " \t=:");
-    const char *behind = text + word + strspn(text + word, " \t");
+    const char *after = text + word + strspn(text + word, " \t");
 
-    return *behind == '=' || *behind == ':';
+    return *after == '=' || *after == ':';
 }
 
 /* Whether the line sets requirepass, possibly after a byte order mark. */
@@ -150,8 +149,8 @@ static bool has_comment(const char *text)
     return false;
 }
 
-/* Look at a new line before inih does, since inih would pass over what is wrong with it. */
-static void reader_look(struct file_reader *reader)
+/* Check a line before inih sees it, because inih would accept or skip some mistakes. */
+static void reader_check_line(struct file_reader *reader)
 {
     const char *start = reader->line + strspn(reader->line, " \t\r\n");
     if (*start == '\0' || *start == '#' || *start == ';') {
@@ -159,21 +158,21 @@ static void reader_look(struct file_reader *reader)
         reader->size = 1;
         return;
     }
-    reader->goes_on = start != reader->line && reader->name[0] != '\0';
+    reader->is_continuation = start != reader->line && reader->name[0] != '\0';
     /* Errors show only the first word of a line: the rest, or a lone word, can be a password. */
     size_t shown = strcspn(start, " \t\r\n");
     bool is_alone = start[shown + strspn(start + shown, " \t\r\n")] == '\0';
     char text[100];
     snprintf(text, sizeof(text), "%.*s", (int)MIN(shown, sizeof(text) - 1), start);
-    if (reader->goes_on && (is_password_line(start) || is_password_line(reader->name))) {
+    if (reader->is_continuation && (is_password_line(start) || is_password_line(reader->name))) {
         reader_fail(reader, reader->number,
                     "an indented line continues the previous value, and requirepass needs a line "
                     "of its own",
                     NULL);
     } else if (*start == '[') {
-        reader_fail(reader, reader->number, "there are no sections here, only key = value, not ",
-                    text);
-    } else if (!reader->goes_on && !has_key(start)) {
+        reader_fail(reader, reader->number,
+                    "sections are not supported; expected key = value, not ", text);
+    } else if (!reader->is_continuation && !has_key(start)) {
         reader_fail(reader, reader->number, is_alone ? "expected key = value" : "expected = after ",
                     is_alone ? NULL : text);
     } else if (is_password_line(start) && has_comment(start)) {
@@ -188,7 +187,7 @@ static bool reader_line(struct file_reader *reader)
 {
     int byte = '\0';
     reader->at = reader->size = 0;
-    reader->goes_on = false;
+    reader->is_continuation = false;
     while (byte != '\n' && (byte = getc(reader->file)) != EOF) {
         if (reader->size == 0) {
             reader->number++;
@@ -204,11 +203,11 @@ static bool reader_line(struct file_reader *reader)
         return false;
     }
     reader->line[reader->size] = '\0';
-    reader_look(reader);
-    if (reader->size > PIECE_MAX) { /* A comment must not hide in one of several pieces. */
+    reader_check_line(reader);
+    if (reader->size > FRAGMENT_MAX) { /* Strip a trailing comment before the line is split. */
         for (char *at = reader->line; (at = strchr(at, ';')) != NULL; at++) {
             if (isspace((unsigned char)at[-1]) != 0) {
-                memcpy(at, "\n", 2); /* ";" and its NUL were there. */
+                memcpy(at, "\n", 2); /* This overwrites the ';' and the byte after it. */
                 reader->size = strlen(reader->line);
                 break;
             }
@@ -217,7 +216,7 @@ static bool reader_line(struct file_reader *reader)
     return true;
 }
 
-/* What inih calls in place of fgets. */
+/* inih calls this instead of fgets(). */
 static char *reader_next(char *out, int out_size, void *context)
 {
     struct file_reader *reader = context;
@@ -225,50 +224,51 @@ static char *reader_next(char *out, int out_size, void *context)
         return NULL;
     }
     size_t left = reader->size - reader->at;
-    size_t piece = left;
-    if (left > PIECE_MAX) {
-        /* Blanks at either end of a piece would be lost, and '#' at its start begins a comment. */
+    size_t fragment = left;
+    if (left > FRAGMENT_MAX) {
+        /* Split between two alphanumeric characters: inih strips blanks and treats '#' specially.
+         */
         const char *from = reader->line + reader->at;
-        piece = PIECE_MAX;
-        while (piece > 0 && (isalnum((unsigned char)from[piece - 1]) == 0 ||
-                             isalnum((unsigned char)from[piece]) == 0)) {
-            piece--;
+        fragment = FRAGMENT_MAX;
+        while (fragment > 0 && (isalnum((unsigned char)from[fragment - 1]) == 0 ||
+                                isalnum((unsigned char)from[fragment]) == 0)) {
+            fragment--;
         }
-        if (piece == 0) {
+        if (fragment == 0) {
             reader_fail(reader, reader->number, "the line is too long", NULL);
             return NULL;
         }
     }
-    ASSERT((size_t)out_size > PIECE_MAX + 2);
-    reader->glue = reader->at > 0;
-    size_t blank = reader->glue ? 1 : 0;
-    if (reader->glue) {
-        reader->goes_on = true;
+    ASSERT((size_t)out_size > FRAGMENT_MAX + 2);
+    reader->is_fragment = reader->at > 0;
+    size_t blank = reader->is_fragment ? 1 : 0;
+    if (reader->is_fragment) {
+        reader->is_continuation = true;
         out[0] = ' ';
     }
-    memcpy(out + blank, reader->line + reader->at, piece);
-    out[blank + piece] = '\0';
-    reader->at += piece;
+    memcpy(out + blank, reader->line + reader->at, fragment);
+    out[blank + fragment] = '\0';
+    reader->at += fragment;
     return out;
 }
 
-enum err config_file(struct options *options, const char *path, struct buf *words)
+enum err config_file_read(struct options *options, const char *path, struct buf *error)
 {
     FILE *file = fopen(path, "re");
     if (file == NULL) {
-        buf_printf(words, "%s: cannot be read: %s", path, strerror(errno));
+        buf_printf(error, "%s: cannot be read: %s", path, strerror(errno));
         return ERR_IO;
     }
-    struct file_reader reader = {.file = file, .options = options, .words = words, .path = path};
+    struct file_reader reader = {.file = file, .options = options, .error = error, .path = path};
     reader.line = mem_alloc(LINE_MAX_SIZE);
     buf_init(&reader.value, LINE_MAX_SIZE);
     int result = ini_parse_stream(reader_next, &reader, on_value, &reader);
     reader_set(&reader);
-    if (result != 0) { /* Nothing new, unless a key is longer than a piece. */
+    if (result != 0) { /* Already reported, unless a key is longer than a fragment. */
         reader_fail(&reader, reader.number, "expected key = value", NULL);
     }
     if (reader.err == OK && ferror(file) != 0) {
-        buf_printf(words, "%s: cannot be read: %s", path, strerror(errno));
+        buf_printf(error, "%s: cannot be read: %s", path, strerror(errno));
         reader.err = ERR_IO;
     }
     buf_release(&reader.value);
@@ -277,13 +277,13 @@ enum err config_file(struct options *options, const char *path, struct buf *word
     return reader.err;
 }
 
-void config_put_unexpected(struct buf *words, char **arguments, int index)
+void config_file_put_unexpected(struct buf *error, char **arguments, int index)
 {
     char key[NAME_MAX_SIZE];
 
     for (int i = 0; i < index; i++) {
         if (strstr(arguments[i], "pass") != NULL) {
-            buf_printf(words, "argument %d, which is not shown because it follows a password",
+            buf_printf(error, "argument %d, which is not shown because it follows a password",
                        index + 1);
             return;
         }
@@ -291,17 +291,17 @@ void config_put_unexpected(struct buf *words, char **arguments, int index)
     size_t size = strcspn(arguments[index], " \t=");
     snprintf(key, sizeof(key), "%.*s%s", (int)MIN(size, sizeof(key)), arguments[index],
              arguments[index][size] == '\0' ? "" : "...");
-    options_put_shown(words, key);
+    parse_put_quoted(error, key);
 }
 
-bool config_is_option(const char *argument)
+bool config_file_is_option(const char *argument)
 {
     size_t size = strcspn(argument, "=");
 
     return strncmp(argument, "--", 2) == 0 && strcspn(argument, " \t") >= size;
 }
 
-void config_hide_passwords(int count, char **arguments, struct arena *arena)
+void config_file_hide_passwords(int count, char **arguments, struct arena *arena)
 {
     static const char KEY[] = "--requirepass=";
     const size_t size = sizeof(KEY) - 1;
@@ -316,16 +316,16 @@ void config_hide_passwords(int count, char **arguments, struct arena *arena)
     }
 }
 
-/* One step of the walk over the arguments. Return how many were used, 0 with words on error. */
+/* Parse one option and its value. Return the number of arguments used, or 0 on error. */
 static int argument_next(int count, char **arguments, char key[NAME_MAX_SIZE], const char **value,
-                         struct buf *words)
+                         struct buf *error)
 {
     const char *argument = arguments[0];
     const char *name = argument[1] == '-' ? argument + 2 : argument + 1;
     size_t size = argument[1] == '-' ? strcspn(name, "=") : 1;
     if (size >= NAME_MAX_SIZE) {
-        buf_printf(words, "unknown key ");
-        options_put_shown(words, name);
+        buf_printf(error, "unknown key ");
+        parse_put_quoted(error, name);
         return 0;
     }
     snprintf(key, NAME_MAX_SIZE, "%.*s", (int)size, name);
@@ -334,35 +334,35 @@ static int argument_next(int count, char **arguments, char key[NAME_MAX_SIZE], c
         return 1;
     }
     if (count < 2) {
-        buf_printf(words, "%s needs a value", argument);
+        buf_printf(error, "%s needs a value", argument);
         return 0;
     }
     *value = arguments[1];
     return 2;
 }
 
-/* Walk over all arguments and use the files, or everything else. */
-static enum err arguments_walk(struct options *options, int count, char **arguments, bool files,
-                               struct buf *words)
+/* Apply either only the -c files or only the other arguments. */
+static enum err apply_arguments(struct options *options, int count, char **arguments, bool files,
+                                struct buf *error)
 {
     for (int i = 0; i < count;) {
         char key[NAME_MAX_SIZE];
         const char *value;
-        if (!config_is_option(arguments[i]) && strcmp(arguments[i], "-c") != 0) {
-            buf_printf(words, "expected --key value or -c FILE, not ");
-            config_put_unexpected(words, arguments, i);
+        if (!config_file_is_option(arguments[i]) && strcmp(arguments[i], "-c") != 0) {
+            buf_printf(error, "expected --key value or -c FILE, not ");
+            config_file_put_unexpected(error, arguments, i);
             return ERR_INVALID;
         }
-        int used = argument_next(count - i, arguments + i, key, &value, words);
+        int used = argument_next(count - i, arguments + i, key, &value, error);
         if (used == 0) {
             return ERR_INVALID;
         }
         bool is_file = strcmp(arguments[i], "-c") == 0;
         enum err err = OK;
         if (is_file && files) {
-            err = config_file(options, value, words);
+            err = config_file_read(options, value, error);
         } else if (!is_file && !files) {
-            err = options_set(options, key, value, words) == OK ? OK : ERR_INVALID;
+            err = options_set(options, key, value, error) == OK ? OK : ERR_INVALID;
         }
         if (err != OK) {
             return err;
@@ -372,23 +372,24 @@ static enum err arguments_walk(struct options *options, int count, char **argume
     return OK;
 }
 
-enum err config_arguments(struct options *options, int count, char **arguments, struct buf *words)
+enum err config_file_read_arguments(struct options *options, int count, char **arguments,
+                                    struct buf *error)
 {
-    enum err err = arguments_walk(options, count, arguments, true /* files */, words);
-    return err != OK ? err : arguments_walk(options, count, arguments, false /* files */, words);
+    enum err err = apply_arguments(options, count, arguments, true /* files */, error);
+    return err != OK ? err : apply_arguments(options, count, arguments, false /* files */, error);
 }
 
 /* Read the file at `path`, which the option `key` names, without its final line ends. The checks
  * apply to the opened file, so a symbolic link counts as its target. */
 static enum err read_credential(const char *key, const char *path, struct credential *out,
-                                struct buf *words)
+                                struct buf *error)
 {
     FILE *file = fopen(path, "re");
     struct stat status;
     size_t size = file == NULL ? 0 : fread(out->bytes, 1, sizeof(out->bytes), file);
 
     if (file == NULL || ferror(file) != 0 || fstat(fileno(file), &status) != 0) {
-        buf_printf(words, "%s %s: cannot be read: %s", key, path, strerror(errno));
+        buf_printf(error, "%s %s: cannot be read: %s", key, path, strerror(errno));
         if (file != NULL) {
             fclose(file);
         }
@@ -396,7 +397,7 @@ static enum err read_credential(const char *key, const char *path, struct creden
     }
     fclose(file);
     if ((status.st_mode & (S_IWGRP | S_IRWXO)) != 0) {
-        buf_printf(words, "%s %s can be %s: chmod 600 or 640 it", key, path,
+        buf_printf(error, "%s %s can be %s: chmod 600 or 640 it", key, path,
                    (status.st_mode & S_IROTH) != 0 ? "read by others" : "changed or run by others");
         return ERR_INVALID;
     }
@@ -409,16 +410,16 @@ static enum err read_credential(const char *key, const char *path, struct creden
 }
 
 static enum err read_secret(const char *key, const char *path, uint8_t out[OPTIONS_SECRET_MAX],
-                            size_t *out_size, struct buf *words)
+                            size_t *out_size, struct buf *error)
 {
     struct credential secret;
-    enum err err = read_credential(key, path, &secret, words);
+    enum err err = read_credential(key, path, &secret, error);
 
     if (err != OK) {
         return err;
     }
     if (secret.size < SECRET_MIN || secret.size > OPTIONS_SECRET_MAX) {
-        buf_printf(words, "%s %s must hold %d to %d bytes", key, path, SECRET_MIN,
+        buf_printf(error, "%s %s must hold %d to %d bytes", key, path, SECRET_MIN,
                    OPTIONS_SECRET_MAX);
         return ERR_INVALID;
     }
@@ -427,11 +428,11 @@ static enum err read_secret(const char *key, const char *path, uint8_t out[OPTIO
     return OK;
 }
 
-enum err config_password_file(const char *key, const char *path, char out[OPTIONS_TEXT_MAX],
-                              struct buf *words)
+enum err config_file_read_password(const char *key, const char *path, char out[OPTIONS_TEXT_MAX],
+                                   struct buf *error)
 {
     struct credential password;
-    enum err err = read_credential(key, path, &password, words);
+    enum err err = read_credential(key, path, &password, error);
 
     if (err != OK) {
         return err;
@@ -439,7 +440,7 @@ enum err config_password_file(const char *key, const char *path, char out[OPTION
     if (password.size == 0 || password.size >= OPTIONS_TEXT_MAX ||
         memchr(password.bytes, '\0', password.size) != NULL ||
         memchr(password.bytes, '\n', password.size) != NULL) {
-        buf_printf(words, "%s %s must hold one line of 1 to %d bytes, without a NUL byte", key,
+        buf_printf(error, "%s %s must hold one line of 1 to %d bytes, without a NUL byte", key,
                    path, OPTIONS_TEXT_MAX - 1);
         return ERR_INVALID;
     }
@@ -448,32 +449,32 @@ enum err config_password_file(const char *key, const char *path, char out[OPTION
     return OK;
 }
 
-enum err config_password(struct options *options, struct buf *words)
+enum err config_file_resolve_password(struct options *options, struct buf *error)
 {
     if (options->requirepass_file[0] == '\0') {
         return OK;
     }
     if (options->requirepass[0] != '\0') {
-        buf_printf(words, "requirepass and requirepass-file exclude each other");
+        buf_printf(error, "requirepass and requirepass-file cannot be used together");
         return ERR_INVALID;
     }
-    return config_password_file("requirepass-file", options->requirepass_file, options->requirepass,
-                                words);
+    return config_file_read_password("requirepass-file", options->requirepass_file,
+                                     options->requirepass, error);
 }
 
-static enum err read_users(struct options *options, struct buf *words)
+static enum err read_users(struct options *options, struct buf *error)
 {
     const char *path = options->users_file;
     FILE *file = fopen(path, "re");
     if (file == NULL) {
-        buf_printf(words, "users-file %s: cannot be read: %s", path, strerror(errno));
+        buf_printf(error, "users-file %s: cannot be read: %s", path, strerror(errno));
         return ERR_IO;
     }
     size_t size = fread(options->users, 1, sizeof(options->users), file);
     bool failed = ferror(file) != 0;
     fclose(file);
     if (failed || size == sizeof(options->users) || memchr(options->users, '\0', size) != NULL) {
-        buf_printf(words, "users-file %s must be a text file of less than %zu bytes", path,
+        buf_printf(error, "users-file %s must be a text file of less than %zu bytes", path,
                    sizeof(options->users));
         return ERR_INVALID;
     }
@@ -483,7 +484,7 @@ static enum err read_users(struct options *options, struct buf *words)
     buf_init(&problem, 4096);
     bool good = acl_load(acl, (struct bytes){(const uint8_t *)options->users, size}, &problem);
     if (!good) {
-        buf_printf(words, "users-file %s, %.*s", path, (int)problem.size,
+        buf_printf(error, "users-file %s, %.*s", path, (int)problem.size,
                    (const char *)problem.data);
     }
     options->default_user = !acl_default(acl)->loaded_from_file ? DEFAULT_USER_AS_REQUIREPASS
@@ -494,44 +495,44 @@ static enum err read_users(struct options *options, struct buf *words)
     return good ? OK : ERR_INVALID;
 }
 
-/* A host's name may hold what a node's may not. */
-static void name_by_host(struct options *options)
+/* Use the host name, or "node" if that is not a valid node name. */
+static void set_name_from_host(struct options *options)
 {
     char host[sizeof(options->node_name)] = "";
-    if (gethostname(host, sizeof(host) - 1) != 0 || !options_is_name(host, "._-")) {
+    if (gethostname(host, sizeof(host) - 1) != 0 || !parse_is_name(host, "._-")) {
         snprintf(host, sizeof(host), "%s", "node");
     }
     snprintf(options->node_name, sizeof(options->node_name), "%s", host);
 }
 
-enum err config_finish(struct options *options, struct buf *words)
+enum err config_file_finish(struct options *options, struct buf *error)
 {
     if (options->node_name[0] == '\0') {
-        name_by_host(options);
+        set_name_from_host(options);
     }
-    enum err password = config_password(options, words);
+    enum err password = config_file_resolve_password(options, error);
     if (password != OK) {
         return password;
     }
     if (options->secret_file[0] != '\0') {
         enum err err = read_secret("secret-file", options->secret_file, options->secret,
-                                   &options->secret_size, words);
+                                   &options->secret_size, error);
         if (err != OK) {
             return err;
         }
     }
     if (options->accept_secret_file[0] != '\0') {
         enum err err = read_secret("accept-secret-file", options->accept_secret_file,
-                                   options->accept_secret, &options->accept_secret_size, words);
+                                   options->accept_secret, &options->accept_secret_size, error);
         if (err != OK) {
             return err;
         }
     }
     if (options->users_file[0] != '\0') {
-        enum err err = read_users(options, words);
+        enum err err = read_users(options, error);
         if (err != OK) {
             return err;
         }
     }
-    return options_check(options, words);
+    return options_check(options, error);
 }

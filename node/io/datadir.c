@@ -1,7 +1,7 @@
 #include "node/io/datadir.h"
 
 #include "node/io/ballast.h"
-#include "node/io/format.h"
+#include "quorum/record/blob_ref.h"
 #include "storage/directory.h"
 #include "storage/rocks.h"
 #include "storage/rocks_manifest.h"
@@ -19,7 +19,7 @@
 
 enum { PATH_SIZE = OPTIONS_TEXT_MAX + 64, FILES_OPEN = 16, MEGABYTE = 1024 * 1024 };
 
-static const char DAMAGED[] = "store.damaged-";
+static const char CORRUPT_PREFIX[] = "store.damaged-";
 
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *at)
 {
@@ -29,8 +29,8 @@ static int remove_one(const char *path, const struct stat *status, int type, str
     return remove(path);
 }
 
-/* Bytes of files in a directory whose names begin with a digit, or with anything. There may be very
- * many: who needs to know no more than that it is `enough` does not wait for the rest. */
+/* Sum the sizes of the files in a directory: all of them, or those whose name starts with a digit.
+ * Stop early once the sum reaches `enough`. */
 static uint64_t bytes_in(const char *path, bool all, uint64_t enough)
 {
     DIR *dir = opendir(path);
@@ -50,37 +50,37 @@ static uint64_t bytes_in(const char *path, bool all, uint64_t enough)
     return bytes;
 }
 
-/* Table files and logs of a store, whose names are numbers, and large values. */
-static uint64_t held_bytes(const char *store, uint64_t enough)
+/* Return the size of a store's table files, logs and large values, or at least `enough`. */
+static uint64_t store_bytes(const char *store_path, uint64_t enough)
 {
     char path[PATH_SIZE];
 
-    (void)snprintf(path, sizeof(path), "%s/pieces", store);
-    uint64_t bytes = bytes_in(store, false, enough);
+    (void)snprintf(path, sizeof(path), "%s/pieces", store_path);
+    uint64_t bytes = bytes_in(store_path, false, enough);
     return bytes < enough ? bytes + bytes_in(path, true, enough - bytes) : bytes;
 }
 
-/* While the store merges table files both what it reads and what it writes are there: at most so
- * much, of 8 new files and 16 others as large as a write buffer. */
-enum { MERGE_BUFFERS = 24 };
+/* During a compaction, input and output files coexist. The output is at most 24 write buffers: 8
+ * new files and 16 older ones. */
+enum { COMPACTION_BUFFERS = 24 };
 
-/* A merge takes all the room there is, and then a write that finds none ends the process; so after
- * a start none begins before there is enough for it. */
-static uint64_t merge_needs(const struct options *options)
+/* Return the free space that compaction needs. With less, a compaction could fill the disk, and the
+ * next write would end the process. */
+static uint64_t compaction_space(const struct options *options)
 {
-    uint64_t most = MERGE_BUFFERS * options->write_buffer_bytes;
+    uint64_t most = COMPACTION_BUFFERS * options->write_buffer_bytes;
     char path[PATH_SIZE];
 
     (void)snprintf(path, sizeof(path), "%s/store", options->data_dir);
-    return MIN(held_bytes(path, most), most) + options->disk_reserve_bytes / 4;
+    return MIN(store_bytes(path, most), most) + options->disk_reserve_bytes / 4;
 }
 
-/* Delete what was put aside before, but for a store that holds more than twice as much as the one
- * in `store`: that one has not caught up since, and the other may be the only copy there is. Return
- * 0 or errno. */
-static int remove_damaged(struct log *log, const char *directory, const char *store)
+/* Delete the corrupt stores that were moved aside earlier. Keep any that is more than twice as
+ * large as the current store: the node has not caught up since, so it may hold the only copy.
+ * Return 0 or an errno value. */
+static int remove_corrupt_stores(struct log *log, const char *directory, const char *store_path)
 {
-    uint64_t holds = held_bytes(store, UINT64_MAX);
+    uint64_t holds = store_bytes(store_path, UINT64_MAX);
     DIR *dir = opendir(directory);
     int error = dir == NULL ? errno : 0;
 
@@ -88,10 +88,10 @@ static int remove_damaged(struct log *log, const char *directory, const char *st
          entry = readdir(dir)) {
         char path[PATH_SIZE];
         bool is_old =
-            strncmp(entry->d_name, DAMAGED, sizeof(DAMAGED) - 1) == 0 &&
+            strncmp(entry->d_name, CORRUPT_PREFIX, sizeof(CORRUPT_PREFIX) - 1) == 0 &&
             snprintf(path, sizeof(path), "%s/%s", directory, entry->d_name) < (int)sizeof(path);
-        if (is_old && held_bytes(path, UINT64_MAX) <= 2 * holds) {
-            log_line(log, LOG_WARNING, "deleting %s: only the last damaged store is kept", path);
+        if (is_old && store_bytes(path, UINT64_MAX) <= 2 * holds) {
+            log_line(log, LOG_WARNING, "deleting %s: only the last corrupt store is kept", path);
             error = nftw(path, remove_one, FILES_OPEN, FTW_DEPTH | FTW_PHYS) != 0 ? errno : 0;
         }
     }
@@ -101,14 +101,15 @@ static int remove_damaged(struct log *log, const char *directory, const char *st
     return error;
 }
 
-/* Rename the store at `path`, and say how in `aside`. Return false after words in the log. */
+/* Rename the store at `path` and write the new name to `aside`. Return false after logging an
+ * error. */
 static bool set_aside(struct log *log, const char *directory, const char *path,
                       char aside[PATH_SIZE])
 {
-    int error = remove_damaged(log, directory, path);
+    int error = remove_corrupt_stores(log, directory, path);
     long long at = (long long)time(NULL);
-    do { /* Another one may be of this second. */
-        snprintf(aside, PATH_SIZE, "%s/%s%lld", directory, DAMAGED, at++);
+    do { /* The name may already have been used in this second. */
+        snprintf(aside, PATH_SIZE, "%s/%s%lld", directory, CORRUPT_PREFIX, at++);
     } while (access(aside, F_OK) == 0);
     if (error == 0 && rename(path, aside) != 0) {
         error = errno;
@@ -117,14 +118,14 @@ static bool set_aside(struct log *log, const char *directory, const char *path,
         error = directory_sync_parent(path);
     }
     if (error != 0) {
-        log_line(log, LOG_ERROR, "the damaged store %s cannot be put aside as %s: %s", path, aside,
+        log_line(log, LOG_ERROR, "the corrupt store %s cannot be renamed to %s: %s", path, aside,
                  strerror(error));
     }
     return error == 0;
 }
 
-/* In the store's own directory: it goes away with it. */
-int store_condemn(const char *data_dir, const char *why)
+/* The mark is inside the store's directory, so it moves aside with the store. */
+int datadir_mark_corrupt(const char *data_dir, const char *why)
 {
     char path[PATH_SIZE];
 
@@ -138,8 +139,8 @@ int store_condemn(const char *data_dir, const char *why)
     return error != 0 ? error : directory_sync_parent(path);
 }
 
-/* Append why, or leave `why` empty. */
-static void read_condemned(const char *data_dir, char why[256])
+/* Read the reason that datadir_mark_corrupt() wrote; `why` is empty if there is no mark. */
+static void read_corrupt_mark(const char *data_dir, char why[256])
 {
     char path[PATH_SIZE];
 
@@ -154,22 +155,69 @@ static void read_condemned(const char *data_dir, char why[256])
     }
 }
 
-static void on_failed_file(void *context, const char *words)
+/* Return whether the store has metadata of any large value. */
+static bool has_large_values(struct storage *storage)
 {
-    const struct store *store = context;
-    spare_end(store->log, store->options, words,
-              "a write or sync of a file in %s failed, so this node stops and acknowledges nothing "
-              "more",
-              store->options->data_dir);
+    /* Only one other key has this prefix, so two entries are enough. */
+    const struct storage_range range = {.family = STORAGE_META,
+                                        .from = BYTES_LITERAL("b"),
+                                        .to = BYTES_LITERAL("c"),
+                                        .entries_max = 2,
+                                        .bytes_max = 1024 * 1024};
+    struct storage_entry *entries;
+    struct arena arena;
+    size_t count = 0;
+    bool more, has = false;
+
+    arena_init(&arena, 4096);
+    if (storage_scan(storage, &range, &arena, &entries, &count, &more) != OK) {
+        count = 0;
+    }
+    for (size_t i = 0; i < count; i++) {
+        has = has || entries[i].key.size == BLOB_NAME_SIZE;
+    }
+    arena_release(&arena);
+    return has;
 }
 
-static enum err open_storage(struct store *store, const struct options *options, struct buf *words)
+enum err datadir_check_format(struct storage *storage, const char *data_dir, struct buf *error_text)
+{
+    struct buf value;
+
+    buf_init(&value, 64 * 1024);
+    enum err err =
+        storage_get(storage, STORAGE_META, BYTES_LITERAL("format"), STORAGE_TIER_ALL, &value);
+    uint8_t format = err == OK && value.size > 0 ? value.data[0] : 0;
+    buf_release(&value);
+    if (err != OK || format == NODE_FORMAT_VERSION ||
+        (format == NODE_FORMAT_VERSION - 1 && !has_large_values(storage))) {
+        return OK;
+    }
+    buf_printf(error_text,
+               "the data directory %s has a format that this version (format %d) cannot read: use "
+               "the version that wrote it, or a new data-dir",
+               data_dir, NODE_FORMAT_VERSION);
+    return ERR_UNSUPPORTED;
+}
+
+static void on_failed_file(void *context, const char *error_text)
+{
+    const struct datadir *datadir = context;
+    ballast_exit(
+        datadir->log, datadir->options, error_text,
+        "a write or sync of a file in %s failed, so this node stops and acknowledges nothing "
+        "more",
+        datadir->options->data_dir);
+}
+
+static enum err open_storage(struct datadir *datadir, const struct options *options,
+                             struct buf *error_text)
 {
     char path[PATH_SIZE];
     snprintf(path, sizeof(path), "%s/store", options->data_dir);
-    uint64_t free_bytes = spare_room(options), needs = merge_needs(options);
-    store->is_short = free_bytes < needs;
-    store->compactions_failed = 0;
+    uint64_t free_bytes = ballast_free_bytes(options), needs = compaction_space(options);
+    datadir->is_low_on_space = free_bytes < needs;
+    datadir->compactions_failed = 0;
     const struct rocks_options rocks = {
         .directory = path,
         .cache_bytes = options->cache_bytes / 2,
@@ -177,110 +225,115 @@ static enum err open_storage(struct store *store, const struct options *options,
         .write_buffer_bytes = options->write_buffer_bytes,
         .sync = options->sync != SYNC_OS,
         .create = true,
-        .low_space = store->is_short,
-        .watcher = {on_failed_file, store},
+        .low_space = datadir->is_low_on_space,
+        .watcher = {on_failed_file, datadir},
     };
-    enum err err = rocks_open(&rocks, &store->storage, words);
-    if (err == OK && format_check(store->storage, options->data_dir, words) != OK) {
-        storage_close(store->storage);
+    enum err err = rocks_open(&rocks, &datadir->storage, error_text);
+    if (err == OK && datadir_check_format(datadir->storage, options->data_dir, error_text) != OK) {
+        storage_close(datadir->storage);
         return ERR_UNSUPPORTED;
     }
-    if (err == OK && store->is_short) {
-        log_line(
-            store->log, LOG_WARNING,
-            "%llu MB free on %s: what is deleted or overwritten gives its space back only once "
-            "there are %llu MB, since the store needs them to merge its files",
-            (unsigned long long)free_bytes / MEGABYTE, options->data_dir,
-            (unsigned long long)needs / MEGABYTE + 1);
+    if (err == OK && datadir->is_low_on_space) {
+        log_line(datadir->log, LOG_WARNING,
+                 "only %llu MB are free on %s: compaction is paused, so deleted or overwritten "
+                 "data frees no space until %llu MB are free",
+                 (unsigned long long)free_bytes / MEGABYTE, options->data_dir,
+                 (unsigned long long)needs / MEGABYTE + 1);
     }
     return err;
 }
 
-static bool can_merge(const struct store *store, uint64_t free_bytes,
-                      const struct storage_stats *stats)
+static bool can_compact(const struct datadir *datadir, uint64_t free_bytes,
+                        const struct storage_stats *stats)
 {
-    uint64_t needs = MERGE_BUFFERS * store->options->write_buffer_bytes;
+    uint64_t needs = COMPACTION_BUFFERS * datadir->options->write_buffer_bytes;
 
-    return !store->is_short && free_bytes >= MIN(stats->disk_bytes, needs);
+    return !datadir->is_low_on_space && free_bytes >= MIN(stats->disk_bytes, needs);
 }
 
-/* On a full disk nothing is written any more, and it is writes that make RocksDB merge: deletes
- * alone would give back nothing. Where clients go on and merges give room again and again there is
- * no need for this; so it begins after some looks, and ends some after there is room. */
-static void give_back(struct store *store, uint64_t free_bytes, const struct storage_stats *stats)
+/* Force compactions while the disk stays nearly full. Only writes trigger them otherwise, and a
+ * full node accepts none, so deletes would never free space. The tick counter adds hysteresis:
+ * brief shortages are ignored, and compaction continues for a while after space is available. */
+static void reclaim_space(struct datadir *datadir, uint64_t free_bytes,
+                          const struct storage_stats *stats)
 {
-    enum { PATIENCE = 12, MORE = 8 };
-    uint64_t reserve = store->options->disk_reserve_bytes;
+    enum { START_TICKS = 12, EXTRA_TICKS = 8 };
+    uint64_t reserve = datadir->options->disk_reserve_bytes;
 
     if (free_bytes < reserve + reserve / 8) {
-        store->short_looks = MIN(store->short_looks + 1, (unsigned)PATIENCE + MORE);
-    } else if (store->short_looks <= PATIENCE || free_bytes / 2 >= reserve) {
-        store->short_looks = 0;
+        datadir->low_space_ticks =
+            MIN(datadir->low_space_ticks + 1, (unsigned)START_TICKS + EXTRA_TICKS);
+    } else if (datadir->low_space_ticks <= START_TICKS || free_bytes / 2 >= reserve) {
+        datadir->low_space_ticks = 0;
     } else {
-        store->short_looks--;
+        datadir->low_space_ticks--;
     }
-    if (store->short_looks >= PATIENCE && can_merge(store, free_bytes, stats)) {
-        rocks_reclaim_space(store->storage);
+    if (datadir->low_space_ticks >= START_TICKS && can_compact(datadir, free_bytes, stats)) {
+        rocks_reclaim_space(datadir->storage);
     }
 }
 
-void store_on_room(struct store *store, uint64_t free_bytes)
+void datadir_tick(struct datadir *datadir, uint64_t free_bytes)
 {
     struct storage_stats stats;
 
-    storage_stats(store->storage, &stats);
+    storage_stats(datadir->storage, &stats);
     if (stats.compactions_failed >
-        store->compactions_failed) { /* The next ones would fill the disk, too. */
-        store->compactions_failed = stats.compactions_failed;
-        store->is_short = rocks_set_compaction(store->storage, false) == OK || store->is_short;
-    } else if (store->is_short && free_bytes >= merge_needs(store->options)) {
-        /* If not now, then next time. */
-        store->is_short = rocks_set_compaction(store->storage, true) != OK;
-        if (!store->is_short) {
-            log_line(store->log, LOG_INFO, "there is room to merge the store's files again");
+        datadir->compactions_failed) { /* Further ones would fill the disk too. */
+        datadir->compactions_failed = stats.compactions_failed;
+        datadir->is_low_on_space =
+            rocks_set_compaction(datadir->storage, false) == OK || datadir->is_low_on_space;
+    } else if (datadir->is_low_on_space && free_bytes >= compaction_space(datadir->options)) {
+        /* On failure, the next tick tries again. */
+        datadir->is_low_on_space = rocks_set_compaction(datadir->storage, true) != OK;
+        if (!datadir->is_low_on_space) {
+            log_line(datadir->log, LOG_INFO, "enough disk space is free: compaction has resumed");
         }
     }
-    give_back(store, free_bytes, &stats);
-    merger_look(&store->merger, store->storage, &stats, can_merge(store, free_bytes, &stats));
+    reclaim_space(datadir, free_bytes, &stats);
+    idle_compaction_tick(&datadir->idle_compaction, datadir->storage, &stats,
+                         can_compact(datadir, free_bytes, &stats));
 }
 
-void store_check(const struct store *store)
+void datadir_check(const struct datadir *datadir)
 {
     char path[PATH_SIZE];
 
-    snprintf(path, sizeof(path), "%s/store/CURRENT", store->options->data_dir);
+    snprintf(path, sizeof(path), "%s/store/CURRENT", datadir->options->data_dir);
     if (access(path, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)) {
-        spare_end(store->log, store->options, strerror(errno),
-                  "%s was deleted or moved away while this node ran, so it stops and acknowledges "
-                  "nothing more",
-                  path);
+        ballast_exit(
+            datadir->log, datadir->options, strerror(errno),
+            "%s was deleted or moved away while this node ran, so it stops and acknowledges "
+            "nothing more",
+            path);
     }
 }
 
-/* Where the old store was. */
-static bool open_empty(struct store *store, struct log *log, const struct options *options)
+/* Create an empty store after the old one has been moved aside. */
+static bool open_empty(struct datadir *datadir, struct log *log, const struct options *options)
 {
-    struct buf words;
+    struct buf error_text;
 
-    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = open_storage(store, options, &words);
+    buf_init(&error_text, ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = open_storage(datadir, options, &error_text);
     if (err != OK) {
-        log_line(log, LOG_ERROR, "%.*s", (int)words.size, (const char *)words.data);
+        log_line(log, LOG_ERROR, "%.*s", (int)error_text.size, (const char *)error_text.data);
     }
-    buf_release(&words);
+    buf_release(&error_text);
     return err == OK;
 }
 
-bool store_replace(struct store *store, struct log *log, const struct options *options,
-                   const char *why)
+bool datadir_replace_store(struct datadir *datadir, struct log *log, const struct options *options,
+                           const char *why)
 {
     char path[PATH_SIZE], aside[PATH_SIZE];
-    bool can_fill = store->has_anchor || options->members_count > 1 || options->join[0] != '\0';
+    bool can_rebuild =
+        datadir->has_commit_marker || options->members_count > 1 || options->join[0] != '\0';
 
     snprintf(path, sizeof(path), "%s/store", options->data_dir);
-    if (!can_fill) {
+    if (!can_rebuild) {
         log_line(log, LOG_ERROR,
-                 "%s. This node has no peers to fill it again from: restore a backup of %s", why,
+                 "%s. This node has no peers to rebuild from: restore a backup of %s", why,
                  options->data_dir);
         return false;
     }
@@ -288,42 +341,43 @@ bool store_replace(struct store *store, struct log *log, const struct options *o
         return false;
     }
     log_line(log, LOG_ERROR,
-             "the store is damaged (%s): it was put aside as %s, and an empty one takes its place. "
-             "Once this node has caught up, delete it with: rm -r %s",
+             "the store is corrupt (%s): it was moved to %s and replaced by an empty one. Once "
+             "this node has caught up, delete it with: rm -r %s",
              why, aside, aside);
-    return open_empty(store, log, options);
+    return open_empty(datadir, log, options);
 }
 
-/* A power failure during the very first start can leave a store that was never open. Nothing can
- * have been acknowledged: that takes an open store, and an anchor since there are anchors. */
-static bool begin_anew(struct store *store, struct log *log, const struct options *options)
+/* Replace a store whose creation was interrupted by a power failure. Such a store has no data and
+ * no commit marker, so the node cannot have acknowledged anything. */
+static bool replace_unused_store(struct datadir *datadir, struct log *log,
+                                 const struct options *options)
 {
     char path[PATH_SIZE], aside[PATH_SIZE];
     struct stat commit_marker;
 
     (void)snprintf(path, sizeof(path), "%s/store", options->data_dir);
-    if (!rocks_manifest_is_first(path) || held_bytes(path, 1) > 0 ||
-        fstat(store->file.fd, &commit_marker) != 0 || commit_marker.st_size > 0 ||
+    if (!rocks_manifest_is_first(path) || store_bytes(path, 1) > 0 ||
+        fstat(datadir->file.fd, &commit_marker) != 0 || commit_marker.st_size > 0 ||
         !set_aside(log, options->data_dir, path, aside)) {
         return false;
     }
     log_line(log, LOG_WARNING,
-             "the store in %s was begun and never used, as a power failure can leave it: a new one "
-             "takes its place; delete the old one with: rm -r %s",
+             "the store in %s was created but never used, probably because of a power failure: it "
+             "was replaced by a new one; delete the old one with: rm -r %s",
              options->data_dir, aside);
-    return open_empty(store, log, options);
+    return open_empty(datadir, log, options);
 }
 
-/* What a power failure can leave of RocksDB's list of files: a torn end, or one that was begun and
- * lacks its own name, or that of a file in it. Neither was in effect yet: mend it, and let RocksDB,
- * and then the anchor, judge what is left. What was found is kept beside it, for the case that it
- * was no power failure. Return true when the store is open. */
-static bool mend(struct store *store, struct log *log, const struct options *options)
+/* Repair a RocksDB MANIFEST that a power failure has left with a torn last record, or newly created
+ * but incomplete. Neither change had taken effect, so it is safe to undo; RocksDB and the
+ * durability check then validate the result. The original is kept in case the cause was different.
+ * Return true if the store is open. */
+static bool repair_manifest(struct datadir *datadir, struct log *log, const struct options *options)
 {
     char path[PATH_SIZE], aside[PATH_SIZE], manifest[PATH_SIZE + 64], kept[PATH_SIZE + 64];
     char changed[PATH_SIZE + 64];
     uint64_t at = 0;
-    struct buf words;
+    struct buf error_text;
 
     (void)snprintf(path, sizeof(path), "%s/store", options->data_dir);
     bool torn = rocks_manifest_is_torn(path, manifest, sizeof(manifest), &at);
@@ -332,52 +386,54 @@ static bool mend(struct store *store, struct log *log, const struct options *opt
     }
     (void)snprintf(changed, sizeof(changed), "%s%s", path,
                    torn ? strrchr(manifest, '/') : "/CURRENT");
-    (void)snprintf(aside, sizeof(aside), "%s/%s%lld", options->data_dir, DAMAGED,
+    (void)snprintf(aside, sizeof(aside), "%s/%s%lld", options->data_dir, CORRUPT_PREFIX,
                    (long long)time(NULL));
     (void)snprintf(kept, sizeof(kept), "%s%s", aside, strrchr(changed, '/'));
-    int error = remove_damaged(log, options->data_dir, path);
+    int error = remove_corrupt_stores(log, options->data_dir, path);
     error = error != 0 ? error : rocks_manifest_back_up(path, aside);
     error = error != 0 ? error
             : torn     ? rocks_manifest_truncate(manifest, at)
                        : rocks_manifest_set_current(path, manifest);
     if (error != 0) {
-        log_line(log, LOG_ERROR, "%s cannot be mended: %s", changed, strerror(error));
+        log_line(log, LOG_ERROR, "%s cannot be repaired: %s", changed, strerror(error));
         return false;
     }
-    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = open_storage(store, options, &words);
-    buf_release(&words);
+    buf_init(&error_text, ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = open_storage(datadir, options, &error_text);
+    buf_release(&error_text);
     if (err == OK) {
         log_line(log, LOG_WARNING,
-                 "%s %s, as a power failure can leave it: %s. The store as it was found is kept in "
+                 "%s %s, probably because of a power failure: %s. The original store is kept in "
                  "%s; if this node serves, delete it with: rm -r %s",
                  changed,
-                 torn ? "ended in a torn record" : "named a list with files that are not there",
-                 torn ? "that was cut off" : "the one before it counts", aside, aside);
+                 torn ? "ended in a torn record" : "named a manifest that refers to missing files",
+                 torn ? "the record was removed" : "the previous manifest is used", aside, aside);
         return true;
     }
-    if (rename(kept, changed) != 0) { /* It was something else: leave it as it was. */
-        log_line(log, LOG_ERROR, "%s cannot be put back as it was: %s", changed, strerror(errno));
+    if (rename(kept, changed) != 0) { /* The cause was different: restore the original. */
+        log_line(log, LOG_ERROR, "%s cannot be restored: %s", changed, strerror(errno));
     }
     return false;
 }
 
-/* An open store that is to be put aside. Alone it is better than none. */
-static bool replace_condemned(struct store *store, struct log *log, const struct options *options)
+/* Replace an open store that is marked as corrupt, unless the node has no peers to rebuild it
+ * from. */
+static bool replace_if_marked(struct datadir *datadir, struct log *log,
+                              const struct options *options)
 {
     char why[256];
 
-    read_condemned(options->data_dir, why);
+    read_corrupt_mark(options->data_dir, why);
     if (why[0] == '\0' || options->members_count < 2) {
         return true;
     }
-    storage_close(store->storage);
-    return store_replace(store, log, options, why);
+    storage_close(datadir->storage);
+    return datadir_replace_store(datadir, log, options, why);
 }
 
-bool store_open(struct store *store, struct log *log, const struct options *options)
+bool datadir_open(struct datadir *datadir, struct log *log, const struct options *options)
 {
-    *store = (struct store){.file.fd = -1, .log = log, .options = options};
+    *datadir = (struct datadir){.file.fd = -1, .log = log, .options = options};
     int error = directory_make(options->data_dir);
     if (error == 0 && access(options->data_dir, R_OK | W_OK | X_OK) != 0) {
         error = errno;
@@ -387,13 +443,13 @@ bool store_open(struct store *store, struct log *log, const struct options *opti
                  strerror(error), storage_advice(strerror(error)));
         return false;
     }
-    struct buf words;
-    buf_init(&words, ROCKS_MESSAGE_SIZE_MIN);
-    enum err err = open_storage(store, options, &words);
-    /* Only now: the store's lock keeps a second process from the anchor too. */
+    struct buf error_text;
+    buf_init(&error_text, ROCKS_MESSAGE_SIZE_MIN);
+    enum err err = open_storage(datadir, options, &error_text);
+    /* Open the commit marker after the store, whose lock excludes other processes. */
     if (err == OK || err == ERR_CORRUPT) {
-        error =
-            anchor_open(&store->file, options->data_dir, &store->commit_marker, &store->has_anchor);
+        error = commit_marker_open(&datadir->file, options->data_dir, &datadir->commit_marker,
+                                   &datadir->has_commit_marker);
     }
     bool is_open = err == OK && error == 0;
     if (error != 0) {
@@ -401,21 +457,22 @@ bool store_open(struct store *store, struct log *log, const struct options *opti
                  strerror(error), storage_advice(strerror(error)));
     } else if (err == ERR_CORRUPT) {
         char why[PATH_SIZE + 512];
-        snprintf(why, sizeof(why), "%.*s", (int)MIN(words.size, sizeof(why) - 1),
-                 (const char *)words.data);
-        is_open = mend(store, log, options) || begin_anew(store, log, options) ||
-                  store_replace(store, log, options, why);
+        snprintf(why, sizeof(why), "%.*s", (int)MIN(error_text.size, sizeof(why) - 1),
+                 (const char *)error_text.data);
+        is_open = repair_manifest(datadir, log, options) ||
+                  replace_unused_store(datadir, log, options) ||
+                  datadir_replace_store(datadir, log, options, why);
     } else if (err != OK) {
-        buf_put_u8(&words, 0);
-        store->is_full = spare_failed_start(log, options, (const char *)words.data);
+        buf_put_u8(&error_text, 0);
+        datadir->is_full = ballast_log_open_failure(log, options, (const char *)error_text.data);
     } else {
-        is_open = replace_condemned(store, log, options);
+        is_open = replace_if_marked(datadir, log, options);
     }
-    buf_release(&words);
+    buf_release(&error_text);
     if (is_open) {
-        store->last_commit = witness_open(options->data_dir, &store->last);
+        datadir->shm = commit_shm_open(options->data_dir, &datadir->last);
     } else {
-        anchor_close(&store->file);
+        commit_marker_close(&datadir->file);
     }
     return is_open;
 }

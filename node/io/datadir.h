@@ -1,12 +1,10 @@
-/* node/io/datadir.h - the data directory: made, opened, and put aside where it is damaged.
+/* node/io/datadir.h - creates and opens the data directory, and replaces a corrupt store.
  *
- * Shell.
- *
- *     DATA-DIR/store                the store
- *     DATA-DIR/store/condemned      why the next start puts it aside
- *     DATA-DIR/anchor               what it must hold at least; see anchor.h
- *     DATA-DIR/spare                space for a start on a full disk; see spare.h
- *     DATA-DIR/store.damaged-TIME   a store that could not be opened; at most one is kept */
+ *     DATA-DIR/store                the RocksDB store
+ *     DATA-DIR/store/condemned      if present, the reason why the next start replaces the store
+ *     DATA-DIR/anchor               the commit marker; see commit_marker.h
+ *     DATA-DIR/spare                the ballast file; see ballast.h
+ *     DATA-DIR/store.damaged-TIME   a corrupt store that was moved aside */
 #pragma once
 
 #include "node/io/commit_marker.h"
@@ -14,36 +12,42 @@
 #include "node/io/idle_compaction.h"
 #include "node/io/log.h"
 
-struct store {
-    struct log *log; /* For what fails later; borrowed for its life. */
+struct datadir {
+    struct log *log; /* Borrowed, like `options`. */
     const struct options *options;
     struct storage *storage;
-    struct anchor_file file;
-    struct commit_marker commit_marker; /* What it said before the store was opened. */
-    bool has_anchor;
-    bool is_full;                /* It did not open for want of room: see spare_try_again. */
-    bool is_short;               /* No files are merged: there is too little room for it. */
-    uint64_t compactions_failed; /* For want of it, as of the last look. */
-    unsigned short_looks;        /* At the disk, that found it nearly full. */
-    struct merger merger;
-    struct witness_page *last_commit; /* NULL: there is none. */
-    struct last_commit last;          /* What it said. */
+    struct commit_marker_file file;
+    struct commit_marker commit_marker; /* The content of the file at startup. */
+    bool has_commit_marker;
+    bool is_full;         /* The store failed to open because the disk is full. */
+    bool is_low_on_space; /* Compaction is disabled for lack of disk space. */
+    uint64_t
+        compactions_failed;   /* Compactions that failed for lack of space, as of the last tick. */
+    unsigned low_space_ticks; /* Recent ticks at which the disk was nearly full. */
+    struct idle_compaction idle_compaction;
+    struct commit_shm *shm;  /* NULL if shared memory is unavailable. */
+    struct last_commit last; /* The content of `shm` at startup. */
 };
 
-/* Make the directory if need be, open anchor and store. A store that is damaged is put aside for an
- * empty one when the node can fill it again: it has peers, or an operator must decide anyway.
- * Return false after words in the log. */
-bool store_open(struct store *store, struct log *log, const struct options *options);
-/* How much is free on the disk, about once a second: a store that found little may use more of it,
- * and one that has little left gives back what was deleted, as does one that is idle: so
- * merger_end comes before it is closed. */
-void store_on_room(struct store *store, uint64_t free_bytes);
-/* End the process if the open store was deleted or moved away: what is written then would be gone
- * with the process. Called now and then. */
-void store_check(const struct store *store);
-/* A table file of the store that is open cannot be read: the next start puts it aside, if the node
- * has peers. Return 0 or errno. */
-int store_condemn(const char *data_dir, const char *why);
-/* Put the closed store aside, for a reason, and open an empty one. Return false after words. */
-bool store_replace(struct store *store, struct log *log, const struct options *options,
-                   const char *why);
+/* Create the directory if necessary, and open the store and the commit marker. A corrupt store is
+ * moved aside and replaced by an empty one, provided that peers can rebuild it or a commit marker
+ * will reveal the loss. Return false after logging an error. On success the caller closes
+ * `storage`, `file` and `shm`. */
+bool datadir_open(struct datadir *datadir, struct log *log, const struct options *options);
+/* Adapt compaction to the free disk space; call about once a second. This may start idle
+ * compaction, so call idle_compaction_stop() before closing the store. */
+void datadir_tick(struct datadir *datadir, uint64_t free_bytes);
+/* End the process if the open store has been deleted or moved, because later writes would be lost.
+ * Call periodically. */
+void datadir_check(const struct datadir *datadir);
+/* Mark the store as corrupt, so that the next start replaces it if the node has peers. Return 0 or
+ * an errno value. */
+int datadir_mark_corrupt(const char *data_dir, const char *why);
+/* Check that this version can read the store. Call this before anything is read or deleted. Return
+ * ERR_UNSUPPORTED with a message in `error`, or else OK, even for an empty or corrupt store. */
+MUST_CHECK enum err datadir_check_format(struct storage *storage, const char *data_dir,
+                                         struct buf *error);
+/* Move the closed store aside and open an empty one; `why` goes to the log. Return false after
+ * logging an error, also if the node could not rebuild its data. */
+bool datadir_replace_store(struct datadir *datadir, struct log *log, const struct options *options,
+                           const char *why);

@@ -1,4 +1,3 @@
-/* node/io/disk.c - the loop's side first, then the sync thread's, then the workers'. */
 #include "node/io/disk.h"
 
 #include <string.h>
@@ -10,10 +9,10 @@
 enum {
     RECORD_SLACK = 1024 * 1024,
     SCAN_ARENA_SIZE = 64 * 1024,
-    READ_ARENA_SIZE = 64, /* It holds a key, and thousands may be read at once. */
+    READ_ARENA_SIZE = 64, /* Small, because it holds one key and thousands may be in flight. */
 };
 
-static const uint64_t MERGE_WORDS_NS = (uint64_t)60 * 1000000000;
+static const uint64_t COMPACTION_LOG_NS = (uint64_t)60 * 1000000000;
 
 struct disk_task {
     uv_work_t work;
@@ -23,7 +22,7 @@ struct disk_task {
     uv_after_work_cb on_done;
     uint64_t id;
     enum storage_family family;
-    struct bytes key; /* Of a read; lies in `arena`. */
+    struct bytes key; /* The key of a read, in `arena`. */
     struct storage_range range;
     struct arena arena;
     struct buf value;
@@ -33,17 +32,17 @@ struct disk_task {
     enum err err;
 };
 
-/* What is acknowledged is on the disk; what comes now could not be promised. */
+/* End the process after a failure of the store. All acknowledged writes are already durable. */
 NORETURN static void die(struct disk *disk, const char *what)
 {
     const char *why = storage_failure(disk->storage);
-    if (strstr(why, "Corruption") != NULL) { /* A compaction met it, and would at every start. */
-        int error = store_condemn(disk->options->data_dir, why);
+    if (strstr(why, "Corruption") != NULL) { /* It would recur after every restart. */
+        int error = datadir_mark_corrupt(disk->options->data_dir, why);
         MAYBE(error != 0);
     }
-    spare_end(disk->log, disk->options, why,
-              "%s %s failed, so this node stops and acknowledges nothing more", what,
-              disk->options->data_dir);
+    ballast_exit(disk->log, disk->options, why,
+                 "%s %s failed, so this node stops and acknowledges nothing more", what,
+                 disk->options->data_dir);
 }
 
 static void commit_or_die(struct disk *disk)
@@ -61,41 +60,41 @@ static void sync_or_die(struct disk *disk)
     }
 }
 
-static void anchor_or_die(struct disk *disk, int error)
+static void marker_or_die(struct disk *disk, int error)
 {
     if (error != 0) {
-        spare_end(disk->log, disk->options, strerror(error),
-                  "a write to %s/anchor failed, so this node stops", disk->options->data_dir);
+        ballast_exit(disk->log, disk->options, strerror(error),
+                     "a write to %s/anchor failed, so this node stops", disk->options->data_dir);
     }
 }
 
-/* Return in how many ns the anchor has to be synced, 0: at once; UINT64_MAX: it need not be. */
-static uint64_t anchor_due_ns(const struct disk *disk)
+/* Return the nanoseconds until the commit marker must be synced, or UINT64_MAX if it is clean. */
+static uint64_t marker_due_ns(const struct disk *disk)
 {
-    uint64_t period_ns = disk->options->anchor_sync_ms * (uint64_t)1000000;
-    uint64_t ago_ns = uv_hrtime() - disk->anchor_file->synced_ns;
+    uint64_t period_ns = disk->options->commit_marker_sync_ms * (uint64_t)1000000;
+    uint64_t ago_ns = uv_hrtime() - disk->commit_marker_file->synced_ns;
 
-    if (!disk->anchor_file->is_dirty) {
+    if (!disk->commit_marker_file->is_dirty) {
         return UINT64_MAX;
     }
-    /* A new file's name must be there before anything is acknowledged. */
-    return disk->anchor_file->is_new || ago_ns >= period_ns ? 0 : period_ns - ago_ns;
+    /* A new file must be durable before the first acknowledgement. */
+    return disk->commit_marker_file->is_new || ago_ns >= period_ns ? 0 : period_ns - ago_ns;
 }
 
-static void anchor_sync_if_due(struct disk *disk)
+static void marker_sync_if_due(struct disk *disk)
 {
-    if (anchor_due_ns(disk) == 0) {
-        anchor_or_die(disk, anchor_sync(disk->anchor_file, uv_hrtime()));
+    if (marker_due_ns(disk) == 0) {
+        marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
     }
 }
 
-/* --- pieces of large values ------------------------------------------------------------------- */
+/* --- Chunks of large values ------------------------------------------------------------------- */
 
-/* A value that nothing names any more: its file goes once that is durable. */
+/* A large value that is no longer referenced. Its file is deleted once that is durable. */
 struct removal {
     struct list link;
     uint8_t id[BLOB_ID_SIZE];
-    uint64_t after; /* A commit behind this one. */
+    uint64_t after; /* A commit later than this one must be synced first. */
 };
 
 static void removal_free(struct removal *removal)
@@ -104,8 +103,8 @@ static void removal_free(struct removal *removal)
     mem_free(removal);
 }
 
-/* It is being fetched once more. */
-static void keep_file(struct disk *disk, const uint8_t *id)
+/* Keep the file of a value that is being written again. */
+static void cancel_removal(struct disk *disk, const uint8_t *id)
 {
     LIST_FOR_SAFE (link, after, &disk->removals) {
         struct removal *removal = CONTAINER_OF(link, struct removal, link);
@@ -115,14 +114,14 @@ static void keep_file(struct disk *disk, const uint8_t *id)
     }
 }
 
-static void piece_put(struct disk *disk, const struct effect_disk_put *effect)
+static void chunk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
-    keep_file(disk, effect->key.data);
-    piece_files_write(&disk->files, effect->key, effect->value);
+    cancel_removal(disk, effect->key.data);
+    blob_files_write(&disk->files, effect->key, effect->value);
 }
 
-/* The last piece to go takes the file with it. */
-static void piece_delete(struct disk *disk, struct bytes key)
+/* Chunk 0 is deleted last, and takes the file with it. */
+static void chunk_delete(struct disk *disk, struct bytes key)
 {
     if (be32_at(key.data + BLOB_ID_SIZE) == 0) {
         struct removal *removal = mem_alloc_zero(1, sizeof(*removal));
@@ -132,26 +131,26 @@ static void piece_delete(struct disk *disk, struct bytes key)
     }
 }
 
-/* `synced`: also where commits are reported before they are, a power failure may bring back the
- * record that names the value. */
-static void remove_unnamed(struct disk *disk, uint64_t synced)
+/* Delete the files whose removal is covered by the commit `synced`. An acknowledged but unsynced
+ * commit is not enough: a power failure could bring the reference back. */
+static void remove_unreferenced(struct disk *disk, uint64_t synced)
 {
     while (!list_empty(&disk->removals)) {
         struct removal *first = CONTAINER_OF(disk->removals.next, struct removal, link);
         if (first->after >= synced) {
             return;
         }
-        piece_files_remove(&disk->files, (struct bytes){first->id, BLOB_ID_SIZE});
+        blob_files_remove(&disk->files, (struct bytes){first->id, BLOB_ID_SIZE});
         removal_free(first);
     }
 }
 
-/* --- the open batch --------------------------------------------------------------------------- */
+/* --- The open batch --------------------------------------------------------------------------- */
 
 void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
     if (effect->family == STORAGE_BLOB) {
-        piece_put(disk, effect);
+        chunk_put(disk, effect);
         return;
     }
     disk->is_batch_open = true;
@@ -161,7 +160,7 @@ void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key)
 {
     if (family == STORAGE_BLOB) {
-        piece_delete(disk, key);
+        chunk_delete(disk, key);
         return;
     }
     disk->is_batch_open = true;
@@ -170,17 +169,17 @@ void disk_delete(struct disk *disk, enum storage_family family, struct bytes key
 
 static void scan_start(struct disk_task *task);
 
-static void want_sync(struct disk *disk)
+static void request_sync(struct disk *disk)
 {
     uv_mutex_lock(&disk->mutex);
     disk->wanted = disk->committed;
-    disk->wanted_anchor = disk->commit_marker;
+    disk->wanted_marker = disk->commit_marker;
     uv_cond_signal(&disk->wake_thread);
     uv_mutex_unlock(&disk->mutex);
 }
 
-/* The system takes a write at once, but where the disk hangs or its file system is frozen. */
-static void commit_in_time(struct disk *disk)
+/* Commit, and log if that was slow. A commit blocks only if the disk hangs or is frozen. */
+static void commit_timed(struct disk *disk)
 {
     uint64_t began_ns = uv_hrtime();
 
@@ -188,8 +187,8 @@ static void commit_in_time(struct disk *disk)
     uint64_t took_ms = (uv_hrtime() - began_ns) / 1000000;
     if (took_ms >= DISK_SLOW_MS) {
         log_line(disk->log, LOG_WARNING,
-                 "a write to %s took %llu ms, and this node answered nobody meanwhile: look at the "
-                 "disk (dmesg, iostat), and at what freezes it (snapshots, backups)",
+                 "a write to %s took %llu ms, during which this node served no requests: check the "
+                 "disk (dmesg, iostat) and anything that freezes it (snapshots, backups)",
                  disk->options->data_dir, (unsigned long long)took_ms);
     }
 }
@@ -198,8 +197,8 @@ void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marke
 {
     ASSERT(sequence > disk->committed);
     bool was_written = disk->is_batch_open;
-    commit_in_time(disk);
-    witness_note(disk->last_commit, sequence, commit_marker->hash);
+    commit_timed(disk);
+    commit_shm_write(disk->shm, sequence, commit_marker->hash);
     bool all_reported = disk->reported == disk->committed;
     disk->committed = sequence;
     disk->commit_marker = *commit_marker;
@@ -211,20 +210,20 @@ void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marke
     if (disk->options->sync != SYNC_ALWAYS || (!was_written && all_reported) ||
         MUTANT(disk_ack_unsynced)) {
         disk->reported = sequence;
-        loop_event_later(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
+        loop_defer_event(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
     } else {
-        want_sync(disk);
+        request_sync(disk);
     }
 }
 
 static void on_interval(uv_timer_t *handle)
 {
-    want_sync(handle->data);
+    request_sync(handle->data);
 }
 
-static void tell_done(struct disk *disk, uint64_t request, enum err err)
+static void report_read(struct disk *disk, uint64_t request, enum err err)
 {
-    struct event *event = &loop_event_later(disk->loop, EVENT_DISK_READ, 1)->event;
+    struct event *event = &loop_defer_event(disk->loop, EVENT_DISK_READ, 1)->event;
 
     event->disk_read.id = request;
     event->disk_read.err = err;
@@ -236,13 +235,13 @@ static void on_synced(void *context)
     struct disk *disk = context;
     uint64_t request;
 
-    while (piece_files_kept(&disk->files, &request)) {
-        tell_done(disk, request, ERR_NOT_FOUND);
+    while (blob_files_take_synced(&disk->files, &request)) {
+        report_read(disk, request, ERR_NOT_FOUND);
     }
     uv_mutex_lock(&disk->mutex);
     uint64_t synced = disk->synced;
     uv_mutex_unlock(&disk->mutex);
-    remove_unnamed(disk, synced);
+    remove_unreferenced(disk, synced);
     if (synced > disk->reported) {
         disk->reported = synced;
         struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = synced}};
@@ -250,12 +249,12 @@ static void on_synced(void *context)
     }
 }
 
-/* --- the sync thread -------------------------------------------------------------------------- */
+/* --- The sync thread -------------------------------------------------------------------------- */
 
-/* The mutex is held. When writing has stopped, the anchor is still to be synced. */
+/* Wait for a sync request, and sync the commit marker when it is due. The mutex is held. */
 static void wait_for_work(struct disk *disk)
 {
-    uint64_t due_ns = anchor_due_ns(disk);
+    uint64_t due_ns = marker_due_ns(disk);
 
     if (due_ns == UINT64_MAX) {
         uv_cond_wait(&disk->wake_thread, &disk->mutex);
@@ -263,7 +262,7 @@ static void wait_for_work(struct disk *disk)
         (void)uv_cond_timedwait(&disk->wake_thread, &disk->mutex, due_ns);
     } else {
         uv_mutex_unlock(&disk->mutex);
-        anchor_sync_if_due(disk);
+        marker_sync_if_due(disk);
         uv_mutex_lock(&disk->mutex);
     }
 }
@@ -281,14 +280,14 @@ static void sync_main(void *context)
             break;
         }
         uint64_t target = disk->wanted;
-        struct commit_marker commit_marker = disk->wanted_anchor;
+        struct commit_marker commit_marker = disk->wanted_marker;
         uv_mutex_unlock(&disk->mutex);
         sync_or_die(disk);
-        anchor_or_die(disk, anchor_write(disk->anchor_file, &commit_marker));
-        anchor_sync_if_due(disk);
+        marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &commit_marker));
+        marker_sync_if_due(disk);
         uv_mutex_lock(&disk->mutex);
         disk->synced = target;
-        if (!disk->is_stopping) { /* Who is woken may run before this thread does again. */
+        if (!disk->is_stopping) { /* Unlock first: the woken loop may preempt this thread. */
             uv_mutex_unlock(&disk->mutex);
             wake_send(&disk->wake_loop);
             uv_mutex_lock(&disk->mutex);
@@ -297,7 +296,7 @@ static void sync_main(void *context)
     uv_mutex_unlock(&disk->mutex);
 }
 
-/* --- reads and scans -------------------------------------------------------------------------- */
+/* --- Reads and scans -------------------------------------------------------------------------- */
 
 static struct disk_task *task_new(struct disk *disk, uint64_t id, size_t arena_size)
 {
@@ -332,8 +331,8 @@ static void task_start(struct disk_task *task, uv_work_cb on_work, uv_after_work
     }
 }
 
-/* A task has come back: the next one begins. */
-static void task_back(struct disk *disk)
+/* Account for a finished task and start a waiting one. */
+static void task_finished(struct disk *disk)
 {
     disk->tasks_count--;
     disk->running_count--;
@@ -351,8 +350,8 @@ static void task_free(struct disk_task *task)
     mem_free(task);
 }
 
-/* The core knows four answers; a record larger than any it wrote is a broken one. */
-static enum err read_answer(enum err err)
+/* Map an error to those of EVENT_DISK_READ. A record larger than any valid one is corrupt. */
+static enum err read_result(enum err err)
 {
     return err == ERR_TOO_LARGE ? ERR_CORRUPT : err;
 }
@@ -364,7 +363,7 @@ static void read_work(uv_work_t *work)
 
     task->err =
         task->family == STORAGE_BLOB
-            ? piece_files_read(&disk->files, task->key, &task->value)
+            ? blob_files_read(&disk->files, task->key, &task->value)
             : storage_get(disk->storage, task->family, task->key, STORAGE_TIER_ALL, &task->value);
 }
 
@@ -374,9 +373,9 @@ static void read_done(uv_work_t *work, int status)
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     struct event event = {.type = EVENT_DISK_READ,
                           .disk_read = {.id = task->id,
-                                        .err = read_answer(task->err),
+                                        .err = read_result(task->err),
                                         .value = buf_bytes(&task->value)}};
-    task_back(task->disk);
+    task_finished(task->disk);
     loop_event(task->disk->loop, &event);
     task_free(task);
 }
@@ -391,30 +390,30 @@ static struct disk_task *read_new(struct disk *disk, uint64_t id, enum storage_f
     return task;
 }
 
-static void piece_wait(struct disk *disk, uint64_t id, struct bytes key)
+static void chunk_read_enqueue(struct disk *disk, uint64_t id, struct bytes key)
 {
     struct disk_task *task = read_new(disk, id, STORAGE_BLOB, key);
 
-    if (disk->pieces_count == DISK_PIECES_MAX) { /* Turns are long. */
+    if (disk->chunks_count == DISK_CHUNK_READS_MAX) { /* The loop is not keeping up. */
         task_start(task, read_work, read_done);
         return;
     }
-    list_push_back(&disk->pieces_waiting, &task->link);
-    disk->pieces_count++;
+    list_push_back(&disk->chunks_waiting, &task->link);
+    disk->chunks_count++;
     disk->tasks_count++;
 }
 
-void disk_read_piece(struct disk *disk)
+void disk_read_chunk(struct disk *disk)
 {
-    if (list_empty(&disk->pieces_waiting)) {
+    if (list_empty(&disk->chunks_waiting)) {
         return;
     }
-    struct disk_task *task = CONTAINER_OF(disk->pieces_waiting.next, struct disk_task, link);
+    struct disk_task *task = CONTAINER_OF(disk->chunks_waiting.next, struct disk_task, link);
     list_remove(&task->link);
-    disk->pieces_count--;
+    disk->chunks_count--;
     disk->tasks_count--;
     loop_again(disk->loop);
-    if (piece_files_read_cached(&disk->files, task->key, &task->value) != OK) {
+    if (blob_files_read_cached(&disk->files, task->key, &task->value) != OK) {
         task_start(task, read_work, read_done);
         return;
     }
@@ -428,21 +427,21 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
 {
     if (family == STORAGE_BLOB && key.size == BLOB_ID_SIZE) {
         disk->tasks_count++;
-        piece_files_keep(&disk->files, key, id);
+        blob_files_sync(&disk->files, key, id);
         return;
     }
     if (family == STORAGE_BLOB) {
-        piece_wait(disk, id, key);
+        chunk_read_enqueue(disk, id, key);
         return;
     }
-    struct loop_later *later = loop_event_later(disk->loop, EVENT_DISK_READ, disk->value_max);
+    struct deferred_event *later = loop_defer_event(disk->loop, EVENT_DISK_READ, disk->value_max);
     enum err err = storage_get(disk->storage, family, key, STORAGE_TIER_MEMORY, &later->value);
     if (err != ERR_WOULD_BLOCK) {
         later->event.disk_read.id = id;
-        later->event.disk_read.err = read_answer(err);
+        later->event.disk_read.err = read_result(err);
         return;
     }
-    loop_event_undo(disk->loop);
+    loop_cancel_deferred(disk->loop);
     task_start(read_new(disk, id, family, key), read_work, read_done);
 }
 
@@ -463,7 +462,7 @@ static void scan_done(uv_work_t *work, int status)
         event.disk_scan.entries_count = task->entries_count;
         event.disk_scan.more = task->more;
     }
-    task_back(task->disk);
+    task_finished(task->disk);
     loop_event(task->disk->loop, &event);
     task_free(task);
 }
@@ -492,11 +491,11 @@ void disk_check(struct disk *disk, const struct storage_stats *stats)
         sync_or_die(disk);
     }
     uint64_t now_ns = uv_hrtime();
-    if (stats->compactions_failed > disk->compactions_failed && now_ns >= disk->merge_words_ns) {
-        disk->merge_words_ns = now_ns + MERGE_WORDS_NS; /* It fails each second until then. */
+    if (stats->compactions_failed > disk->compactions_failed && now_ns >= disk->compaction_log_ns) {
+        disk->compaction_log_ns = now_ns + COMPACTION_LOG_NS; /* It fails every second. */
         log_line(disk->log, LOG_WARNING,
-                 "%s had no room to merge the store's files. Nothing is lost: that is tried again "
-                 "once there is room, and gives back what was deleted",
+                 "a compaction in %s ran out of disk space. No data is lost: compaction resumes "
+                 "once enough space is free",
                  disk->options->data_dir);
     }
     disk->compactions_failed = stats->compactions_failed;
@@ -507,13 +506,13 @@ bool disk_is_idle(const struct disk *disk)
     return disk->tasks_count == 0;
 }
 
-/* --- life cycle ------------------------------------------------------------------------------- */
+/* --- Startup and shutdown --------------------------------------------------------------------- */
 
-void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *anchor_file,
-                struct witness_page *last_commit)
+void disk_attach(struct disk *disk, struct storage *storage,
+                 struct commit_marker_file *commit_marker_file, struct commit_shm *shm)
 {
-    disk->last_commit = last_commit;
-    disk->anchor_file = anchor_file;
+    disk->shm = shm;
+    disk->commit_marker_file = commit_marker_file;
     disk->storage = storage;
     disk->is_batch_open = disk->is_stopping = false;
     disk->compactions_failed = 0;
@@ -522,12 +521,12 @@ void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *
     uv_cond_init(&disk->wake_thread);
     int result = uv_thread_create(&disk->thread, sync_main, disk);
     ASSERT(result == 0);
-    piece_files_begin(&disk->files, disk->log, disk->options, storage, &disk->wake_loop);
+    blob_files_init(&disk->files, disk->log, disk->options, storage, &disk->wake_loop);
 }
 
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
-               struct storage *storage, struct anchor_file *anchor_file,
-               struct witness_page *last_commit)
+               struct storage *storage, struct commit_marker_file *commit_marker_file,
+               struct commit_shm *shm)
 {
     memset(disk, 0, sizeof(*disk));
     disk->loop = loop;
@@ -536,19 +535,19 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     disk->value_max = (options->siblings_max + 1) * (size_t)options->max_value_bytes + RECORD_SLACK;
     list_init(&disk->scans_waiting);
     list_init(&disk->tasks_waiting);
-    list_init(&disk->pieces_waiting);
+    list_init(&disk->chunks_waiting);
     list_init(&disk->removals);
     wake_init(&disk->wake_loop, &loop->uv, on_synced, disk);
     uv_timer_init(&loop->uv, &disk->interval);
     disk->interval.data = disk;
-    if (options->sync != SYNC_ALWAYS) { /* With `os` for the anchor alone. */
+    if (options->sync != SYNC_ALWAYS) { /* With `os`, the timer only updates the commit marker. */
         uv_timer_start(&disk->interval, on_interval, options->sync_interval_ms,
                        options->sync_interval_ms);
     }
-    disk_begin(disk, storage, anchor_file, last_commit);
+    disk_attach(disk, storage, commit_marker_file, shm);
 }
 
-void disk_end(struct disk *disk)
+void disk_detach(struct disk *disk)
 {
     ASSERT(disk_is_idle(disk));
     while (!list_empty(&disk->scans_waiting)) {
@@ -556,10 +555,10 @@ void disk_end(struct disk *disk)
         list_remove(&task->link);
         task_free(task);
     }
-    while (!list_empty(&disk->removals)) { /* The next start finds what nothing names. */
+    while (!list_empty(&disk->removals)) { /* The next start deletes these files. */
         removal_free(CONTAINER_OF(disk->removals.next, struct removal, link));
     }
-    piece_files_end(&disk->files);
+    blob_files_release(&disk->files);
     uv_mutex_lock(&disk->mutex);
     disk->is_stopping = true;
     uv_cond_signal(&disk->wake_thread);
@@ -568,8 +567,8 @@ void disk_end(struct disk *disk)
     commit_or_die(disk);
     sync_or_die(disk);
     if (disk->committed > 0) {
-        anchor_or_die(disk, anchor_write(disk->anchor_file, &disk->commit_marker));
-        anchor_or_die(disk, anchor_sync(disk->anchor_file, uv_hrtime()));
+        marker_or_die(disk, commit_marker_write(disk->commit_marker_file, &disk->commit_marker));
+        marker_or_die(disk, commit_marker_sync(disk->commit_marker_file, uv_hrtime()));
     }
     storage_close(disk->storage);
     uv_cond_destroy(&disk->wake_thread);
@@ -578,7 +577,7 @@ void disk_end(struct disk *disk)
 
 void disk_close(struct disk *disk)
 {
-    disk_end(disk);
+    disk_detach(disk);
     wake_close(&disk->wake_loop);
     uv_close((uv_handle_t *)&disk->interval, NULL);
 }

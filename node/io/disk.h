@@ -1,19 +1,19 @@
-/* node/io/disk.h - the store under a loop: the open batch, group commit, reads and scans.
+/* node/io/disk.h - executes the disk effects: write batches, group commit, reads and scans.
  *
- * Shell. put, delete and commit run on the loop. One sync thread makes durable everything that was
- * committed since its last round: the more comes meanwhile, the more one sync covers. Reads look
- * into memory on the loop and go to libuv's pool of workers on a miss; scans always go there. No
- * more than DISK_RUNNING_MAX at a time: libuv hands over all that are done at once, and sockets
- * come next.
+ * Puts, deletes and commits run in the event loop. A sync thread makes all commits since its
+ * previous sync durable at once (group commit):
  *
  *     loop         put put commit 7 | put commit 8 | put commit 9 |  DURABLE 7     DURABLE 9
  *     sync thread                   [ sync covers 7             ] [ covers 8 and 9 ]
  *
- * What a sync has covered is then written into the anchor, before EVENT_DURABLE; the anchor itself
- * is synced at least every anchor-sync-ms, and soon after writing has stopped.
+ * After each sync, and before EVENT_DURABLE, the thread writes the commit marker. It syncs the
+ * marker within commit-marker-sync-ms.
  *
- * The first failure of a commit or a sync ends the process: RocksDB can answer OK again after one
- * although its log then has a hole. After a full disk the process begins anew (spare.h). */
+ * A read that misses the store's caches, and every scan, goes to libuv's thread pool. At most
+ * DISK_RUNNING_MAX run at once, because libuv delivers all completions before it polls sockets.
+ *
+ * The first failed commit or sync ends the process, because RocksDB may report success afterwards
+ * although its log has a gap. After a full disk the process restarts (see ballast.h). */
 #pragma once
 
 #include "base/list.h"
@@ -24,67 +24,71 @@
 #include "node/io/loop.h"
 #include "node/io/wake.h"
 
-enum { DISK_RUNNING_MAX = 64, DISK_PIECES_MAX = 16, DISK_SLOW_MS = 1000 };
+enum { DISK_RUNNING_MAX = 64, DISK_CHUNK_READS_MAX = 16, DISK_SLOW_MS = 1000 };
 
 struct disk {
     struct loop *loop;
     struct log *log;
     const struct options *options;
     struct storage *storage;
-    struct anchor_file *anchor_file;    /* The sync thread's, while it runs. */
-    struct commit_marker commit_marker; /* Of the last commit. */
-    struct witness_page *last_commit;   /* NULL: there is none. */
-    size_t value_max;                   /* The largest record a read may return. */
-    bool is_batch_open;                 /* Something was put since the last commit. */
-    uint64_t committed;                 /* Sequence of the last commit. */
-    uint64_t reported;                  /* ... and of the last EVENT_DURABLE. */
-    unsigned tasks_count;               /* Reads and scans that have not come back. */
-    unsigned running_count;             /* Of those, handed to libuv. */
-    struct list tasks_waiting;          /* The others. */
-    struct list pieces_waiting;         /* Reads of pieces, for disk_read_piece: */
-    unsigned pieces_count;              /* so many. */
-    struct list scans_waiting;          /* For the open batch. */
-    struct piece_files files;           /* Of large values, beside the store. */
-    uint64_t compactions_failed;        /* Until the last look. */
-    uint64_t merge_words_ns;            /* From then on the log tells of more. */
-    struct list removals;               /* Files of them that go after a commit. */
-    uv_timer_t interval;                /* sync = interval. */
+    struct commit_marker_file *commit_marker_file; /* Used by the sync thread. */
+    struct commit_marker commit_marker;            /* The marker of the last commit. */
+    struct commit_shm *shm;                        /* NULL if shared memory is unavailable. */
+    size_t value_max;                              /* The largest record a read may return. */
+    bool is_batch_open;                            /* There are writes since the last commit. */
+    uint64_t committed;                            /* Sequence of the last commit. */
+    uint64_t reported;                             /* Sequence of the last EVENT_DURABLE. */
+    unsigned tasks_count;                          /* Reads and scans in flight. */
+    unsigned running_count;                        /* Tasks in libuv's thread pool. */
+    struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
+    struct list chunks_waiting; /* Chunk reads that wait for disk_read_chunk(). */
+    unsigned chunks_count;
+    struct list scans_waiting;   /* Scans that wait for the open batch to be committed. */
+    struct blob_files files;     /* The files of large values. */
+    uint64_t compactions_failed; /* Failed compactions as of the last disk_check(). */
+    uint64_t compaction_log_ns;  /* Earliest time to log another failed compaction. */
+    struct list removals;        /* Files of large values to delete after a later commit. */
+    uv_timer_t interval;         /* Requests syncs unless `sync` is always. */
 
     uv_thread_t thread;
     struct wake wake_loop;
-    uv_mutex_t mutex; /* Guards what follows. */
+    uv_mutex_t mutex; /* Protects the following fields. */
     uv_cond_t wake_thread;
-    uint64_t wanted, synced; /* Sequences. */
-    struct commit_marker wanted_anchor;
+    uint64_t wanted, synced; /* The last commit to be synced, and the last one synced. */
+    struct commit_marker wanted_marker;
     bool is_stopping;
 };
 
-/* Take over an open store and start the sync thread. The anchor's file and the witness, which may
- * be NULL, are borrowed. */
+/* Take ownership of the open `storage` and start the sync thread. The other pointers are borrowed;
+ * `shm` may be NULL. */
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
-               struct storage *storage, struct anchor_file *anchor_file,
-               struct witness_page *last_commit);
-/* Carry out an EFFECT_DISK_PUT. */
+               struct storage *storage, struct commit_marker_file *commit_marker_file,
+               struct commit_shm *shm);
+/* Add a record to the open batch, or queue the write of a chunk of a large value. */
 void disk_put(struct disk *disk, const struct effect_disk_put *effect);
+/* Add a deletion to the open batch. Deleting chunk 0 of a large value deletes its file once the
+ * next commit is durable. */
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key);
-/* Commit the open batch. EVENT_DURABLE follows, perhaps together with later ones. */
+/* Commit the open batch. EVENT_DURABLE follows, and may cover later commits too. */
 void disk_commit(struct disk *disk, uint64_t sequence, const struct commit_marker *commit_marker);
-/* Answered by EVENT_DISK_READ, in this turn when the record is in memory. */
+/* Read a record. EVENT_DISK_READ follows, in this loop iteration if the record is cached. In
+ * STORAGE_BLOB, a key that is only a value id syncs that value and yields ERR_NOT_FOUND. */
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key);
-/* The end of a turn, once all that is small has left: read one of the pieces that were asked for. A
- * piece takes as long as several small requests, so no turn holds two. */
-void disk_read_piece(struct disk *disk);
-/* Answered by EVENT_DISK_SCAN; begins once the open batch has been committed. */
+/* Read one of the requested chunks. Call at the end of each loop iteration: a chunk costs as much
+ * as several small requests, so one per iteration keeps their latency low. */
+void disk_read_chunk(struct disk *disk);
+/* Scan a range once the open batch has been committed. EVENT_DISK_SCAN follows. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
-/* End the process if the store's own work has failed since: called with fresh stats now and then,
- * for a store that nobody writes to. */
+/* End the process if RocksDB's background work has failed, and log compactions that ran out of
+ * space. Call periodically, so that an idle node notices too. */
 void disk_check(struct disk *disk, const struct storage_stats *stats);
-/* True when no read or scan is on its way. */
+/* Return whether no read or scan is in flight. */
 bool disk_is_idle(const struct disk *disk);
-/* Commit and sync what there is, end the sync thread, close the store. Only when idle; no event
- * follows, not even for scans that still wait. */
+/* Call disk_detach() and close the libuv handles. */
 void disk_close(struct disk *disk);
-/* The same, and disk_begin goes on with another store: what the loop knows of stays as it is. */
-void disk_end(struct disk *disk);
-void disk_begin(struct disk *disk, struct storage *storage, struct anchor_file *anchor_file,
-                struct witness_page *last_commit);
+/* Commit and sync all writes, stop the threads and close the store. The disk must be idle. No
+ * further event is delivered, not even for scans that wait for a commit. */
+void disk_detach(struct disk *disk);
+/* Continue with another store after disk_detach(). The arguments are those of disk_init(). */
+void disk_attach(struct disk *disk, struct storage *storage,
+                 struct commit_marker_file *commit_marker_file, struct commit_shm *shm);

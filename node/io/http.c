@@ -1,5 +1,7 @@
 #include "node/io/http.h"
 
+#include "node/io/socket.h"
+
 #include <microhttpd.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -14,7 +16,7 @@ struct http_connection {
     int fd;
 };
 
-/* node/info/dashboard.html, made by cmake/embed.cmake. */
+/* cmake/embed.cmake generates this from node/info/dashboard.html. */
 static const uint8_t DASHBOARD[] = {
 #include "node/dashboard.inc"
 };
@@ -29,8 +31,8 @@ static const char *type_of(const char *path)
                                                                : "text/plain; version=0.0.4";
 }
 
-static enum MHD_Result answer(struct MHD_Connection *connection, unsigned status, const char *type,
-                              struct bytes page)
+static enum MHD_Result respond(struct MHD_Connection *connection, unsigned status, const char *type,
+                               struct bytes page)
 {
     struct MHD_Response *response = MHD_create_response_from_buffer(
         page.size, (void *)(uintptr_t)page.data, MHD_RESPMEM_MUST_COPY);
@@ -56,35 +58,36 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
     MAYBE(upload != NULL);
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
         *upload_size = 0;
-        return answer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, type_of(""),
-                      BYTES_LITERAL("GET or HEAD\n"));
+        return respond(connection, MHD_HTTP_METHOD_NOT_ALLOWED, type_of(""),
+                       BYTES_LITERAL("GET or HEAD\n"));
     }
     if (*request == NULL) { /* The first call comes with the headers; a reply must wait. */
         *request = &begun;
         return MHD_YES;
     }
     if (strcmp(url, "/") == 0) {
-        return answer(connection, MHD_HTTP_OK, type_of(url),
-                      (struct bytes){DASHBOARD, sizeof(DASHBOARD)});
+        return respond(connection, MHD_HTTP_OK, type_of(url),
+                       (struct bytes){DASHBOARD, sizeof(DASHBOARD)});
     }
     struct event event = {.type = EVENT_HTTP_REQUEST, .http_request = {.path = bytes_of(url)}};
     http->status = 0;
     loop_event(http->loop, &event);
     if (http->status == 0) { /* The core is stopping. */
-        return answer(connection, MHD_HTTP_SERVICE_UNAVAILABLE, type_of(""),
-                      BYTES_LITERAL("stopping\n"));
+        return respond(connection, MHD_HTTP_SERVICE_UNAVAILABLE, type_of(""),
+                       BYTES_LITERAL("stopping\n"));
     }
-    return answer(connection, http->status,
-                  http->status == MHD_HTTP_OK ? type_of(url) : type_of(""), buf_bytes(&http->page));
+    return respond(connection, http->status,
+                   http->status == MHD_HTTP_OK ? type_of(url) : type_of(""),
+                   buf_bytes(&http->page));
 }
 
 /* A new connection beyond the limit displaces the oldest one, so that idle, slow and persistent
  * connections cannot keep a health probe out. */
-static void on_connection(void *context, struct MHD_Connection *connection, void **own,
+static void on_connection(void *context, struct MHD_Connection *connection, void **socket_context,
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http *http = context;
-    struct http_connection *it = *own;
+    struct http_connection *it = *socket_context;
 
     if (code == MHD_CONNECTION_NOTIFY_CLOSED) {
         http->connections_count -= !list_empty(&it->link);
@@ -98,13 +101,13 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
         list_remove(&it->link);
         http->connections_count--;
     }
-    *own = it = mem_alloc(sizeof(*it));
+    *socket_context = it = mem_alloc(sizeof(*it));
     it->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     list_push_back(&http->connections, &it->link);
     http->connections_count++;
 }
 
-void http_on_page(struct http *http, unsigned status, struct bytes page)
+void http_respond(struct http *http, unsigned status, struct bytes page)
 {
     http->status = status;
     buf_clear(&http->page);
@@ -120,7 +123,7 @@ void http_tick(struct http *http)
     }
     for (int i = 0; i < ROUNDS_MAX && MHD_run(http->daemon) == MHD_YES; i++) {
         if (MHD_get_timeout(http->daemon, &wait_ms) != MHD_YES || wait_ms > 0) {
-            break; /* Nothing is left to do before something comes. */
+            break; /* No work is pending. */
         }
     }
 }
@@ -141,13 +144,13 @@ void http_init(struct http *http, struct loop *loop, struct log *log)
     buf_init(&http->page, SIZE_MAX);
 }
 
-/* A socket that listens, or -1 with the error in *result. */
+/* Return a listening socket, or -1 with a libuv error in `*result`. */
 static int open_socket(struct loop *loop, const char *address, int *result)
 {
     struct sockaddr_storage found;
     const int on = 1;
 
-    *result = loop_address(loop, address, &found);
+    *result = socket_resolve_local(loop, address, &found);
     if (*result != 0) {
         return -1;
     }

@@ -1,7 +1,8 @@
-/* node/io/http.h - pages for tools, over http-listen: asks the core, and sends what it says.
+/* node/io/http.h - the HTTP server on http-listen.
  *
- * Shell; the only file that includes <microhttpd.h>. libmicrohttpd parses and bounds requests; it
- * runs in the loop's thread when its epoll descriptor is readable. */
+ * libmicrohttpd parses and bounds the requests, and runs in the event loop when its epoll
+ * descriptor is readable. This module serves the dashboard itself and passes all other paths to the
+ * core. */
 #pragma once
 
 #include "node/io/log.h"
@@ -14,20 +15,21 @@ struct MHD_Daemon;
 struct http {
     struct loop *loop;
     struct log *log;
-    struct MHD_Daemon *daemon; /* NULL: off. */
+    struct MHD_Daemon *daemon; /* NULL if HTTP is off. */
     uv_poll_t poll;
     struct list connections; /* Oldest first. */
     unsigned connections_count;
-    unsigned status; /* Of the page that the core has just made; 0: none. */
+    unsigned status; /* Status of the core's response to the current request; 0 if it gave none. */
     struct buf page;
 };
 
+/* Initialise a server that does not listen yet. `loop` and `log` are borrowed. */
 void http_init(struct http *http, struct loop *loop, struct log *log);
-/* Listen on `address`; nothing when it is empty. Return OK, or ERR_IO after an error was logged. */
+/* Listen on `address`, unless it is empty. Return OK, or ERR_IO after logging an error. */
 MUST_CHECK enum err http_listen(struct http *http, const char *address);
-/* The answer to the EVENT_HTTP_REQUEST that is being carried out. */
-void http_on_page(struct http *http, unsigned status, struct bytes page);
-/* About once a second: connections that say nothing come to their end. */
+/* Set the response to the EVENT_HTTP_REQUEST that is being delivered. `page` is copied. */
+void http_respond(struct http *http, unsigned status, struct bytes page);
+/* Process pending work and close idle connections. Call about once a second. */
 void http_tick(struct http *http);
-/* Before loop_release. */
+/* Close the listener and all connections. Call before loop_release(). */
 void http_close(struct http *http);

@@ -1,31 +1,33 @@
-/* node/io/idle_compaction.h - an idle node merges its files, so that nothing is left of what was
- * deleted.
+/* node/io/idle_compaction.h - compacts the store of an idle node, so that deleted data leaves the
+ * disk.
  *
- * Shell. RocksDB merges as more is written: on a node that has nothing to write the bytes of
- * deleted keys and values would stay for good. To merge all files for a few of them costs as much
- * as for many; so the next time comes the later, the more there is. */
+ * RocksDB compacts only in response to writes, so an idle node would keep deleted keys and values
+ * forever. A full compaction costs the same for few deletions as for many, so the time between two
+ * of them grows with the size of the store. */
 #pragma once
 
 #include "storage/storage.h"
 
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <uv.h> /* Last: it brings the system's MIN and MAX, which then give way to ours. */
+#include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
 
-struct merger {
-    uint64_t written;    /* Puts and deletes, as of the last look; */
-    unsigned idle_looks; /* so many have found no more. */
-    uint64_t deletes;    /* Of records, before the last merges began, */
-    uint64_t looks;      /* so many looks ago. */
-    bool runs;           /* The thread is there; */
-    atomic_bool is_done; /* and needs no more time. */
+/* A zeroed struct is ready for use. */
+struct idle_compaction {
+    uint64_t written;    /* Puts and deletes as of the last tick. */
+    unsigned idle_ticks; /* Consecutive ticks without a write. */
+    uint64_t deletes;    /* Deleted records as of the start of the last compaction. */
+    uint64_t ticks;      /* Ticks since the last compaction ended. */
+    bool is_running;     /* The thread has been started and not joined. */
+    atomic_bool is_done; /* The thread has finished. */
     uv_thread_t thread;
-    sem_t ends; /* It shall go at once. */
+    sem_t stop; /* Posted to stop the thread early. */
     struct storage *storage;
 };
 
-/* Called about once a second. Zeroed at first. */
-void merger_look(struct merger *merger, struct storage *storage, const struct storage_stats *stats,
-                 bool has_room);
-/* Before the storage is closed. */
-void merger_end(struct merger *merger);
+/* Start a compaction in a background thread if the node is idle, has deleted records, and
+ * `has_space` on disk. Call about once a second with current `stats`. */
+void idle_compaction_tick(struct idle_compaction *idle_compaction, struct storage *storage,
+                          const struct storage_stats *stats, bool has_space);
+/* Stop the thread and wait for it. Call before closing the storage. */
+void idle_compaction_stop(struct idle_compaction *idle_compaction);

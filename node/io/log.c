@@ -1,4 +1,3 @@
-/* node/io/log.c - each line is one write(2), so that lines of several processes do not mix. */
 #include "node/io/log.h"
 
 #include <poll.h>
@@ -11,8 +10,8 @@
 
 #include "base/hash.h"
 
-_Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "options name the levels of node.h");
-_Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "options name the levels of node.h");
+_Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
+_Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
 
 static const char *const LEVELS[] = {"debug", "info", "warning", "error"};
 
@@ -39,19 +38,19 @@ static size_t put_json(char *out, size_t size, const char *text)
     return used;
 }
 
-/* A pipe or terminal that nobody reads from any more: a write would wait for ever, and the whole
- * node with it. */
-static bool would_wait(const struct log *log)
+/* Return whether the output is a pipe or terminal that is not being read. */
+static bool would_block(const struct log *log)
 {
     struct pollfd out = {.fd = log->fd, .events = POLLOUT};
 
     return poll(&out, 1, 0) == 0;
 }
 
-/* Return false when the line is lost, since nobody reads. */
+/* Write a line with one write(2), so that the lines of several processes do not mix. Return false
+ * if the line was dropped. */
 static bool write_line(const struct log *log, enum log_level level, const char *text)
 {
-    if (would_wait(log)) {
+    if (would_block(log)) {
         return false;
     }
     struct timespec now;
@@ -73,7 +72,7 @@ static bool write_line(const struct log *log, enum log_level level, const char *
     } else {
         size = snprintf(line, sizeof(line), "%s %s %s %s\n", when, LEVELS[level], log->name, text);
     }
-    /* A log that cannot be written has nobody to be reported to. */
+    /* A write error cannot be reported anywhere. */
     ssize_t written = write(log->fd, line, (size_t)size);
     (void)written;
     return true;
@@ -81,11 +80,12 @@ static bool write_line(const struct log *log, enum log_level level, const char *
 
 static void write_or_count(struct log *log, enum log_level level, const char *text)
 {
-    char words[64];
+    char notice[64];
 
-    snprintf(words, sizeof(words), "%llu lines are missing here: nobody read the log",
+    snprintf(notice, sizeof(notice),
+             "%llu log lines were dropped because the output was not being read",
              (unsigned long long)log->lost);
-    if (log->lost > 0 && write_line(log, LOG_WARNING, words)) {
+    if (log->lost > 0 && write_line(log, LOG_WARNING, notice)) {
         log->lost = 0;
     }
     log->lost += !write_line(log, level, text);
@@ -213,7 +213,7 @@ static void last_line(const struct log *log, const char *format, va_list argumen
     static atomic_flag is_ending = ATOMIC_FLAG_INIT;
     char text[LOG_LINE_MAX];
     while (atomic_flag_test_and_set(&is_ending)) {
-        pause(); /* Another thread says why, and ends the process. */
+        pause(); /* Another thread is ending the process. */
     }
     format_text(text, format, arguments);
     (void)write_line(log, LOG_ERROR, text);

@@ -1,4 +1,3 @@
-/* node/io/loop.c - turns first, then streams. */
 #include "node/io/loop.h"
 
 #include <stdio.h>
@@ -7,98 +6,97 @@
 #include <unistd.h>
 
 enum {
-    OUT_KEEP_SIZE = 4096,   /* An idle stream keeps so much memory at most. */
-    LATER_KEEP_SIZE = 1024, /* So does a place in the queue of events. */
+    OUT_KEEP_SIZE = 4096,      /* Buffer memory that an idle stream keeps. */
+    DEFERRED_KEEP_SIZE = 1024, /* Buffer memory that a slot for a deferred event keeps. */
     KEEPALIVE_S = 60,
-    LISTEN_BACKLOG = 1024,
-    BETWEEN_MOST = 10, /* Slices that callbacks may go on for, when what is between them is long. */
-    STOOD_MS = 100,    /* A process that got no time for so long looks at the clock again. */
-    MISSED_MS = 500,   /* Whoever comes so late to a deadline has stood still, */
-    WOKE_MS = 1000,    /* and for so long reads what was sent meanwhile. */
+    SLICES_MAX = 10,       /* A slice grows to at most this multiple of LOOP_SLICE_MS. */
+    STALE_CLOCK_MS = 100,  /* Read the clock again before input if its value is this old. */
+    PAUSE_MS = 500,        /* A delay of this length means that the process was paused. */
+    AFTER_PAUSE_MS = 1000, /* For this long after a pause, input may be stale. */
 };
 
 static const uint64_t SLICE_NS = LOOP_SLICE_MS * 1000000ULL;
 
-/* What began with the clock being read is over. */
+/* End the slice that began at `began_ns`, and detect a pause. */
 static void slice_end(struct loop *loop, uint64_t began_ns)
 {
     uint64_t now_ns = uv_hrtime();
 
     loop->slice_ns_max = MAX(loop->slice_ns_max, now_ns - began_ns);
     loop->is_time_fresh = false;
-    if (now_ns - began_ns >= MISSED_MS * 1000000ULL) {
-        loop->woke_ms = now_ns / 1000000;
+    if (now_ns - began_ns >= PAUSE_MS * 1000000ULL) {
+        loop->resumed_ms = now_ns / 1000000;
     }
 }
 
-bool loop_woke(struct loop *loop)
+bool loop_was_paused(struct loop *loop)
 {
     uint64_t now_ms = uv_now(&loop->uv);
 
-    if (loop->deadline_ms < now_ms && now_ms - loop->deadline_ms >= MISSED_MS) {
-        loop->woke_ms = now_ms;
+    if (loop->deadline_ms < now_ms && now_ms - loop->deadline_ms >= PAUSE_MS) {
+        loop->resumed_ms = now_ms;
     }
-    return loop->woke_ms != 0 && now_ms < loop->woke_ms + WOKE_MS;
+    return loop->resumed_ms != 0 && now_ms < loop->resumed_ms + AFTER_PAUSE_MS;
 }
 
-static void on_turn(uv_prepare_t *handle)
+static void on_iteration_end(uv_prepare_t *handle)
 {
     struct loop *loop = handle->data;
     uint64_t began_ns = loop->is_time_fresh ? loop->now_ns : uv_hrtime();
-    loop->turns++;
+    loop->iterations++;
     uv_idle_stop(&loop->again);
-    loop->owner.on_turn(loop->owner.context);
+    loop->callbacks.on_iteration_end(loop->callbacks.context);
     slice_end(loop, began_ns);
 }
 
 static void on_again(uv_idle_t *handle)
 {
-    (void)handle; /* That it is active keeps the poll from blocking. */
+    (void)handle; /* An active idle handle keeps the poll from blocking. */
 }
 
 static void on_deadline(uv_timer_t *handle)
 {
     struct loop *loop = handle->data;
-    (void)loop_woke(loop);
-    loop->deadline_ms = UINT64_MAX; /* on_turn, which always follows, looks at the clock. */
+    (void)loop_was_paused(loop);
+    loop->deadline_ms = UINT64_MAX; /* The next on_iteration_end checks the clock. */
 }
 
-static void on_ending(uv_timer_t *handle);
+static void on_closing_timer(uv_timer_t *handle);
 
-void loop_init(struct loop *loop, struct loop_owner owner)
+void loop_init(struct loop *loop, struct loop_callbacks callbacks)
 {
     memset(loop, 0, sizeof(*loop));
-    loop->owner = owner;
+    loop->callbacks = callbacks;
     loop->deadline_ms = UINT64_MAX;
     loop->read_buffer = mem_alloc(LOOP_READ_SIZE);
     list_init(&loop->unflushed);
-    list_init(&loop->ending);
+    list_init(&loop->closing);
     int result = uv_loop_init(&loop->uv);
     ASSERT(result == 0);
-    uv_prepare_init(&loop->uv, &loop->turn);
+    uv_prepare_init(&loop->uv, &loop->prepare);
     uv_idle_init(&loop->uv, &loop->again);
     uv_timer_init(&loop->uv, &loop->deadline);
-    uv_timer_init(&loop->uv, &loop->ending_timer);
-    loop->turn.data = loop->again.data = loop->deadline.data = loop->ending_timer.data = loop;
-    uv_prepare_start(&loop->turn, on_turn);
+    uv_timer_init(&loop->uv, &loop->closing_timer);
+    loop->prepare.data = loop->again.data = loop->deadline.data = loop->closing_timer.data = loop;
+    uv_prepare_start(&loop->prepare, on_iteration_end);
 }
 
 void loop_release(struct loop *loop)
 {
-    while (!list_empty(&loop->ending)) {
-        stream_close(CONTAINER_OF(loop->ending.next, struct stream, ending_link));
+    while (!list_empty(&loop->closing)) {
+        stream_close(CONTAINER_OF(loop->closing.next, struct stream, closing_link));
     }
-    uv_close((uv_handle_t *)&loop->turn, NULL);
+    uv_close((uv_handle_t *)&loop->prepare, NULL);
     uv_close((uv_handle_t *)&loop->again, NULL);
     uv_close((uv_handle_t *)&loop->deadline, NULL);
-    uv_close((uv_handle_t *)&loop->ending_timer, NULL);
+    uv_close((uv_handle_t *)&loop->closing_timer, NULL);
     uv_run(&loop->uv, UV_RUN_DEFAULT);
     int result = uv_loop_close(&loop->uv);
     ASSERT(result == 0);
-    for (size_t i = 0; i < loop->later_capacity; i++) {
-        buf_release(&loop->later[i].value);
+    for (size_t i = 0; i < loop->deferred_capacity; i++) {
+        buf_release(&loop->deferred[i].value);
     }
-    mem_free(loop->later);
+    mem_free(loop->deferred);
     mem_free(loop->read_buffer);
 }
 
@@ -128,11 +126,11 @@ void loop_stamp(struct loop *loop, struct event *event)
 void loop_event(struct loop *loop, struct event *event)
 {
     if (loop->is_flushing) {
-        loop_event_later(loop, event->type, 1)->event = *event;
+        loop_defer_event(loop, event->type, 1)->event = *event;
         return;
     }
-    loop->owner.on_event(loop->owner.context, event);
-    if (uv_hrtime() - loop->now_ns >= MAX(SLICE_NS, loop->between_ns)) {
+    loop->callbacks.on_event(loop->callbacks.context, event);
+    if (uv_hrtime() - loop->now_ns >= MAX(SLICE_NS, loop->on_slice_ns)) {
         loop_slice(loop);
     }
 }
@@ -146,47 +144,47 @@ void loop_slice(struct loop *loop)
     uint64_t began_ns = loop->now_ns;
     loop->is_slicing = true;
     loop->is_time_fresh = false;
-    loop->owner.on_slice(loop->owner.context);
+    loop->callbacks.on_slice(loop->callbacks.context);
     loop->is_slicing = false;
     slice_end(loop, began_ns);
-    loop->between_ns = MIN(uv_hrtime() - now_ns, BETWEEN_MOST * SLICE_NS);
+    loop->on_slice_ns = MIN(uv_hrtime() - now_ns, SLICES_MAX * SLICE_NS);
 }
 
-struct loop_later *loop_event_later(struct loop *loop, enum event_type type, size_t value_max)
+struct deferred_event *loop_defer_event(struct loop *loop, enum event_type type, size_t value_max)
 {
-    if (loop->later_count == loop->later_capacity) {
-        size_t capacity = MAX(64, 2 * loop->later_capacity);
-        loop->later = mem_resize(loop->later, capacity * sizeof(*loop->later));
-        for (size_t i = loop->later_capacity; i < capacity; i++) {
-            buf_init(&loop->later[i].value, 1);
+    if (loop->deferred_count == loop->deferred_capacity) {
+        size_t capacity = MAX(64, 2 * loop->deferred_capacity);
+        loop->deferred = mem_resize(loop->deferred, capacity * sizeof(*loop->deferred));
+        for (size_t i = loop->deferred_capacity; i < capacity; i++) {
+            buf_init(&loop->deferred[i].value, 1);
         }
-        loop->later_capacity = capacity;
+        loop->deferred_capacity = capacity;
     }
-    struct loop_later *later = &loop->later[loop->later_count++];
-    later->event = (struct event){.type = type};
-    buf_clear_shrink(&later->value, LATER_KEEP_SIZE);
-    later->value.size_max = value_max;
-    return later;
+    struct deferred_event *deferred = &loop->deferred[loop->deferred_count++];
+    deferred->event = (struct event){.type = type};
+    buf_clear_shrink(&deferred->value, DEFERRED_KEEP_SIZE);
+    deferred->value.size_max = value_max;
+    return deferred;
 }
 
-void loop_event_undo(struct loop *loop)
+void loop_cancel_deferred(struct loop *loop)
 {
-    ASSERT(loop->later_count > loop->later_next);
-    loop->later_count--;
+    ASSERT(loop->deferred_count > loop->deferred_next);
+    loop->deferred_count--;
 }
 
-struct event *loop_event_next(struct loop *loop)
+struct event *loop_next_deferred(struct loop *loop)
 {
-    if (loop->later_next == loop->later_count) {
-        loop->later_next = loop->later_count = 0;
+    if (loop->deferred_next == loop->deferred_count) {
+        loop->deferred_next = loop->deferred_count = 0;
         return NULL;
     }
-    struct loop_later *later = &loop->later[loop->later_next++];
-    if (later->value.size > 0) {
-        ASSERT(later->event.type == EVENT_DISK_READ);
-        later->event.disk_read.value = buf_bytes(&later->value);
+    struct deferred_event *deferred = &loop->deferred[loop->deferred_next++];
+    if (deferred->value.size > 0) {
+        ASSERT(deferred->event.type == EVENT_DISK_READ);
+        deferred->event.disk_read.value = buf_bytes(&deferred->value);
     }
-    return &later->event;
+    return &deferred->event;
 }
 
 void loop_deadline(struct loop *loop, uint64_t deadline_ns)
@@ -211,7 +209,7 @@ void loop_again(struct loop *loop)
     uv_idle_start(&loop->again, on_again);
 }
 
-/* --- streams ---------------------------------------------------------------------------------- */
+/* --- Streams ---------------------------------------------------------------------------------- */
 
 static void part_free(struct stream_part *part)
 {
@@ -231,36 +229,36 @@ static void on_stream_closed(uv_handle_t *handle)
     LIST_FOR_SAFE (link, after, &stream->parts) {
         part_free(CONTAINER_OF(link, struct stream_part, link));
     }
-    stream->owner->on_released(stream);
+    stream->callbacks->on_released(stream);
 }
 
 static void stream_break(struct stream *stream, int error)
 {
-    if (stream->is_ending) {
+    if (stream->is_closing) {
         stream_close(stream);
     } else if (!stream->is_broken && !stream->is_closed) {
         stream->is_broken = true;
         stream_read(stream, false);
-        stream->owner->on_broken(stream, error == UV_EOF ? "closed" : uv_strerror(error));
+        stream->callbacks->on_broken(stream, error == UV_EOF ? "closed" : uv_strerror(error));
     }
 }
 
-/* One read in a turn: from who sends more than that libuv would read 32 times, and all others wait
- * for it. Without a buffer it stops, and the next poll tells of the rest. */
+/* Allow one read per stream and iteration. libuv would otherwise read up to 32 times from a fast
+ * sender while all others wait. An empty buffer stops it until the next poll. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
 {
     (void)suggested;
     struct stream *stream = handle->data;
     struct loop *loop = stream->loop;
-    bool had_its_turn = stream->read_in == loop->turns;
-    stream->read_in = loop->turns;
-    *out = uv_buf_init((char *)loop->read_buffer, had_its_turn ? 0 : LOOP_READ_SIZE);
+    bool was_read = stream->read_iteration == loop->iterations;
+    stream->read_iteration = loop->iterations;
+    *out = uv_buf_init((char *)loop->read_buffer, was_read ? 0 : LOOP_READ_SIZE);
 }
 
-/* Nothing that was sent while this process stood still may seem to have come before. */
-static void look_at_clock(struct loop *loop)
+/* Make sure that input which arrived during a pause does not get a timestamp from before it. */
+static void refresh_clock(struct loop *loop)
 {
-    if (loop->is_time_fresh && uv_hrtime() - loop->now_ns >= STOOD_MS * 1000000ULL) {
+    if (loop->is_time_fresh && uv_hrtime() - loop->now_ns >= STALE_CLOCK_MS * 1000000ULL) {
         slice_end(loop, loop->now_ns);
     }
 }
@@ -269,27 +267,27 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
 {
     struct stream *stream = handle->data;
     if (size == UV_ENOBUFS) {
-        return; /* It has had its turn. */
+        return; /* on_alloc() refused a second read. */
     }
-    look_at_clock(stream->loop);
+    refresh_clock(stream->loop);
     stream->loop->syscalls_read++;
-    if (size == UV_EOF && stream->owner->on_ended != NULL && !stream->is_ending) {
-        stream->has_ended = true;
+    if (size == UV_EOF && stream->callbacks->on_eof != NULL && !stream->is_closing) {
+        stream->has_eof = true;
         stream_read(stream, false);
-        stream->owner->on_ended(stream);
+        stream->callbacks->on_eof(stream);
     } else if (size < 0) {
         stream_break(stream, (int)size);
-    } else if (size > 0 && !stream->is_ending) {
-        stream->owner->on_bytes(stream,
-                                (struct bytes){(const uint8_t *)buffer->base, (size_t)size});
+    } else if (size > 0 && !stream->is_closing) {
+        stream->callbacks->on_bytes(stream,
+                                    (struct bytes){(const uint8_t *)buffer->base, (size_t)size});
     }
 }
 
 static void stream_shut_if_done(struct stream *stream)
 {
-    if (stream->is_ending && !stream->is_shut && stream_pending(stream) == 0) {
+    if (stream->is_closing && !stream->is_shut && stream_pending(stream) == 0) {
         stream->is_shut = true;
-        if (stream->has_ended ||
+        if (stream->has_eof ||
             uv_shutdown(&stream->shutdown, (uv_stream_t *)&stream->tcp, NULL) != 0) {
             stream_close(stream);
         }
@@ -298,10 +296,10 @@ static void stream_shut_if_done(struct stream *stream)
 
 static void stream_drained(struct stream *stream)
 {
-    if (stream->is_ending) {
+    if (stream->is_closing) {
         stream_shut_if_done(stream);
     } else {
-        stream->owner->on_drained(stream);
+        stream->callbacks->on_drained(stream);
     }
 }
 
@@ -317,12 +315,12 @@ static void on_write(uv_write_t *write, int status)
         return;
     }
     stream_drained(stream);
-    if (!stream->is_closed && list_empty(&stream->flush_link)) { /* The turn has not ended. */
+    if (!stream->is_closed && list_empty(&stream->flush_link)) { /* More output may be waiting. */
         list_push_back(&stream->loop->unflushed, &stream->flush_link);
     }
 }
 
-/* Write at once what the kernel takes. Return how much that was; SIZE_MAX: the stream is broken. */
+/* Write without blocking. Return the bytes written, or SIZE_MAX if the stream broke. */
 static size_t write_now(struct stream *stream, struct bytes bytes)
 {
     uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
@@ -336,7 +334,7 @@ static size_t write_now(struct stream *stream, struct bytes bytes)
     return written < 0 ? 0 : (size_t)written;
 }
 
-/* libuv writes these, which stay where they are, and says so. */
+/* Let libuv write `bytes`, which must stay valid until on_write(). */
 static void write_later(struct stream *stream, struct bytes bytes)
 {
     uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
@@ -350,7 +348,7 @@ static void write_later(struct stream *stream, struct bytes bytes)
     }
 }
 
-/* Return whether all parts have left. */
+/* Write the parts, and return whether the kernel accepted all of them. */
 static bool write_parts(struct stream *stream)
 {
     while (!list_empty(&stream->parts)) {
@@ -372,7 +370,7 @@ static bool write_parts(struct stream *stream)
     return true;
 }
 
-/* Write at once what the kernel takes; libuv keeps the rest. */
+/* Write what the kernel accepts now, and leave the rest to libuv. */
 static void stream_flush(struct stream *stream)
 {
     bool has_parts = !list_empty(&stream->parts);
@@ -402,8 +400,8 @@ static void stream_flush(struct stream *stream)
 void loop_flush(struct loop *loop)
 {
     loop->is_flushing = true;
-    /* What is small first: a large write takes as long as several of them, and its receiver may be
-     * given the processor at once. */
+    /* Flush small outputs first. A large write takes as long as several small ones, and its
+     * receiver may preempt this process. */
     LIST_FOR_SAFE (link, after, &loop->unflushed) {
         struct stream *stream = CONTAINER_OF(link, struct stream, flush_link);
         if (stream->out.size + stream->parts_size <= LOOP_SMALL_WRITE) {
@@ -419,25 +417,25 @@ void loop_flush(struct loop *loop)
     loop->is_flushing = false;
 }
 
-void stream_init(struct stream *stream, struct loop *loop, const struct stream_owner *owner,
+void stream_init(struct stream *stream, struct loop *loop, const struct stream_callbacks *callbacks,
                  size_t out_max)
 {
     memset(stream, 0, sizeof(*stream));
     stream->loop = loop;
-    stream->owner = owner;
-    /* libuv counts a buffer in 32 bits. */
+    stream->callbacks = callbacks;
+    /* libuv stores buffer sizes in 32 bits. */
     buf_init(&stream->out, MIN(out_max, UINT32_MAX));
     buf_init(&stream->writing, MIN(out_max, UINT32_MAX));
     list_init(&stream->parts);
     list_init(&stream->flush_link);
-    list_init(&stream->ending_link);
+    list_init(&stream->closing_link);
     uv_tcp_init(&loop->uv, &stream->tcp);
     stream->tcp.data = stream;
 }
 
 void stream_start(struct stream *stream)
 {
-    /* Both only matter for speed and for dead hosts: a failure shows in the next read. */
+    /* Errors are ignored: a broken connection shows in the next read. */
     uv_tcp_nodelay(&stream->tcp, 1);
     uv_tcp_keepalive(&stream->tcp, 1, KEEPALIVE_S);
     stream_read(stream, true);
@@ -445,7 +443,7 @@ void stream_start(struct stream *stream)
 
 enum err stream_send(struct stream *stream, struct bytes bytes)
 {
-    if (stream->is_broken || stream->is_closed || stream->is_ending) {
+    if (stream->is_broken || stream->is_closed || stream->is_closing) {
         return OK;
     }
     if (stream_pending(stream) + bytes.size > stream->out.size_max ||
@@ -473,10 +471,10 @@ static void put_part(struct stream *stream, struct refbuf *share, struct bytes b
     stream->parts_size += bytes.size;
 }
 
-enum err stream_share(struct stream *stream, struct refbuf *share, struct bytes bytes)
+enum err stream_send_shared(struct stream *stream, struct refbuf *share, struct bytes bytes)
 {
     ASSERT(refbuf_contains(share, bytes));
-    if (stream->is_broken || stream->is_closed || stream->is_ending) {
+    if (stream->is_broken || stream->is_closed || stream->is_closing) {
         return OK;
     }
     if (stream_pending(stream) + bytes.size > stream->out.size_max) {
@@ -499,7 +497,7 @@ size_t stream_pending(const struct stream *stream)
            uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
 }
 
-size_t stream_weight(const struct stream *stream)
+size_t stream_memory(const struct stream *stream)
 {
     size_t size = stream_pending(stream);
 
@@ -513,7 +511,7 @@ size_t stream_weight(const struct stream *stream)
 void stream_read(struct stream *stream, bool on)
 {
     if (on == stream->is_reading || stream->is_closed ||
-        (on && (stream->is_broken || stream->has_ended))) {
+        (on && (stream->is_broken || stream->has_eof))) {
         return;
     }
     stream->is_reading = on;
@@ -524,27 +522,28 @@ void stream_read(struct stream *stream, bool on)
     }
 }
 
-void stream_look(struct stream *stream)
+void stream_read_now(struct stream *stream)
 {
     uv_os_fd_t fd;
     if (!stream->is_reading || uv_fileno((const uv_handle_t *)&stream->tcp, &fd) != 0) {
         return;
     }
-    ssize_t size = read(fd, stream->loop->read_buffer, LOOP_LOOK_SIZE);
+    ssize_t size = read(fd, stream->loop->read_buffer, LOOP_READ_NOW_SIZE);
     stream->loop->syscalls_read++;
-    if (size > 0 && !stream->is_ending) { /* Ends and failures are told by the next poll, too. */
-        stream->owner->on_bytes(stream, (struct bytes){stream->loop->read_buffer, (size_t)size});
+    if (size > 0 && !stream->is_closing) { /* The next poll reports EOF and errors. */
+        stream->callbacks->on_bytes(stream,
+                                    (struct bytes){stream->loop->read_buffer, (size_t)size});
     }
 }
 
-static void on_ending(uv_timer_t *handle)
+static void on_closing_timer(uv_timer_t *handle)
 {
     struct loop *loop = handle->data;
     uint64_t now_ms = uv_now(&loop->uv);
-    while (!list_empty(&loop->ending)) {
-        struct stream *first = CONTAINER_OF(loop->ending.next, struct stream, ending_link);
-        if (first->ending_ms > now_ms) {
-            uv_timer_start(&loop->ending_timer, on_ending, first->ending_ms - now_ms, 0);
+    while (!list_empty(&loop->closing)) {
+        struct stream *first = CONTAINER_OF(loop->closing.next, struct stream, closing_link);
+        if (first->closing_ms > now_ms) {
+            uv_timer_start(&loop->closing_timer, on_closing_timer, first->closing_ms - now_ms, 0);
             return;
         }
         stream_close(first);
@@ -556,18 +555,18 @@ void stream_end(struct stream *stream)
     if (stream->is_broken) {
         stream_close(stream);
     }
-    if (stream->is_ending || stream->is_closed) {
+    if (stream->is_closing || stream->is_closed) {
         return;
     }
     struct loop *loop = stream->loop;
-    stream->is_ending = true;
-    stream->ending_ms = uv_now(&loop->uv) + STREAM_END_MS;
-    if (list_empty(&loop->ending)) {
-        uv_timer_start(&loop->ending_timer, on_ending, STREAM_END_MS, 0);
+    stream->is_closing = true;
+    stream->closing_ms = uv_now(&loop->uv) + STREAM_END_MS;
+    if (list_empty(&loop->closing)) {
+        uv_timer_start(&loop->closing_timer, on_closing_timer, STREAM_END_MS, 0);
     }
-    list_push_back(&loop->ending, &stream->ending_link);
+    list_push_back(&loop->closing, &stream->closing_link);
     stream_read(stream, true);
-    if (list_empty(&stream->flush_link)) { /* So that a stream with nothing to write is shut too. */
+    if (list_empty(&stream->flush_link)) { /* The flush also shuts down an empty stream. */
         list_push_back(&loop->unflushed, &stream->flush_link);
     }
 }
@@ -579,11 +578,11 @@ void stream_close(struct stream *stream)
     }
     stream->is_closed = true;
     list_remove(&stream->flush_link);
-    list_remove(&stream->ending_link);
+    list_remove(&stream->closing_link);
     uv_close((uv_handle_t *)&stream->tcp, on_stream_closed);
 }
 
-/* IPv4 stays so where a socket for both took it. */
+/* Format an address, showing an IPv4-mapped address as IPv4. */
 static void address_text(const struct sockaddr_storage *address, char text[64])
 {
     const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
@@ -612,7 +611,7 @@ void stream_address(const struct stream *stream, char text[64])
     }
 }
 
-void stream_own_address(const struct stream *stream, char text[64])
+void stream_local_address(const struct stream *stream, char text[64])
 {
     struct sockaddr_storage address;
     int size = sizeof(address);
@@ -621,78 +620,4 @@ void stream_own_address(const struct stream *stream, char text[64])
     if (uv_tcp_getsockname(&stream->tcp, (struct sockaddr *)&address, &size) == 0) {
         address_text(&address, text);
     }
-}
-
-/* Whether this host has the address, whichever ports are taken. */
-static bool is_local(const struct addrinfo *address)
-{
-    int fd = socket(address->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-
-    if (fd < 0) {
-        return false;
-    }
-    bool is = bind(fd, address->ai_addr, address->ai_addrlen) == 0 || errno == EADDRINUSE;
-    (void)close(fd);
-    return is;
-}
-
-int loop_address(struct loop *loop, const char *address, struct sockaddr_storage *out)
-{
-    char host[128];
-    char service[8];
-    uint16_t port;
-    if (!options_address(address, host, &port)) {
-        return UV_EINVAL;
-    }
-    snprintf(service, sizeof(service), "%u", port);
-    const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    uv_getaddrinfo_t resolve;
-    int result = uv_getaddrinfo(&loop->uv, &resolve, NULL, host, service, &hints);
-    if (result == 0) {
-        const struct addrinfo *found = resolve.addrinfo;
-        while (found->ai_next != NULL && !is_local(found)) {
-            found = found->ai_next;
-        }
-        memcpy(out, found->ai_addr, found->ai_addrlen);
-        uv_freeaddrinfo(resolve.addrinfo);
-    }
-    return result;
-}
-
-static bool can_bind(const struct sockaddr_storage *address, int type)
-{
-    static const int on = 1;
-    bool is_v6 = address->ss_family == AF_INET6;
-    socklen_t size = is_v6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
-    int fd = socket(address->ss_family, type | SOCK_CLOEXEC, 0);
-
-    if (fd < 0) {
-        return false;
-    }
-    if (type == SOCK_STREAM) { /* As libuv does. */
-        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-    }
-    bool can = bind(fd, (const struct sockaddr *)address, size) == 0 &&
-               (type != SOCK_STREAM || listen(fd, 1) == 0);
-    (void)close(fd);
-    return can;
-}
-
-bool loop_is_free(struct loop *loop, const char *address)
-{
-    struct sockaddr_storage found;
-
-    return loop_address(loop, address, &found) == 0 && can_bind(&found, SOCK_STREAM) &&
-           can_bind(&found, SOCK_DGRAM);
-}
-
-int loop_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
-                uv_connection_cb on_accept)
-{
-    struct sockaddr_storage found;
-    int result = loop_address(loop, address, &found);
-    if (result == 0) {
-        result = uv_tcp_bind(listener, (const struct sockaddr *)&found, 0);
-    }
-    return result != 0 ? result : uv_listen((uv_stream_t *)listener, LISTEN_BACKLOG, on_accept);
 }

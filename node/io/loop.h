@@ -1,180 +1,178 @@
-/* node/io/loop.h - one libuv loop, cut into turns; its clock, its deadline and its TCP streams.
+/* node/io/loop.h - the libuv event loop, with its clock, its deadline and its TCP streams.
  *
- * Shell. A turn is what happens between two polls: the callbacks of libuv hand events to the owner,
- * who carries out their effects; then on_turn ends the turn, and everything that was sent during it
- * leaves with one write per stream. One thread; every callback comes from loop_run.
+ * In each iteration, libuv's callbacks pass events to on_event, which executes their effects. Then
+ * on_iteration_end runs, and the output of the iteration leaves with one write per stream. All
+ * callbacks run in the thread of loop_run().
  *
- * A poll can bring thousands of callbacks, and a busy machine stretches them to seconds. So they
- * are cut into slices: after LOOP_SLICE_MS the owner ends a turn between two of them; after longer
- * when the last such turn took longer, so that callbacks get half of the time. */
+ * One poll can produce thousands of callbacks, which take seconds on a busy machine. The loop
+ * therefore divides them into slices and calls on_slice after LOOP_SLICE_MS. If on_slice takes
+ * longer than that, the next slice is as long, so that the callbacks get half of the time. */
 #pragma once
 
 #include "base/list.h"
 #include "base/refbuf.h"
-#include "node/node.h"
+#include "node/env/event.h"
 
-#include <uv.h> /* Last: it brings the system's MIN and MAX, which then give way to ours. */
+#include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
 
 struct loop;
 struct stream;
 
-struct loop_owner {
+struct loop_callbacks {
     void *context;
-    /* Step the node with this event; it is borrowed for the call. */
+    /* Process an event, which is borrowed for the call. */
     void (*on_event)(void *context, struct event *event);
-    /* The turn ends: close batches, flush. Called before every poll. */
-    void (*on_turn)(void *context);
-    /* Callbacks have gone on for LOOP_SLICE_MS, and more wait: what is urgent comes now. What an
-     * event lent out is done with. Handles of the loop may be closed, and the loop not stopped. */
+    /* Commit the open batch and flush the output. Called before every poll. */
+    void (*on_iteration_end)(void *context);
+    /* Do urgent work between two callbacks of a long iteration. No event is borrowed at this point.
+     * The function may close handles but must not stop the loop. */
     void (*on_slice)(void *context);
 };
 
-/* An event that came up while effects were carried out: steps do not nest, so it waits. */
-struct loop_later {
+/* An event that arose while effects were executed. It is queued because steps do not nest. */
+struct deferred_event {
     struct event event;
-    struct buf value; /* Owned; event.bytes when it is delivered. Keeps its memory for reuse. */
+    struct buf value; /* Storage for event.disk_read.value; the memory is reused. */
 };
 
 struct loop {
     uv_loop_t uv;
-    struct loop_owner owner;
-    uv_prepare_t turn;
-    uv_idle_t again; /* Active: the next poll does not block. */
+    struct loop_callbacks callbacks;
+    uv_prepare_t prepare;
+    uv_idle_t again; /* While this is active, the poll does not block. */
     uv_timer_t deadline;
-    uint64_t deadline_ms; /* What `deadline` is set to, in uv_now's time; UINT64_MAX: off. */
-    uint64_t woke_ms;     /* When this process had stood still, last; 0: never. */
-    uv_timer_t ending_timer;
-    struct list ending;    /* Streams that may not stay longer, first deadline first. */
-    struct list unflushed; /* Streams with something new to write. */
-    struct loop_later *later;
-    size_t later_count, later_capacity, later_next;
+    uint64_t deadline_ms; /* Expiry of `deadline` in uv_now() time, or UINT64_MAX. */
+    uint64_t resumed_ms;  /* End of the last pause of this process, or 0. */
+    uv_timer_t closing_timer;
+    struct list closing;   /* Streams after stream_end(), earliest deadline first. */
+    struct list unflushed; /* Streams with output since the last flush. */
+    struct deferred_event *deferred;
+    size_t deferred_count, deferred_capacity, deferred_next;
     bool is_time_fresh, is_flushing, is_slicing;
     uint64_t now_ns;
     int64_t wall_ms;
-    uint64_t between_ns;   /* How long the last on_slice took. */
-    uint64_t turns;        /* So many have begun. */
-    uint64_t slice_ns_max; /* The longest time between two turns or slices with something to do. */
-    uint64_t syscalls_read, syscalls_write; /* Of streams. */
-    uint8_t *read_buffer;                   /* One for all streams. */
+    uint64_t on_slice_ns;                   /* Duration of the last on_slice. */
+    uint64_t iterations;                    /* Number of iterations started. */
+    uint64_t slice_ns_max;                  /* Duration of the longest slice so far. */
+    uint64_t syscalls_read, syscalls_write; /* System calls on streams. */
+    uint8_t *read_buffer;                   /* Shared by all streams. */
 };
 
 enum {
     LOOP_READ_SIZE = 64 * 1024,
-    LOOP_LOOK_SIZE = 16 * 1024,
-    LOOP_SMALL_WRITE = 16 * 1024, /* These leave first. */
+    LOOP_READ_NOW_SIZE = 16 * 1024,
+    LOOP_SMALL_WRITE = 16 * 1024, /* Output up to this size is flushed first. */
     LOOP_SLICE_MS = 10,
     STREAM_END_MS = 1000
 };
 
-void loop_init(struct loop *loop, struct loop_owner owner);
-/* All handles of others must have been closed or be closing, streams that end excepted. */
+/* Initialise the loop. The struct must not move afterwards. */
+void loop_init(struct loop *loop, struct loop_callbacks callbacks);
+/* Run the remaining close callbacks and free the loop. All other handles must be closed or
+ * closing. */
 void loop_release(struct loop *loop);
-/* Until loop_stop. */
+/* Run until loop_stop() is called. */
 void loop_run(struct loop *loop);
+/* Make loop_run() return after the current iteration. */
 void loop_stop(struct loop *loop);
-/* Read the clocks once per turn or slice and put their values into `event`. */
+/* Set the times of `event`. The clocks are read only once per slice. */
 void loop_stamp(struct loop *loop, struct event *event);
-/* Stamp and hand over an event; not while effects are carried out. During loop_flush it waits until
- * that has ended, and may borrow nothing: else what its step sends could leave in this turn, before
- * the batch that it belongs to is written. A slice may end in this call: it is a callback's last.
- */
+/* Pass an event to on_event; not allowed while effects are executed. The slice may end in this
+ * call, so it must be the last action of a callback. During loop_flush() the event is deferred and
+ * must not borrow memory: its output could otherwise be sent before its write batch is
+ * committed. */
 void loop_event(struct loop *loop, struct event *event);
-/* End the slice now, which writes pending output. Allowed wherever loop_event is. */
+/* End the slice now, which writes pending output. Allowed wherever loop_event() is. */
 void loop_slice(struct loop *loop);
-/* Queue an event, which is delivered before the turn ends; its value buffer is empty and may take
- * `value_max` bytes. The pointer is valid until the next call. */
-struct loop_later *loop_event_later(struct loop *loop, enum event_type type, size_t value_max);
-/* Take back the event that was queued last; it must not have been delivered. */
-void loop_event_undo(struct loop *loop);
-/* Take the oldest queued event, NULL when there is none. Valid until the next loop_event_later. */
-struct event *loop_event_next(struct loop *loop);
-/* Wake up for on_turn once this time has come, rounded up to milliseconds, at least one from
- * now. */
+/* Queue an event for delivery in this iteration, and return it for the caller to fill in. Its value
+ * buffer is empty and holds up to `value_max` bytes. The pointer is valid until the next call. */
+struct deferred_event *loop_defer_event(struct loop *loop, enum event_type type, size_t value_max);
+/* Remove the most recently deferred event, which must not have been delivered. */
+void loop_cancel_deferred(struct loop *loop);
+/* Take the oldest deferred event, or return NULL. It is valid until the next loop_defer_event(). */
+struct event *loop_next_deferred(struct loop *loop);
+/* Run an iteration at the monotonic time `deadline_ns`, rounded up to a millisecond and at least
+ * one millisecond from now. UINT64_MAX cancels the deadline. */
 void loop_deadline(struct loop *loop, uint64_t deadline_ns);
-/* This process stood still until a moment ago: what is read now may have been sent meanwhile. */
-bool loop_woke(struct loop *loop);
-/* Go through another turn without waiting. */
+/* Return whether the process was paused until recently, so that input may be stale. */
+bool loop_was_paused(struct loop *loop);
+/* Run another iteration without blocking in the poll. */
 void loop_again(struct loop *loop);
-/* Write what all streams were sent since the last call. */
+/* Write the pending output of all streams. */
 void loop_flush(struct loop *loop);
 
-struct stream_owner {
-    /* Bytes came; borrowed. */
+struct stream_callbacks {
+    /* Input has arrived; `bytes` is borrowed for the call. */
     void (*on_bytes)(struct stream *stream, struct bytes bytes);
-    /* The other side closed, or the connection failed (`reason` for people). Called once, not after
-     * stream_end or stream_close. The owner calls stream_close then or soon. */
+    /* The connection was closed or has failed. Called once, and not after stream_end() or
+     * stream_close(). The user must call stream_close(). */
     void (*on_broken)(struct stream *stream, const char *reason);
-    /* The other side sends nothing more, and may still read: the owner calls stream_end when it has
-     * sent all. NULL: that is taken for a broken connection. */
-    void (*on_ended)(struct stream *stream);
-    /* stream_pending has fallen; not while effects are carried out. */
+    /* The other side has shut down its sending half. The user calls stream_end() after its last
+     * output. If this is NULL, on_broken is called instead. */
+    void (*on_eof)(struct stream *stream);
+    /* stream_pending() has decreased. Never called while effects are executed. */
     void (*on_drained)(struct stream *stream);
-    /* After stream_close or stream_end: the memory may be freed. */
+    /* The stream is closed, and its memory may be freed. */
     void (*on_released)(struct stream *stream);
 };
 
-/* Something to send that lies in a share. */
+/* Output that refers to a refcounted buffer instead of being copied. */
 struct stream_part {
     struct list link;
     struct refbuf *share;
     struct bytes bytes;
 };
 
-/* A TCP connection. Lies inside the owner's struct. */
+/* A TCP connection, embedded in the struct of its user. */
 struct stream {
     uv_tcp_t tcp;
     struct loop *loop;
-    const struct stream_owner *owner;
-    struct list parts; /* Sent, not yet handed to libuv, */
+    const struct stream_callbacks *callbacks;
+    struct list parts; /* Output that has not been passed to libuv yet. */
     size_t parts_size;
-    struct buf out;                   /* and what comes behind them. */
-    struct buf writing;               /* Borrowed by `write` while it runs; */
-    struct stream_part *writing_part; /* or this. NULL: no part is. */
+    struct buf out;                   /* Copied output that follows `parts`. */
+    struct buf writing;               /* The copied output that `write` is sending. */
+    struct stream_part *writing_part; /* The part that `write` is sending, or NULL. */
     uv_write_t write;
     uv_shutdown_t shutdown;
-    struct list flush_link, ending_link;
-    uint64_t ending_ms; /* When an ending stream is closed, in uv_now's time. */
-    uint64_t read_in;   /* The turn in which it was read last. */
-    bool is_reading, is_writing, is_ending, is_shut, is_broken, is_closed;
-    bool has_ended; /* The other side sends nothing more. */
+    struct list flush_link, closing_link;
+    uint64_t closing_ms;     /* Deadline of a closing stream, in uv_now() time. */
+    uint64_t read_iteration; /* The iteration of the last read. */
+    bool is_reading, is_writing, is_closing, is_shut, is_broken, is_closed;
+    bool has_eof; /* The other side has shut down its sending half. */
 };
 
-/* Make an unconnected stream; its owner accepts or connects stream->tcp. `out_max`: unsent
- * bytes. */
-void stream_init(struct stream *stream, struct loop *loop, const struct stream_owner *owner,
+/* Initialise an unconnected stream; the caller then accepts or connects stream->tcp. `out_max`
+ * limits the unsent bytes. */
+void stream_init(struct stream *stream, struct loop *loop, const struct stream_callbacks *callbacks,
                  size_t out_max);
-/* Once connected: no delay, keep-alive, reading. */
+/* Enable TCP_NODELAY and keepalive on a connected stream, and start reading. */
 void stream_start(struct stream *stream);
-/* Append; it leaves when the turn ends. Return ERR_TOO_LARGE, sending nothing, past out_max.
- * Ignored on a broken or closed stream. */
+/* Copy `bytes` to the output, which is written by loop_flush(). Return ERR_TOO_LARGE, and queue
+ * nothing, if the output would exceed its limit. A broken or closing stream discards the bytes. */
 MUST_CHECK enum err stream_send(struct stream *stream, struct bytes bytes);
-/* The same without a copy, for what is large and lies in `share`. */
-MUST_CHECK enum err stream_share(struct stream *stream, struct refbuf *share, struct bytes bytes);
-/* Change out_max. */
+/* Send like stream_send(), but take a reference to the buffer that contains `bytes` instead of
+ * copying them. */
+MUST_CHECK enum err stream_send_shared(struct stream *stream, struct refbuf *share,
+                                       struct bytes bytes);
+/* Change the limit of unsent bytes. */
 void stream_limit(struct stream *stream, size_t out_max);
-/* Bytes that were sent and that the kernel has not taken. */
+/* Return the bytes of output that the kernel has not accepted yet. */
 size_t stream_pending(const struct stream *stream);
-/* The same as its part of the memory: a share counts for each of its users in equal parts. */
-size_t stream_weight(const struct stream *stream);
+/* Return the memory held by unsent output. A shared buffer is divided equally among its users. */
+size_t stream_memory(const struct stream *stream);
+/* Start or stop reading. */
 void stream_read(struct stream *stream, bool on);
-/* Take what has come since the last poll, LOOP_LOOK_SIZE bytes at most, if the stream is read. */
-void stream_look(struct stream *stream);
-/* Close in good order: what was sent leaves first, then the other side may close; at the latest
- * after STREAM_END_MS. Input is thrown away: closing over unread bytes would reset the connection
- * and could take the last reply with it. */
+/* Read up to LOOP_READ_NOW_SIZE bytes without waiting for the next poll, unless reading is
+ * stopped. */
+void stream_read_now(struct stream *stream);
+/* Close gracefully: send the output, then wait for the other side to close, for at most
+ * STREAM_END_MS in total. Input is read and discarded, because closing with unread input would
+ * reset the connection and could lose the last reply. */
 void stream_end(struct stream *stream);
-/* Close now. May be called again. */
+/* Close now and discard the output. Idempotent. */
 void stream_close(struct stream *stream);
-/* "127.0.0.1:51234", "[::1]:51234" of the other end, or "unknown". */
+/* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */
 void stream_address(const struct stream *stream, char text[64]);
-/* The same of this end. */
-void stream_own_address(const struct stream *stream, char text[64]);
-/* The first address of host:port that belongs to this host, for listening. The lookup blocks.
- * Return 0 or libuv's error. */
-int loop_address(struct loop *loop, const char *address, struct sockaddr_storage *out);
-/* Whether nobody has this address, by TCP or UDP. */
-bool loop_is_free(struct loop *loop, const char *address);
-/* Bind a listening socket. Return 0 or libuv's error. `address` is host:port; names are
- * resolved. */
-int loop_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
-                uv_connection_cb on_accept);
+/* Write the local address in the format of stream_address(). */
+void stream_local_address(const struct stream *stream, char text[64]);

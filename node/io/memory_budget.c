@@ -1,4 +1,3 @@
-/* node/io/memory_budget.c - how much memory this process may take, and what follows from that. */
 #include "node/io/memory_budget.h"
 #include "node/io/ballast.h"
 #include "node/io/process.h"
@@ -11,21 +10,21 @@
 
 enum {
     MEGABYTE = 1024 * 1024,
-    PATH_SIZE = 4200, /* Of a control group. */
-    /* Parts of the memory. The store takes up to seven of its buffers. */
-    CACHE_PART = 8,
-    WRITE_BUFFER_PART = 64,
-    CLIENTS_PART = 4,
-    OUTPUT_PART = 4, /* Of one connection; and large values that commands want in one piece. */
-    PEER_QUEUE_PART = 16,
-    RUNNING_BYTES = MEGABYTE, /* For each operation: its value has up to large-value-bytes. */
-    KEPT_PART = 16,           /* What is free and may stay with the allocator, */
-    KEPT_MAX = 64 * MEGABYTE, /* but no more than this. */
-    LOOK_NS = 900000000,
-    IDLE_US = 100000, /* Of processor time in a second. */
+    PATH_SIZE = 4200, /* For the path of a cgroup. */
+    /* Fractions of the usable memory. The store uses up to seven write buffers. */
+    CACHE_DIVISOR = 8,
+    WRITE_BUFFER_DIVISOR = 64,
+    CLIENTS_DIVISOR = 4,
+    OUTPUT_DIVISOR = 4, /* The output of one connection. */
+    PEER_QUEUE_DIVISOR = 16,
+    REQUEST_BYTES = MEGABYTE, /* Per admitted request, whose value has up to large-value-bytes. */
+    KEPT_DIVISOR = 16,        /* The allocator may keep this fraction unused. */
+    KEPT_MAX = 64 * MEGABYTE, /* The upper bound of that amount. */
+    CHECK_NS = 900000000,
+    IDLE_US = 100000, /* A process with less CPU time per check is idle. */
 };
 
-/* The number in a file; UINT64_MAX where there is none, as for "max". */
+/* Return the number in a file, or UINT64_MAX if there is none, as for "max". */
 static uint64_t number_in(const char *directory, const char *name)
 {
     char path[PATH_SIZE + 64];
@@ -41,8 +40,8 @@ static uint64_t number_in(const char *directory, const char *name)
     return is_number ? number : UINT64_MAX;
 }
 
-/* The least limit of a control group and those above it. In a container its path may be the host's,
- * and only the topmost directory be there: that is the container's own then. */
+/* Return the lowest limit of a cgroup and its ancestors. Inside a container, the path may be the
+ * host's; then only the root directory exists, and it is the container's cgroup. */
 static uint64_t group_limit(const char *root, const char *group, const char *name)
 {
     char directory[PATH_SIZE];
@@ -56,7 +55,8 @@ static uint64_t group_limit(const char *root, const char *group, const char *nam
     return least;
 }
 
-/* Lines of /proc/self/cgroup: "4:memory:/group" of version 1, "0::/group" of version 2. */
+/* Return the lowest memory limit of this process's cgroups. /proc/self/cgroup has lines such as
+ * "4:memory:/group" (version 1) and "0::/group" (version 2). */
 static uint64_t groups_limit(void)
 {
     char line[PATH_SIZE - 64];
@@ -107,10 +107,10 @@ static uint64_t usable_bytes(void)
     return MAX(MIN(least, rlimit_bytes()), (uint64_t)16 * MEGABYTE);
 }
 
-uint64_t ration_cache_bytes(unsigned nodes_count)
+uint64_t memory_budget_cache_bytes(unsigned nodes_count)
 {
     ASSERT(nodes_count > 0);
-    uint64_t megabytes = usable_bytes() / CACHE_PART / nodes_count / MEGABYTE;
+    uint64_t megabytes = usable_bytes() / CACHE_DIVISOR / nodes_count / MEGABYTE;
 
     return MIN(MAX(megabytes, (uint64_t)1), (uint64_t)MEGABYTE /* 1024gb */) * MEGABYTE;
 }
@@ -120,43 +120,46 @@ static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
     return value == initial ? MIN(value, part) : value;
 }
 
-void ration_fit(struct ration *ration, struct options *options)
+void memory_budget_init(struct memory_budget *memory_budget, struct options *options)
 {
     struct options *initial = mem_alloc(sizeof(*initial));
     uint64_t memory = usable_bytes();
 
-    *ration = (struct ration){.memory_bytes = memory};
+    *memory_budget = (struct memory_budget){.memory_bytes = memory};
     options_init(initial);
     if (options->cache_bytes == OPTIONS_AUTO) {
-        options->cache_bytes = ration_cache_bytes(1);
+        options->cache_bytes = memory_budget_cache_bytes(1);
     }
     options->write_buffer_bytes =
         lowered(options->write_buffer_bytes, initial->write_buffer_bytes,
-                MIN(memory / WRITE_BUFFER_PART, spare_buffer_max(options)));
+                MIN(memory / WRITE_BUFFER_DIVISOR, ballast_write_buffer_max(options)));
     options->clients_max_bytes =
-        lowered(options->clients_max_bytes, initial->clients_max_bytes, memory / CLIENTS_PART);
-    options->client_output_max_bytes = lowered(
-        options->client_output_max_bytes, initial->client_output_max_bytes, memory / OUTPUT_PART);
+        lowered(options->clients_max_bytes, initial->clients_max_bytes, memory / CLIENTS_DIVISOR);
+    options->client_output_max_bytes =
+        lowered(options->client_output_max_bytes, initial->client_output_max_bytes,
+                memory / OUTPUT_DIVISOR);
     options->peer_queue_max_bytes = lowered(
-        options->peer_queue_max_bytes, initial->peer_queue_max_bytes, memory / PEER_QUEUE_PART);
-    options->running_max =
-        (uint32_t)lowered(options->running_max, initial->running_max, memory / RUNNING_BYTES);
+        options->peer_queue_max_bytes, initial->peer_queue_max_bytes, memory / PEER_QUEUE_DIVISOR);
+    options->admitted_requests_max = (uint32_t)lowered(
+        options->admitted_requests_max, initial->admitted_requests_max, memory / REQUEST_BYTES);
     mem_free(initial);
 }
 
-void ration_tell(const struct ration *ration, const struct options *options, struct log *log)
+void memory_budget_log(const struct memory_budget *memory_budget, const struct options *options,
+                       struct log *log)
 {
     log_line(log, LOG_INFO,
-             "there are %llu MB of memory: cache-bytes %llu MB, write-buffer-bytes %llu KB, "
-             "maxmemory-clients %llu MB, running-max %u",
-             (unsigned long long)ration->memory_bytes / MEGABYTE,
+             "usable memory is %llu MB: cache-bytes %llu MB, write-buffer-bytes %llu KB, "
+             "maxmemory-clients %llu MB, admitted-requests-max %u",
+             (unsigned long long)memory_budget->memory_bytes / MEGABYTE,
              (unsigned long long)options->cache_bytes / MEGABYTE,
              (unsigned long long)options->write_buffer_bytes / 1024,
-             (unsigned long long)options->clients_max_bytes / MEGABYTE, options->running_max);
+             (unsigned long long)options->clients_max_bytes / MEGABYTE,
+             options->admitted_requests_max);
 }
 
-/* Mostly what the allocator keeps. By what is resident alone nobody would see that a burst of
- * requests is over: their memory was in use when it was last asked, and is free now. */
+/* Return the resident memory that is not in use, which the allocator mostly holds. The resident
+ * size alone does not fall when a burst of requests ends. */
 static uint64_t unused_bytes(const struct shell_stats *stats, uint64_t used_bytes)
 {
     uint64_t used = used_bytes + stats->storage.memory_bytes;
@@ -164,33 +167,34 @@ static uint64_t unused_bytes(const struct shell_stats *stats, uint64_t used_byte
     return stats->resident_bytes - MIN(used, stats->resident_bytes);
 }
 
-bool ration_is_due(struct ration *ration, const struct shell_stats *stats, uint64_t used_bytes,
-                   uint64_t now_ns)
+bool memory_budget_should_trim(struct memory_budget *memory_budget, const struct shell_stats *stats,
+                               uint64_t used_bytes, uint64_t now_ns)
 {
     uint64_t cpu_us = stats->cpu_user_us + stats->cpu_system_us;
-    uint64_t step = MIN(ration->memory_bytes / KEPT_PART, (uint64_t)KEPT_MAX);
+    uint64_t step = MIN(memory_budget->memory_bytes / KEPT_DIVISOR, (uint64_t)KEPT_MAX);
     uint64_t unused = unused_bytes(stats, used_bytes);
 
-    if (now_ns - ration->looked_ns < LOOK_NS) {
+    if (now_ns - memory_budget->checked_ns < CHECK_NS) {
         return false;
     }
-    bool is_idle = cpu_us - ration->cpu_us < IDLE_US;
-    bool is_scarce = stats->resident_bytes > ration->memory_bytes / 2;
-    ration->looked_ns = now_ns;
-    ration->cpu_us = cpu_us;
-    ration->kept_bytes = MIN(ration->kept_bytes, unused);
-    return unused > ration->kept_bytes + step && (is_idle || is_scarce);
+    bool is_idle = cpu_us - memory_budget->cpu_us < IDLE_US;
+    bool is_scarce = stats->resident_bytes > memory_budget->memory_bytes / 2;
+    memory_budget->checked_ns = now_ns;
+    memory_budget->cpu_us = cpu_us;
+    memory_budget->kept_bytes = MIN(memory_budget->kept_bytes, unused);
+    return unused > memory_budget->kept_bytes + step && (is_idle || is_scarce);
 }
 
-void ration_give_back(struct ration *ration, const struct shell_stats *stats, uint64_t now_ns)
+void memory_budget_trim(struct memory_budget *memory_budget, const struct shell_stats *stats,
+                        uint64_t now_ns)
 {
     struct shell_stats after = *stats;
 
-    if (ration_is_due(ration, stats, mem_used(), now_ns)) {
+    if (memory_budget_should_trim(memory_budget, stats, mem_used(), now_ns)) {
 #ifdef __GLIBC__
         (void)malloc_trim(0);
 #endif
         process_stats(&after);
-        ration->kept_bytes = unused_bytes(&after, mem_used());
+        memory_budget->kept_bytes = unused_bytes(&after, mem_used());
     }
 }

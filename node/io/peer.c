@@ -1,5 +1,6 @@
-/* node/io/peer.c - a dial is a struct of its own: it ends as a peer or as EVENT_PEER_FAILED. */
 #include "node/io/peer.h"
+
+#include "node/io/socket.h"
 
 #include <fcntl.h>
 #include <netinet/tcp.h>
@@ -7,18 +8,18 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Of peer-alive-ms: after so many a connection ends whose bytes nobody has received. */
-enum { SILENCES_MAX = 4 };
+/* A connection closes if its data is unacknowledged for this multiple of peer-alive-ms. */
+enum { USER_TIMEOUT_FACTOR = 4 };
 
-/* Ended connections that may stay open while new ones are accepted. */
-enum { ENDING_MAX = 16 };
+/* Closing connections that may stay open while new ones are accepted. */
+enum { CLOSING_MAX = 16 };
 
 struct peer {
     struct stream stream;
     struct peer_set *set;
     uint64_t id;
-    bool is_blocked, is_ending;
-    struct list ending_link;
+    bool is_blocked, is_closing;
+    struct list closing_link;
     char address[128];
 };
 
@@ -34,10 +35,10 @@ struct dial {
     uint16_t member;
     char address[128];
     struct resolved found;
-    unsigned tried, refused; /* Addresses of `found`. */
+    unsigned tried, refused; /* Counts of the addresses in `found`. */
     uv_connect_t connect;
     uv_timer_t deadline;
-    unsigned users; /* Callbacks to come: connect, close of the timer. */
+    unsigned references; /* Pending callbacks: the connect, and the close of the timer. */
     bool is_done;
 };
 
@@ -74,47 +75,48 @@ static void on_drained(struct stream *stream)
     }
 }
 
-static void unlink_ending(struct peer *peer)
+static void closing_remove(struct peer *peer)
 {
-    if (peer->is_ending) {
-        peer->is_ending = false;
-        list_remove(&peer->ending_link);
-        peer->set->ending_count--;
+    if (peer->is_closing) {
+        peer->is_closing = false;
+        list_remove(&peer->closing_link);
+        peer->set->closing_count--;
     }
 }
 
 static void on_released(struct stream *stream)
 {
     struct peer *peer = peer_of(stream);
-    unlink_ending(peer);
+    closing_remove(peer);
     ASSERT(peer->set->open_count > 0);
     peer->set->open_count--;
     mem_free(peer);
 }
 
-static const struct stream_owner STREAM_OWNER = {on_bytes, on_broken, NULL, on_drained,
-                                                 on_released};
+static const struct stream_callbacks STREAM_CALLBACKS = {on_bytes, on_broken, NULL, on_drained,
+                                                         on_released};
 
 static struct peer *peer_new(struct peer_set *set)
 {
     struct peer *peer = mem_alloc_zero(1, sizeof(*peer));
     peer->set = set;
     peer->id = set->id_next++;
-    stream_init(&peer->stream, set->loop, &STREAM_OWNER, 2 * set->options->peer_queue_max_bytes);
+    stream_init(&peer->stream, set->loop, &STREAM_CALLBACKS,
+                2 * set->options->peer_queue_max_bytes);
     set->open_count++;
     return peer;
 }
 
-/* While a network is cut TCP tries again less and less often: a minute's cut would last almost
- * another one. A new connection is tried every two seconds at most. */
-static void end_when_cut(struct peer *peer)
+/* Limit TCP's retransmissions. With its exponential backoff, a one-minute network partition would
+ * last almost two minutes, whereas the core dials again within two seconds. */
+static void set_user_timeout(struct peer *peer)
 {
-    unsigned limit_ms = SILENCES_MAX * peer->set->options->peer_alive_ms;
+    unsigned limit_ms = USER_TIMEOUT_FACTOR * peer->set->options->peer_alive_ms;
     uv_os_fd_t fd;
 
     if (uv_fileno((const uv_handle_t *)&peer->stream.tcp, &fd) == 0) {
         int result = setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit_ms, sizeof(limit_ms));
-        MAYBE(result != 0); /* Then TCP's own patience counts. */
+        MAYBE(result != 0); /* The default timeout then applies. */
     }
 }
 
@@ -122,13 +124,13 @@ static void peer_opened(struct peer *peer, uint16_t member)
 {
     (void)map_set(&peer->set->peers, peer->id, peer);
     stream_start(&peer->stream);
-    end_when_cut(peer);
-    char own[64];
-    stream_own_address(&peer->stream, own);
+    set_user_timeout(peer);
+    char local[64];
+    stream_local_address(&peer->stream, local);
     struct event event = {
         .type = EVENT_PEER_OPEN,
         .peer_open = {
-            .id = peer->id, .member = member, .address = peer->address, .local_address = own}};
+            .id = peer->id, .member = member, .address = peer->address, .local_address = local}};
     loop_event(peer->set->loop, &event);
 }
 
@@ -139,16 +141,16 @@ static void on_accept(uv_stream_t *handle, int status)
         log_line(set->log, LOG_ERROR, "a peer could not be accepted: %s", uv_strerror(status));
         return;
     }
-    while (set->ending_count > ENDING_MAX) { /* A refused peer need not close its side. */
-        struct peer *oldest = CONTAINER_OF(set->ending.next, struct peer, ending_link);
-        unlink_ending(oldest);
+    while (set->closing_count > CLOSING_MAX) { /* A refused peer need not close its side. */
+        struct peer *oldest = CONTAINER_OF(set->closing.next, struct peer, closing_link);
+        closing_remove(oldest);
         stream_close(&oldest->stream);
     }
     struct peer *peer = peer_new(set);
     int result = uv_accept(handle, (uv_stream_t *)&peer->stream.tcp);
-    if (result != 0 || set->peers.count + set->ending_count >= set->open_max) {
-        log_line(set->log, LOG_ERROR, "a peer was turned away: %s",
-                 result != 0 ? uv_strerror(result) : "too many connections of peers");
+    if (result != 0 || set->peers.count + set->closing_count >= set->open_max) {
+        log_line(set->log, LOG_ERROR, "a peer connection was rejected: %s",
+                 result != 0 ? uv_strerror(result) : "too many peer connections");
         stream_close(&peer->stream);
         return;
     }
@@ -157,22 +159,22 @@ static void on_accept(uv_stream_t *handle, int status)
     snprintf(peer->address, sizeof(peer->address), "%s", address);
     peer_opened(peer, MEMBER_NONE);
     /* libuv accepts the whole backlog before it reads: a member's HELLO must not wait for that. */
-    stream_look(&peer->stream);
+    stream_read_now(&peer->stream);
 }
 
-/* --- dialing ---------------------------------------------------------------------------------- */
+/* --- Dialing ---------------------------------------------------------------------------------- */
 
-static void dial_unuse(struct dial *dial)
+static void dial_unref(struct dial *dial)
 {
-    ASSERT(dial->users > 0);
-    if (--dial->users == 0) {
+    ASSERT(dial->references > 0);
+    if (--dial->references == 0) {
         mem_free(dial);
     }
 }
 
 static void on_deadline_closed(uv_handle_t *handle)
 {
-    dial_unuse(handle->data);
+    dial_unref(handle->data);
 }
 
 static void dial_drop_stream(struct dial *dial)
@@ -196,8 +198,8 @@ static void dial_end(struct dial *dial, const char *failure)
     }
     log_line(dial->set->log, LOG_DEBUG, "peer %s cannot be reached: %s", dial->address, failure);
     dial_drop_stream(dial);
-    /* Perhaps still inside the step that asked for the dial. */
-    struct event *event = &loop_event_later(dial->set->loop, EVENT_PEER_FAILED, 1)->event;
+    /* Defer the event: this may run inside the step that requested the dial. */
+    struct event *event = &loop_defer_event(dial->set->loop, EVENT_PEER_FAILED, 1)->event;
     event->peer_failed.member = dial->member;
     event->peer_failed.reason = failure;
     event->peer_failed.refused = dial->refused > 0 && dial->refused == dial->found.count;
@@ -226,7 +228,7 @@ static void dial_next(struct dial *dial, int status)
         memcpy(dial->peer->address, dial->address, sizeof(dial->address));
         status = uv_tcp_connect(&dial->connect, &dial->peer->stream.tcp, to, on_connect);
         if (status == 0) {
-            dial->users++;
+            dial->references++;
             uv_timer_start(&dial->deadline, on_deadline, PEER_CONNECT_MS, 0);
             return;
         }
@@ -244,7 +246,7 @@ static void on_connect(uv_connect_t *request, int status)
     } else if (!dial->is_done) {
         dial_next(dial, status);
     }
-    dial_unuse(dial);
+    dial_unref(dial);
 }
 
 static void dial_resolve(struct dial *dial)
@@ -278,12 +280,12 @@ void peer_set_dial(struct peer_set *set, uint16_t member, const char *address)
     list_push_back(&set->dials, &dial->link);
     uv_timer_init(&set->loop->uv, &dial->deadline);
     dial->deadline.data = dial->connect.data = dial;
-    dial->users = 1;
+    dial->references = 1;
     uv_timer_start(&dial->deadline, on_deadline, PEER_CONNECT_MS, 0);
     dial_resolve(dial);
 }
 
-/* --- the set ---------------------------------------------------------------------------------- */
+/* --- The set of connections ------------------------------------------------------------------- */
 
 void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
                    const struct options *options, unsigned open_max)
@@ -297,7 +299,7 @@ void peer_set_init(struct peer_set *set, struct loop *loop, struct log *log,
     map_init(&set->peers);
     list_init(&set->dials);
     resolver_init(&set->resolver, loop, on_resolved, set);
-    list_init(&set->ending);
+    list_init(&set->closing);
 }
 
 enum err peer_set_listen(struct peer_set *set)
@@ -309,7 +311,7 @@ enum err peer_set_listen(struct peer_set *set)
     uv_tcp_init(&set->loop->uv, &set->listener);
     set->listener.data = set;
     set->is_listening = true;
-    int result = loop_listen(set->loop, &set->listener, address, on_accept);
+    int result = socket_listen(set->loop, &set->listener, address, on_accept);
     if (result != 0) {
         log_line(set->log, LOG_ERROR, "peer-listen %s cannot be opened: %s", address,
                  uv_strerror(result));
@@ -330,18 +332,18 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
                  peer->address);
         (void)map_remove(&set->peers, id);
         stream_close(&peer->stream);
-        loop_event_later(set->loop, EVENT_PEER_CLOSED, 1)->event.peer_closed.id = id;
+        loop_defer_event(set->loop, EVENT_PEER_CLOSED, 1)->event.peer_closed.id = id;
         return;
     }
     if (!peer->is_blocked && stream_pending(&peer->stream) > set->options->peer_queue_max_bytes) {
         peer->is_blocked = true;
-        struct loop_later *later = loop_event_later(set->loop, EVENT_PEER_BLOCKED, 1);
-        later->event.peer_blocked.id = id;
-        later->event.peer_blocked.blocked = true;
+        struct deferred_event *deferred = loop_defer_event(set->loop, EVENT_PEER_BLOCKED, 1);
+        deferred->event.peer_blocked.id = id;
+        deferred->event.peer_blocked.blocked = true;
     }
 }
 
-void peer_set_look(struct peer_set *set)
+void peer_set_read_now(struct peer_set *set)
 {
     uint64_t *ids = mem_alloc((set->peers.count + 1) * sizeof(*ids));
     size_t count = 0;
@@ -349,10 +351,10 @@ void peer_set_look(struct peer_set *set)
     MAP_FOR (i, &set->peers) {
         ids[count++] = set->peers.slots[i].key;
     }
-    for (size_t i = 0; i < count; i++) { /* What one says may close another. */
+    for (size_t i = 0; i < count; i++) { /* The input of one peer may close another. */
         struct peer *peer = map_get(&set->peers, ids[i]);
         if (peer != NULL) {
-            stream_look(&peer->stream);
+            stream_read_now(&peer->stream);
         }
     }
     mem_free(ids);
@@ -362,9 +364,9 @@ void peer_set_end(struct peer_set *set, uint64_t id)
 {
     struct peer *peer = map_remove(&set->peers, id);
     if (peer != NULL) {
-        peer->is_ending = true;
-        list_push_back(&set->ending, &peer->ending_link);
-        set->ending_count++;
+        peer->is_closing = true;
+        list_push_back(&set->closing, &peer->closing_link);
+        set->closing_count++;
         stream_end(&peer->stream);
     }
 }
@@ -384,7 +386,7 @@ void peer_set_close(struct peer_set *set)
         uv_close((uv_handle_t *)&set->listener, NULL);
     }
     while (!list_empty(&set->dials)) {
-        dial_end(CONTAINER_OF(set->dials.next, struct dial, link), "this node stops");
+        dial_end(CONTAINER_OF(set->dials.next, struct dial, link), "this node is stopping");
     }
     resolver_close(&set->resolver);
     MAP_FOR (i, &set->peers) {

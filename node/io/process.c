@@ -1,4 +1,3 @@
-/* node/io/process.c - what the system says of this process, and what it allows. */
 #include "node/io/process.h"
 
 #include "node/io/blob_files.h"
@@ -7,21 +6,22 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 
 enum {
     FILES_OWN = 64,        /* Listeners, the store's log and manifest, name lookups, libraries. */
     FILES_PEERS_MORE = 16, /* Peer connections that are being closed. */
-    MEMBERS_MORE = 16U,    /* So many may join before files can become scarce. */
+    MEMBERS_MORE = 16U,    /* Descriptors are reserved for at least this many members. */
     /* Connections beyond max-clients: subcommands, unauthenticated ones, those being closed. */
     FILES_CLIENTS_MORE = 64,
-    TABLES_MIN =
-        32, /* The store's open table files: an eighth of the limit, within these bounds. */
+    /* The store's open table files get an eighth of the limit, within these bounds. */
+    TABLES_MIN = 32,
     TABLES_MAX = 512,
-    TABLES_PART = 8,
+    TABLES_DIVISOR = 8,
 };
 
-void process_machine(uint8_t out[16])
+void process_boot_id(uint8_t out[16])
 {
     char text[64] = "";
     unsigned digits = 0;
@@ -76,11 +76,11 @@ void process_stats(struct shell_stats *stats)
 
 unsigned process_fit_files(struct log *log, struct options *options)
 {
-    rlim_t reserved = FILES_OWN + PIECE_FILES_OPEN + HTTP_FILES_MAX + PEER_UNAUTHENTICATED_MAX +
+    rlim_t reserved = FILES_OWN + BLOB_FILES_OPEN_MAX + HTTP_FILES_MAX + PEER_UNAUTHENTICATED_MAX +
                       FILES_PEERS_MORE + FILES_CLIENTS_MORE +
                       4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
     rlim_t needed =
-        MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_PART);
+        MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_DIVISOR);
     struct rlimit limit;
 
     getrlimit(RLIMIT_NOFILE, &limit);
@@ -89,12 +89,13 @@ unsigned process_fit_files(struct log *log, struct options *options)
         (void)setrlimit(RLIMIT_NOFILE, &limit);
         getrlimit(RLIMIT_NOFILE, &limit);
     }
-    rlim_t tables = MAX(MIN(limit.rlim_cur / TABLES_PART, (rlim_t)TABLES_MAX), (rlim_t)TABLES_MIN);
+    rlim_t tables =
+        MAX(MIN(limit.rlim_cur / TABLES_DIVISOR, (rlim_t)TABLES_MAX), (rlim_t)TABLES_MIN);
     if (limit.rlim_cur <= reserved + tables) {
         log_line(log, LOG_ERROR,
                  "only %llu files may be open, at least %llu are needed: raise ulimit -n",
                  (unsigned long long)limit.rlim_cur,
-                 (unsigned long long)reserved * TABLES_PART / (TABLES_PART - 1) + 2);
+                 (unsigned long long)reserved * TABLES_DIVISOR / (TABLES_DIVISOR - 1) + 2);
         return 0;
     }
     options->table_files_max = (uint32_t)tables;
@@ -108,4 +109,19 @@ unsigned process_fit_files(struct log *log, struct options *options)
         options->max_clients = (uint32_t)clients_max;
     }
     return options->max_clients + FILES_CLIENTS_MORE;
+}
+
+uint64_t process_now_ms(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+void process_sleep_ms(long ms)
+{
+    const struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+
+    (void)nanosleep(&time, NULL);
 }

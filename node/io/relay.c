@@ -11,7 +11,7 @@ struct relay_link *relay_take(struct relay *relay)
 {
     struct relay_link *link = atomic_exchange(&relay->last, NULL), *first = NULL;
 
-    while (link != NULL) { /* The last one is in front. */
+    while (link != NULL) { /* The newest item is first. */
         struct relay_link *before = link->next;
         link->next = first;
         first = link;

@@ -1,24 +1,24 @@
-/* node/io/relay.h - what one thread hands over to another, while neither ever waits.
+/* node/io/relay.h - a lock-free queue with many producers and one consumer.
  *
- * Shell. A thread that gives way to all others may stand still for long at any point. Whoever wants
- * a lock that it holds stands still with it, and the loop must not. So things are put into a list
- * by an exchange of one pointer, and taken out all at once. */
+ * A low-priority thread can be descheduled for a long time, so the event loop must never wait for a
+ * lock that such a thread holds. Producers push onto a stack with compare-and-swap (Treiber 1986),
+ * and the consumer takes the whole stack at once and reverses it. */
 #pragma once
 
 #include <stdatomic.h>
 #include <stddef.h>
 
-/* Lies in what is handed over. */
+/* Embedded in each item. */
 struct relay_link {
     struct relay_link *next;
 };
 
-/* Zeroed: empty. */
+/* A zeroed relay is empty. */
 struct relay {
     _Atomic(struct relay_link *) last;
 };
 
-/* From any thread. */
+/* Append an item. Thread-safe. */
 void relay_put(struct relay *relay, struct relay_link *link);
-/* Take all that is there, in the order in which it was put; NULL: nothing is. By one thread. */
+/* Remove all items and return them as a list, oldest first; NULL if there are none. */
 struct relay_link *relay_take(struct relay *relay);

@@ -1,5 +1,7 @@
 #include "node/io/resolver.h"
 
+#include "node/config/address.h"
+
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
@@ -23,7 +25,7 @@ struct name {
     char address[OPTIONS_TEXT_MAX];
     struct resolved known;
     struct lookup *lookup; /* NULL: none is in flight. */
-    uint64_t answered_ms;  /* In uv_now's time; 0: never. */
+    uint64_t answered_ms;  /* Time of the last answer in uv_now() time, or 0. */
     unsigned connects;
 };
 
@@ -140,7 +142,7 @@ void resolver_find(struct resolver *resolver, const char *address, enum resolver
 
     out->count = 0;
     out->failure = "the address is not host:port";
-    if (!options_address(address, host, &port)) {
+    if (!address_parse(address, host, &port)) {
         return;
     }
     if (uv_ip4_addr(host, port, (struct sockaddr_in *)out->addresses) == 0 ||

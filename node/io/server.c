@@ -1,19 +1,19 @@
-/* node/io/server.c - the turn first, then effects, then what starts and stops. */
 #include "node/io/server.h"
 
-#include "node/cli/join.h"
 #include "node/io/ballast.h"
 #include "node/io/client.h"
-#include "node/io/config_file.h"
 #include "node/io/datadir.h"
 #include "node/io/disk.h"
 #include "node/io/http.h"
+#include "node/io/join.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
 #include "node/io/memory_budget.h"
 #include "node/io/peer.h"
 #include "node/io/process.h"
+#include "node/io/socket.h"
 #include "node/io/udp.h"
+#include "node/node.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -22,10 +22,10 @@
 #include <unistd.h>
 
 enum {
-    ROUNDS_MAX = 8,               /* Of one turn; then the sockets are looked at again. */
-    LOOK_BYTES = 4 * 1024 * 1024, /* Written between two looks at the free space, */
-    LOOK_PART = 16,               /* or this part of disk-reserve. */
-    INSISTS_MS = 1000,            /* A second signal this much later means: at once. */
+    ROUNDS_MAX = 8, /* Batches per loop iteration, before the sockets are polled again. */
+    SPACE_CHECK_BYTES = 4 * 1024 * 1024, /* Check the free disk space after writing this much. */
+    SPACE_CHECK_DIVISOR = 16, /* Or after this fraction of disk-reserve, if that is less. */
+    SECOND_SIGNAL_MS = 1000,  /* A second signal after this delay forces an exit. */
 };
 
 struct server {
@@ -36,26 +36,26 @@ struct server {
     struct peer_set peers;
     struct udp udp;
     struct http http;
-    struct store store;
+    struct datadir datadir;
     struct disk disk;
-    struct ration ration;
-    const char *damage; /* Found while loading: an empty store must take this one's place. */
-    struct buf joined;  /* The configuration that a cluster has taken us in with. */
+    struct memory_budget memory_budget;
+    const char *corruption; /* What the core could not read while loading, or NULL. */
+    struct buf joined;      /* The cluster configuration received by joining. */
     struct node *node;
     uv_signal_t signals[2];
-    uv_timer_t second, stop_cap;
+    uv_timer_t second, stop_timeout;
     uint64_t deadline_ns;
     bool is_stepping;
-    bool has_stepped;        /* Since the last EVENT_BATCH_END. */
-    uint64_t unlooked_bytes; /* Written since the last look at the disk's free space. */
-    uint64_t signal_ns;      /* When the first one asked for a stop. */
-    bool is_stopping;        /* EVENT_STOP was sent. */
-    bool is_stopped;         /* EFFECT_STOPPED came: the core is not stepped any more. */
-    bool begins_anew;        /* It stops because of its store, and starts at once: */
-    char joins[128];         /* with the cluster that knows it, by way of this member. */
+    bool has_stepped;         /* A step has run since the last EVENT_BATCH_END. */
+    uint64_t unchecked_bytes; /* Bytes written since the last check of the free disk space. */
+    uint64_t signal_ns;       /* Time of the first stop signal, or 0. */
+    bool is_stopping;         /* EVENT_STOP was sent. */
+    bool is_stopped;          /* EFFECT_STOPPED was received; no more steps run. */
+    bool restarts;            /* The node starts again after it has stopped. */
+    char rejoin_address[128]; /* The member to join through after the restart, or "". */
 };
 
-/* --- the turn --------------------------------------------------------------------------------- */
+/* --- Steps and effects ------------------------------------------------------------------------ */
 
 static enum err peers_listen(struct server *server)
 {
@@ -66,25 +66,26 @@ static enum err peers_listen(struct server *server)
                : err;
 }
 
-/* Other nodes of this machine may have the address that a store of one node does not need. */
-static void peers_on_listen(struct server *server, bool if_free)
+/* Execute EFFECT_PEER_LISTEN. Another node on this machine may be using the default peer port,
+ * which a single-node store does not need. */
+static void peers_on_listen(struct server *server, bool only_if_free)
 {
-    bool can = !if_free || loop_is_free(&server->loop, server->options->peer_listen);
+    bool can = !only_if_free || socket_is_free(&server->loop, server->options->peer_listen);
 
-    loop_event_later(&server->loop, EVENT_PEER_LISTEN, 1)->event.peer_listen.err =
+    loop_defer_event(&server->loop, EVENT_PEER_LISTEN, 1)->event.peer_listen.err =
         can ? peers_listen(server) : ERR_NOT_FOUND;
 }
 
-static void on_damaged(struct server *server, const struct effect_disk_corrupt *effect)
+static void on_corrupt(struct server *server, const struct effect_disk_corrupt *effect)
 {
     if (effect->stop_first) {
-        server->begins_anew = store_condemn(server->options->data_dir, effect->what) == 0;
+        server->restarts = datadir_mark_corrupt(server->options->data_dir, effect->what) == 0;
     } else {
-        server->damage = effect->what;
+        server->corruption = effect->what;
     }
 }
 
-static void carry_out_disk(struct server *server, const struct effect *effect)
+static void execute_disk(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
     case EFFECT_DISK_READ:
@@ -95,7 +96,7 @@ static void carry_out_disk(struct server *server, const struct effect *effect)
         disk_scan(&server->disk, effect->disk_scan.id, &effect->disk_scan.range);
         break;
     case EFFECT_DISK_PUT:
-        server->unlooked_bytes += effect->disk_put.key.size + effect->disk_put.value.size;
+        server->unchecked_bytes += effect->disk_put.key.size + effect->disk_put.value.size;
         disk_put(&server->disk, &effect->disk_put);
         break;
     case EFFECT_DISK_DELETE:
@@ -109,13 +110,13 @@ static void carry_out_disk(struct server *server, const struct effect *effect)
     }
 }
 
-static void carry_out(struct server *server, const struct effect *effect)
+static void execute(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
     case EFFECT_CLIENT_SEND:
     case EFFECT_CLIENT_CLOSE:
     case EFFECT_CLIENT_PAUSE:
-        client_set_carry_out(&server->clients, effect);
+        client_set_execute(&server->clients, effect);
         break;
     case EFFECT_PEER_LISTEN:
         peers_on_listen(server, effect->peer_listen.only_if_free);
@@ -137,21 +138,22 @@ static void carry_out(struct server *server, const struct effect *effect)
         }
         break;
     case EFFECT_HTTP_RESPONSE:
-        http_on_page(&server->http, effect->http_response.status, effect->http_response.body);
+        http_respond(&server->http, effect->http_response.status, effect->http_response.body);
         break;
     case EFFECT_DISK_READ:
     case EFFECT_DISK_SCAN:
     case EFFECT_DISK_PUT:
     case EFFECT_DISK_DELETE:
     case EFFECT_DISK_COMMIT:
-        carry_out_disk(server, effect);
+        execute_disk(server, effect);
         break;
     case EFFECT_DISK_CORRUPT:
-        on_damaged(server, &effect->disk_corrupt);
+        on_corrupt(server, &effect->disk_corrupt);
         break;
     case EFFECT_REJOIN:
-        snprintf(server->joins, sizeof(server->joins), "%s", effect->rejoin.address);
-        server->begins_anew = true;
+        snprintf(server->rejoin_address, sizeof(server->rejoin_address), "%s",
+                 effect->rejoin.address);
+        server->restarts = true;
         break;
     case EFFECT_LOG:
         if (effect->log.is_state_change) {
@@ -181,18 +183,18 @@ static void step(struct server *server, struct event *event)
     struct effects effects;
     node_step(server->node, event, &effects);
     for (size_t i = 0; i < effects.count; i++) {
-        carry_out(server, &effects.items[i]);
+        execute(server, &effects.items[i]);
     }
     server->deadline_ns = effects.deadline_ns;
     server->is_stepping = false;
 }
 
-/* Deliver what came up while effects were carried out, which may bring up more. */
-static void step_later(struct server *server)
+/* Deliver the deferred events, including those that they cause. */
+static void step_deferred(struct server *server)
 {
     struct event *next;
-    while ((next = loop_event_next(&server->loop)) != NULL) {
-        struct event event = *next; /* The queue may move. */
+    while ((next = loop_next_deferred(&server->loop)) != NULL) {
+        struct event event = *next; /* A step may reallocate the queue. */
         step(server, &event);
     }
 }
@@ -200,7 +202,7 @@ static void step_later(struct server *server)
 static void step_all(struct server *server, struct event *event)
 {
     step(server, event);
-    step_later(server);
+    step_deferred(server);
 }
 
 static void on_event(void *context, struct event *event)
@@ -215,111 +217,112 @@ static bool timer_is_due(struct server *server)
     return server->deadline_ns <= now.now_ns;
 }
 
-static void on_stop_cap(uv_timer_t *handle)
+static void on_stop_timeout(uv_timer_t *handle)
 {
     struct server *server = handle->data;
-    log_fatal(&server->log,
-              "the orderly stop takes longer than %d s; exit now, the next start recovers",
-              SERVER_STOP_MS / 1000);
+    log_fatal(
+        &server->log,
+        "the graceful shutdown is taking more than %d s; exiting now, the next start will recover",
+        SERVER_STOP_MS / 1000);
 }
 
-static void stop_within_cap(struct server *server)
+static void start_stop_timeout(struct server *server)
 {
-    if (uv_is_active((const uv_handle_t *)&server->stop_cap) == 0) {
-        uv_timer_start(&server->stop_cap, on_stop_cap, SERVER_STOP_MS, 0);
+    if (uv_is_active((const uv_handle_t *)&server->stop_timeout) == 0) {
+        uv_timer_start(&server->stop_timeout, on_stop_timeout, SERVER_STOP_MS, 0);
     }
 }
 
-/* Whether the store says which cluster this node belongs to. */
+/* Return whether the store contains a cluster configuration. */
 static bool knows_cluster(struct server *server)
 {
     struct buf value;
     buf_init(&value, SIZE_MAX);
-    enum err err = storage_get(server->store.storage, STORAGE_META,
+    enum err err = storage_get(server->datadir.storage, STORAGE_META,
                                BYTES_LITERAL(NODE_CONFIGURATION_RECORD), STORAGE_TIER_ALL, &value);
     buf_release(&value);
     return err == OK;
 }
 
-/* An empty directory and a cluster to join: nothing begins before it has taken us in. */
-static void join_first(struct server *server)
+/* If the node has a `join` option and no configuration yet, block until the cluster admits it. */
+static void join_if_needed(struct server *server)
 {
     buf_clear(&server->joined);
     if (server->options->join[0] != '\0' && !knows_cluster(server) &&
         !join_cluster(&server->log, server->options, &server->joined)) {
         log_tick(&server->log, true /* all */);
-        log_fatal(&server->log, "without a cluster that takes it in this node cannot start");
+        log_fatal(&server->log, "this node cannot start, because the cluster did not admit it");
     }
 }
 
-/* What CONFIG SET changes of clients' limits concerns their streams, too. */
-static void node_make(struct server *server)
+/* Create the core. Client connections use its copy of the options, which CONFIG SET changes. */
+static void create_node(struct server *server)
 {
     server->node = node_new(server->options);
     node_set_clock(server->node, uv_hrtime);
     server->clients.options = node_options(server->node);
 }
 
-static void node_begin(struct server *server)
+static void start_node(struct server *server)
 {
     uint8_t seed[32];
-    uint8_t machine[16];
+    uint8_t boot_id[16];
     ssize_t size = getrandom(seed, sizeof(seed), 0);
     ASSERT(size == (ssize_t)sizeof(seed));
-    process_machine(machine);
-    struct event event = {
-        .type = EVENT_START,
-        .start = {.seed = seed,
-                  .boot_id = machine,
-                  .configuration = buf_bytes(&server->joined),
-                  .last_commit = &server->store.last,
-                  .commit_marker = server->store.has_anchor ? &server->store.commit_marker : NULL}};
+    process_boot_id(boot_id);
+    struct event event = {.type = EVENT_START,
+                          .start = {.seed = seed,
+                                    .boot_id = boot_id,
+                                    .configuration = buf_bytes(&server->joined),
+                                    .last_commit = &server->datadir.last,
+                                    .commit_marker = server->datadir.has_commit_marker
+                                                         ? &server->datadir.commit_marker
+                                                         : NULL}};
     step_all(server, &event);
 }
 
-/* The core has found the store damaged while it loaded it, and has promised nothing yet. */
-static void begin_empty(struct server *server)
+/* Replace a store that the core found corrupt while loading, before it acknowledged anything. */
+static void restart_with_empty_store(struct server *server)
 {
     char why[256];
-    snprintf(why, sizeof(why), "%s cannot be read", server->damage);
-    server->damage = NULL;
-    merger_end(&server->store.merger);
-    disk_end(&server->disk);
-    if (!store_replace(&server->store, &server->log, server->options, why)) {
+    snprintf(why, sizeof(why), "%s cannot be read", server->corruption);
+    server->corruption = NULL;
+    idle_compaction_stop(&server->datadir.idle_compaction);
+    disk_detach(&server->disk);
+    if (!datadir_replace_store(&server->datadir, &server->log, server->options, why)) {
         log_tick(&server->log, true /* all */);
-        log_fatal(&server->log, "without a store this node cannot start");
+        log_fatal(&server->log, "this node cannot start without a store");
     }
-    disk_begin(&server->disk, server->store.storage, &server->store.file,
-               server->store.last_commit);
+    disk_attach(&server->disk, server->datadir.storage, &server->datadir.file, server->datadir.shm);
     node_free(server->node);
-    node_make(server);
-    join_first(server);
-    node_begin(server);
+    create_node(server);
+    join_if_needed(server);
+    start_node(server);
 }
 
-static void stop_orderly(struct server *server)
+static void stop_gracefully(struct server *server)
 {
     server->is_stopping = true;
     client_set_unlisten(&server->clients);
-    stop_within_cap(server);
+    start_stop_timeout(server);
     struct event event = {.type = EVENT_STOP};
     step_all(server, &event);
 }
 
-/* A timer that is always due must not keep the loop from its sockets: it comes once per turn, and
- * loop_deadline waits a millisecond at least. */
 static void on_second(uv_timer_t *handle);
 
-static uint64_t look_bytes(const struct options *options)
+static uint64_t space_check_bytes(const struct options *options)
 {
-    uint64_t part = options->disk_reserve_bytes / LOOK_PART;
+    uint64_t part = options->disk_reserve_bytes / SPACE_CHECK_DIVISOR;
 
-    return part == 0 ? LOOK_BYTES : MIN(part, (uint64_t)LOOK_BYTES);
+    return part == 0 ? SPACE_CHECK_BYTES : MIN(part, (uint64_t)SPACE_CHECK_BYTES);
 }
 
+/* Deliver a due timer, commit the open batch and flush the output. The timer fires at most once per
+ * call, so a deadline that is always due cannot starve the sockets. */
 static void end_batches(struct server *server)
 {
-    step_later(server);
+    step_deferred(server);
     if (timer_is_due(server)) {
         struct event event = {.type = EVENT_TIMER};
         step_all(server, &event);
@@ -328,48 +331,48 @@ static void end_batches(struct server *server)
         struct event event = {.type = EVENT_BATCH_END};
         step_all(server, &event);
     }
-    if (server->has_stepped) { /* Nothing may leave before what it is about is written. */
+    if (server->has_stepped) { /* Output must not leave before its batch is committed. */
         struct event event = {.type = EVENT_BATCH_END};
         step(server, &event);
     }
     loop_flush(&server->loop);
-    step_later(server);
-    if (server->unlooked_bytes > look_bytes(server->options)) {
-        on_second(&server->second); /* A second is long for a fast writer on a full disk. */
+    step_deferred(server);
+    if (server->unchecked_bytes > space_check_bytes(server->options)) {
+        on_second(&server->second); /* A fast writer can fill the disk within a second. */
     }
 }
 
-/* Members come first: they are heard before anybody is called silent, pinged in time, and sent the
- * answers and acks that others wait for. */
+/* Serve the peers during a long iteration, so that their pings and acknowledgements are timely and
+ * no member is wrongly considered down. */
 static void on_slice(void *context)
 {
     struct server *server = context;
-    peer_set_look(&server->peers);
+    peer_set_read_now(&server->peers);
     end_batches(server);
 }
 
-static void on_turn(void *context)
+static void on_iteration_end(void *context)
 {
     struct server *server = context;
     end_batches(server);
-    disk_read_piece(&server->disk);
+    disk_read_chunk(&server->disk);
     if (server->is_stopped) {
-        stop_within_cap(server);
+        start_stop_timeout(server);
         if (disk_is_idle(&server->disk)) {
             loop_stop(&server->loop);
         }
         return;
     }
-    if (server->damage != NULL && disk_is_idle(&server->disk)) {
-        begin_empty(server);
+    if (server->corruption != NULL && disk_is_idle(&server->disk)) {
+        restart_with_empty_store(server);
     }
-    if (server->begins_anew && !server->is_stopping) {
-        if (server->joins[0] == '\0') {
+    if (server->restarts && !server->is_stopping) {
+        if (server->rejoin_address[0] == '\0') {
             log_line(&server->log, LOG_WARNING,
-                     "a table file is damaged, and all other members are there: this node begins "
-                     "anew with an empty store");
+                     "a table file is corrupt and all other members are up: this node restarts "
+                     "with an empty store");
         }
-        stop_orderly(server);
+        stop_gracefully(server);
     }
     if (server->has_stepped) {
         loop_again(&server->loop);
@@ -386,51 +389,53 @@ static void on_second(uv_timer_t *handle)
                                 .syscalls_write = server->loop.syscalls_write,
                                 .slice_us_max = server->loop.slice_ns_max / 1000};
     process_stats(&stats);
-    store_check(&server->store);
-    stats.disk_free_bytes = spare_room(server->options);
+    datadir_check(&server->datadir);
+    stats.disk_free_bytes = ballast_free_bytes(server->options);
     if (stats.disk_free_bytes != UINT64_MAX) {
-        spare_keep(server->options, stats.disk_free_bytes);
-        store_on_room(&server->store, stats.disk_free_bytes);
+        ballast_ensure(server->options, stats.disk_free_bytes);
+        datadir_tick(&server->datadir, stats.disk_free_bytes);
     }
     storage_stats(server->disk.storage, &stats.storage);
     stats.storage.disk_bytes += atomic_load(&server->disk.files.bytes);
     disk_check(&server->disk, &stats.storage);
-    ration_give_back(&server->ration, &stats, server->loop.now_ns);
+    memory_budget_trim(&server->memory_budget, &stats, server->loop.now_ns);
     stats.syncs = stats.storage.syncs;
     struct event event = {.type = EVENT_STATS, .stats = &stats};
-    server->unlooked_bytes = 0;
+    server->unchecked_bytes = 0;
     step_all(server, &event);
 }
 
-/* --- stopping --------------------------------------------------------------------------------- */
+/* --- Shutdown --------------------------------------------------------------------------------- */
 
 static void on_signal(uv_signal_t *handle, int number)
 {
     struct server *server = handle->data;
     const char *name = number == SIGINT ? "SIGINT" : "SIGTERM";
     uint64_t now_ns = uv_hrtime();
-    if (server->signal_ns != 0 && now_ns - server->signal_ns >= (uint64_t)INSISTS_MS * 1000000) {
-        log_fatal(&server->log, "%s again: exit at once, the next start recovers", name);
+    if (server->signal_ns != 0 &&
+        now_ns - server->signal_ns >= (uint64_t)SECOND_SIGNAL_MS * 1000000) {
+        log_fatal(&server->log, "received %s again: exiting now, the next start will recover",
+                  name);
     }
     if (server->signal_ns != 0) {
-        return; /* One wish that came twice: to the process, and to its group. */
+        return; /* The same signal was sent to the process and to its group. */
     }
     server->signal_ns = now_ns;
     log_line(&server->log, LOG_INFO, "%s: stopping", name);
-    server->begins_anew = false; /* Whoever starts it again does. */
-    spare_forgo();
+    server->restarts = false; /* The operator's signal cancels a pending restart. */
+    ballast_disable_restart();
     if (!server->is_stopping) {
-        stop_orderly(server);
+        stop_gracefully(server);
     }
 }
 
 static void server_finish(struct server *server)
 {
-    loop_flush(&server->loop); /* The last replies. */
-    merger_end(&server->store.merger);
+    loop_flush(&server->loop); /* Send the last replies. */
+    idle_compaction_stop(&server->datadir.idle_compaction);
     disk_close(&server->disk);
-    anchor_close(&server->store.file);
-    witness_close(server->store.last_commit);
+    commit_marker_close(&server->datadir.file);
+    commit_shm_close(server->datadir.shm);
     client_set_close(&server->clients);
     peer_set_close(&server->peers);
     udp_close(&server->udp);
@@ -439,7 +444,7 @@ static void server_finish(struct server *server)
         uv_close((uv_handle_t *)&server->signals[i], NULL);
     }
     uv_close((uv_handle_t *)&server->second, NULL);
-    uv_close((uv_handle_t *)&server->stop_cap, NULL);
+    uv_close((uv_handle_t *)&server->stop_timeout, NULL);
     loop_release(&server->loop);
     client_set_release(&server->clients);
     peer_set_release(&server->peers);
@@ -448,13 +453,13 @@ static void server_finish(struct server *server)
     log_line(&server->log, LOG_INFO, "stopped");
 }
 
-/* --- starting --------------------------------------------------------------------------------- */
+/* --- Startup ---------------------------------------------------------------------------------- */
 
 static void log_start(struct server *server)
 {
     const struct options *options = server->options;
     bool has_peers = server->peers.is_listening;
-    ration_tell(&server->ration, server->options, &server->log);
+    memory_budget_log(&server->memory_budget, server->options, &server->log);
     log_line(&server->log, LOG_INFO, "ringfort %s, pid %d: clients on %s%s%s%s%s, data in %s",
              RINGFORT_VERSION, (int)getpid(),
              options->client_listen[0] == '\0' ? "no port" : options->client_listen,
@@ -464,7 +469,8 @@ static void log_start(struct server *server)
     if (options->allow_open == ALLOW_OPEN_YES &&
         (!options_has_password(options) || (has_peers && options->secret_size == 0))) {
         log_line(&server->log, LOG_WARNING,
-                 "allow-open yes: whoever reaches the ports of this node can read and write it");
+                 "allow-open yes: anyone who can reach the ports of this node can read and write "
+                 "its data");
     }
 }
 
@@ -473,48 +479,48 @@ static void server_start(struct server *server)
     static const int numbers[] = {SIGTERM, SIGINT};
     uv_loop_t *uv = &server->loop.uv;
     log_start(server);
-    join_first(server); /* Until then a signal just ends the process: nothing has begun. */
+    join_if_needed(server); /* A signal during the join simply ends the process. */
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         uv_signal_init(uv, &server->signals[i]);
         server->signals[i].data = server;
         uv_signal_start(&server->signals[i], on_signal, numbers[i]);
     }
     uv_timer_init(uv, &server->second);
-    uv_timer_init(uv, &server->stop_cap);
-    server->second.data = server->stop_cap.data = server;
+    uv_timer_init(uv, &server->stop_timeout);
+    server->second.data = server->stop_timeout.data = server;
     uv_timer_start(&server->second, on_second, 0, 1000);
-    node_begin(server);
+    start_node(server);
 }
 
-/* A cluster knows this node, which has nothing yet: it takes it in. */
-static int join_again(const struct server *server, struct options *options)
+/* Set up the options for rejoining a cluster that knows this empty node. */
+static int prepare_rejoin(const struct server *server, struct options *options)
 {
-    snprintf(options->join, sizeof(options->join), "%s", server->joins);
-    options->members_count = 0; /* They have changed. */
-    return SERVER_AGAIN;
+    snprintf(options->join, sizeof(options->join), "%s", server->rejoin_address);
+    options->members_count = 0; /* initial-members is out of date. */
+    return SERVER_RESTART;
 }
 
 int server_run(struct options *options)
 {
     umask(077);
     signal(SIGPIPE, SIG_IGN);
-    /* As Redis: it comes when a terminal is closed, and from the kernel to all of a process group
-     * that has lost its parent while one of them is stopped. */
+    /* Ignore SIGHUP, as Redis does. It arrives when a terminal closes, and when a process group
+     * with a stopped member is orphaned. */
     signal(SIGHUP, SIG_IGN);
-    signal(SIGXFSZ, SIG_IGN); /* A limit of file sizes is told as any failed write is. */
+    signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
     struct server *server = mem_alloc_zero(1, sizeof(*server));
     server->options = options;
     server->deadline_ns = UINT64_MAX;
-    ration_fit(&server->ration, options);
+    memory_budget_init(&server->memory_budget, options);
     log_init(&server->log, options);
     unsigned open_max = process_fit_files(&server->log, options);
     if (open_max == 0) {
         mem_free(server);
         return 1;
     }
-    spare_wait(&server->log, options); /* Before clients can connect to what does not answer. */
+    ballast_wait_for_space(&server->log, options); /* Wait before any port is open. */
     struct loop *loop = &server->loop;
-    loop_init(loop, (struct loop_owner){server, on_event, on_turn, on_slice});
+    loop_init(loop, (struct loop_callbacks){server, on_event, on_iteration_end, on_slice});
     client_set_init(&server->clients, loop, &server->log, options, open_max);
     peer_set_init(&server->peers, loop, &server->log, options,
                   4 * OPTIONS_MEMBERS_MAX /* Dialed, accepted, and those being replaced. */ +
@@ -522,58 +528,34 @@ int server_run(struct options *options)
     udp_init(&server->udp, loop, &server->log, &server->peers.resolver);
     http_init(&server->http, loop, &server->log);
     buf_init(&server->joined, SIZE_MAX);
-    /* A taken port stops the start before the store is touched. A store of one node that names no
-     * members has no peers, unless it says that it has been taken in. */
+    /* Open the ports first, so that a port conflict leaves the store untouched. A single-node store
+     * needs no peer port, unless its stored configuration shows that it is part of a cluster. */
     bool has_peers = options->members_count > 0 || options->join[0] != '\0';
     int status = 1;
     if (client_set_listen(&server->clients) == OK && (!has_peers || peers_listen(server) == OK) &&
         http_listen(&server->http, options->http_listen) == OK &&
-        store_open(&server->store, &server->log, options) &&
+        datadir_open(&server->datadir, &server->log, options) &&
         (has_peers || !knows_cluster(server) || peers_listen(server) == OK)) {
-        disk_init(&server->disk, loop, &server->log, options, server->store.storage,
-                  &server->store.file, server->store.last_commit);
-        node_make(server);
+        disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
+                  &server->datadir.file, server->datadir.shm);
+        create_node(server);
         server_start(server);
         loop_run(loop);
         server_finish(server);
-        status = !server->begins_anew       ? 0
-                 : server->joins[0] != '\0' ? join_again(server, options)
-                                            : SERVER_AGAIN;
+        status = !server->restarts                   ? 0
+                 : server->rejoin_address[0] != '\0' ? prepare_rejoin(server, options)
+                                                     : SERVER_RESTART;
     } else {
         client_set_close(&server->clients);
         peer_set_close(&server->peers);
         udp_close(&server->udp);
         http_close(&server->http);
         loop_release(loop);
-        if (server->store.is_full) {
-            spare_try_again();
+        if (server->datadir.is_full) {
+            ballast_retry_start();
         }
     }
     buf_release(&server->joined);
     mem_free(server);
-    return status;
-}
-
-int server_main(int count, char **arguments)
-{
-    struct options *options = mem_alloc(sizeof(*options));
-    struct buf words;
-    buf_init(&words, 4096);
-    options_init(options);
-    enum err err = config_arguments(options, count, arguments, &words);
-    if (err == OK) {
-        err = config_finish(options, &words);
-    }
-    int status = 2;
-    if (err == OK) {
-        spare_fit(options);
-        do {
-            status = server_run(options);
-        } while (status == SERVER_AGAIN);
-    } else {
-        fprintf(stderr, "ringfort server: %.*s\n", (int)words.size, (const char *)words.data);
-    }
-    buf_release(&words);
-    mem_free(options);
     return status;
 }

@@ -1,17 +1,14 @@
-/* node/io/server.h - one node as a process: the core, its loop, its sockets and its store.
+/* node/io/server.h - runs one node: the pure core with its event loop, sockets and store.
  *
- * Shell. Hands events to node_step and carries out the effects in their order. */
+ * The server passes each event to node_step() and executes the resulting effects in order. */
 #pragma once
 
 #include "node/config/options.h"
 
-enum { SERVER_STOP_MS = 10000, SERVER_AGAIN = -1 };
+enum { SERVER_STOP_MS = 10000, SERVER_RESTART = -1 };
 
-/* Run a node until SIGTERM, SIGINT or the core ends it. Return the exit status: 0 after an orderly
- * stop, 1 when it could not start, SERVER_AGAIN when it is to be called again. Exits by itself with
- * 1 on a second signal, a failed write, a fatal error of the core, or an orderly stop that takes
- * longer than SERVER_STOP_MS. `options` change where a cluster turns out to know this node. */
+/* Run a node until SIGTERM, SIGINT or the core stops it. Return 0 after a graceful shutdown, 1 if
+ * the node could not start, or SERVER_RESTART if the caller must call again with the same
+ * `options`, which this function adjusts. The process exits with status 1 on a second signal, a
+ * failed write, a fatal error in the core, or a shutdown that takes more than SERVER_STOP_MS. */
 int server_run(struct options *options);
-
-/* The verb: `ringfort server [-c FILE] [--KEY VALUE ...]`. Return the exit status. */
-int server_main(int count, char **arguments);

@@ -1,5 +1,7 @@
 #include "node/io/udp.h"
 
+#include "node/io/socket.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -31,7 +33,7 @@ static void on_datagram(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
     char address[80];
 
     if (size <= 0 || from == NULL || (flags & UV_UDP_PARTIAL) != 0) {
-        return; /* Nothing, an error that the next datagram outlives, or one too long. */
+        return; /* No datagram, a transient error, or a truncated datagram. */
     }
     address_text(from, address);
     struct event event = {
@@ -55,7 +57,7 @@ enum err udp_listen(struct udp *udp, const char *address)
     uv_udp_init(&udp->loop->uv, &udp->socket);
     udp->socket.data = udp;
     udp->is_open = true;
-    int result = loop_address(udp->loop, address, &found);
+    int result = socket_resolve_local(udp->loop, address, &found);
     if (result == 0) {
         result = uv_udp_bind(&udp->socket, (const struct sockaddr *)&found, 0);
     }

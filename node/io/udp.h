@@ -1,14 +1,14 @@
-/* node/io/udp.h - datagrams between members, on the port where they also listen for connections.
+/* node/io/udp.h - gossip datagrams between members, on the port of peer-listen.
  *
- * Shell. Nothing is queued: what the kernel does not take at once is lost, as the network may lose
- * it. A datagram for a host name goes to every address of that name, since a sender cannot tell
- * which of them work. Datagrams are lost until the first lookup has ended. */
+ * Nothing is queued: a datagram that the kernel does not accept at once is dropped. A datagram for
+ * a host name goes to every address of that name, since a sender cannot tell which of them work.
+ * Datagrams are also dropped until the first lookup has finished. */
 #pragma once
 
 #include "node/io/log.h"
 #include "node/io/resolver.h"
 
-enum { UDP_SIZE_MAX = 2048 }; /* Longer ones come cut off, and are refused by their mac. */
+enum { UDP_SIZE_MAX = 2048 }; /* Longer datagrams are dropped. */
 
 struct udp {
     struct loop *loop;
@@ -19,10 +19,12 @@ struct udp {
     uint8_t buffer[UDP_SIZE_MAX];
 };
 
+/* Initialise a closed socket. All pointers are borrowed. */
 void udp_init(struct udp *udp, struct loop *loop, struct log *log, struct resolver *resolver);
-/* Return OK, or ERR_IO after an error was logged. */
+/* Bind to `address` and deliver datagrams as EVENT_PEER_UDP. Return OK, or ERR_IO after logging an
+ * error. */
 MUST_CHECK enum err udp_listen(struct udp *udp, const char *address);
-/* Answered by nothing; `address` is host:port. */
+/* Send a datagram to `address` (host:port). Errors are ignored. */
 void udp_send(struct udp *udp, const char *address, struct bytes bytes);
-/* loop_release, which comes next, lets go what libuv has in hand. */
+/* Close the socket if it is open. Call before loop_release(). */
 void udp_close(struct udp *udp);

@@ -32,7 +32,7 @@ void wake_send(const struct wake *wake)
     const uint64_t one = 1;
     ssize_t size = write(wake->fd, &one, sizeof(one));
 
-    MAYBE(size < 0); /* It has been woken more often than can be counted. */
+    MAYBE(size < 0); /* The counter is full, so a wakeup is already pending. */
 }
 
 static void on_closed(uv_handle_t *handle)

@@ -1,25 +1,26 @@
-/* node/io/wake.h - a thread has something for the loop.
+/* node/io/wake.h - wakes the event loop from another thread, with an eventfd.
  *
- * Shell. libuv has uv_async_send for this, and its loop then waits, spinning, until the thread has
- * returned from that call (before 1.45). But who is woken takes the processor from who wakes it,
- * and a thread that gives way to all others gets it back milliseconds later. Here the loop looks
- * only at what has been written. */
+ * This replaces uv_async_send(). Before libuv 1.45, the loop spins until the sender has returned
+ * from that call. The woken loop often preempts the sender, and a low-priority sender may then not
+ * run again for milliseconds. */
 #pragma once
 
 #include "base/base.h"
 
-#include <uv.h> /* Last: it brings the system's MIN and MAX, which then give way to ours. */
+#include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
 
 struct wake {
     uv_poll_t poll;
-    int fd; /* Counts the calls that the loop has not seen. */
+    int fd; /* The eventfd. */
     void (*on_wake)(void *context);
     void *context;
 };
 
-/* `on_wake` is called in the loop, once or more after the last wake_send. */
+/* Register with `loop`, which calls `on_wake` at least once after each wake_send(). Several calls
+ * of wake_send() may be coalesced. */
 void wake_init(struct wake *wake, uv_loop_t *loop, void (*on_wake)(void *context), void *context);
-/* From any thread, until wake_close. Hold no lock that on_wake takes. */
+/* Wake the loop. Thread-safe until wake_close(). The caller should hold no lock that `on_wake`
+ * takes. */
 void wake_send(const struct wake *wake);
-/* The memory may go once the loop has run. */
+/* Start closing. The memory must stay valid until the loop has run again. */
 void wake_close(struct wake *wake);

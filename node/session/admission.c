@@ -9,9 +9,9 @@
  * as PING, never waits.
  *
  * How many are enough is found as TCP finds its rate: half as many once an operation has run out of
- * time; more again, up to `running-max`, while they end within half of it and somebody waits. That
- * they take long says nothing by itself: members may be far away, and a sync of the disk serves all
- * that wait for it. Who has not needed many for a while begins with few (RFC 7661).
+ * time; more again, up to `admitted-requests-max`, while they end within half of it and somebody
+ * waits. That they take long says nothing by itself: members may be far away, and a sync of the
+ * disk serves all that wait for it. Who has not needed many for a while begins with few (RFC 7661).
  *
  * Long commands are counted by their bytes: 80 SETs of 100 KB at once took a busy node longer than
  * a second.
@@ -37,7 +37,7 @@ void turns_init(struct clients *clients)
     for (size_t i = 0; i < TURN_QUEUES; i++) {
         list_init(&clients->queued[i]);
     }
-    clients->running = MIN(clients->options->running_max, (uint32_t)RUNNING_FIRST);
+    clients->running = MIN(clients->options->admitted_requests_max, (uint32_t)RUNNING_FIRST);
 }
 
 void turns_weigh(struct clients *clients, struct request *request, uint32_t weight)
@@ -49,7 +49,8 @@ void turns_weigh(struct clients *clients, struct request *request, uint32_t weig
 
 void turns_on_end(struct clients *clients, uint32_t took_ms)
 {
-    uint32_t most = clients->options->running_max, limit_ms = clients->options->request_timeout_ms;
+    uint32_t most = clients->options->admitted_requests_max,
+             limit_ms = clients->options->request_timeout_ms;
 
     if (took_ms >= limit_ms) {
         /* Those that began before the last step say nothing of it. */

@@ -247,7 +247,7 @@ static void tell_unsent(struct transfers *transfers, uint16_t partition)
         env_log(env, 3,
                 "partition %u cannot be copied: a record of it cannot be read, and there is no "
                 "other copy. It waits until that key is written or deleted, or `ringfort repair "
-                "--anew --slots %u-%u` gives up what cannot be read",
+                "--rebuild --slots %u-%u` gives up what cannot be read",
                 partition, first, first + slots - 1);
     }
 }

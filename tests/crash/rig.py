@@ -206,7 +206,7 @@ class Machine:
         """A log without complaints."""
         text = read_text(self.log)
         # What RocksDB was appending to its list of files when power failed may be torn, or the list's name lost.
-        left = [line for line in self.log_lines("warning") if "as a power failure can leave it" in line]
+        left = [line for line in self.log_lines("warning") if "probably because of a power failure" in line]
         self.rig.count("manifests_mended", len(left))
         # On a machine that has much else to do RocksDB's own threads fall behind for a moment.
         behind = [line for line in self.log_lines("warning") if "behind with its compactions" in line]

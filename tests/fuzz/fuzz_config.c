@@ -165,7 +165,7 @@ static enum err read_file(struct bytes text, struct options *options)
     ASSERT(pwrite(file, text.data, text.size, 0) == (ssize_t)text.size);
     buf_init(&words, WORDS_MAX);
     struct fuzz_memory memory = fuzz_memory_begin();
-    enum err err = config_file(options, path, &words);
+    enum err err = config_file_read(options, path, &words);
     uint64_t lines = 1;
     for (size_t i = 0; i < text.size; i++) {
         lines += text.data[i] == '\n';
@@ -316,7 +316,7 @@ static void check_arguments(struct bytes input)
         }
         count++;
     }
-    enum err err = config_arguments(options, count, arguments, &words);
+    enum err err = config_file_read_arguments(options, count, arguments, &words);
     ASSERT(err == OK || err == ERR_INVALID);
     ASSERT((words.size > 0) == (err != OK)); /* They may show an argument as it was typed. */
     if (err == OK) {

@@ -62,7 +62,7 @@ static bool set_option(struct options *options, struct bytes word)
         return true;
     }
     if (strcmp(text, "clock-exchange") == 0) {
-        options->clock_exchange_ms = (uint32_t)strtoul(value, NULL, 10);
+        options->anti_entropy_interval_ms = (uint32_t)strtoul(value, NULL, 10);
         return true;
     }
     buf_init(&words, 8192);

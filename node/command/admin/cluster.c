@@ -1,5 +1,6 @@
 #include "node/info/info.h"
 
+#include "node/config/address.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -287,7 +288,7 @@ enum run run_cluster_shards(struct invocation *in)
         reply_member_ranges(view, i, reply);
         reply_bulk_text(reply, "nodes");
         reply_array(reply, 1);
-        bool named = options_is_hostname(member->cluster_host);
+        bool named = address_is_hostname(member->cluster_host);
         reply_map(reply, named ? 8 : 7);
         reply_bulk_text(reply, "id");
         reply_bulk_text(reply, member->id);
@@ -324,7 +325,7 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
     int64_t pong_ms = member->heard ? wall_ms - (int64_t)member->pong_ms_ago : 0;
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
 
-    bool named = options_is_hostname(member->cluster_host);
+    bool named = address_is_hostname(member->cluster_host);
     bool known = member->cluster_port != 0; /* False while joining, or without cluster-listen. */
     buf_printf(text, "%s %s:%u@%u%s%s %smaster%s%s - %lld %lld %llu %s", member->id,
                member->cluster_ip, member->cluster_port, known ? member->peer_port : 0,

@@ -1,4 +1,5 @@
 #include "node/command/dispatch.h"
+#include "node/config/address.h"
 #include "node/resp/glob.h"
 
 #include <string.h>
@@ -110,7 +111,7 @@ static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
     const char *colon = strrchr(listen, ':');
     const struct view *view = clients_view(in->clients);
     const char *host = view->members_count > 0 ? view->members[view->self].cluster_host : "";
-    bool named = options_is_hostname(host);
+    bool named = address_is_hostname(host);
     const struct pair computed[COMPUTED_COUNT] = {
         {"bind", colon == NULL ? "" : arena_printf(arena, "%.*s", (int)(colon - listen), listen)},
         {"client-output-buffer-limit", output_limits_text(options, arena)},

@@ -103,7 +103,8 @@ const char *output_limits_set(struct options *options, struct bytes text, struct
         if (class == CLASSES) {
             return "Invalid client class specified in buffer limit configuration.";
         }
-        if (!config_memory(words[i + 1], &one.hard) || !config_memory(words[i + 2], &one.soft) ||
+        if (!redis_settings_parse_size(words[i + 1], &one.hard) ||
+            !redis_settings_parse_size(words[i + 2], &one.soft) ||
             !bytes_to_i64(words[i + 3], &one.soft_s) || one.soft_s < 0) {
             return "Error in hard, soft or soft_seconds setting in buffer limit configuration.";
         }

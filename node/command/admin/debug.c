@@ -1,4 +1,5 @@
 #include "node/command/dispatch.h"
+#include "node/config/address.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,7 +53,7 @@ static bool is_allowed(const struct invocation *in)
     case DEBUG_COMMAND_LOCAL:
         break;
     }
-    return options_address(in->session->address, host, &port) && options_is_loopback(host);
+    return address_parse(in->session->address, host, &port) && address_is_loopback(host);
 }
 
 /* DEBUG SLEEP delays one connection. Redis blocks the whole server. */

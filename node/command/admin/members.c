@@ -1,4 +1,5 @@
 #include "node/command/dispatch.h"
+#include "node/config/address.h"
 #include "node/config/secret.h"
 
 #include <string.h>
@@ -91,7 +92,7 @@ enum run run_rf_join(struct invocation *in)
         !command_i64(in, in->argv[4], &weight)) {
         return RUN_REPLIED;
     }
-    if (member->ring.name[0] == '\0' || !options_address(member->address, host, &port) ||
+    if (member->ring.name[0] == '\0' || !address_parse(member->address, host, &port) ||
         weight < 1 || weight > RING_WEIGHT_MAX) {
         reply_error(&in->reply, "ERR RF.JOIN needs a node name, a peer address (host:port), a rack "
                                 "and a weight from 1 to 1000");

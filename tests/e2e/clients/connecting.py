@@ -231,7 +231,7 @@ def who_sends_more_than_there_is_room_for_is_told(binary):
             except ConnectionError as problem:
                 ended = problem
         check(ended is not None, "the connection is closed")
-        check("closed: it sends more before it reads a reply than there is room for" in read_text(cluster[0].log), "the log says why")
+        check("closed: its pipeline exceeds the buffer limits" in read_text(cluster[0].log), "the log says why")
 
 
 def start_as_durable(cluster, name, *more):

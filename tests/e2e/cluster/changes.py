@@ -83,7 +83,7 @@ def a_plan_says_what_would_be_violated(cluster):
 def a_node_with_more_weight_gets_more(cluster):
     with Writer(cluster):
         said = ringfort(cluster, "rebalance", "n1=3")
-    check("each member has its share" in said, f"words of rebalance: {said}")
+    check("the cluster is balanced" in said, f"words of rebalance: {said}")
     check_equal(shares(cluster)["n1"], PARTITIONS, "partitions of n1: all, with n = 3 of 4 and weight 3")
     ringfort(cluster, "rebalance", "n1=1")
     check_equal(set(shares(cluster).values()), {PARTITIONS * 3 // 4}, "partitions of each with equal weights")
@@ -93,7 +93,7 @@ def another_n_keeps_every_acknowledged_write(cluster):
     for n in (1, 4, 3):
         with Writer(cluster):
             said = ringfort(cluster, "set-n", str(n))
-            check("every key has its copies" in said, f"words of set-n: {said}")
+            check("the replication factor has been changed" in said, f"words of set-n: {said}")
         check_equal(copies(cluster), {n}, f"owners of partitions with n = {n}")
 
 
@@ -141,7 +141,7 @@ def who_waits_for_a_change_is_told_that_it_was_cancelled(cluster):
         while "paused" not in said:  # Its node may learn of the pause a moment later.
             check(said != "", "it says that it waits")
             said = process.stdout.readline()
-    check("under way any more" in ringfort(cluster, "cancel"), "words of cancel")
+    check("in progress any more" in ringfort(cluster, "cancel"), "words of cancel")
     for process in waiting:
         said = process.communicate(timeout=20)[0]
         check(process.returncode == 1 and "has cancelled it" in said, f"words for who waited: {said}")
@@ -163,7 +163,7 @@ def what_is_paused_stays_so_after_kill_9_and_can_be_cancelled(cluster):
         node.wait_serving()
     check("paused:" in ringfort(cluster, "status"), "status says that changes are paused")
     check_equal(shares(cluster), before, "partitions of each while a change is paused")
-    check("under way any more" in ringfort(cluster, "cancel"), "words of cancel")
+    check("in progress any more" in ringfort(cluster, "cancel"), "words of cancel")
     ringfort(cluster, "resume")
     check_equal(copies(cluster), {3}, "owners of partitions after a cancel")
     check("paused:" not in ringfort(cluster, "status"), "nothing is paused after a cancel")
@@ -171,7 +171,7 @@ def what_is_paused_stays_so_after_kill_9_and_can_be_cancelled(cluster):
 
 def the_banner_of_the_next_start_names_the_new_n(cluster):
     said = ringfort(cluster, "set-n", "1")
-    check("every key has its copies" in said, f"words of set-n: {said}")
+    check("the replication factor has been changed" in said, f"words of set-n: {said}")
     check("\nn:1\nr:1\nw:1\n" in ringfort(cluster, "status"), "status names it")
     cluster.stop()
     cluster.start()

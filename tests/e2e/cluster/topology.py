@@ -191,7 +191,7 @@ def a_name_that_is_alive_elsewhere_is_refused(cluster):
 
 def who_waits_for_a_cluster_says_why_and_ends_on_sigterm(cluster):
     """Nobody listens at the first port; the second is a member's, but not for clients."""
-    for port, why in ((cluster[3].peer_port + 2, "refused"), (cluster[0].peer_port, "its port for plain clients")):
+    for port, why in ((cluster[3].peer_port + 2, "refused"), (cluster[0].peer_port, "the node's client port")):
         log = os.path.join(cluster.root, f"waits.{port}")
         process = spawn([cluster.binary, "join", f"127.0.0.1:{port}", "--node-name", "n8", "--data-dir",
                          os.path.join(cluster.root, "waits"), "--client-listen", "off", "--peer-listen",
@@ -213,7 +213,7 @@ def a_plan_says_what_would_be_copied_and_changes_nothing(cluster):
     port = str(cluster[0].peer_port)
     for command in (["join", f"127.0.0.1:{port}", "--plan", "--node-name", "n10"], ["repair", "-p", port]):
         refused, words = exit_of([cluster.binary, *command])
-        check(refused == 1 and "its port for plain clients" in words, f"{command} at a port for members: {words}")
+        check(refused == 1 and "the node's client port" in words, f"{command} at a port for members: {words}")
 
 
 def a_node_leaves_in_order_under_load_and_stops(cluster):

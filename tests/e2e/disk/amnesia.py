@@ -338,7 +338,7 @@ def two_copies_at_once_need_an_operator(cluster, load):
     wait_until(lambda: "waiting for members n1 (amnesiac) n2 (amnesiac)" in says(), says, HEALED_S)
     cluster[0].kill()
     status, text = exit_of([cluster.binary, "recover", "--data-dir", cluster[0].directory, "--i-accept-data-loss"])
-    check(status == 0 and "Marked" in text, text)
+    check(status == 0 and "Done: the next start" in text, text)
     cluster[0].start()
     for node in cluster:
         node.wait_serving(HEALED_S)
@@ -370,7 +370,7 @@ def the_only_copy_needs_an_operator(cluster, _):
     status, text = exit_of(recover)
     check(status == 1 and "Nothing was changed" in text, text)
     status, text = exit_of(recover + ["--i-accept-data-loss"])
-    check(status == 0 and "Marked" in text, text)
+    check(status == 0 and "Done: the next start" in text, text)
     process = spawn(command, log)
     wait_until(lambda: node.call("GET", "k") == b"v", "it serves what is left", 20)
     check_equal(node.call("SET", "k", "w"), "OK", "SET after recover")

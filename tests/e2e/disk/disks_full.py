@@ -184,7 +184,7 @@ def body():
         run_claims([a_start_on_full_disks_is_read], cluster)
         answers_count, late = wait_until(lambda: audited(cluster, writers), "all keys can be read", SERVED_S)
         count("audited_answers", answers_count)
-        count("restarts_on_full_disks", sum(tail(node.log, 10000).count("it starts again by itself")
+        count("restarts_on_full_disks", sum(tail(node.log, 10000).count("it restarts automatically")
                                             for node in cluster))
         print(f"   {answers_count} answers agree, {late} of them with writes of unknown outcome", flush=True)
 

@@ -98,7 +98,7 @@ def one_node_restarts_while_the_others_serve(cluster):
     before = identities(cluster)["n2"]
     os.kill(cluster[1].pid, signal.SIGSTOP)
     status, said = exit_of([cluster.binary, "status", "-p", str(cluster[1].port)])
-    check(status == 1 and "is it stopped?" in said, f"status of a stopped node: {said}")
+    check(status == 1 and "is the process paused?" in said, f"status of a stopped node: {said}")
     # Ctrl-C and whoever passes it on ask twice at once: that is one orderly stop. SIGHUP ends nobody.
     for number in (signal.SIGSTOP, signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
         os.kill(cluster[1].pid, number)
@@ -368,7 +368,7 @@ def copies_made_meanwhile_are_a_backup(cluster):
     member = ["-p", str(cluster[0].port)]
     check("\nchanges:" in run([cluster.binary, "status", "--wait", *member]), "a restored cluster says that it cannot agree")
     check('"kind":"changes_blocked"' in run([cluster.binary, "status", "--json", "--wait", *member]), "so does its JSON")
-    check("give up nobody" in run([cluster.binary, "recover", *member]), "recover says that none is lost")
+    check("without removing any" in run([cluster.binary, "recover", *member]), "recover says that none is lost")
     run([cluster.binary, "recover", *member, "--i-accept-data-loss"])
     run([cluster.binary, "rebalance", *member, "n1=2"])
     check("\nchanges:" not in run([cluster.binary, "status", "--wait", *member]), "it can again")
@@ -402,12 +402,11 @@ def a_demo_that_cannot_go_on_says_how_to_begin_anew(cluster):
     command = [cluster.binary, "demo", "--nodes", "1", "--dir", directory, "--port", str(cluster.base)]
     cluster.stop()
     first = spawn(command, log)
-    wait_until(lambda: "Ctrl-C ends all nodes" in read_text(log), "a small demo serves")
+    wait_until(lambda: "Ctrl-C stops all nodes" in read_text(log), "a small demo serves")
     stop(first)
     status, said = exit_of([*command, "--partitions", "8"], REFUSES_S)
     check_equal(status, 1, f"exit status; it said: {said}")
-    for part in ("n1 ended before it served", "was formed with other", f"to begin anew without the data of earlier starts, "
-                 f"delete {directory} "):
+    for part in ("n1 exited during startup", "was formed with other", f"to start without the data of earlier demos, delete {directory} "):
         check(part in said, f"it says '{part}':\n{said}")
 
 

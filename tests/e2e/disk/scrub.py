@@ -172,9 +172,9 @@ def all_is_read_again_when_asked(cluster, given):
     check(repair_info(node, "scrub_oldest_unverified_s") < 60, "the oldest unread data is young")
     repair = [given.ringfort, "repair", "-p", str(node.port)]
     said = run([*repair, "--key", NAMES["stay"][0]])
-    check("of 1 slots 1 are the same on all owners" in said, said)
+    check("of 1 slots, 1 are identical on all replicas" in said, said)
     said = run([*repair, "--slots", "0-16383"])
-    check("of 16384 slots 16384 are the same on all owners" in said, said)
+    check("of 16384 slots, 16384 are identical on all replicas" in said, said)
     status, said = exit_of([*repair, "--slots", "2-1"])
     check(status == 2 and "--slots must be SLOT or FIRST-LAST" in said, said)
 
@@ -206,7 +206,7 @@ def a_rotten_table_file_is_found_and_replaced(cluster, _):
 def begins_anew(cluster, node, log_from, pid):
     def healed():
         said = read_text(node.log)[log_from:]
-        return "this node begins anew" in said and "healed: all partitions have caught up" in said
+        return "this node restarts with an empty store" in said and "healed: all partitions have caught up" in said
     wait_until(healed, lambda: f"it is replaced; its log:\n{read_text(node.log)[log_from:]}", HEALED_S)
     check(node.is_running() and node.pid == pid, "the process goes on")
     node.wait_serving()
@@ -247,7 +247,7 @@ def a_store_without_its_own_notes_is_put_aside(cluster, given):
     check_equal(harm(given, node, "own", "commit"), 1, "records that are spoilt")
     log_from = len(read_text(node.log))
     restart(cluster, node)
-    check("a record of the last commit cannot be read): it was put aside" in read_text(node.log)[log_from:],
+    check("a record of the last commit cannot be read): it was moved to" in read_text(node.log)[log_from:],
           f"it says so:\n{read_text(node.log)[log_from:]}")
     values_are_served(cluster, NAMES["stay"], "=3")
 

@@ -467,7 +467,7 @@ class Cluster:
         def is_up():
             text = read_text(self.output)
             check(self.process.poll() is None, f"the demo has ended:\n{text}")
-            return "Ctrl-C ends all nodes" in text
+            return "Ctrl-C stops all nodes" in text
         wait_until(is_up, "the demo serves", 2 * START_S)
         pids = re.findall(r"^  n(\d+) +(\d+) +127", read_text(self.output), re.MULTILINE)
         check_equal(len(pids), self.nodes_count, "nodes that the demo lists")
@@ -488,13 +488,13 @@ class Cluster:
         if self.process is not None:
             check(stop(self.process) in (0, 1), "the demo ends by itself")
         said = read_text(self.output)
-        check("do not end" not in said, f"every node ends in time:\n{said}")
+        check("that have not stopped" not in said, f"every node ends in time:\n{said}")
         self.check_logs()
 
     def check_logs(self):
         """No node ended by itself, and none says that something is broken inside."""
         for line in read_text(self.output).splitlines():
-            check(not re.search(r"was killed by signal (?!9\b)|ended with status [^0]", line), line)
+            check(not re.search(r"was killed by signal (?!9\b)|exited with status [^0]", line), line)
         for node in self.nodes:
             text = read_text(node.log)
             found = LOG_ALARMS.search(text)

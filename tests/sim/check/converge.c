@@ -239,7 +239,7 @@ static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t deta
  * integrity check can delay actor GC by ten minutes, so runs with one are exempt. */
 static bool clocks_are_short(const struct sim *sim, char *detail, size_t detail_size)
 {
-    unsigned there = 0, most = sim->swarm.retire_actors;
+    unsigned there = 0, most = sim->swarm.actor_gc_threshold;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         struct quorum_stats stats = {0};

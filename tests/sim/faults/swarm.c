@@ -360,7 +360,7 @@ static void draw_actor_gc(struct swarm *swarm, enum profile profile)
     prng_init(&prng, swarm->seed ^ 0x524554495245ULL);
     uint32_t actors = (uint32_t)PICK(&prng, 0, 1, 1, 3);
     actors = profile == PROFILE_ACTOR_GC ? 1 : actors;
-    swarm->retire_actors = swarm->moves_gap_ns > 0 ? 0 : actors;
+    swarm->actor_gc_threshold = swarm->moves_gap_ns > 0 ? 0 : actors;
 }
 
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options)

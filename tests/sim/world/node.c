@@ -90,9 +90,9 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->r = swarm->shape.r;
     options->w = swarm->shape.w;
     options->request_timeout_ms = swarm->request_timeout_ms;
-    options->clock_exchange_ms = swarm->clock_exchange_ms;
+    options->anti_entropy_interval_ms = swarm->clock_exchange_ms;
     options->hedge_ms = swarm->hedge_ms;
-    options->retire_actors = swarm->retire_actors;
+    options->actor_gc_threshold = swarm->actor_gc_threshold;
     options->peer_alive_ms = swarm->peer_alive_ms;
     options->requests_max = swarm->requests_max;
     options->siblings_max = swarm->siblings_max;

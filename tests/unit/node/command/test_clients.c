@@ -293,7 +293,7 @@ END_TEST
 START_TEST(connections_take_turns_where_enough_is_in_flight)
 {
     struct fake *fake = fake_new(1);
-    fake->options.running_max = 2;
+    fake->options.admitted_requests_max = 2;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
@@ -322,7 +322,7 @@ END_TEST
 START_TEST(who_asks_for_one_key_again_and_again_holds_up_nobody)
 {
     struct fake *fake = fake_new(1);
-    fake->options.running_max = 2;
+    fake->options.admitted_requests_max = 2;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
@@ -464,7 +464,7 @@ START_TEST(long_commands_are_fewer_at_a_time_and_hold_up_no_short_one)
     for (size_t i = 0; i < ARRAY_COUNT(SETS); i++) {
         struct fake *fake = fake_new(1);
         char set[17 * 1024];
-        fake->options.running_max = 5;
+        fake->options.admitted_requests_max = 5;
         fake_start(fake);
         snprintf(set, sizeof(set), SETS[i][0], 16 * 1024, 0);
         fake->later = true;

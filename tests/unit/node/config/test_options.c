@@ -1,44 +1,45 @@
-/* tests/unit/node/config/test_options.c - every key at its limits, every error text, every rule. */
+/* tests/unit/node/config/test_options.c - the range, default and error messages of every option. */
 #include "node/config/options.h"
 
 #include <string.h>
 
+#include "node/config/address.h"
 #include "tests/lib/unit.h"
 
 static struct options options;
-static struct buf words;
+static struct buf error;
 static struct arena arena;
 
 static void given(void)
 {
     options_init(&options);
-    buf_init(&words, 4096);
+    buf_init(&error, 4096);
     arena_init(&arena, 4096);
 }
 
 static void released(void)
 {
-    buf_release(&words);
+    buf_release(&error);
     arena_release(&arena);
 }
 
-/* Set, and return the words as a string; "" after OK. */
+/* Set an option and return the error message, or "" on success. */
 static const char *set(const char *key, const char *value)
 {
-    buf_clear(&words);
-    enum err err = options_set(&options, key, value, &words);
-    ck_assert_int_eq(err == OK, words.size == 0);
-    buf_put_u8(&words, '\0');
-    return (const char *)words.data;
+    buf_clear(&error);
+    enum err err = options_set(&options, key, value, &error);
+    ck_assert_int_eq(err == OK, error.size == 0);
+    buf_put_u8(&error, '\0');
+    return (const char *)error.data;
 }
 
 static const char *checked(void)
 {
-    buf_clear(&words);
-    enum err err = options_check(&options, &words);
-    ck_assert_int_eq(err == OK, words.size == 0);
-    buf_put_u8(&words, '\0');
-    return (const char *)words.data;
+    buf_clear(&error);
+    enum err err = options_check(&options, &error);
+    ck_assert_int_eq(err == OK, error.size == 0);
+    buf_put_u8(&error, '\0');
+    return (const char *)error.data;
 }
 
 static const char *get(const char *key)
@@ -55,7 +56,7 @@ static const struct limits {
     {"r", "2", 1, 7},
     {"w", "2", 1, 7},
     {"sync-interval-ms", "1000", 10, 60000},
-    {"anchor-sync-ms", "1000", 0, 60000},
+    {"commit-marker-sync-ms", "1000", 0, 60000},
     {"request-timeout-ms", "1000", 10, 60000},
     {"max-clock-drift-ms", "500", 1, 60000},
     {"latency-monitor-threshold", "0", 0, 3600000},
@@ -63,21 +64,21 @@ static const struct limits {
     {"timeout", "0", 0, INT32_MAX},
     {"client-pipeline-max", "1024", 1, 1000000},
     {"requests-max", "100000", 1, 10000000},
-    {"running-max", "1024", 1, 10000000},
+    {"admitted-requests-max", "1024", 1, 10000000},
     {"transfer-chunk-keys", "200", 1, 100000},
     {"siblings-max", "32", 1, 1024},
     {"hedge-ms", "50", 1, 60000},
     {"peer-alive-ms", "1000", 10, 60000},
     {"gossip-probe-ms", "500", 0, 60000},
     {"gossip-timeout-min-ms", "50", 1, 30000},
-    {"gossip-indirect", "3", 1, 8},
+    {"gossip-indirect-probes", "3", 1, 8},
     {"gossip-health-max", "8", 0, 32},
-    {"gossip-tells", "4", 2, 20},
-    {"gossip-suspicion-min", "5", 2, 100},
-    {"gossip-suspicion-max", "6", 1, 100},
-    {"gossip-push-ms", "30000", 1000, 3600000},
-    {"clock-exchange-ms", "1000", 10, 60000},
-    {"retire-actors", "16", 0, 65536},
+    {"gossip-retransmit-mult", "4", 2, 20},
+    {"gossip-suspicion-mult", "5", 2, 100},
+    {"gossip-suspicion-max-mult", "6", 1, 100},
+    {"gossip-push-pull-ms", "30000", 1000, 3600000},
+    {"anti-entropy-interval-ms", "1000", 10, 60000},
+    {"actor-gc-threshold", "16", 0, 65536},
     {"scrub-period-s", "86400", 1, 31536000},
     {"pubsub-output-soft-ms", "60000", 0, 3600000},
 };
@@ -144,7 +145,7 @@ TEST(every_number_takes_its_limits_and_nothing_beyond)
     }
 }
 
-/* As options.c shows sizes: the largest unit that divides. */
+/* Format a size as options.c does, in the largest unit that divides it. */
 static void size_text(char text[32], unsigned long long value)
 {
     static const char *const units[] = {"", "kb", "mb", "gb"};
@@ -248,7 +249,7 @@ TEST(every_key_has_its_default)
     for (size_t i = 0; i < ARRAY_COUNT(defaults); i++) {
         ck_assert_str_eq(get(defaults[i][0]), defaults[i][1]);
     }
-    /* The tables of this file name every key but those of databases. */
+    /* The tables in this file cover every option except db.N.*. */
     unsigned databases = 0;
     unsigned count = 0;
     for (; options_key(count) != NULL; count++) {
@@ -263,12 +264,12 @@ TEST(every_key_has_its_default)
     released();
 }
 
-/* Gossip alone (its tests and its simulator) runs as a server does. */
-TEST(the_pace_of_gossip_is_the_usual_one)
+/* The gossip tests and simulator must use the same defaults as a server. */
+TEST(the_gossip_defaults_match_the_gossip_module)
 {
     given();
     ck_assert_mem_eq(&options.gossip, &TIMING_DEFAULTS, sizeof(options.gossip));
-    ck_assert_str_eq(set("gossip-suspicion-max", "9"), "");
+    ck_assert_str_eq(set("gossip-suspicion-max-mult", "9"), "");
     ck_assert_uint_eq(options.gossip.suspicion_max, 9);
     released();
 }
@@ -286,7 +287,7 @@ TEST(percentiles_are_shown_in_their_shortest_form)
     released();
 }
 
-TEST(what_a_key_shows_is_what_it_takes)
+TEST(every_shown_value_can_be_set_again)
 {
     given();
     ck_assert_str_eq(set("initial-members", " n1@127.0.0.1:8001 rack=dc1/r1 weight=7 ,n2@[::1]:2"),
@@ -299,7 +300,7 @@ TEST(what_a_key_shows_is_what_it_takes)
     options_init(other);
     for (unsigned i = 0; options_key(i) != NULL; i++) {
         const char *text = get(options_key(i));
-        ck_assert_int_eq(options_set(other, options_key(i), text, &words), OK);
+        ck_assert_int_eq(options_set(other, options_key(i), text, &error), OK);
     }
     ck_assert_mem_eq(other, &options, sizeof(options));
     free(other);
@@ -307,7 +308,7 @@ TEST(what_a_key_shows_is_what_it_takes)
 }
 
 static const struct refusal {
-    const char *key, *value, *words;
+    const char *key, *value, *error;
 } REFUSALS[] = {
     {"partitions", "1000", "partitions must be a power of two from 1 to 16384, not '1000'"},
     {"partitions", "0", "partitions must be a power of two from 1 to 16384, not '0'"},
@@ -361,7 +362,7 @@ static void check_refusal(const struct refusal *refusal)
     struct options *before = malloc(sizeof(*before));
     ck_assert_ptr_nonnull(before);
     *before = options;
-    ck_assert_str_eq(set(refusal->key, refusal->value), refusal->words);
+    ck_assert_str_eq(set(refusal->key, refusal->value), refusal->error);
     ck_assert_mem_eq(before, &options, sizeof(options));
     free(before);
 }
@@ -424,22 +425,22 @@ TEST(members_are_limited_to_256)
 
 static const struct rule {
     const char *settings[5][2];
-    const char *words;
+    const char *error;
 } RULES[] = {
     {{{"r", "1"}},
      "consistency linearizable needs r + w above n, but r 1 and w 2 are not above n 3; raise r or "
      "w, or set consistency quorum"},
     {{{"r", "1"}, {"consistency", "quorum"}}, ""},
     {{{"sloppy-quorum", "yes"}},
-     "sloppy-quorum yes needs consistency quorum, not linearizable: a write that fallbacks "
-     "acknowledged is not seen by the next read; set consistency quorum, or db.N.consistency and "
+     "sloppy-quorum yes needs consistency quorum, not linearizable: a read may miss a write that "
+     "fallback nodes acknowledged; set consistency quorum, or db.N.consistency and "
      "db.N.sloppy-quorum of one database"},
     {{{"sloppy-quorum", "yes"}, {"consistency", "quorum"}}, ""},
     {{{"sloppy-quorum", "yes"}, {"consistency", "quorum"}, {"db.1.consistency", "linearizable"}},
      ""},
     {{{"db.1.sloppy-quorum", "yes"}},
-     "db.1.sloppy-quorum yes needs consistency quorum, not linearizable: a write that fallbacks "
-     "acknowledged is not seen by the next read; set db.1.consistency quorum"},
+     "db.1.sloppy-quorum yes needs consistency quorum, not linearizable: a read may miss a write "
+     "that fallback nodes acknowledged; set db.1.consistency quorum"},
     {{{"db.1.sloppy-quorum", "yes"}, {"db.1.consistency", "quorum"}}, ""},
     {{{"db.1.sloppy-quorum", "no"}}, ""},
     {{{"r", "1"}, {"w", "3"}}, ""},
@@ -461,42 +462,42 @@ static const struct rule {
      "database 2: consistency linearizable needs r + w above n, but r 1 and w 2 are not above n 3; "
      "raise r or w, or set consistency quorum"},
     {{{"client-listen", "10.0.0.1:6379"}},
-     "client-listen 10.0.0.1:6379 can be reached from beyond this host: set requirepass, or "
-     "allow-open yes if that is meant"},
+     "client-listen 10.0.0.1:6379 can be reached from other hosts: set requirepass, or set "
+     "allow-open yes to accept the risk"},
     {{{"client-listen", "10.0.0.1:6379"}, {"requirepass", "x"}}, ""},
     {{{"client-listen", "10.0.0.1:6379"}, {"allow-open", "yes"}}, ""},
     {{{"client-listen", "127.1.2.3:6379"}}, ""},
     {{{"client-listen", "[::1]:6379"}}, ""},
     {{{"client-listen", "localhost:6379"}}, ""},
     {{{"client-listen", "127.example.org:6379"}},
-     "client-listen 127.example.org:6379 can be reached from beyond this host: set requirepass, or "
-     "allow-open yes if that is meant"},
+     "client-listen 127.example.org:6379 can be reached from other hosts: set requirepass, or set "
+     "allow-open yes to accept the risk"},
     {{{"client-listen", "off"}}, ""},
     {{{"cluster-listen", "a.example:1"}},
-     "cluster-listen a.example:1 can be reached from beyond this host: set requirepass, or "
-     "allow-open yes if that is meant"},
+     "cluster-listen a.example:1 can be reached from other hosts: set requirepass, or set "
+     "allow-open yes to accept the risk"},
     {{{"peer-listen", "10.0.0.1:8379"}, {"requirepass", "x"}},
-     "peer-listen 10.0.0.1:8379 can be reached from beyond this host: set secret-file, or "
-     "allow-open yes if that is meant"},
+     "peer-listen 10.0.0.1:8379 can be reached from other hosts: set secret-file, or set "
+     "allow-open yes to accept the risk"},
     {{{"peer-listen", "10.0.0.1:8379"}, {"secret-file", "/s"}}, ""},
     {{{"http-listen", "10.0.0.1:9379"}, {"requirepass", "x"}},
-     "http-listen 10.0.0.1:9379 can be reached from beyond this host: set it to 127.0.0.1, and let "
-     "a proxy in front of it ask for a password, or allow-open http if that is meant"},
+     "http-listen 10.0.0.1:9379 can be reached from other hosts: set it to 127.0.0.1 behind a "
+     "proxy that authenticates requests, or set allow-open http to accept the risk"},
     {{{"http-listen", "10.0.0.1:9379"}, {"allow-open", "http"}}, ""},
     {{{"peer-listen", "10.0.0.1:8379"}, {"allow-open", "http"}},
-     "peer-listen 10.0.0.1:8379 can be reached from beyond this host: set secret-file, or "
-     "allow-open yes if that is meant"},
+     "peer-listen 10.0.0.1:8379 can be reached from other hosts: set secret-file, or set "
+     "allow-open yes to accept the risk"},
     {{{"http-listen", "10.0.0.1:9379"}, {"allow-open", "yes"}}, ""},
     {{{"peer-listen", "[::]:8379"}, {"secret-file", "/s"}},
-     "peer-listen [::]:8379 is a wildcard: set advertise-peer to the host:port under which others "
-     "reach it"},
+     "peer-listen [::]:8379 is a wildcard: set advertise-peer to the host:port at which others "
+     "reach this node"},
     {{{"peer-listen", "[::]:8379"}, {"secret-file", "/s"}, {"advertise-peer", "h:8379"}}, ""},
     {{{"client-listen", "0.0.0.0:1"}, {"requirepass", "x"}},
-     "client-listen 0.0.0.0:1 is a wildcard: set advertise-client to the host:port under which "
-     "others reach it"},
+     "client-listen 0.0.0.0:1 is a wildcard: set advertise-client to the host:port at which others "
+     "reach this node"},
     {{{"cluster-listen", "0.0.0.0:1"}, {"allow-open", "yes"}},
-     "cluster-listen 0.0.0.0:1 is a wildcard: set advertise-cluster to the host:port under which "
-     "others reach it"},
+     "cluster-listen 0.0.0.0:1 is a wildcard: set advertise-cluster to the host:port at which "
+     "others reach this node"},
     {{{"initial-members", "n1@h:1,n2@h:2"}, {"node-name", "n2"}}, ""},
     {{{"initial-members", "n1@h:1,n2@h:2"}, {"node-name", "n3"}},
      "node-name 'n3' is not among initial-members: n1 n2"},
@@ -518,10 +519,10 @@ static void check_rule(const struct rule *rule)
     for (size_t i = 0; i < ARRAY_COUNT(rule->settings) && rule->settings[i][0] != NULL; i++) {
         ck_assert_str_eq(set(rule->settings[i][0], rule->settings[i][1]), "");
     }
-    ck_assert_str_eq(checked(), rule->words);
+    ck_assert_str_eq(checked(), rule->error);
 }
 
-TEST(keys_that_do_not_fit_together_are_refused)
+TEST(conflicting_options_are_refused)
 {
     for (size_t i = 0; i < ARRAY_COUNT(RULES); i++) {
         given();
@@ -547,7 +548,7 @@ TEST(every_r_w_n_is_accepted_exactly_when_quorums_meet)
     released();
 }
 
-TEST(a_list_of_addresses_holds_nothing_else)
+TEST(an_address_list_accepts_only_addresses)
 {
     given();
     static const struct {
@@ -564,7 +565,7 @@ TEST(a_list_of_addresses_holds_nothing_else)
         const char *list = LISTS[i].list;
         char address[OPTIONS_TEXT_MAX];
         unsigned count = 0;
-        while (options_address_next(&list, address)) {
+        while (address_list_next(&list, address)) {
             count++;
         }
         ck_assert_uint_eq(count, LISTS[i].count);
@@ -593,7 +594,7 @@ TEST(addresses_are_split_at_the_last_colon)
     for (size_t i = 0; i < ARRAY_COUNT(ADDRESSES); i++) {
         char host[128] = "untouched";
         uint16_t port = 7;
-        bool is_address = options_address(ADDRESSES[i].text, host, &port);
+        bool is_address = address_parse(ADDRESSES[i].text, host, &port);
         ck_assert_int_eq(is_address, ADDRESSES[i].host != NULL);
         ck_assert_str_eq(host, is_address ? ADDRESSES[i].host : "untouched");
         ck_assert_uint_eq(port, is_address ? ADDRESSES[i].port : 7);
@@ -608,16 +609,16 @@ TEST(many_connections_share_the_memory_of_clients)
     ck_assert_uint_eq(options_pause_bytes(&options, 128), 1 << 20);
     ck_assert_uint_eq(options_pause_bytes(&options, 1024), 128 << 10);
     ck_assert_uint_eq(options_pause_bytes(&options, 1000000), 16 << 10);
-    options.clients_max_bytes = 0; /* No bound. */
+    options.clients_max_bytes = 0; /* No limit. */
     ck_assert_uint_eq(options_pause_bytes(&options, 1000000), 1 << 20);
 }
 
 UNIT_MAIN(every_number_takes_its_limits_and_nothing_beyond,
           every_size_takes_its_limits_and_nothing_beyond, sizes_take_units_in_any_case,
-          every_key_has_its_default, the_pace_of_gossip_is_the_usual_one,
-          percentiles_are_shown_in_their_shortest_form, what_a_key_shows_is_what_it_takes,
+          every_key_has_its_default, the_gossip_defaults_match_the_gossip_module,
+          percentiles_are_shown_in_their_shortest_form, every_shown_value_can_be_set_again,
           a_refusal_names_the_value_and_what_is_allowed, a_password_is_never_shown,
           a_refused_value_is_shown_short_and_printable, members_are_limited_to_256,
-          keys_that_do_not_fit_together_are_refused,
-          every_r_w_n_is_accepted_exactly_when_quorums_meet, a_list_of_addresses_holds_nothing_else,
-          addresses_are_split_at_the_last_colon, many_connections_share_the_memory_of_clients)
+          conflicting_options_are_refused, every_r_w_n_is_accepted_exactly_when_quorums_meet,
+          an_address_list_accepts_only_addresses, addresses_are_split_at_the_last_colon,
+          many_connections_share_the_memory_of_clients)

@@ -1,4 +1,4 @@
-/* tests/unit/node/io/test_blob_files.c - files of large values, on a real disk. */
+/* tests/unit/node/io/test_blob_files.c - the files of large values, on a real disk. */
 #include "node/io/blob_files.h"
 
 #include <errno.h>
@@ -14,9 +14,9 @@
 #include "storage/memory.h"
 #include "tests/lib/unit.h"
 
-enum { PIECE = 1000, PIECES = PIECE_FILES_OPEN + 4, DONE = 77 };
+enum { PIECE = 1000, PIECES = BLOB_FILES_OPEN_MAX + 4, DONE = 77 };
 
-/* Set for a process that a full disk has let begin anew: the priority that it should have. */
+/* Set in a process that restarted after a full disk: the priority that it should have. */
 static const char ANEW[] = "PIECE_FILES_BEGAN_ANEW";
 
 static struct options options;
@@ -24,11 +24,10 @@ static struct log log_out;
 static struct storage *storage;
 static uv_loop_t loop;
 static struct wake wake;
-static struct piece_files files;
-static uint64_t told;
+static struct blob_files files;
+static uint64_t reported;
 
-/* The disk could not write this file. A sync is told so, unless the file was closed before: then
- * the system may have forgotten it. */
+/* The file whose writeback failed. A sync reports the error only if the file has stayed open. */
 static atomic_ullong failed_inode;
 
 static bool has_failed(int fd)
@@ -55,14 +54,14 @@ int close(int fd)
 
 static void on_wake(void *context)
 {
-    if (piece_files_kept(&files, &told)) {
+    if (blob_files_take_synced(&files, &reported)) {
         uv_stop(context);
     }
 }
 
 static void begin(void)
 {
-    piece_files_begin(&files, &log_out, &options, storage, &wake);
+    blob_files_init(&files, &log_out, &options, storage, &wake);
 }
 
 static void setup(void)
@@ -79,99 +78,100 @@ static void teardown(void)
 {
     char path[OPTIONS_TEXT_MAX + 16];
 
-    piece_files_end(&files);
+    blob_files_release(&files);
     wake_close(&wake);
     ck_assert_int_eq(uv_run(&loop, UV_RUN_DEFAULT), 0);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     storage_close(storage);
     (void)snprintf(path, sizeof(path), "%s/store/pieces", options.data_dir);
-    ck_assert_int_eq(rmdir(path), 0); /* Nothing was left in it. */
+    ck_assert_int_eq(rmdir(path), 0); /* The directory must be empty. */
     (void)snprintf(path, sizeof(path), "%s/store", options.data_dir);
     ck_assert_int_eq(rmdir(path), 0);
     ck_assert_int_eq(rmdir(options.data_dir), 0);
 }
 
-/* The name of a piece of value `number`. */
-static struct bytes key_of(uint8_t number, uint32_t index, uint8_t key[PIECE_FILE_KEY_SIZE])
+/* Return the key of a chunk of value `number`. */
+static struct bytes key_of(uint8_t number, uint32_t index, uint8_t key[BLOB_FILE_KEY_SIZE])
 {
     memset(key, number, BLOB_ID_SIZE);
     be32_set(key + BLOB_ID_SIZE, index);
-    return (struct bytes){key, PIECE_FILE_KEY_SIZE};
+    return (struct bytes){key, BLOB_FILE_KEY_SIZE};
 }
 
-static void write_piece(uint8_t number, uint32_t index)
+static void write_chunk(uint8_t number, uint32_t index)
 {
-    uint8_t key[PIECE_FILE_KEY_SIZE], piece[PIECE];
+    uint8_t key[BLOB_FILE_KEY_SIZE], chunk[PIECE];
 
-    memset(piece, (int)(number + index), sizeof(piece));
-    piece_files_write(&files, key_of(number, index, key), (struct bytes){piece, sizeof(piece)});
+    memset(chunk, (int)(number + index), sizeof(chunk));
+    blob_files_write(&files, key_of(number, index, key), (struct bytes){chunk, sizeof(chunk)});
 }
 
-/* All that was asked for before is done when this returns. */
+/* Wait until all earlier jobs are done. */
 static void keep(uint8_t number)
 {
-    uint8_t key[PIECE_FILE_KEY_SIZE];
+    uint8_t key[BLOB_FILE_KEY_SIZE];
 
-    piece_files_keep(&files, (struct bytes){key_of(number, 0, key).data, BLOB_ID_SIZE}, DONE);
+    blob_files_sync(&files, (struct bytes){key_of(number, 0, key).data, BLOB_ID_SIZE}, DONE);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
-    ck_assert_uint_eq(told, DONE);
-    told = 0;
+    ck_assert_uint_eq(reported, DONE);
+    reported = 0;
 }
 
-static void expect_content(const struct buf *piece, uint8_t content)
+static void expect_content(const struct buf *chunk, uint8_t content)
 {
-    ck_assert_uint_ge(piece->size, PIECE);
+    ck_assert_uint_ge(chunk->size, PIECE);
     for (size_t i = 0; i < PIECE; i++) {
-        ck_assert_uint_eq(piece->data[i], content);
+        ck_assert_uint_eq(chunk->data[i], content);
     }
 }
 
-static void expect_piece(uint8_t number, uint32_t index, enum err expected)
+static void expect_chunk(uint8_t number, uint32_t index, enum err expected)
 {
-    uint8_t key[PIECE_FILE_KEY_SIZE];
-    struct buf piece;
+    uint8_t key[BLOB_FILE_KEY_SIZE];
+    struct buf chunk;
 
-    buf_init(&piece, PIECE_FILE_STRIDE);
-    ck_assert_int_eq(piece_files_read(&files, key_of(number, index, key), &piece), expected);
+    buf_init(&chunk, BLOB_FILE_STRIDE);
+    ck_assert_int_eq(blob_files_read(&files, key_of(number, index, key), &chunk), expected);
     if (expected == OK) {
-        expect_content(&piece, (uint8_t)(number + index));
+        expect_content(&chunk, (uint8_t)(number + index));
     }
-    buf_clear(&piece);
-    /* From memory the same, or nothing: not every system can tell what is there. */
-    if (piece_files_read_cached(&files, key_of(number, index, key), &piece) == OK) {
+    buf_clear(&chunk);
+    /* A cached read returns the same bytes or nothing; some systems do not support it. */
+    if (blob_files_read_cached(&files, key_of(number, index, key), &chunk) == OK) {
         ck_assert_int_eq(expected, OK);
-        expect_content(&piece, (uint8_t)(number + index));
+        expect_content(&chunk, (uint8_t)(number + index));
     } else {
-        ck_assert_uint_eq(piece.size, 0);
+        ck_assert_uint_eq(chunk.size, 0);
     }
-    buf_release(&piece);
+    buf_release(&chunk);
 }
 
 static void remove_value(uint8_t number)
 {
-    uint8_t key[PIECE_FILE_KEY_SIZE];
+    uint8_t key[BLOB_FILE_KEY_SIZE];
 
-    piece_files_remove(&files, (struct bytes){key_of(number, 0, key).data, BLOB_ID_SIZE});
+    blob_files_remove(&files, (struct bytes){key_of(number, 0, key).data, BLOB_ID_SIZE});
 }
 
-TEST(pieces_are_read_as_they_were_written_in_any_order)
+TEST(chunks_are_read_back_whatever_the_write_order)
 {
     setup();
-    for (uint8_t number = 1; number <= PIECES; number++) { /* More than are open at a time. */
-        write_piece(number, 1);
+    /* More values than can be open at once. */
+    for (uint8_t number = 1; number <= PIECES; number++) {
+        write_chunk(number, 1);
     }
     for (uint8_t number = 1; number <= PIECES; number++) {
-        write_piece(number, 0);
+        write_chunk(number, 0);
     }
     keep(PIECES);
     for (uint8_t number = 1; number <= PIECES; number++) {
-        expect_piece(number, 0, OK);
-        expect_piece(number, 1, OK);
-        expect_piece(number, 2, ERR_NOT_FOUND);
+        expect_chunk(number, 0, OK);
+        expect_chunk(number, 1, OK);
+        expect_chunk(number, 2, ERR_NOT_FOUND);
         remove_value(number);
     }
-    keep(1); /* Of a value that is gone. */
-    expect_piece(1, 0, ERR_NOT_FOUND);
+    keep(1); /* This value has been deleted. */
+    expect_chunk(1, 0, ERR_NOT_FOUND);
     ck_assert_uint_eq(atomic_load(&files.bytes), 0);
     teardown();
 }
@@ -181,24 +181,24 @@ TEST(a_start_deletes_values_that_the_store_does_not_know)
     uint8_t name[1 + BLOB_ID_SIZE];
 
     setup();
-    write_piece(1, 0);
-    write_piece(2, 0);
+    write_chunk(1, 0);
+    write_chunk(2, 0);
     keep(2);
     memset(name, 2, sizeof(name));
     name[0] = 'b';
     storage_put(storage, STORAGE_META, (struct bytes){name, sizeof(name)}, BYTES_LITERAL("head"));
     ck_assert_int_eq(storage_commit(storage), OK);
-    piece_files_end(&files);
+    blob_files_release(&files);
     begin();
-    expect_piece(1, 0, ERR_NOT_FOUND);
-    expect_piece(2, 0, OK);
+    expect_chunk(1, 0, ERR_NOT_FOUND);
+    expect_chunk(2, 0, OK);
     ck_assert_uint_eq(atomic_load(&files.bytes), PIECE);
     remove_value(2);
     keep(2);
     teardown();
 }
 
-/* What a store notes of a whole value of one piece. */
+/* Store the metadata of a complete value with one chunk. */
 static void note(uint8_t number)
 {
     uint8_t name[BLOB_NAME_SIZE], head[BLOB_HEAD_SIZE];
@@ -234,33 +234,33 @@ static void path_of_value(uint8_t number, char *path, size_t size)
     }
 }
 
-/* A power failure, where what is acknowledged need not be synced. */
+/* Simulate a power failure with `sync = os`. */
 TEST(a_start_forgets_values_whose_files_are_gone_or_short)
 {
     char path[OPTIONS_TEXT_MAX + 64];
 
     setup();
     for (uint8_t number = 1; number <= 2; number++) {
-        write_piece(number, 0);
+        write_chunk(number, 0);
         note(number);
     }
     note(3);
     keep(2);
-    piece_files_end(&files);
+    blob_files_release(&files);
     path_of_value(2, path, sizeof(path));
     ck_assert_int_eq(truncate(path, PIECE - 1), 0);
     begin();
     ck_assert(is_noted(1));
     ck_assert(!is_noted(2));
     ck_assert(!is_noted(3));
-    expect_piece(1, 0, OK);
-    expect_piece(2, 0, ERR_NOT_FOUND);
+    expect_chunk(1, 0, OK);
+    expect_chunk(2, 0, ERR_NOT_FOUND);
     remove_value(1);
     keep(1);
     teardown();
 }
 
-/* In a process of its own, which takes its own place. */
+/* This runs in a child process, which restarts itself. */
 static void write_to_a_full_disk(void)
 {
     char path[OPTIONS_TEXT_MAX + 64];
@@ -271,30 +271,30 @@ static void write_to_a_full_disk(void)
     begin();
     path_of_value(2, path, sizeof(path));
     ck_assert_int_eq(symlink("/dev/full", path), 0);
-    write_piece(2, 0);
+    write_chunk(2, 0);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
 }
 
-/* How a process ends that runs `body`, which begins by itself and writes value 2. *left: a part of
- * it is still there. */
+/* Run `body`, which writes value 2, in a child process and return its status. `*left` is set if the
+ * file of that value remains. */
 static int fate_beside(void (*body)(void), bool *left)
 {
     char path[OPTIONS_TEXT_MAX + 64];
     struct stat status;
 
-    write_piece(1, 0);
+    write_chunk(1, 0);
     remove_value(1);
     keep(1);
-    piece_files_end(&files); /* No thread but the one that forks. */
+    blob_files_release(&files); /* Only the forking thread may exist. */
     int fate = unit_fate(body);
     path_of_value(2, path, sizeof(path));
     *left = lstat(path, &status) == 0;
-    begin(); /* What that process has left is deleted. */
+    begin(); /* Startup deletes the child's leftovers. */
     return fate;
 }
 
-/* Nobody but root could give the priority back. */
-TEST(a_process_that_a_full_disk_lets_begin_anew_keeps_its_priority_and_has_more_room)
+/* Only root could raise the priority again. */
+TEST(a_restart_after_a_full_disk_keeps_the_priority_and_frees_space)
 {
     char priority[16];
     bool left;
@@ -320,7 +320,7 @@ static void sync_what_cannot_be_looked_up(void)
     keep(2);
 }
 
-TEST(only_a_value_that_is_gone_need_not_be_synced)
+TEST(only_a_deleted_value_skips_its_sync)
 {
     bool left;
 
@@ -332,7 +332,7 @@ TEST(only_a_value_that_is_gone_need_not_be_synced)
     teardown();
 }
 
-/* More values are coming than files are open. The first one's is closed, and opened again. */
+/* Write more values than can be open, so that the first file is closed and reopened. */
 static void write_to_a_failing_disk(void)
 {
     char path[OPTIONS_TEXT_MAX + 64];
@@ -341,16 +341,16 @@ static void write_to_a_failing_disk(void)
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     wake_init(&wake, &loop, on_wake, &loop);
     begin();
-    write_piece(3, 0);
+    write_chunk(3, 0);
     keep(3);
-    write_piece(2, 0);
+    write_chunk(2, 0);
     path_of_value(2, path, sizeof(path));
     while (stat(path, &status) != 0 || status.st_size == 0) {
         sched_yield();
     }
     failed_inode = status.st_ino;
-    for (uint8_t number = 3; number < 4 + PIECE_FILES_OPEN; number++) {
-        write_piece(number, 0);
+    for (uint8_t number = 3; number < 4 + BLOB_FILES_OPEN_MAX; number++) {
+        write_chunk(number, 0);
     }
     keep(2);
 }
@@ -370,11 +370,11 @@ TEST(a_write_that_failed_is_noticed_though_its_file_was_closed)
 int main(void)
 {
     const TTest *const tests[] = {
-        pieces_are_read_as_they_were_written_in_any_order,
+        chunks_are_read_back_whatever_the_write_order,
         a_start_deletes_values_that_the_store_does_not_know,
         a_start_forgets_values_whose_files_are_gone_or_short,
-        a_process_that_a_full_disk_lets_begin_anew_keeps_its_priority_and_has_more_room,
-        only_a_value_that_is_gone_need_not_be_synced,
+        a_restart_after_a_full_disk_keeps_the_priority_and_frees_space,
+        only_a_deleted_value_skips_its_sync,
         a_write_that_failed_is_noticed_though_its_file_was_closed,
     };
     const char *priority = getenv(ANEW);

@@ -1,5 +1,4 @@
-/* tests/unit/node/io/test_commit_marker.c - the file `anchor`: what a torn or lost write leaves of
- * it. */
+/* tests/unit/node/io/test_commit_marker.c - the commit marker file after torn and lost writes. */
 #include "node/io/commit_marker.h"
 
 #include <fcntl.h>
@@ -10,7 +9,7 @@
 #include "tests/lib/unit.h"
 
 static char directory[64];
-static struct anchor_file file;
+static struct commit_marker_file file;
 static struct commit_marker found;
 static bool is_found;
 
@@ -24,7 +23,7 @@ static void end(void)
 {
     char path[128];
 
-    anchor_close(&file);
+    commit_marker_close(&file);
     (void)snprintf(path, sizeof(path), "%s/anchor", directory);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(rmdir(directory), 0);
@@ -32,8 +31,8 @@ static void end(void)
 
 static void reopen(void)
 {
-    anchor_close(&file);
-    ck_assert_int_eq(anchor_open(&file, directory, &found, &is_found), 0);
+    commit_marker_close(&file);
+    ck_assert_int_eq(commit_marker_open(&file, directory, &found, &is_found), 0);
 }
 
 static void write_commit(uint64_t commit, bool sync)
@@ -41,16 +40,16 @@ static void write_commit(uint64_t commit, bool sync)
     const struct commit_marker commit_marker = {
         .name = "n1", .epoch = 2, .commit = commit, .hash = ~commit};
 
-    ck_assert_int_eq(anchor_write(&file, &commit_marker), 0);
+    ck_assert_int_eq(commit_marker_write(&file, &commit_marker), 0);
     if (sync) {
-        ck_assert_int_eq(anchor_sync(&file, commit), 0);
+        ck_assert_int_eq(commit_marker_sync(&file, commit), 0);
     }
 }
 
 static void spoil(unsigned slot)
 {
     uint8_t byte;
-    off_t at = (off_t)slot * ANCHOR_SLOT_SIZE + 50;
+    off_t at = (off_t)slot * COMMIT_MARKER_SLOT_SIZE + 50;
 
     ck_assert_int_eq(pread(file.fd, &byte, 1, at), 1);
     byte ^= 4;
@@ -67,7 +66,7 @@ TEST(the_last_write_is_found_again)
         write_commit(commit, commit % 3 == 0);
         reopen();
         ck_assert(is_found);
-        ck_assert(file.is_new); /* Whoever made it may have been killed before it was synced. */
+        ck_assert(file.is_new); /* Its creator may have been killed before syncing it. */
         ck_assert_uint_eq(found.commit, commit);
         ck_assert_uint_eq(found.hash, ~commit);
         ck_assert_uint_eq(found.epoch, 2);
@@ -76,7 +75,7 @@ TEST(the_last_write_is_found_again)
     end();
 }
 
-TEST(what_was_synced_is_never_written_over)
+TEST(the_synced_slot_is_never_overwritten)
 {
     begin();
     reopen();
@@ -86,14 +85,14 @@ TEST(what_was_synced_is_never_written_over)
         write_commit(commit, false);
         ck_assert_uint_eq(file.slot, 1 - synced);
     }
-    spoil(1 - synced); /* The power fails in the middle of the last one. */
+    spoil(1 - synced); /* Simulate a power failure during the last write. */
     reopen();
     ck_assert(is_found);
     ck_assert_uint_eq(found.commit, 1);
     end();
 }
 
-TEST(two_broken_slots_are_no_anchor)
+TEST(two_corrupt_slots_yield_no_marker)
 {
     begin();
     reopen();
@@ -110,7 +109,7 @@ TEST(two_broken_slots_are_no_anchor)
     end();
 }
 
-TEST(every_field_and_every_byte_counts)
+TEST(all_fields_round_trip_and_any_changed_byte_is_detected)
 {
     struct commit_marker commit_marker = {.bootstrapped = true,
                                           .epoch = 7,
@@ -118,23 +117,23 @@ TEST(every_field_and_every_byte_counts)
                                           .commit = 9,
                                           .hash = 10},
                          out;
-    uint8_t slot[ANCHOR_SLOT_SIZE];
+    uint8_t slot[COMMIT_MARKER_SLOT_SIZE];
     uint64_t serial = 0;
 
     memset(commit_marker.name, 'x', sizeof(commit_marker.name) - 1);
     memset(commit_marker.node_id, 1, 16);
     memset(commit_marker.cluster_id, 2, 16);
     memset(commit_marker.boot_id, 3, 16);
-    anchor_encode(&commit_marker, 11, slot);
-    ck_assert_int_eq(anchor_decode(slot, &out, &serial), OK);
+    commit_marker_encode(&commit_marker, 11, slot);
+    ck_assert_int_eq(commit_marker_decode(slot, &out, &serial), OK);
     ck_assert_uint_eq(serial, 11);
     ck_assert_int_eq(memcmp(&out, &commit_marker, sizeof(out)), 0);
     for (size_t i = 0; i < sizeof(slot); i++) {
         slot[i] ^= 1;
-        ck_assert_int_ne(anchor_decode(slot, &out, &serial), OK);
+        ck_assert_int_ne(commit_marker_decode(slot, &out, &serial), OK);
         slot[i] ^= 1;
     }
 }
 
-UNIT_MAIN(the_last_write_is_found_again, what_was_synced_is_never_written_over,
-          two_broken_slots_are_no_anchor, every_field_and_every_byte_counts)
+UNIT_MAIN(the_last_write_is_found_again, the_synced_slot_is_never_overwritten,
+          two_corrupt_slots_yield_no_marker, all_fields_round_trip_and_any_changed_byte_is_detected)

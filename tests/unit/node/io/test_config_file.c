@@ -1,15 +1,16 @@
-/* tests/unit/node/io/test_config_file.c - files and command lines: who overrides whom, and which
- * line is blamed. */
+/* tests/unit/node/io/test_config_file.c - configuration files and command lines: precedence and
+ * error messages. */
 #include "node/io/config_file.h"
 
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "node/config/parse.h"
 #include "tests/lib/unit.h"
 
 static struct options options;
-static struct buf words;
+static struct buf error;
 static struct arena arena;
 static char directory[32];
 static char path[64];
@@ -17,7 +18,7 @@ static char path[64];
 static void given(void)
 {
     options_init(&options);
-    buf_init(&words, 4096);
+    buf_init(&error, 4096);
     arena_init(&arena, 4096);
     strcpy(directory, "/tmp/ringfort-test-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(directory));
@@ -28,7 +29,7 @@ static void released(void)
 {
     (void)unlink(path);
     ck_assert_int_eq(rmdir(directory), 0);
-    buf_release(&words);
+    buf_release(&error);
     arena_release(&arena);
 }
 
@@ -40,11 +41,11 @@ static void write_file(const char *text, size_t size)
     ck_assert_int_eq(fclose(file), 0);
 }
 
-/* The words without the directory, so that they begin with "ringfort.conf:". */
-static const char *words_text(void)
+/* Return the error message without the directory, so that it starts with "ringfort.conf:". */
+static const char *error_text(void)
 {
-    buf_put_u8(&words, '\0');
-    const char *text = (const char *)words.data;
+    buf_put_u8(&error, '\0');
+    const char *text = (const char *)error.data;
     size_t size = strlen(directory) + 1;
     return strncmp(text, directory, size - 1) == 0 ? text + size : text;
 }
@@ -52,10 +53,10 @@ static const char *words_text(void)
 static const char *read_text(const char *text)
 {
     write_file(text, strlen(text));
-    buf_clear(&words);
-    enum err err = config_file(&options, path, &words);
-    ck_assert_int_eq(err, words.size == 0 ? OK : ERR_INVALID);
-    return words_text();
+    buf_clear(&error);
+    enum err err = config_file_read(&options, path, &error);
+    ck_assert_int_eq(err, error.size == 0 ? OK : ERR_INVALID);
+    return error_text();
 }
 
 static const char *get(const char *key)
@@ -65,16 +66,16 @@ static const char *get(const char *key)
 
 static const char *arguments(char **list, int count)
 {
-    buf_clear(&words);
-    enum err err = config_arguments(&options, count, list, &words);
-    ck_assert_int_eq(err == OK, words.size == 0);
-    return words_text();
+    buf_clear(&error);
+    enum err err = config_file_read_arguments(&options, count, list, &error);
+    ck_assert_int_eq(err == OK, error.size == 0);
+    return error_text();
 }
 
 #define ARGUMENTS(...)                                                                             \
     arguments((char *[]){__VA_ARGS__}, (int)(sizeof((char *[]){__VA_ARGS__}) / sizeof(char *)))
 
-TEST(a_file_sets_keys_and_the_later_one_counts)
+TEST(a_later_line_overrides_an_earlier_one)
 {
     given();
     ck_assert_str_eq(read_text("# a comment\n"
@@ -93,7 +94,7 @@ TEST(a_file_sets_keys_and_the_later_one_counts)
     released();
 }
 
-TEST(a_value_goes_on_in_lines_that_begin_with_a_blank)
+TEST(an_indented_line_continues_the_value)
 {
     given();
     ck_assert_str_eq(read_text("initial-members = n1@h:1 rack=a,\n"
@@ -132,7 +133,7 @@ TEST(a_long_line_is_read_whole)
 }
 
 static const struct blame {
-    const char *text, *words;
+    const char *text, *error;
 } BLAMES[] = {
     {"# one\n\nr = 9\n", "ringfort.conf:3: r must be a number from 1 to 7, not '9'"},
     {"n = 3\nr = 9\nw = 9\n", "ringfort.conf:2: r must be a number from 1 to 7, not '9'"},
@@ -152,7 +153,7 @@ static const struct blame {
                                          "value, and requirepass needs a line of its own"},
     {"r = 1\n\nfrobnicate\n", "ringfort.conf:3: expected key = value"},
     {"r = 1\n[server]\nw = 1\n",
-     "ringfort.conf:2: there are no sections here, only key = value, not '[server]'"},
+     "ringfort.conf:2: sections are not supported; expected key = value, not '[server]'"},
     {"r =\n", "ringfort.conf:1: r must be a number from 1 to 7, not ''"},
     {"= 3\n", "ringfort.conf:1: unknown key ''"},
     {"data-dir = \"/srv/data\"\n", "ringfort.conf:1: write this value without quotes"},
@@ -164,10 +165,10 @@ static const struct blame {
 
 static void check_blame(const struct blame *blame)
 {
-    ck_assert_str_eq(read_text(blame->text), blame->words);
+    ck_assert_str_eq(read_text(blame->text), blame->error);
 }
 
-TEST(the_wrong_line_is_named)
+TEST(an_error_names_the_line)
 {
     for (size_t i = 0; i < ARRAY_COUNT(BLAMES); i++) {
         given();
@@ -180,12 +181,12 @@ TEST(a_nul_byte_is_refused)
 {
     given();
     write_file("r = 1\nw = 1\0 2\n", 15);
-    ck_assert_int_eq(config_file(&options, path, &words), ERR_INVALID);
-    ck_assert_str_eq(words_text(), "ringfort.conf:2: the line holds a NUL byte");
+    ck_assert_int_eq(config_file_read(&options, path, &error), ERR_INVALID);
+    ck_assert_str_eq(error_text(), "ringfort.conf:2: the line holds a NUL byte");
     released();
 }
 
-TEST(a_line_that_cannot_be_cut_or_held_is_refused)
+TEST(a_line_that_is_too_long_or_cannot_be_split_is_refused)
 {
     given();
     static char text[70000];
@@ -200,13 +201,13 @@ TEST(a_line_that_cannot_be_cut_or_held_is_refused)
 TEST(a_missing_file_is_named)
 {
     given();
-    ck_assert_int_eq(config_file(&options, path, &words), ERR_IO);
-    ck_assert_str_eq(words_text(), "ringfort.conf: cannot be read: No such file or directory");
+    ck_assert_int_eq(config_file_read(&options, path, &error), ERR_IO);
+    ck_assert_str_eq(error_text(), "ringfort.conf: cannot be read: No such file or directory");
     write_file("", 0);
     released();
 }
 
-TEST(the_command_line_overrides_the_file_wherever_it_stands)
+TEST(the_command_line_overrides_the_file_in_any_order)
 {
     given();
     write_file("r = 1\nw = 1\nn = 1\n", 18);
@@ -217,7 +218,7 @@ TEST(the_command_line_overrides_the_file_wherever_it_stands)
     released();
 }
 
-TEST(a_wrong_command_line_is_refused_with_words)
+TEST(a_bad_command_line_is_refused_with_a_message)
 {
     given();
     ck_assert_str_eq(ARGUMENTS("--r"), "--r needs a value");
@@ -240,15 +241,15 @@ static const char *finished(mode_t mode, const char *secret)
 {
     write_file(secret, strlen(secret));
     ck_assert_int_eq(chmod(path, mode), 0);
-    buf_clear(&words);
-    ck_assert_int_eq(options_set(&options, "secret-file", path, &words), OK);
-    enum err err = config_finish(&options, &words);
-    ck_assert_int_eq(err == OK, words.size == 0);
-    buf_put_u8(&words, '\0');
-    return (const char *)words.data;
+    buf_clear(&error);
+    ck_assert_int_eq(options_set(&options, "secret-file", path, &error), OK);
+    enum err err = config_file_finish(&options, &error);
+    ck_assert_int_eq(err == OK, error.size == 0);
+    buf_put_u8(&error, '\0');
+    return (const char *)error.data;
 }
 
-TEST(a_secret_is_read_only_when_nobody_else_can)
+TEST(a_secret_that_others_can_read_is_refused)
 {
     given();
     char expected[256];
@@ -275,15 +276,15 @@ TEST(a_secret_is_read_only_when_nobody_else_can)
 static const char *with_users(const char *text)
 {
     write_file(text, strlen(text));
-    buf_clear(&words);
-    ck_assert_int_eq(options_set(&options, "users-file", path, &words), OK);
-    enum err err = config_finish(&options, &words);
-    ck_assert_int_eq(err == OK, words.size == 0);
-    buf_put_u8(&words, '\0');
-    return (const char *)words.data;
+    buf_clear(&error);
+    ck_assert_int_eq(options_set(&options, "users-file", path, &error), OK);
+    enum err err = config_file_finish(&options, &error);
+    ck_assert_int_eq(err == OK, error.size == 0);
+    buf_put_u8(&error, '\0');
+    return (const char *)error.data;
 }
 
-TEST(a_file_of_users_is_read_or_refused_with_the_line)
+TEST(a_users_file_is_read_or_its_bad_line_is_named)
 {
     given();
     char expected[256];
@@ -297,27 +298,27 @@ TEST(a_file_of_users_is_read_or_refused_with_the_line)
     released();
 }
 
-TEST(who_listens_beyond_this_host_has_no_user_without_a_password)
+TEST(a_public_listener_requires_a_password_for_the_default_user)
 {
     given();
-    ck_assert_int_eq(options_set(&options, "client-listen", "10.0.0.1:6379", &words), OK);
+    ck_assert_int_eq(options_set(&options, "client-listen", "10.0.0.1:6379", &error), OK);
     ck_assert_ptr_nonnull(strstr(with_users("user app on >p +@all"), ": set requirepass, or "));
     ck_assert_str_eq(with_users("user default off"), "");
-    ck_assert_int_eq(options_set(&options, "requirepass", "p", &words), OK);
+    ck_assert_int_eq(options_set(&options, "requirepass", "p", &error), OK);
     ck_assert_str_eq(with_users("user app on >p +@all"), "");
-    ck_assert_str_eq(with_users("user default on nopass ~* &* +@all"),
-                     "client-listen 10.0.0.1:6379 can be reached from beyond this host: set a "
-                     "password for the user default in users-file, or allow-open yes if that is "
-                     "meant");
+    ck_assert_str_eq(
+        with_users("user default on nopass ~* &* +@all"),
+        "client-listen 10.0.0.1:6379 can be reached from other hosts: set a "
+        "password for the user default in users-file, or set allow-open yes to accept the risk");
     released();
 }
 
 TEST(a_missing_secret_is_named)
 {
     given();
-    ck_assert_int_eq(options_set(&options, "secret-file", "/nonexistent/s", &words), OK);
-    ck_assert_int_eq(config_finish(&options, &words), ERR_IO);
-    ck_assert_str_eq(words_text(),
+    ck_assert_int_eq(options_set(&options, "secret-file", "/nonexistent/s", &error), OK);
+    ck_assert_int_eq(config_file_finish(&options, &error), ERR_IO);
+    ck_assert_str_eq(error_text(),
                      "secret-file /nonexistent/s: cannot be read: No such file or directory");
     write_file("", 0);
     released();
@@ -327,8 +328,8 @@ TEST(a_node_is_named_after_its_host)
 {
     given();
     write_file("", 0);
-    ck_assert_int_eq(config_finish(&options, &words), OK);
-    ck_assert(options_is_name(options.node_name, "._-"));
+    ck_assert_int_eq(config_file_finish(&options, &error), OK);
+    ck_assert(parse_is_name(options.node_name, "._-"));
     released();
 }
 
@@ -337,9 +338,9 @@ static enum err read_password(const char *link, const char *text, size_t size)
     write_file(text, size);
     ck_assert_int_eq(chmod(path, 0640), 0);
     options_init(&options);
-    buf_clear(&words);
-    ck_assert_int_eq(options_set(&options, "requirepass-file", link, &words), OK);
-    return config_finish(&options, &words);
+    buf_clear(&error);
+    ck_assert_int_eq(options_set(&options, "requirepass-file", link, &error), OK);
+    return config_file_finish(&options, &error);
 }
 
 TEST(a_password_file_is_read_whole_through_a_link_or_refused)
@@ -351,7 +352,7 @@ TEST(a_password_file_is_read_whole_through_a_link_or_refused)
     ck_assert_int_eq(symlink("ringfort.conf", link), 0);
     ck_assert_int_eq(read_password(link, " a ;b #c\n", 9), OK);
     ck_assert_str_eq(options.requirepass, " a ;b #c");
-    ck_assert_int_eq(config_finish(&options, &words), ERR_INVALID); /* Both keys are set. */
+    ck_assert_int_eq(config_file_finish(&options, &error), ERR_INVALID); /* Both keys are set. */
     ck_assert_int_eq(read_password(link, "\n", 1), ERR_INVALID);
     ck_assert_int_eq(read_password(link, "a\0b", 3), ERR_INVALID);
     ck_assert_int_eq(read_password(link, "a\nb", 3), ERR_INVALID);
@@ -371,21 +372,20 @@ TEST(an_error_in_the_users_file_shows_no_password)
     for (size_t i = 0; i < ARRAY_COUNT(LINES); i++) {
         given();
         write_file(LINES[i], strlen(LINES[i]));
-        ck_assert_int_eq(options_set(&options, "users-file", path, &words), OK);
-        ck_assert_int_eq(config_finish(&options, &words), ERR_INVALID);
-        ck_assert_ptr_nonnull(memmem(words.data, words.size, "line 1", 6));
-        ck_assert_ptr_null(strstr(words_text(), "hunter2"));
+        ck_assert_int_eq(options_set(&options, "users-file", path, &error), OK);
+        ck_assert_int_eq(config_file_finish(&options, &error), ERR_INVALID);
+        ck_assert_ptr_nonnull(memmem(error.data, error.size, "line 1", 6));
+        ck_assert_ptr_null(strstr(error_text(), "hunter2"));
         released();
     }
 }
 
 UNIT_MAIN(a_password_file_is_read_whole_through_a_link_or_refused,
-          an_error_in_the_users_file_shows_no_password, a_file_sets_keys_and_the_later_one_counts,
-          a_value_goes_on_in_lines_that_begin_with_a_blank, a_long_line_is_read_whole,
-          the_wrong_line_is_named, a_nul_byte_is_refused,
-          a_line_that_cannot_be_cut_or_held_is_refused, a_missing_file_is_named,
-          the_command_line_overrides_the_file_wherever_it_stands,
-          a_wrong_command_line_is_refused_with_words, a_secret_is_read_only_when_nobody_else_can,
-          who_listens_beyond_this_host_has_no_user_without_a_password,
-          a_file_of_users_is_read_or_refused_with_the_line, a_missing_secret_is_named,
+          an_error_in_the_users_file_shows_no_password, a_later_line_overrides_an_earlier_one,
+          an_indented_line_continues_the_value, a_long_line_is_read_whole, an_error_names_the_line,
+          a_nul_byte_is_refused, a_line_that_is_too_long_or_cannot_be_split_is_refused,
+          a_missing_file_is_named, the_command_line_overrides_the_file_in_any_order,
+          a_bad_command_line_is_refused_with_a_message, a_secret_that_others_can_read_is_refused,
+          a_public_listener_requires_a_password_for_the_default_user,
+          a_users_file_is_read_or_its_bad_line_is_named, a_missing_secret_is_named,
           a_node_is_named_after_its_host)

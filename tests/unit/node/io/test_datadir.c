@@ -1,5 +1,5 @@
-/* tests/unit/node/io/test_datadir.c - a store that does not open: when a lone node may begin anew.
- */
+/* tests/unit/node/io/test_datadir.c - opening a data directory whose store is unused, corrupt or of
+ * another format. */
 #include "node/io/datadir.h"
 
 #include <fcntl.h>
@@ -18,7 +18,7 @@
 static char directory[64];
 static struct options options;
 static struct log log_out;
-static struct store store;
+static struct datadir datadir;
 
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *at)
 {
@@ -39,7 +39,7 @@ static void write_file(const char *name, const char *text)
     ck_assert_int_eq(fclose(file), 0);
 }
 
-/* What a power failure leaves where the name of the first list of files was not synced. */
+/* Simulate a power failure before the name of the first MANIFEST was synced. */
 static void begin(const char *current)
 {
     char path[128];
@@ -64,36 +64,36 @@ static void end(void)
 
 static void open_and_close(void)
 {
-    ck_assert(store_open(&store, &log_out, &options));
-    storage_close(store.storage);
-    anchor_close(&store.file);
-    witness_close(store.last_commit);
+    ck_assert(datadir_open(&datadir, &log_out, &options));
+    storage_close(datadir.storage);
+    commit_marker_close(&datadir.file);
+    commit_shm_close(datadir.shm);
 }
 
-TEST(a_store_that_was_never_open_is_begun_anew)
+TEST(a_store_that_was_never_open_is_replaced)
 {
     begin("MANIFEST-000001\n");
     open_and_close();
-    open_and_close(); /* And is one like any other. */
+    open_and_close(); /* The new store works normally. */
     end();
 }
 
-TEST(one_that_may_have_been_written_to_is_not)
+TEST(a_store_that_may_have_been_written_is_not_replaced)
 {
     static const char *const files[] = {"anchor", "store/000004.log", "store/000008.sst"};
 
     for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
         begin("MANIFEST-000001\n");
         write_file(files[i], "something that cannot be read");
-        ck_assert(!store_open(&store, &log_out, &options));
+        ck_assert(!datadir_open(&datadir, &log_out, &options));
         end();
     }
     begin("MANIFEST-000005\n");
-    ck_assert(!store_open(&store, &log_out, &options));
+    ck_assert(!datadir_open(&datadir, &log_out, &options));
     end();
 }
 
-TEST(an_open_store_names_another_list_of_files_than_the_first)
+TEST(an_opened_store_no_longer_uses_the_first_manifest)
 {
     char path[128], name[32] = "";
 
@@ -108,22 +108,22 @@ TEST(an_open_store_names_another_list_of_files_than_the_first)
     end();
 }
 
-/* Write this number as that of the format, and whether there is a large value. */
+/* Write the format version and, optionally, the metadata of a large value. */
 static void set_format(uint8_t format, bool has_large)
 {
     uint8_t large[BLOB_NAME_SIZE] = {'b', 'a'};
 
-    ck_assert(store_open(&store, &log_out, &options));
-    storage_put(store.storage, STORAGE_META, BYTES_LITERAL("format"), (struct bytes){&format, 1});
-    storage_put(store.storage, STORAGE_META, BYTES_LITERAL("ballot"), BYTES_LITERAL("one"));
+    ck_assert(datadir_open(&datadir, &log_out, &options));
+    storage_put(datadir.storage, STORAGE_META, BYTES_LITERAL("format"), (struct bytes){&format, 1});
+    storage_put(datadir.storage, STORAGE_META, BYTES_LITERAL("ballot"), BYTES_LITERAL("one"));
     if (has_large) {
-        storage_put(store.storage, STORAGE_META, (struct bytes){large, sizeof(large)},
+        storage_put(datadir.storage, STORAGE_META, (struct bytes){large, sizeof(large)},
                     BYTES_LITERAL("one"));
     }
-    ck_assert_int_eq(storage_commit(store.storage), OK);
-    storage_close(store.storage);
-    anchor_close(&store.file);
-    witness_close(store.last_commit);
+    ck_assert_int_eq(storage_commit(datadir.storage), OK);
+    storage_close(datadir.storage);
+    commit_marker_close(&datadir.file);
+    commit_shm_close(datadir.shm);
 }
 
 TEST(a_store_of_another_format_does_not_open)
@@ -135,7 +135,7 @@ TEST(a_store_of_another_format_does_not_open)
         {NODE_FORMAT_VERSION, true, true},
         {NODE_FORMAT_VERSION + 1, false, false},
         {NODE_FORMAT_VERSION - 1, false, true},
-        {NODE_FORMAT_VERSION - 1, true, false}, /* Its pieces lie where nobody looks any more. */
+        {NODE_FORMAT_VERSION - 1, true, false}, /* Format 1 kept the chunks inside RocksDB. */
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
@@ -144,14 +144,14 @@ TEST(a_store_of_another_format_does_not_open)
         if (cases[i].opens) {
             open_and_close();
         } else {
-            ck_assert(!store_open(&store, &log_out, &options));
+            ck_assert(!datadir_open(&datadir, &log_out, &options));
         }
         end();
     }
 }
 
-/* Else who deletes to make room waits in vain, and does not know for what. */
-TEST(a_disk_without_room_to_merge_files_is_told_of_until_it_has_some)
+/* Without the log line, an operator who deletes keys would not know why no space is freed. */
+TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
 {
     char path[128], text[2048] = "";
 
@@ -160,22 +160,23 @@ TEST(a_disk_without_room_to_merge_files_is_told_of_until_it_has_some)
     (void)snprintf(path, sizeof(path), "%s/log", directory);
     log_out.fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     options.disk_reserve_bytes = UINT64_MAX / 2;
-    ck_assert(store_open(&store, &log_out, &options));
-    store_on_room(&store, 0);
-    ck_assert(store.is_short);
-    store_on_room(&store, UINT64_MAX);
-    ck_assert(!store.is_short);
-    storage_close(store.storage);
-    anchor_close(&store.file);
-    witness_close(store.last_commit);
+    ck_assert(datadir_open(&datadir, &log_out, &options));
+    datadir_tick(&datadir, 0);
+    ck_assert(datadir.is_low_on_space);
+    datadir_tick(&datadir, UINT64_MAX);
+    ck_assert(!datadir.is_low_on_space);
+    storage_close(datadir.storage);
+    commit_marker_close(&datadir.file);
+    commit_shm_close(datadir.shm);
     log_tick(&log_out, true /* all */);
     ck_assert_int_gt(pread(log_out.fd, text, sizeof(text) - 1, 0), 0);
-    const char *said = strstr(text, "gives its space back only once there are ");
-    ck_assert_msg(said != NULL && strstr(said, "there is room to merge") != NULL, "%s", text);
+    const char *output = strstr(text, "frees no space until ");
+    ck_assert_msg(output != NULL && strstr(output, "compaction has resumed") != NULL, "%s", text);
     end();
 }
 
-UNIT_MAIN(a_store_that_was_never_open_is_begun_anew, one_that_may_have_been_written_to_is_not,
-          an_open_store_names_another_list_of_files_than_the_first,
+UNIT_MAIN(a_store_that_was_never_open_is_replaced,
+          a_store_that_may_have_been_written_is_not_replaced,
+          an_opened_store_no_longer_uses_the_first_manifest,
           a_store_of_another_format_does_not_open,
-          a_disk_without_room_to_merge_files_is_told_of_until_it_has_some)
+          pausing_and_resuming_compaction_for_disk_space_is_logged)

@@ -1,5 +1,5 @@
-/* tests/unit/node/io/test_disk.c - the disk's promises over a store that notes what it is asked, in
- * a real loop: what is committed, synced and reported, and when. */
+/* tests/unit/node/io/test_disk.c - commits, syncs, reads and scans, with a real event loop and a
+ * fake store. */
 #include "node/io/disk.h"
 
 #include <stdatomic.h>
@@ -11,15 +11,15 @@
 
 enum { EVENTS_MAX = 3 * DISK_RUNNING_MAX };
 
-/* A store of one record, "here" in memory and "cold" beyond it; what it cannot do it says. */
+/* A fake store that records its calls. The key "here" is cached and the key "cold" is not. */
 struct noting_store {
     struct storage storage;
     atomic_uint commits, syncs, scans;
-    atomic_bool sync_waits; /* Syncs do not return while it is set. */
+    atomic_bool sync_waits; /* Syncs block while this is set. */
     unsigned puts_open;
     unsigned commits_at_scan;
     bool commit_fails, sync_fails;
-    unsigned commit_ms; /* So long the next one takes. */
+    unsigned commit_ms; /* Duration of the next call. */
 };
 
 static struct noting_store store;
@@ -27,12 +27,12 @@ static struct loop loop;
 static struct log log_out;
 static struct options options;
 static struct disk disk;
-static struct anchor_file anchor_file;
+static struct commit_marker_file commit_marker_file;
 static struct commit_marker anchor_found;
 static struct event events[EVENTS_MAX];
 static char values[EVENTS_MAX][16];
 static size_t events_count, events_wanted;
-static void (*at_first_turn)(void);
+static void (*at_first_iteration)(void);
 
 static struct noting_store *noting(struct storage *storage)
 {
@@ -92,7 +92,7 @@ static enum err store_scan(struct storage *storage, const struct storage_range *
                            struct arena *arena, struct storage_entry **entries,
                            size_t *entries_count, bool *more)
 {
-    if (range->family == STORAGE_META) { /* A start looks for large values. */
+    if (range->family == STORAGE_META) { /* Startup scans for large values. */
         *entries_count = 0;
         *more = false;
         return OK;
@@ -153,16 +153,16 @@ static void on_event(void *context, struct event *event)
     events_count++;
 }
 
-static void on_turn(void *context)
+static void on_iteration_end(void *context)
 {
     (void)context;
-    if (at_first_turn != NULL) {
-        void (*first)(void) = at_first_turn;
-        at_first_turn = NULL;
+    if (at_first_iteration != NULL) {
+        void (*first)(void) = at_first_iteration;
+        at_first_iteration = NULL;
         first();
     }
     struct event *later;
-    while ((later = loop_event_next(&loop)) != NULL) {
+    while ((later = loop_next_deferred(&loop)) != NULL) {
         struct event event = *later;
         on_event(context, &event);
     }
@@ -176,7 +176,7 @@ static void on_slice(void *context)
     (void)context;
 }
 
-/* Run a loop whose first turn does `first`, until so many events came. */
+/* Run a loop that calls `first` in its first iteration, until the expected events have arrived. */
 static void run(void (*first)(void), size_t wanted)
 {
     store.storage.functions = &STORE;
@@ -184,21 +184,23 @@ static void run(void (*first)(void), size_t wanted)
         options_init(&options);
     }
     log_init(&log_out, &options);
-    at_first_turn = first;
+    at_first_iteration = first;
     events_wanted = wanted;
     events_count = 0;
-    loop_init(&loop, (struct loop_owner){NULL, on_event, on_turn, on_slice});
+    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_slice});
     bool is_found;
     char directory[] = "/tmp/ringfort-disk-XXXXXX", path[64];
     ck_assert_ptr_nonnull(mkdtemp(directory));
-    ck_assert_int_eq(anchor_open(&anchor_file, directory, &anchor_found, &is_found), 0);
+    ck_assert_int_eq(commit_marker_open(&commit_marker_file, directory, &anchor_found, &is_found),
+                     0);
     ck_assert(!is_found);
-    disk_init(&disk, &loop, &log_out, &options, &store.storage, &anchor_file, NULL);
+    disk_init(&disk, &loop, &log_out, &options, &store.storage, &commit_marker_file, NULL);
     loop_run(&loop);
     disk_close(&disk);
-    anchor_close(&anchor_file);
-    ck_assert_int_eq(anchor_open(&anchor_file, directory, &anchor_found, &is_found), 0);
-    anchor_close(&anchor_file);
+    commit_marker_close(&commit_marker_file);
+    ck_assert_int_eq(commit_marker_open(&commit_marker_file, directory, &anchor_found, &is_found),
+                     0);
+    commit_marker_close(&commit_marker_file);
     (void)snprintf(path, sizeof(path), "%s/anchor", directory);
     ck_assert_int_eq(unlink(path), 0);
     ck_assert_int_eq(rmdir(directory), 0);
@@ -234,24 +236,24 @@ TEST(a_commit_is_reported_once_it_was_synced)
     ck_assert_uint_ge(store.syncs, 1);
 }
 
-static bool was_logged(const char *words)
+static bool was_logged(const char *error)
 {
     for (size_t i = 0; i < ARRAY_COUNT(log_out.recent); i++) {
-        if (strstr(log_out.recent[i].text, words) != NULL) {
+        if (strstr(log_out.recent[i].text, error) != NULL) {
             return true;
         }
     }
     return false;
 }
 
-TEST(a_disk_that_held_up_the_node_is_named)
+TEST(a_slow_commit_is_logged)
 {
     run(one_commit, 1);
-    ck_assert(!was_logged("answered nobody"));
+    ck_assert(!was_logged("served no requests"));
     store.commit_ms = DISK_SLOW_MS;
     store.commits = 0;
     run(one_commit, 1);
-    ck_assert(was_logged("answered nobody"));
+    ck_assert(was_logged("served no requests"));
 }
 
 static void many_commits_during_a_sync(void)
@@ -264,22 +266,22 @@ static void many_commits_during_a_sync(void)
     store.sync_waits = false;
 }
 
-TEST(one_sync_covers_all_commits_that_came_meanwhile)
+TEST(one_sync_covers_all_commits_since_the_previous_one)
 {
     run(many_commits_during_a_sync, 1);
     ck_assert_uint_le(events_count, 2);
     ck_assert_uint_le(events[0].durable.sequence, 50);
-    ck_assert_uint_eq(store.commits, 51); /* And an empty one when the disk is closed. */
+    ck_assert_uint_eq(store.commits, 51); /* Closing the disk adds an empty commit. */
     ck_assert_uint_le(store.syncs, 3);
 }
 
-TEST(what_the_system_has_is_durable_when_sync_is_os)
+TEST(a_commit_is_reported_without_a_sync_when_sync_is_os)
 {
     options_init(&options);
     options.sync = SYNC_OS;
     run(one_commit, 1);
     ck_assert_int_eq(events[0].type, EVENT_DURABLE);
-    ck_assert_uint_eq(store.syncs, 1); /* When the disk is closed. */
+    ck_assert_uint_eq(store.syncs, 1); /* Closing the disk syncs. */
 }
 
 static void empty_commits(void)
@@ -344,13 +346,13 @@ static void many_reads(void)
     for (uint64_t id = 0; id < EVENTS_MAX - 1; id++) {
         disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("cold"));
     }
-    ck_assert_uint_lt((mem_used() - before) / (EVENTS_MAX - 1), 2048); /* Thousands may wait. */
+    ck_assert_uint_lt((mem_used() - before) / (EVENTS_MAX - 1), 2048);
     ck_assert_uint_eq(disk.running_count, DISK_RUNNING_MAX);
     ck_assert_uint_eq(disk.tasks_count, EVENTS_MAX - 1);
 }
 
-/* All that are done come in one callback of libuv, and sockets are looked at behind it. */
-TEST(no_more_than_so_many_reads_run_at_once)
+/* libuv delivers all completions in one callback before it polls the sockets. */
+TEST(the_number_of_running_reads_is_bounded)
 {
     run(many_reads, EVENTS_MAX - 1);
     ck_assert_uint_eq(events_count, EVENTS_MAX - 1);
@@ -363,7 +365,7 @@ static void scan(uint64_t id)
     const struct storage_range range = {
         .family = STORAGE_DATA, .from = bytes_of(from), .entries_max = 1, .bytes_max = 1};
     disk_scan(&disk, id, &range);
-    memset(from, 'x', sizeof(from)); /* The range is the caller's only until the call returns. */
+    memset(from, 'x', sizeof(from)); /* The disk must copy the range. */
 }
 
 static void a_scan_behind_a_put(void)
@@ -391,7 +393,7 @@ TEST(a_scan_sees_the_batch_that_precedes_it)
     ck_assert_uint_eq(scans, 2);
 }
 
-/* Run in a child and return its exit status; DURABLE in a failing child would be status 0. */
+/* Run in a child process and return its exit status, which is 0 if EVENT_DURABLE arrives. */
 static int status_of_run(void)
 {
     (void)fflush(NULL);
@@ -409,7 +411,7 @@ static int status_of_run(void)
 
 static void a_large_value_that_goes_again(void)
 {
-    static const uint8_t KEY[PIECE_FILE_KEY_SIZE];
+    static const uint8_t KEY[BLOB_FILE_KEY_SIZE];
 
     disk_put(&disk, &(struct effect_disk_put){.family = STORAGE_BLOB,
                                               .key = {KEY, sizeof(KEY)},
@@ -418,7 +420,7 @@ static void a_large_value_that_goes_again(void)
     one_commit();
 }
 
-/* Is its file still there when the disk is closed? */
+/* Return whether the value's file still exists after the disk is closed. */
 static bool is_left(enum sync_mode sync)
 {
     char path[OPTIONS_TEXT_MAX + 64], directory[] = "/tmp/ringfort-large-XXXXXX";
@@ -427,7 +429,7 @@ static bool is_left(enum sync_mode sync)
     options_init(&options);
     (void)snprintf(options.data_dir, sizeof(options.data_dir), "%s", directory);
     options.sync = sync;
-    options.sync_interval_ms = 60000; /* Later than all that happens here. */
+    options.sync_interval_ms = 60000; /* Longer than the test. */
     run(a_large_value_that_goes_again, 1);
     (void)snprintf(path, sizeof(path), "%s/store/pieces/%032d", directory, 0);
     bool left = unlink(path) == 0;
@@ -439,8 +441,8 @@ static bool is_left(enum sync_mode sync)
     return left;
 }
 
-/* A power failure would bring the record back without it. */
-TEST(a_large_value_goes_once_the_commit_that_names_it_no_more_was_synced)
+/* A power failure could restore the record without its file. */
+TEST(a_large_value_is_deleted_only_after_its_removal_is_synced)
 {
     ck_assert(!is_left(SYNC_ALWAYS));
     store.commits = 0;
@@ -457,12 +459,12 @@ TEST(the_first_failed_commit_or_sync_ends_the_process)
     ck_assert_int_eq(status_of_run(), 1);
 }
 
-UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_disk_that_held_up_the_node_is_named,
-          one_sync_covers_all_commits_that_came_meanwhile,
-          what_the_system_has_is_durable_when_sync_is_os,
+UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
+          one_sync_covers_all_commits_since_the_previous_one,
+          a_commit_is_reported_without_a_sync_when_sync_is_os,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one,
           reads_from_memory_come_in_order_and_before_those_of_workers,
-          no_more_than_so_many_reads_run_at_once, a_scan_sees_the_batch_that_precedes_it,
-          a_large_value_goes_once_the_commit_that_names_it_no_more_was_synced,
+          the_number_of_running_reads_is_bounded, a_scan_sees_the_batch_that_precedes_it,
+          a_large_value_is_deleted_only_after_its_removal_is_synced,
           the_first_failed_commit_or_sync_ends_the_process)

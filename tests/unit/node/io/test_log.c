@@ -1,4 +1,4 @@
-/* tests/unit/node/io/test_log.c - which lines are written at once, and which are only counted. */
+/* tests/unit/node/io/test_log.c - suppression of repeated lines, log levels and escaping. */
 #include "node/io/log.h"
 
 #include <string.h>
@@ -17,8 +17,8 @@ static void begin(enum log_level level)
     log_out.fd = ends[1];
 }
 
-/* How often `words` are in what has been written since `begin`, which ends here. */
-static unsigned end(const char *words)
+/* Stop capturing, and return how often `needle` occurs in the output since begin(). */
+static unsigned end(const char *needle)
 {
     char text[8192];
     unsigned found = 0;
@@ -26,13 +26,13 @@ static unsigned end(const char *words)
     ssize_t size = read(ends[0], text, sizeof(text) - 1);
     close(ends[0]);
     text[size > 0 ? size : 0] = '\0';
-    for (const char *at = strstr(text, words); at != NULL; at = strstr(at + 1, words)) {
+    for (const char *at = strstr(text, needle); at != NULL; at = strstr(at + 1, needle)) {
         found++;
     }
     return found;
 }
 
-TEST(the_same_words_within_a_second_are_counted)
+TEST(a_line_repeated_within_a_second_is_counted)
 {
     for (int round = 0; round < 2; round++) {
         begin(LOG_INFO);
@@ -44,14 +44,14 @@ TEST(the_same_words_within_a_second_are_counted)
     }
 }
 
-TEST(a_change_of_state_is_written_at_once_however_often)
+TEST(a_change_of_state_is_never_suppressed)
 {
     begin(LOG_INFO);
     for (int i = 0; i < 3; i++) {
         log_change(&log_out, LOG_INFO, "n2 is up");
         log_change(&log_out, LOG_WARNING, "n2 is down");
     }
-    ck_assert_uint_eq(end("n2 is up\n"), 3); /* Without any tick. */
+    ck_assert_uint_eq(end("n2 is up\n"), 3); /* No log_tick() is needed. */
     begin(LOG_INFO);
     log_line(&log_out, LOG_INFO, "n2 is up");
     log_change(&log_out, LOG_INFO, "n2 is up");
@@ -59,7 +59,7 @@ TEST(a_change_of_state_is_written_at_once_however_often)
     ck_assert_uint_eq(end("more"), 0);
 }
 
-TEST(a_level_that_is_not_wanted_is_not_written)
+TEST(a_line_below_the_log_level_is_not_written)
 {
     begin(LOG_WARNING);
     log_change(&log_out, LOG_INFO, "n2 is up");
@@ -68,7 +68,7 @@ TEST(a_level_that_is_not_wanted_is_not_written)
     ck_assert_uint_eq(end("n2"), 0);
 }
 
-TEST(a_log_that_nobody_reads_holds_up_nothing)
+TEST(an_unread_log_does_not_block)
 {
     enum { LINES = 1000 };
     char read_so_far[65536];
@@ -80,7 +80,7 @@ TEST(a_log_that_nobody_reads_holds_up_nothing)
     ck_assert_uint_gt(log_out.lost, 0);
     log_change(&log_out, LOG_INFO, "somebody reads again");
     ck_assert_uint_eq(log_out.lost, 0);
-    ck_assert_uint_eq(end("lines are missing here: nobody read the log"), 1);
+    ck_assert_uint_eq(end("log lines were dropped because the output was not being read"), 1);
 }
 
 TEST(control_characters_and_invalid_utf8_are_replaced)
@@ -92,6 +92,5 @@ TEST(control_characters_and_invalid_utf8_are_replaced)
 }
 
 UNIT_MAIN(control_characters_and_invalid_utf8_are_replaced,
-          the_same_words_within_a_second_are_counted,
-          a_change_of_state_is_written_at_once_however_often,
-          a_level_that_is_not_wanted_is_not_written, a_log_that_nobody_reads_holds_up_nothing)
+          a_line_repeated_within_a_second_is_counted, a_change_of_state_is_never_suppressed,
+          a_line_below_the_log_level_is_not_written, an_unread_log_does_not_block)

@@ -1,5 +1,5 @@
-/* tests/unit/node/io/test_loop.c - streams over a socket pair: one write per turn, bounded queues,
- * endings that lose nothing. */
+/* tests/unit/node/io/test_loop.c - streams over a socket pair: batched writes, bounded queues and
+ * graceful closing. */
 #include "node/io/loop.h"
 
 #include <string.h>
@@ -14,12 +14,12 @@ static struct loop loop;
 static struct stream stream;
 static int other; /* The other end. */
 static struct buf received;
-static unsigned turns, broken, drained, released, stop_after_turns, stepped, sliced;
+static unsigned iterations, broken, drained, released, stop_after_turns, stepped, sliced;
 static const struct stream *drained_first;
 static bool steps_when_drained, steps_are_slow;
 static uint64_t stamped_ns; /* The time of the last event. */
 static uint64_t flushed;    /* Writes up to the end of the last loop_flush. */
-static void (*at_turn)(unsigned turn);
+static void (*at_iteration)(unsigned iteration);
 
 static void on_bytes(struct stream *from, struct bytes bytes)
 {
@@ -55,8 +55,8 @@ static void on_released(struct stream *from)
     loop_stop(&loop);
 }
 
-static const struct stream_owner OWNER = {on_bytes, on_broken, NULL, on_drained, on_released};
-static const struct stream_owner *its_owner = &OWNER;
+static const struct stream_callbacks OWNER = {on_bytes, on_broken, NULL, on_drained, on_released};
+static const struct stream_callbacks *its_callbacks = &OWNER;
 
 static void on_event(void *context, struct event *event)
 {
@@ -68,43 +68,45 @@ static void on_event(void *context, struct event *event)
     stepped++;
 }
 
-/* While the callback of the first byte still runs, the second one comes. */
+/* The second byte arrives while the callback for the first one is running. */
 static void on_slice(void *context)
 {
     (void)context;
     if (!steps_are_slow) {
         return;
     }
-    ck_assert_uint_eq(turns, 1);
+    ck_assert_uint_eq(iterations, 1);
     ck_assert_uint_eq(received.size, 1);
     ck_assert_int_eq(send(other, "2", 1, 0), 1);
-    stream_look(&stream);
+    stream_read_now(&stream);
     sliced++;
 }
 
-static void on_turn(void *context)
+static void on_iteration_end(void *context)
 {
     (void)context;
-    ck_assert_uint_eq(loop.syscalls_write, flushed); /* What is sent leaves at a turn's end only. */
-    at_turn(++turns);
+    /* Output is written only at the end of an iteration. */
+    ck_assert_uint_eq(loop.syscalls_write, flushed);
+    at_iteration(++iterations);
     loop_flush(&loop);
     flushed = loop.syscalls_write;
-    if (turns == stop_after_turns) {
+    if (iterations == stop_after_turns) {
         loop_stop(&loop);
     }
 }
 
-/* Call `turn` in every turn; until the stream is released or so many turns are over. */
-static void run(void (*turn)(unsigned turn), unsigned turns_max)
+/* Call `iteration` in every iteration, until the stream is released or the given number has
+ * passed. */
+static void run(void (*iteration)(unsigned iteration), unsigned turns_max)
 {
     int ends[2];
-    at_turn = turn;
+    at_iteration = iteration;
     stop_after_turns = turns_max;
-    turns = broken = drained = released = stepped = sliced = 0;
+    iterations = broken = drained = released = stepped = sliced = 0;
     flushed = 0;
     buf_init(&received, OUT_MAX);
-    loop_init(&loop, (struct loop_owner){NULL, on_event, on_turn, on_slice});
-    stream_init(&stream, &loop, its_owner, OUT_MAX);
+    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_slice});
+    stream_init(&stream, &loop, its_callbacks, OUT_MAX);
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
     ck_assert_int_eq(uv_tcp_open(&stream.tcp, ends[0]), 0);
     other = ends[1];
@@ -117,15 +119,15 @@ static void run(void (*turn)(unsigned turn), unsigned turns_max)
     (void)close(other);
 }
 
-/* What has arrived at the other end, up to `size` bytes; -1 when nothing is there. */
+/* Read up to `size` bytes at the other end; return -1 if there are none. */
 static ssize_t take(char *out, size_t size)
 {
     return recv(other, out, size, MSG_DONTWAIT);
 }
 
-static void send_many(unsigned turn)
+static void send_many(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         for (int i = 0; i < 1000; i++) {
             ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("0123456789")), OK);
         }
@@ -138,27 +140,27 @@ static void send_many(unsigned turn)
     }
 }
 
-TEST(what_is_sent_in_one_turn_leaves_in_one_write)
+TEST(the_output_of_one_iteration_leaves_in_one_write)
 {
     run(send_many, 2);
     ck_assert_uint_eq(loop.syscalls_write, 1);
     ck_assert_uint_eq(drained, 1);
 }
 
-static void drained_in_a_flush(unsigned turn)
+static void drained_in_a_flush(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("1")), OK);
         loop_again(&loop);
     } else {
-        const struct event *event = loop_event_next(&loop);
+        const struct event *event = loop_next_deferred(&loop);
         ck_assert_uint_eq(stepped, 0);
         ck_assert_ptr_nonnull(event);
         ck_assert_uint_eq(event->peer_blocked.id, 7);
     }
 }
 
-/* Else what its step sends could leave before the batch that it belongs to is written. */
+/* Otherwise the output of its step could leave before its write batch is committed. */
 TEST(an_event_of_a_flush_waits_until_the_flush_is_over)
 {
     steps_when_drained = true;
@@ -167,9 +169,9 @@ TEST(an_event_of_a_flush_waits_until_the_flush_is_over)
     ck_assert_uint_eq(drained, 1);
 }
 
-static void send_one_byte(unsigned turn)
+static void send_one_byte(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         ck_assert_int_eq(send(other, "1", 1, 0), 1);
     } else {
         ck_assert_uint_eq(received.size, 2);
@@ -177,7 +179,7 @@ static void send_one_byte(unsigned turn)
     }
 }
 
-/* Its own steps may be slow as well, and begin no other. */
+/* Slow steps inside on_slice must not start another slice. */
 TEST(after_a_slow_step_a_slice_ends_before_the_next_callback)
 {
     steps_are_slow = true;
@@ -188,10 +190,10 @@ TEST(after_a_slow_step_a_slice_ends_before_the_next_callback)
     ck_assert_uint_ge(loop.slice_ns_max, 2 * LOOP_SLICE_MS * 1000000ULL);
 }
 
-static void overflow(unsigned turn)
+static void overflow(unsigned iteration)
 {
     static char block[OUT_MAX / 4];
-    (void)turn;
+    (void)iteration;
     for (int i = 0; i < 4; i++) {
         ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
     }
@@ -199,7 +201,7 @@ static void overflow(unsigned turn)
     ck_assert_uint_eq(stream_pending(&stream), OUT_MAX);
 }
 
-TEST(nothing_is_sent_past_the_bound)
+TEST(output_above_the_limit_is_refused)
 {
     run(overflow, 1);
 }
@@ -207,10 +209,10 @@ TEST(nothing_is_sent_past_the_bound)
 /* Several megabytes do not fit into the socket: the rest leaves as the other end reads. */
 static size_t taken;
 
-static void send_large_then_read(unsigned turn)
+static void send_large_then_read(unsigned iteration)
 {
     static char block[OUT_MAX / 2];
-    if (turn == 1) {
+    if (iteration == 1) {
         for (size_t i = 0; i < sizeof(block); i++) {
             block[i] = (char)(i % 251);
         }
@@ -218,7 +220,7 @@ static void send_large_then_read(unsigned turn)
         loop_again(&loop);
         return;
     }
-    if (turn == 2) {
+    if (iteration == 2) {
         ck_assert_uint_gt(stream_pending(&stream), 0);
         ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("end")), OK);
     }
@@ -236,7 +238,7 @@ static void send_large_then_read(unsigned turn)
     loop_again(&loop);
 }
 
-TEST(what_the_socket_does_not_take_leaves_later_and_in_order)
+TEST(output_that_does_not_fit_the_socket_follows_in_order)
 {
     taken = 0;
     run(send_large_then_read, 1000000);
@@ -246,30 +248,30 @@ TEST(what_the_socket_does_not_take_leaves_later_and_in_order)
 
 static struct refbuf *shared;
 
-/* "a", what is shared, "b", the same again, "c". */
+/* The output is "a", the shared buffer, "b", the shared buffer again, and "c". */
 static void send_shared(void)
 {
     struct bytes all = buf_bytes(&shared->buf);
 
     ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("a")), OK);
-    ck_assert_int_eq(stream_share(&stream, shared, all), OK);
+    ck_assert_int_eq(stream_send_shared(&stream, shared, all), OK);
     ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("b")), OK);
-    ck_assert_int_eq(stream_share(&stream, shared, all), OK);
+    ck_assert_int_eq(stream_send_shared(&stream, shared, all), OK);
     ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("c")), OK);
     ck_assert_uint_eq(stream_pending(&stream), 2 * all.size + 3);
-    ck_assert_uint_eq(stream_weight(&stream), 2 * (all.size / shared->references) + 3);
-    ck_assert_int_eq(stream_share(&stream, shared, all), ERR_TOO_LARGE);
+    ck_assert_uint_eq(stream_memory(&stream), 2 * (all.size / shared->references) + 3);
+    ck_assert_int_eq(stream_send_shared(&stream, shared, all), ERR_TOO_LARGE);
 }
 
-static void share_then_read(unsigned turn)
+static void share_then_read(unsigned iteration)
 {
     static char bytes[64 * 1024];
     ssize_t size;
 
-    if (turn == 1) {
+    if (iteration == 1) {
         send_shared();
     }
-    while (turn > 1 && (size = take(bytes, sizeof(bytes))) > 0) {
+    while (iteration > 1 && (size = take(bytes, sizeof(bytes))) > 0) {
         buf_put(&received, bytes, (size_t)size);
     }
     if (received.size == 2 * shared->buf.size + 3) {
@@ -285,16 +287,16 @@ static void share_then_read(unsigned turn)
     loop_again(&loop);
 }
 
-/* All but the first turn is missed: the stream is closed with much of it unsent. */
-static void share_in_vain(unsigned turn)
+/* Run only one iteration, so that the stream closes with most output unsent. */
+static void share_in_vain(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         send_shared();
     }
     loop_again(&loop);
 }
 
-TEST(what_is_shared_leaves_in_order_and_is_let_go)
+TEST(shared_buffers_are_sent_in_order_and_released)
 {
     struct buf buf;
 
@@ -310,38 +312,38 @@ TEST(what_is_shared_leaves_in_order_and_is_let_go)
     refbuf_release(shared);
 }
 
-static void end_with_a_reply(unsigned turn)
+static void end_with_a_reply(unsigned iteration)
 {
     char bytes[16];
-    if (turn == 1) {
+    if (iteration == 1) {
         ck_assert_int_eq(send(other, "unread input", 12, 0), 12);
         ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("bye")), OK);
         stream_end(&stream);
         ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("too late")), OK);
-    } else if (turn == 2) {
+    } else if (iteration == 2) {
         ck_assert_int_eq(take(bytes, sizeof(bytes)), 3);
         ck_assert_mem_eq(bytes, "bye", 3);
-        ck_assert_int_eq(take(bytes, sizeof(bytes)), 0); /* The end, not a reset. */
+        ck_assert_int_eq(take(bytes, sizeof(bytes)), 0); /* EOF, not a reset. */
         ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
     }
 }
 
-TEST(an_ending_stream_delivers_its_last_bytes_and_goes_when_the_other_side_does)
+TEST(a_closing_stream_sends_its_output_and_waits_for_the_other_side)
 {
     run(end_with_a_reply, 1000);
     ck_assert_uint_eq(broken, 0);
     ck_assert_uint_eq(released, 1);
-    ck_assert_uint_le(turns, 10); /* Without waiting for STREAM_END_MS. */
+    ck_assert_uint_le(iterations, 10); /* Without waiting for STREAM_END_MS. */
 }
 
-static void end_in_silence(unsigned turn)
+static void end_in_silence(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         stream_end(&stream);
     }
 }
 
-TEST(an_ending_stream_does_not_wait_for_ever)
+TEST(a_closing_stream_times_out)
 {
     uint64_t begin_ns = uv_hrtime();
     run(end_in_silence, 1000);
@@ -349,9 +351,9 @@ TEST(an_ending_stream_does_not_wait_for_ever)
     ck_assert_uint_ge(took_ms, STREAM_END_MS - 10);
 }
 
-static void other_closes(unsigned turn)
+static void other_closes(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         ck_assert_int_eq(send(other, "last words", 10, 0), 10);
         ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
     } else if (broken == 1) {
@@ -368,7 +370,7 @@ TEST(a_broken_stream_is_reported_once_after_its_last_bytes)
 
 static unsigned ended;
 
-static void on_ended(struct stream *from)
+static void on_eof(struct stream *from)
 {
     (void)from;
     ended++;
@@ -381,42 +383,42 @@ static void on_answered(struct stream *from)
     on_released(from);
 }
 
-static void answer_after_the_end(unsigned turn)
+static void answer_after_the_end(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         ck_assert_int_eq(send(other, "last words", 10, 0), 10);
         ck_assert_int_eq(shutdown(other, SHUT_WR), 0);
     } else if (ended == 1) {
         ck_assert_mem_eq(received.data, "last words", 10);
-        stream_read(&stream, true); /* There is nothing to be read, and nobody is told again. */
+        stream_read(&stream, true); /* Reading again must not report EOF a second time. */
         ck_assert_int_eq(stream_send(&stream, BYTES_LITERAL("an answer")), OK);
         stream_end(&stream);
         ended++;
     }
 }
 
-TEST(who_sends_nothing_more_is_still_answered)
+TEST(a_half_closed_stream_can_still_send)
 {
-    static const struct stream_owner answering = {on_bytes, on_broken, on_ended, on_drained,
-                                                  on_answered};
-    its_owner = &answering;
+    static const struct stream_callbacks answering = {on_bytes, on_broken, on_eof, on_drained,
+                                                      on_answered};
+    its_callbacks = &answering;
     run(answer_after_the_end, 1000);
-    its_owner = &OWNER;
+    its_callbacks = &OWNER;
     ck_assert_uint_eq(broken, 0);
     ck_assert_uint_eq(ended, 2);
     ck_assert_uint_eq(released, 1);
-    ck_assert_uint_le(turns, 10); /* Without waiting for STREAM_END_MS. */
+    ck_assert_uint_le(iterations, 10); /* Without waiting for STREAM_END_MS. */
 }
 
-static void pause_and_go_on(unsigned turn)
+static void pause_and_go_on(unsigned iteration)
 {
-    if (turn == 1) {
+    if (iteration == 1) {
         stream_read(&stream, false);
         ck_assert_int_eq(send(other, "a", 1, 0), 1);
         loop_again(&loop);
-    } else if (turn == 2) {
+    } else if (iteration == 2) {
         loop_again(&loop);
-    } else if (turn == 3) {
+    } else if (iteration == 3) {
         ck_assert_uint_eq(received.size, 0);
         stream_read(&stream, true);
     } else {
@@ -430,18 +432,18 @@ TEST(a_paused_stream_is_not_read)
     run(pause_and_go_on, 1000);
 }
 
-static void send_three_reads(unsigned turn)
+static void send_three_reads(unsigned iteration)
 {
     static char block[3 * LOOP_READ_SIZE];
-    if (turn == 1) {
+    if (iteration == 1) {
         ck_assert_int_eq(send(other, block, sizeof(block), 0), (ssize_t)sizeof(block));
     } else {
-        ck_assert_uint_eq(received.size, (turn - 1) * LOOP_READ_SIZE);
+        ck_assert_uint_eq(received.size, (iteration - 1) * LOOP_READ_SIZE);
     }
 }
 
-/* All others come between. */
-TEST(who_sends_much_is_read_once_in_a_turn)
+/* Other streams are served between the reads. */
+TEST(a_fast_sender_is_read_once_per_iteration)
 {
     run(send_three_reads, 4);
 }
@@ -451,15 +453,15 @@ static void on_second_released(struct stream *from)
     (void)from;
 }
 
-static void send_large_and_small(unsigned turn)
+static void send_large_and_small(unsigned iteration)
 {
-    static const struct stream_owner owner = {on_bytes, on_broken, NULL, on_drained,
-                                              on_second_released};
+    static const struct stream_callbacks callbacks = {on_bytes, on_broken, NULL, on_drained,
+                                                      on_second_released};
     static char block[2 * LOOP_SMALL_WRITE];
     static struct stream second;
     static int ends[2];
-    if (turn == 1) {
-        stream_init(&second, &loop, &owner, OUT_MAX);
+    if (iteration == 1) {
+        stream_init(&second, &loop, &callbacks, OUT_MAX);
         ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
         ck_assert_int_eq(uv_tcp_open(&second.tcp, ends[0]), 0);
         ck_assert_int_eq(stream_send(&stream, (struct bytes){(uint8_t *)block, sizeof(block)}), OK);
@@ -473,12 +475,12 @@ static void send_large_and_small(unsigned turn)
     }
 }
 
-TEST(what_is_small_leaves_first)
+TEST(small_outputs_are_flushed_first)
 {
     run(send_large_and_small, 2);
 }
 
-static uint64_t stood_ns; /* When the process went on. */
+static uint64_t stood_ns; /* The time at which the process resumed. */
 
 static void step_and_stand_still(struct stream *from, struct bytes bytes)
 {
@@ -487,44 +489,43 @@ static void step_and_stand_still(struct stream *from, struct bytes bytes)
     (void)bytes;
     loop_event(&loop, &event);
     ck_assert_uint_ge(stamped_ns, stood_ns);
-    (void)usleep(150 * 1000); /* Anybody may send anything meanwhile. */
+    (void)usleep(150 * 1000); /* Input may arrive during the pause. */
     stood_ns = uv_hrtime();
 }
 
-static void send_to_two(unsigned turn)
+static void send_to_two(unsigned iteration)
 {
-    static const struct stream_owner owner = {step_and_stand_still, on_broken, NULL, on_drained,
-                                              on_second_released};
+    static const struct stream_callbacks callbacks = {step_and_stand_still, on_broken, NULL,
+                                                      on_drained, on_second_released};
     static struct stream two[2];
     static int ends[2][2];
-    for (unsigned i = 0; i < 2 && turn == 1; i++) {
-        stream_init(&two[i], &loop, &owner, OUT_MAX);
+    for (unsigned i = 0; i < 2 && iteration == 1; i++) {
+        stream_init(&two[i], &loop, &callbacks, OUT_MAX);
         ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, ends[i]), 0);
         ck_assert_int_eq(uv_tcp_open(&two[i].tcp, ends[i][0]), 0);
         stream_start(&two[i]);
         ck_assert_int_eq(send(ends[i][1], "x", 1, 0), 1);
     }
-    for (unsigned i = 0; i < 2 && turn == 2; i++) {
+    for (unsigned i = 0; i < 2 && iteration == 2; i++) {
         ck_assert_uint_eq(stepped, 2);
         stream_close(&two[i]);
         (void)close(ends[i][1]);
     }
 }
 
-/* Else a PING that came while we were stopped is answered with who lived before. */
-TEST(what_is_read_after_a_standstill_has_a_new_time)
+/* Otherwise a ping that arrived during the pause would be answered with stale liveness data. */
+TEST(input_after_a_pause_gets_a_fresh_timestamp)
 {
     run(send_to_two, 2);
 }
 
-UNIT_MAIN(what_is_sent_in_one_turn_leaves_in_one_write,
+UNIT_MAIN(the_output_of_one_iteration_leaves_in_one_write,
           an_event_of_a_flush_waits_until_the_flush_is_over,
-          after_a_slow_step_a_slice_ends_before_the_next_callback, nothing_is_sent_past_the_bound,
-          what_the_socket_does_not_take_leaves_later_and_in_order,
-          what_is_shared_leaves_in_order_and_is_let_go,
-          an_ending_stream_delivers_its_last_bytes_and_goes_when_the_other_side_does,
-          an_ending_stream_does_not_wait_for_ever,
-          a_broken_stream_is_reported_once_after_its_last_bytes,
-          who_sends_nothing_more_is_still_answered, a_paused_stream_is_not_read,
-          who_sends_much_is_read_once_in_a_turn, what_is_small_leaves_first,
-          what_is_read_after_a_standstill_has_a_new_time)
+          after_a_slow_step_a_slice_ends_before_the_next_callback,
+          output_above_the_limit_is_refused, output_that_does_not_fit_the_socket_follows_in_order,
+          shared_buffers_are_sent_in_order_and_released,
+          a_closing_stream_sends_its_output_and_waits_for_the_other_side,
+          a_closing_stream_times_out, a_broken_stream_is_reported_once_after_its_last_bytes,
+          a_half_closed_stream_can_still_send, a_paused_stream_is_not_read,
+          a_fast_sender_is_read_once_per_iteration, small_outputs_are_flushed_first,
+          input_after_a_pause_gets_a_fresh_timestamp)

@@ -68,9 +68,9 @@ static void on_event(void *context, struct event *event)
     }
 }
 
-static void on_turn(void *context)
+static void on_iteration_end(void *context)
 {
-    for (struct event *event; (event = loop_event_next(&loop)) != NULL;) {
+    for (struct event *event; (event = loop_next_deferred(&loop)) != NULL;) {
         on_event(context, event);
     }
 }
@@ -83,7 +83,7 @@ static void given(void)
     options_init(&options);
     log_init(&logger, &options);
     sem_init(&slow_gate, 0, 0);
-    loop_init(&loop, (struct loop_owner){NULL, on_event, on_turn, on_turn});
+    loop_init(&loop, (struct loop_callbacks){NULL, on_event, on_iteration_end, on_iteration_end});
     peer_set_init(&peers, &loop, &logger, &options, 64);
     uv_ip4_addr("127.0.0.1", 0, &address);
     listener = socket(AF_INET, SOCK_STREAM, 0);

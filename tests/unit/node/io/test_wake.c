@@ -14,8 +14,9 @@ static uv_loop_t loop;
 static struct wake wake;
 static sem_t woken;
 static unsigned wakes;
-static _Thread_local bool loses_processor; /* As soon as its call has woken the loop, */
-static bool loop_went_on;                  /* which goes on all the same. */
+/* Block the sender right after its write has woken the loop. */
+static _Thread_local bool loses_processor;
+static bool loop_went_on; /* The loop must continue regardless. */
 
 ssize_t write(int fd, const void *data, size_t size)
 {
@@ -59,7 +60,7 @@ static void end(void)
     ck_assert_int_eq(uv_loop_close(&loop), 0);
 }
 
-TEST(a_loop_does_not_wait_for_who_has_woken_it)
+TEST(the_loop_does_not_wait_for_the_sender)
 {
     uv_thread_t thread;
 
@@ -72,7 +73,7 @@ TEST(a_loop_does_not_wait_for_who_has_woken_it)
     end();
 }
 
-TEST(it_is_woken_once_for_all_that_called_before_and_again_for_the_next)
+TEST(pending_wakeups_are_coalesced_and_a_later_one_is_delivered)
 {
     begin();
     for (unsigned i = 1; i <= 2; i++) {
@@ -86,5 +87,5 @@ TEST(it_is_woken_once_for_all_that_called_before_and_again_for_the_next)
     end();
 }
 
-UNIT_MAIN(a_loop_does_not_wait_for_who_has_woken_it,
-          it_is_woken_once_for_all_that_called_before_and_again_for_the_next)
+UNIT_MAIN(the_loop_does_not_wait_for_the_sender,
+          pending_wakeups_are_coalesced_and_a_later_one_is_delivered)

@@ -1,8 +1,6 @@
-/* node/cli/demo_arguments.c - what the demo is asked for; keys of a node are checked as a node
- * would.
- */
-#include "node/cli/demo.h"
+#include "node/cli/demo_config.h"
 
+#include "node/config/parse.h"
 #include "node/io/config_file.h"
 
 #include <stdio.h>
@@ -25,7 +23,7 @@ static bool is_own_key(const char *key)
 static bool parse_number(const char *name, const char *value, unsigned max, unsigned *out)
 {
     uint64_t number;
-    if (!options_digits(value, strlen(value), &number) || number < 1 || number > max) {
+    if (!parse_digits(value, strlen(value), &number) || number < 1 || number > max) {
         fprintf(stderr, "ringfort demo: %s must be a number from 1 to %u, not '%s'\n", name, max,
                 value);
         return false;
@@ -34,7 +32,7 @@ static bool parse_number(const char *name, const char *value, unsigned max, unsi
     return true;
 }
 
-bool demo_fits_file(const char *value)
+bool demo_config_is_writable(const char *value)
 {
     size_t size = strlen(value);
     bool has_border = size > 0 && (strchr(" \t", value[0]) != NULL ||
@@ -43,42 +41,45 @@ bool demo_fits_file(const char *value)
            strstr(value, "\t;") == NULL;
 }
 
-/* A key for the servers: check it now rather than in 64 logs. */
-static bool parse_passed(struct demo *demo, const char *key, const char *value)
+/* Record an option for the nodes. Validate it here, so that an error does not end up in their
+ * logs. */
+static bool parse_passed(struct demo_config *config, const char *key, const char *value)
 {
     if (is_own_key(key)) {
-        fprintf(stderr, "ringfort demo: --%s is chosen by the demo itself\n", key);
+        fprintf(stderr,
+                "ringfort demo: --%s cannot be given, because the demo sets it for each node\n",
+                key);
         return false;
     }
-    if (!demo_fits_file(value)) {
+    if (!demo_config_is_writable(value)) {
         fprintf(stderr, "ringfort demo: the value of --%s cannot be written to a file\n", key);
         return false;
     }
-    if (demo->passed_count == DEMO_PASSED_MAX) {
+    if (config->passed_count == DEMO_PASSED_MAX) {
         fprintf(stderr, "ringfort demo: more than %d options for the nodes\n", DEMO_PASSED_MAX);
         return false;
     }
-    struct buf words;
-    buf_init(&words, 2048);
-    enum err err = options_set(demo->options, key, value, &words);
+    struct buf error;
+    buf_init(&error, 2048);
+    enum err err = options_set(config->options, key, value, &error);
     if (err != OK) {
-        fprintf(stderr, "ringfort demo: %.*s%s\n", (int)words.size, (const char *)words.data,
+        fprintf(stderr, "ringfort demo: %.*s%s\n", (int)error.size, (const char *)error.data,
                 err == ERR_NOT_FOUND ? "; see ringfort help demo" : "");
     }
-    buf_release(&words);
-    demo->passed[demo->passed_count][0] = key;
-    demo->passed[demo->passed_count++][1] = value;
+    buf_release(&error);
+    config->passed[config->passed_count][0] = key;
+    config->passed[config->passed_count++][1] = value;
     return err == OK;
 }
 
-static bool parse_one(struct demo *demo, char *key, const char *value)
+static bool parse_one(struct demo_config *config, char *key, const char *value)
 {
     if (strcmp(key, "nodes") == 0) {
-        return parse_number("--nodes", value, DEMO_NODES_MAX, &demo->nodes_count);
+        return parse_number("--nodes", value, DEMO_NODES_MAX, &config->nodes_count);
     }
     if (strcmp(key, "port") == 0) {
         return parse_number("--port", value, UINT16_MAX - DEMO_HTTP_PORT - DEMO_NODES_MAX,
-                            &demo->port);
+                            &config->port);
     }
     if (strcmp(key, "dir") == 0) {
         if (value[0] == '\0' || strlen(value) >= OPTIONS_TEXT_MAX - 16) {
@@ -86,30 +87,30 @@ static bool parse_one(struct demo *demo, char *key, const char *value)
                     OPTIONS_TEXT_MAX - 17);
             return false;
         }
-        snprintf(demo->directory, sizeof(demo->directory), "%s", value);
+        snprintf(config->directory, sizeof(config->directory), "%s", value);
         return true;
     }
-    return parse_passed(demo, key, value);
+    return parse_passed(config, key, value);
 }
 
-bool demo_was_passed(const struct demo *demo, const char *key)
+bool demo_config_has(const struct demo_config *config, const char *key)
 {
-    for (unsigned i = 0; i < demo->passed_count; i++) {
-        if (strcmp(demo->passed[i][0], key) == 0) {
+    for (unsigned i = 0; i < config->passed_count; i++) {
+        if (strcmp(config->passed[i][0], key) == 0) {
             return true;
         }
     }
     return false;
 }
 
-bool demo_parse(struct demo *demo, int count, char **arguments)
+bool demo_config_parse(struct demo_config *config, int count, char **arguments)
 {
     for (int i = 0; i < count; i++) {
         char *argument = arguments[i];
-        if (!config_is_option(argument)) {
+        if (!config_file_is_option(argument)) {
             struct buf shown;
             buf_init(&shown, 1024);
-            config_put_unexpected(&shown, arguments, i);
+            config_file_put_unexpected(&shown, arguments, i);
             fprintf(stderr, "ringfort demo: expected --key value, not %.*s\n", (int)shown.size,
                     (const char *)shown.data);
             buf_release(&shown);
@@ -123,21 +124,22 @@ bool demo_parse(struct demo *demo, int count, char **arguments)
             fprintf(stderr, "ringfort demo: %s needs a value\n", argument);
             return false;
         }
-        if (!parse_one(demo, argument + 2, value)) {
+        if (!parse_one(config, argument + 2, value)) {
             return false;
         }
     }
-    /* A majority of the copies, unless other numbers were asked for. */
-    struct options *options = demo->options;
-    options->n = demo_was_passed(demo, "n") ? options->n : MIN(3, demo->nodes_count);
-    options->r = demo_was_passed(demo, "r") ? options->r : options->n / 2 + 1;
-    options->w = demo_was_passed(demo, "w") ? options->w : options->n / 2 + 1;
-    struct buf words;
-    buf_init(&words, 2048);
-    bool is_ok = config_password(options, &words) == OK && options_check(options, &words) == OK;
+    /* R and W default to a majority of the replicas. */
+    struct options *options = config->options;
+    options->n = demo_config_has(config, "n") ? options->n : MIN(3, config->nodes_count);
+    options->r = demo_config_has(config, "r") ? options->r : options->n / 2 + 1;
+    options->w = demo_config_has(config, "w") ? options->w : options->n / 2 + 1;
+    struct buf error;
+    buf_init(&error, 2048);
+    bool is_ok =
+        config_file_resolve_password(options, &error) == OK && options_check(options, &error) == OK;
     if (!is_ok) {
-        fprintf(stderr, "ringfort demo: %.*s\n", (int)words.size, (const char *)words.data);
+        fprintf(stderr, "ringfort demo: %.*s\n", (int)error.size, (const char *)error.data);
     }
-    buf_release(&words);
+    buf_release(&error);
     return is_ok;
 }

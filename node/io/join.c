@@ -1,0 +1,230 @@
+#include "node/io/join.h"
+
+#include "node/config/address.h"
+#include "node/config/secret.h"
+#include "node/io/ballast.h"
+#include "node/io/process.h"
+#include "node/io/redis_client.h"
+#include "ring/change_request.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    TIMEOUT_S = 3,
+    POLL_MS = 100,
+    RETRY_MS = 500, /* The delay if no member answers. */
+    LOG_EVERY = 20, /* Attempts between two log lines. */
+    CONTACTS_MAX = 16,
+};
+
+/* The members to contact: those in the `join` option, and those learned from them. */
+struct contacts {
+    char addresses[CONTACTS_MAX][OPTIONS_TEXT_MAX];
+    unsigned count, current;
+};
+
+/* Connect and log in. Return NULL with a message in `error` on failure. */
+static redisContext *connect_to(const char *host, int port, const char *password, char *error,
+                                size_t size)
+{
+    const struct timeval timeout = {.tv_sec = TIMEOUT_S};
+    redisContext *redis = redis_client_dial(host, port, TIMEOUT_S);
+
+    if (redis == NULL || redis->err != 0) {
+        snprintf(error, size, "%s", redis == NULL ? "out of memory" : redis->errstr);
+        redisFree(redis);
+        return NULL;
+    }
+    redisSetTimeout(redis, timeout);
+    if (password != NULL && password[0] != '\0') {
+        redisReply *reply = redis_client_auth(redis, password);
+        bool is_ok = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+        snprintf(error, size, "%s", reply == NULL ? redis_client_error(redis) : reply->str);
+        freeReplyObject(reply);
+        if (!is_ok) {
+            redisFree(redis);
+            return NULL;
+        }
+    }
+    return redis;
+}
+
+/* Write the proof that this node knows the secret, for a request to join at `address`. */
+static void sign_join(const struct options *options, const char *address,
+                      char proof[SECRET_JOIN_PROOF_SIZE + 1])
+{
+    struct change_request join = {.kind = CHANGE_JOIN, .member.ring.weight = options->weight};
+    struct configured_member *member = &join.member;
+
+    (void)snprintf(member->ring.name, sizeof(member->ring.name), "%.63s", options->node_name);
+    (void)snprintf(member->ring.rack, sizeof(member->ring.rack), "%.63s", options->rack);
+    (void)snprintf(member->address, sizeof(member->address), "%.127s", address);
+    (void)snprintf(join.replaces, sizeof(join.replaces), "%.63s", options->replace);
+    secret_sign_join(options, SECRET_OWN, &join, proof);
+}
+
+static redisReply *send_join(redisContext *redis, const struct options *options, bool plan_only)
+{
+    const char *command[9] = {"RF.JOIN", options->node_name,
+                              options->advertise_peer[0] != '\0' ? options->advertise_peer
+                                                                 : options->peer_listen,
+                              options->rack};
+    char weight[16], free_space[24], proof[SECRET_JOIN_PROOF_SIZE + 1];
+    int count = 5;
+
+    if (redis == NULL) {
+        return NULL;
+    }
+    (void)snprintf(weight, sizeof(weight), "%u", options->weight);
+    command[4] = weight;
+    if (options->replace[0] != '\0') {
+        command[count++] = "REPLACE";
+        command[count++] = options->replace;
+    }
+    if (plan_only) {
+        uint64_t bytes = options_usable_disk_bytes(options, ballast_free_bytes(options));
+        (void)snprintf(free_space, sizeof(free_space), "%llu",
+                       (unsigned long long)MAX(MIN(bytes, (uint64_t)INT64_MAX), (uint64_t)1));
+        command[count++] = "PLAN";
+        command[count++] = free_space; /* The space available in data-dir. */
+    } else {
+        sign_join(options, command[2], proof);
+        command[count++] = "PROOF";
+        command[count++] = proof;
+    }
+    return redisCommandArgv(redis, count, command, NULL);
+}
+
+static void contacts_init(struct contacts *contacts, const struct options *options)
+{
+    const char *list = options->join;
+
+    *contacts = (struct contacts){0};
+    while (contacts->count < CONTACTS_MAX &&
+           address_list_next(&list, contacts->addresses[contacts->count])) {
+        contacts->count++;
+    }
+    ASSERT(contacts->count > 0); /* The address list has been validated. */
+}
+
+/* Learn the client addresses of all members from RF.STATUS JSON. If the member does not answer,
+ * `contacts` is unchanged. */
+static void learn_contacts(redisContext *redis, const struct options *options,
+                           struct contacts *contacts)
+{
+    static const char NAME[] = "\"client\":\"";
+    redisReply *reply = redis == NULL ? NULL : redisCommand(redis, "RF.STATUS JSON");
+    bool has_status = reply != NULL && reply->type == REDIS_REPLY_STRING;
+    const char *at = has_status ? strstr(reply->str, NAME) : NULL;
+
+    if (at != NULL) {
+        unsigned current = contacts->current;
+        contacts_init(contacts, options);
+        contacts->current = current;
+    }
+    for (; at != NULL && contacts->count < CONTACTS_MAX; at = strstr(at, NAME)) {
+        at += sizeof(NAME) - 1;
+        int size = (int)strcspn(at, "\"");
+        char *address = contacts->addresses[contacts->count];
+        char host[128];
+        uint16_t port;
+        snprintf(address, OPTIONS_TEXT_MAX, "%.*s", size, at);
+        contacts->count += address_parse(address, host, &port);
+    }
+    freeReplyObject(reply);
+}
+
+/* Send RF.JOIN to the current contact. If it does not answer, advance to the next contact and
+ * return NULL with a message in `error`. */
+static redisReply *try_contact(const struct options *options, struct contacts *contacts,
+                               bool refresh_contacts, char *error, size_t size)
+{
+    char host[128];
+    uint16_t port = 0;
+    bool is_address = address_parse(contacts->addresses[contacts->current], host, &port);
+
+    ASSERT(is_address);
+    redisContext *redis = connect_to(host, port, options->requirepass, error, size);
+    if (refresh_contacts) {
+        learn_contacts(redis, options, contacts);
+        contacts->current %= contacts->count;
+    }
+    redisReply *reply = send_join(redis, options, false /* plan_only */);
+    if (reply == NULL && redis != NULL) {
+        snprintf(error, size, "%s", redis_client_error(redis));
+    }
+    redisFree(redis);
+    if (reply == NULL) {
+        contacts->current = (contacts->current + 1) % contacts->count;
+    }
+    return reply;
+}
+
+/* Return the reason why the node is still waiting. */
+static const char *waiting_reason(const redisReply *reply, const char *error)
+{
+    return reply == NULL ? error
+           : reply->str != NULL
+               ? reply->str
+               : "the members have not agreed yet; run `ringfort status` on one of them to see why";
+}
+
+bool join_cluster(struct log *log, const struct options *options, struct buf *configuration)
+{
+    struct contacts contacts;
+    char error[256] = "";
+    bool admitted = false, again = true;
+
+    contacts_init(&contacts, options);
+    log_line(log, LOG_INFO, "asking %s to admit this node as '%s'", options->join,
+             options->node_name);
+    for (unsigned tries = 0; again; tries++) {
+        const char *address = contacts.addresses[contacts.current];
+        bool should_log = tries % LOG_EVERY == LOG_EVERY - 1;
+        redisReply *reply =
+            try_contact(options, &contacts, tries % LOG_EVERY == 0, error, sizeof(error));
+        admitted = reply != NULL && reply->type == REDIS_REPLY_STRING;
+        again = !admitted && redis_client_is_retryable(reply);
+        if (admitted) {
+            buf_put(configuration, reply->str, (size_t)reply->len);
+        } else if (!again) {
+            log_line(log, LOG_ERROR, "%s refused to admit this node: %s", address,
+                     reply->str == NULL ? "unexpected reply" : reply->str);
+        } else if (should_log || (reply == NULL && tries + 1 == contacts.count)) {
+            log_line(log, LOG_WARNING, "still waiting for %s to admit this node: %s", address,
+                     waiting_reason(reply, error));
+        }
+        if (again) {
+            process_sleep_ms(reply != NULL ? POLL_MS : RETRY_MS);
+        }
+        freeReplyObject(reply);
+    }
+    return admitted;
+}
+
+bool join_plan(const struct options *options, struct buf *text)
+{
+    struct contacts contacts;
+    char host[128], error[256] = "";
+    uint16_t port = 0;
+    redisContext *redis = NULL;
+
+    contacts_init(&contacts, options);
+    for (unsigned i = 0; i < contacts.count && redis == NULL; i++) {
+        bool is_address = address_parse(contacts.addresses[i], host, &port);
+        ASSERT(is_address);
+        redis = connect_to(host, port, options->requirepass, error, sizeof(error));
+    }
+    redisReply *reply = send_join(redis, options, true /* plan_only */);
+    bool is_plan = reply != NULL && reply->type == REDIS_REPLY_STRING;
+    buf_printf(text, "%s",
+               reply != NULL && reply->str != NULL ? reply->str
+               : redis == NULL                     ? error
+                                                   : redis_client_error(redis));
+    freeReplyObject(reply);
+    redisFree(redis);
+    return is_plan;
+}

@@ -1,0 +1,17 @@
+/* node/io/join.h - asks a running cluster to admit this node.
+ *
+ * The node connects to the client port of a member and repeats RF.JOIN until the members have
+ * agreed. If that member fails, the node continues with another one. The calls block, so they run
+ * before the event loop starts. options->join must not be empty. */
+#pragma once
+
+#include "node/config/options.h"
+#include "node/io/log.h"
+
+/* Retry until the cluster admits this node, and append its encoded configuration to
+ * `configuration`. Return false after logging an error if the cluster refuses. */
+MUST_CHECK bool join_cluster(struct log *log, const struct options *options,
+                             struct buf *configuration);
+/* Ask what joining would copy, without changing anything. Return true and append the plan to
+ * `text`, or return false and append an error message. */
+MUST_CHECK bool join_plan(const struct options *options, struct buf *text);

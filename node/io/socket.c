@@ -1,0 +1,84 @@
+#include "node/io/socket.h"
+
+#include "node/config/address.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { LISTEN_BACKLOG = 1024 };
+
+/* Return whether the address belongs to this host, even if its port is in use. */
+static bool is_local(const struct addrinfo *address)
+{
+    int fd = socket(address->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+    if (fd < 0) {
+        return false;
+    }
+    bool is = bind(fd, address->ai_addr, address->ai_addrlen) == 0 || errno == EADDRINUSE;
+    (void)close(fd);
+    return is;
+}
+
+int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr_storage *out)
+{
+    char host[128];
+    char service[8];
+    uint16_t port;
+    if (!address_parse(address, host, &port)) {
+        return UV_EINVAL;
+    }
+    snprintf(service, sizeof(service), "%u", port);
+    const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    uv_getaddrinfo_t resolve;
+    int result = uv_getaddrinfo(&loop->uv, &resolve, NULL, host, service, &hints);
+    if (result == 0) {
+        const struct addrinfo *found = resolve.addrinfo;
+        while (found->ai_next != NULL && !is_local(found)) {
+            found = found->ai_next;
+        }
+        memcpy(out, found->ai_addr, found->ai_addrlen);
+        uv_freeaddrinfo(resolve.addrinfo);
+    }
+    return result;
+}
+
+static bool can_bind(const struct sockaddr_storage *address, int type)
+{
+    static const int on = 1;
+    bool is_v6 = address->ss_family == AF_INET6;
+    socklen_t size = is_v6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    int fd = socket(address->ss_family, type | SOCK_CLOEXEC, 0);
+
+    if (fd < 0) {
+        return false;
+    }
+    if (type == SOCK_STREAM) { /* As libuv does. */
+        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+    }
+    bool can = bind(fd, (const struct sockaddr *)address, size) == 0 &&
+               (type != SOCK_STREAM || listen(fd, 1) == 0);
+    (void)close(fd);
+    return can;
+}
+
+bool socket_is_free(struct loop *loop, const char *address)
+{
+    struct sockaddr_storage found;
+
+    return socket_resolve_local(loop, address, &found) == 0 && can_bind(&found, SOCK_STREAM) &&
+           can_bind(&found, SOCK_DGRAM);
+}
+
+int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
+                  uv_connection_cb on_accept)
+{
+    struct sockaddr_storage found;
+    int result = socket_resolve_local(loop, address, &found);
+    if (result == 0) {
+        result = uv_tcp_bind(listener, (const struct sockaddr *)&found, 0);
+    }
+    return result != 0 ? result : uv_listen((uv_stream_t *)listener, LISTEN_BACKLOG, on_accept);
+}
