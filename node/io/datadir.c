@@ -295,6 +295,17 @@ void datadir_tick(struct datadir *datadir, uint64_t free_bytes)
                          can_compact(datadir, free_bytes, &stats));
 }
 
+void datadir_quiesce(struct datadir *datadir)
+{
+    idle_compaction_stop(&datadir->idle_compaction);
+}
+
+void datadir_close(struct datadir *datadir)
+{
+    commit_marker_close(&datadir->file);
+    commit_shm_close(datadir->shm);
+}
+
 void datadir_check(const struct datadir *datadir)
 {
     char path[PATH_SIZE];

@@ -19,11 +19,10 @@ struct datadir {
     struct commit_marker_file file;
     struct commit_marker commit_marker; /* The content of the file at startup. */
     bool has_commit_marker;
-    bool is_full;         /* The store failed to open because the disk is full. */
-    bool is_low_on_space; /* Compaction is disabled for lack of disk space. */
-    uint64_t
-        compactions_failed;   /* Compactions that failed for lack of space, as of the last tick. */
-    unsigned low_space_ticks; /* Recent ticks at which the disk was nearly full. */
+    bool is_full;                /* The store failed to open because the disk is full. */
+    bool is_low_on_space;        /* Compaction is disabled for lack of disk space. */
+    uint64_t compactions_failed; /* For lack of space, as of the last tick. */
+    unsigned low_space_ticks;    /* Recent ticks at which the disk was nearly full. */
     struct idle_compaction idle_compaction;
     struct commit_shm *shm;  /* NULL if shared memory is unavailable. */
     struct last_commit last; /* The content of `shm` at startup. */
@@ -31,11 +30,14 @@ struct datadir {
 
 /* Create the directory if necessary, and open the store and the commit marker. A corrupt store is
  * moved aside and replaced by an empty one, provided that peers can rebuild it or a commit marker
- * will reveal the loss. Return false after logging an error. On success the caller closes
- * `storage`, `file` and `shm`. */
+ * will reveal the loss. Return false after logging an error. On success the caller takes
+ * ownership of `storage`. */
 bool datadir_open(struct datadir *datadir, struct log *log, const struct options *options);
-/* Adapt compaction to the free disk space; call about once a second. This may start idle
- * compaction, so call idle_compaction_stop() before closing the store. */
+/* Close the commit marker and delete the shared memory page, after the store has been closed. */
+void datadir_close(struct datadir *datadir);
+/* Stop background work on the store. Call before closing the store. */
+void datadir_quiesce(struct datadir *datadir);
+/* Adapt compaction to the free disk space, and compact an idle store. Call about once a second. */
 void datadir_tick(struct datadir *datadir, uint64_t free_bytes);
 /* End the process if the open store has been deleted or moved, because later writes would be lost.
  * Call periodically. */

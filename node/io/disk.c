@@ -485,6 +485,12 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
     }
 }
 
+void disk_stats(struct disk *disk, struct storage_stats *stats)
+{
+    storage_stats(disk->storage, stats);
+    stats->disk_bytes += atomic_load(&disk->files.bytes);
+}
+
 void disk_check(struct disk *disk, const struct storage_stats *stats)
 {
     if (stats->background_errors > stats->compactions_failed) {

@@ -79,6 +79,8 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
 void disk_read_chunk(struct disk *disk);
 /* Scan a range once the open batch has been committed. EVENT_DISK_SCAN follows. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
+/* Get the statistics of the store. `disk_bytes` includes the files of large values. */
+void disk_stats(struct disk *disk, struct storage_stats *stats);
 /* End the process if RocksDB's background work has failed, and log compactions that ran out of
  * space. Call periodically, so that an idle node notices too. */
 void disk_check(struct disk *disk, const struct storage_stats *stats);

@@ -287,7 +287,7 @@ static void restart_with_empty_store(struct server *server)
     char why[256];
     snprintf(why, sizeof(why), "%s cannot be read", server->corruption);
     server->corruption = NULL;
-    idle_compaction_stop(&server->datadir.idle_compaction);
+    datadir_quiesce(&server->datadir);
     disk_detach(&server->disk);
     if (!datadir_replace_store(&server->datadir, &server->log, server->options, why)) {
         log_tick(&server->log, true /* all */);
@@ -395,8 +395,7 @@ static void on_second(uv_timer_t *handle)
         ballast_ensure(server->options, stats.disk_free_bytes);
         datadir_tick(&server->datadir, stats.disk_free_bytes);
     }
-    storage_stats(server->disk.storage, &stats.storage);
-    stats.storage.disk_bytes += atomic_load(&server->disk.files.bytes);
+    disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
     memory_budget_trim(&server->memory_budget, &stats, server->loop.now_ns);
     stats.syncs = stats.storage.syncs;
@@ -432,10 +431,9 @@ static void on_signal(uv_signal_t *handle, int number)
 static void server_finish(struct server *server)
 {
     loop_flush(&server->loop); /* Send the last replies. */
-    idle_compaction_stop(&server->datadir.idle_compaction);
+    datadir_quiesce(&server->datadir);
     disk_close(&server->disk);
-    commit_marker_close(&server->datadir.file);
-    commit_shm_close(server->datadir.shm);
+    datadir_close(&server->datadir);
     client_set_close(&server->clients);
     peer_set_close(&server->peers);
     udp_close(&server->udp);
