@@ -13,12 +13,12 @@ enum { HASH_SIZE = 32 };
 struct acl {
     struct list users;
     uint32_t count;
-    struct acl_user *everybody; /* "default" */
+    struct acl_user *default_user;
 };
 
 /* ---- Users ---- */
 
-static struct acl_selector *own_rules(const struct acl_user *user)
+static struct acl_selector *root_selector(const struct acl_user *user)
 {
     ASSERT(!list_empty(&user->selectors));
     return CONTAINER_OF(user->selectors.next, struct acl_selector, link);
@@ -41,10 +41,10 @@ static struct acl_user *user_new(struct bytes name)
 
 static void clear_selectors(struct acl_user *user, bool all)
 {
-    struct acl_selector *own = own_rules(user);
+    struct acl_selector *root = root_selector(user);
 
     LIST_FOR_SAFE (item, after, &user->selectors) {
-        if (all || item != &own->link) {
+        if (all || item != &root->link) {
             acl_selector_free(CONTAINER_OF(item, struct acl_selector, link));
         }
     }
@@ -75,8 +75,8 @@ static struct acl_user *user_copy(const struct acl_user *from)
     return to;
 }
 
-/* `to` keeps its name and place, and becomes what `from` is, which is freed. */
-static void user_become(struct acl_user *to, struct acl_user *from)
+/* Move the rules of `from` into `to` and free `from`. Sessions keep their pointers to `to`. */
+static void user_replace(struct acl_user *to, struct acl_user *from)
 {
     struct buf passwords = to->passwords;
 
@@ -91,14 +91,15 @@ static void user_become(struct acl_user *to, struct acl_user *from)
         list_remove(first);
         list_push_back(&to->selectors, first);
     }
-    const struct acl_selector *own = own_rules(to);
-    to->free = own->any_command && own->any_key && own->any_channel;
+    const struct acl_selector *root = root_selector(to);
+    to->unrestricted = root->any_command && root->any_key && root->any_channel;
     list_push_back(&from->selectors, &acl_selector_new()->link);
     user_free(from);
-    acl_describe(to); /* Now, since ACL LIST tells of all at once: each takes a millisecond. */
+    acl_describe(to); /* This takes a millisecond, so ACL LIST must not do it for all users. */
 }
 
-/* The SHA-256 of >password and <password, or what #hash and !hash say. */
+/* Hash the password of a >password or <password rule, or parse the hash of a #hash or !hash
+ * rule. Return false if the hash is not 64 lowercase hex digits. */
 static bool read_hash(struct bytes rule, uint8_t out[HASH_SIZE])
 {
     struct bytes text = acl_skip(rule, 1);
@@ -119,11 +120,12 @@ static bool read_hash(struct bytes rule, uint8_t out[HASH_SIZE])
     return text.size == (size_t)2 * HASH_SIZE;
 }
 
+/* Return the offset of a hash in user->passwords, or the buffer's size if it is absent. */
 static size_t find_hash(const struct acl_user *user, const uint8_t hash[HASH_SIZE])
 {
     size_t at = 0;
 
-    /* All are compared in full: the time it takes tells nothing of them. */
+    /* Every hash is compared in full, so the timing reveals nothing. */
     size_t found = user->passwords.size;
     for (; at < user->passwords.size; at += HASH_SIZE) {
         found = hash_equal(user->passwords.data + at, hash, HASH_SIZE) ? at : found;
@@ -139,9 +141,9 @@ static enum acl_error set_password(struct acl_user *user, struct bytes rule)
         return ACL_ERROR_BAD_HASH;
     }
     size_t at = find_hash(user, hash);
-    bool is_there = at < user->passwords.size;
+    bool exists = at < user->passwords.size;
     if (rule.data[0] == '<' || rule.data[0] == '!') {
-        if (!is_there) {
+        if (!exists) {
             return ACL_ERROR_NO_SUCH_PASSWORD;
         }
         memmove(user->passwords.data + at, user->passwords.data + at + HASH_SIZE,
@@ -149,21 +151,21 @@ static enum acl_error set_password(struct acl_user *user, struct bytes rule)
         user->passwords.size -= HASH_SIZE;
         return ACL_OK;
     }
-    if (!is_there && user->passwords.size + HASH_SIZE > ACL_LIST_SIZE_MAX) {
+    if (!exists && user->passwords.size + HASH_SIZE > ACL_LIST_SIZE_MAX) {
         return ACL_ERROR_LIMIT;
     }
-    if (!is_there) {
+    if (!exists) {
         buf_put(&user->passwords, hash, HASH_SIZE);
     }
     user->nopass = false;
     return ACL_OK;
 }
 
-/* (rules with spaces between) */
+/* Add a selector from the space-separated rules between its parentheses. */
 static enum acl_error add_selector(struct acl_user *user, struct bytes rules)
 {
     struct acl_selector *selector;
-    enum acl_error fault = ACL_OK;
+    enum acl_error result = ACL_OK;
     unsigned count = 0;
     size_t at = 0;
 
@@ -175,49 +177,49 @@ static enum acl_error add_selector(struct acl_user *user, struct bytes rules)
     }
     selector = acl_selector_new();
     list_push_back(&user->selectors, &selector->link);
-    while (fault == ACL_OK && at < rules.size) {
+    while (result == ACL_OK && at < rules.size) {
         size_t end = at;
         while (end < rules.size && !isspace(rules.data[end])) {
             end++;
         }
         if (end > at) {
-            fault = acl_selector_apply(selector, (struct bytes){rules.data + at, end - at});
+            result = acl_selector_apply(selector, (struct bytes){rules.data + at, end - at});
         }
         at = end + 1;
     }
-    return fault;
+    return result;
 }
 
-static enum acl_error user_set(struct acl_user *user, struct bytes rule)
+static enum acl_error user_apply(struct acl_user *user, struct bytes rule)
 {
-    struct bytes word = acl_until_nul(rule);
+    struct bytes keyword = acl_until_nul(rule);
 
     if (rule.size == 0) {
         return ACL_OK;
     }
-    if (bytes_equal_nocase(word, "on") || bytes_equal_nocase(word, "off")) {
-        user->on = word.size == 2;
-    } else if (bytes_equal_nocase(word, "skip-sanitize-payload")) {
+    if (bytes_equal_nocase(keyword, "on") || bytes_equal_nocase(keyword, "off")) {
+        user->on = keyword.size == 2;
+    } else if (bytes_equal_nocase(keyword, "skip-sanitize-payload")) {
         user->sanitize = "skip-sanitize-payload";
-    } else if (bytes_equal_nocase(word, "sanitize-payload")) {
+    } else if (bytes_equal_nocase(keyword, "sanitize-payload")) {
         user->sanitize = "sanitize-payload";
-    } else if (bytes_equal_nocase(word, "nopass") || bytes_equal_nocase(word, "resetpass")) {
-        user->nopass = word.size == 6;
+    } else if (bytes_equal_nocase(keyword, "nopass") || bytes_equal_nocase(keyword, "resetpass")) {
+        user->nopass = keyword.size == 6;
         buf_clear(&user->passwords);
     } else if (memchr("><#!", rule.data[0], 4) != NULL) {
         return set_password(user, rule);
     } else if (rule.data[0] == '(' && rule.data[rule.size - 1] == ')' && rule.size > 1) {
         return add_selector(user, (struct bytes){rule.data + 1, rule.size - 2});
-    } else if (bytes_equal_nocase(word, "clearselectors")) {
+    } else if (bytes_equal_nocase(keyword, "clearselectors")) {
         clear_selectors(user, false);
-    } else if (bytes_equal_nocase(word, "reset")) {
+    } else if (bytes_equal_nocase(keyword, "reset")) {
         clear_selectors(user, true);
         list_push_back(&user->selectors, &acl_selector_new()->link);
         buf_clear(&user->passwords);
         user->on = user->nopass = false;
         user->sanitize = "sanitize-payload";
     } else {
-        return acl_selector_apply(own_rules(user), rule);
+        return acl_selector_apply(root_selector(user), rule);
     }
     return ACL_OK;
 }
@@ -227,16 +229,16 @@ static enum acl_error user_set(struct acl_user *user, struct bytes rule)
 struct acl *acl_new(const char *password)
 {
     struct acl *acl = mem_alloc_zero(1, sizeof(*acl));
-    struct acl_user *everybody = user_new(BYTES_LITERAL("default"));
-    struct acl_selector *own = own_rules(everybody);
+    struct acl_user *default_user = user_new(BYTES_LITERAL("default"));
+    struct acl_selector *root = root_selector(default_user);
 
     list_init(&acl->users);
-    list_push_back(&acl->users, &everybody->link);
+    list_push_back(&acl->users, &default_user->link);
     acl->count = 1;
-    acl->everybody = everybody;
-    acl_selector_set_all(own, true);
-    own->any_key = own->any_channel = true;
-    everybody->free = everybody->on = true;
+    acl->default_user = default_user;
+    acl_selector_set_all(root, true);
+    root->any_key = root->any_channel = true;
+    default_user->unrestricted = default_user->on = true;
     acl_set_password(acl, password);
     return acl;
 }
@@ -256,7 +258,7 @@ const struct list *acl_users(const struct acl *acl)
 
 struct acl_user *acl_default(const struct acl *acl)
 {
-    return acl->everybody;
+    return acl->default_user;
 }
 
 struct acl_user *acl_find(const struct acl *acl, struct bytes name)
@@ -272,7 +274,7 @@ struct acl_user *acl_find(const struct acl *acl, struct bytes name)
 
 void acl_set_password(struct acl *acl, const char *password)
 {
-    struct acl_user *user = acl->everybody;
+    struct acl_user *user = acl->default_user;
     uint8_t hash[HASH_SIZE];
 
     buf_clear(&user->passwords);
@@ -286,7 +288,7 @@ void acl_set_password(struct acl *acl, const char *password)
 
 bool acl_is_open(const struct acl *acl)
 {
-    return acl->everybody->nopass && acl->everybody->on;
+    return acl->default_user->nopass && acl->default_user->on;
 }
 
 struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password)
@@ -295,9 +297,9 @@ struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, stru
     uint8_t hash[HASH_SIZE];
 
     hash_sha256(password, hash);
-    bool fits =
+    bool accepted =
         user != NULL && user->on && (user->nopass || find_hash(user, hash) < user->passwords.size);
-    return fits ? user : NULL;
+    return accepted ? user : NULL;
 }
 
 static void insert(struct acl *acl, struct acl_user *user)
@@ -312,9 +314,9 @@ static void insert(struct acl *acl, struct acl_user *user)
     acl->count++;
 }
 
-/* A selector may have been split into several words: put them together again, each an entry of
- * `out`. Return the word with which one begins that does not end, or -1. */
-static int join_words(const struct bytes *rules, uint32_t count, struct buf *out)
+/* Write the rules to `out`, each with a u32 size, and rejoin selectors that span several
+ * arguments. Return the index of an argument with an unmatched parenthesis, or -1. */
+static int join_selectors(const struct bytes *rules, uint32_t count, struct buf *out)
 {
     int begin = -1;
     struct buf joined;
@@ -324,7 +326,7 @@ static int join_words(const struct bytes *rules, uint32_t count, struct buf *out
         struct bytes rule = rules[i];
         bool ends = rule.size > 0 && rule.data[rule.size - 1] == ')';
         if (rule.size > 0 && rule.data[0] == '(' && !ends) {
-            buf_clear(&joined); /* As Redis: what another one has begun is forgotten. */
+            buf_clear(&joined); /* Redis also discards an earlier unfinished selector. */
             buf_put_bytes(&joined, rule);
             begin = (int)i;
             continue;
@@ -344,69 +346,69 @@ static int join_words(const struct bytes *rules, uint32_t count, struct buf *out
     return begin;
 }
 
-static void put_text(struct buf *words, struct bytes text)
+static void put_text(struct buf *error, struct bytes text)
 {
     text = acl_until_nul(text);
-    buf_printf(words, "%.*s", (int)MIN(text.size, (size_t)1024), (const char *)text.data);
+    buf_printf(error, "%.*s", (int)MIN(text.size, (size_t)1024), (const char *)text.data);
 }
 
-static size_t count_words(const struct bytes *rules, uint32_t count)
+static size_t count_rules(const struct bytes *rules, uint32_t count)
 {
-    size_t words = count;
+    size_t total = count;
 
-    for (uint32_t i = 0; i < count && words <= ACL_RULES_PER_CHANGE_MAX; i++) {
+    for (uint32_t i = 0; i < count && total <= ACL_RULES_PER_CHANGE_MAX; i++) {
         for (size_t at = 0; at < rules[i].size; at++) {
-            words += isspace(rules[i].data[at]) != 0;
+            total += isspace(rules[i].data[at]) != 0;
         }
     }
-    return words;
+    return total;
 }
 
 bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules, uint32_t count,
-                  struct buf *words)
+                  struct buf *error)
 {
     struct acl_user *user = acl_find(acl, name);
-    enum acl_error fault = ACL_OK;
+    enum acl_error result = ACL_OK;
     struct buf joined;
 
     if (acl_has_spaces(name)) {
-        buf_printf(words, "Usernames can't contain spaces or null characters");
+        buf_printf(error, "Usernames can't contain spaces or null characters");
         return false;
     }
     if (name.size > ACL_NAME_MAX) {
-        buf_printf(words, "a user's name is longer than %d bytes", ACL_NAME_MAX);
+        buf_printf(error, "the user name is longer than %d bytes", ACL_NAME_MAX);
         return false;
     }
     if (user == NULL && acl->count == ACL_USERS_MAX) {
-        buf_printf(words, "there are %d users, and may be no more", ACL_USERS_MAX);
+        buf_printf(error, "the limit of %d users is reached", ACL_USERS_MAX);
         return false;
     }
-    if (count_words(rules, count) > ACL_RULES_PER_CHANGE_MAX) {
-        buf_printf(words, "at most %d rules can be applied at a time", ACL_RULES_PER_CHANGE_MAX);
+    if (count_rules(rules, count) > ACL_RULES_PER_CHANGE_MAX) {
+        buf_printf(error, "at most %d rules can be applied at a time", ACL_RULES_PER_CHANGE_MAX);
         return false;
     }
     buf_init(&joined, SIZE_MAX);
-    int open = join_words(rules, count, &joined);
+    int open = join_selectors(rules, count, &joined);
     if (open >= 0) {
-        buf_printf(words, "Unmatched parenthesis in acl selector starting at '");
-        put_text(words, rules[open]);
-        buf_printf(words, "'.");
+        buf_printf(error, "Unmatched parenthesis in acl selector starting at '");
+        put_text(error, rules[open]);
+        buf_printf(error, "'.");
         buf_release(&joined);
         return false;
     }
     struct acl_user *changed = user == NULL ? user_new(name) : user_copy(user);
     struct reader reader = reader_of(buf_bytes(&joined));
-    while (fault == ACL_OK && reader_left(&reader) > 0) {
+    while (result == ACL_OK && reader_left(&reader) > 0) {
         struct bytes rule = reader_bytes(&reader, reader_be32(&reader));
-        fault = user_set(changed, rule);
-        if (fault != ACL_OK) {
-            buf_printf(words, "Error in ACL SETUSER modifier '");
-            put_text(words, rule);
-            buf_printf(words, "': %s", ACL_ERROR_TEXTS[fault]);
+        result = user_apply(changed, rule);
+        if (result != ACL_OK) {
+            buf_printf(error, "Error in ACL SETUSER modifier '");
+            put_text(error, rule);
+            buf_printf(error, "': %s", ACL_ERROR_TEXTS[result]);
         }
     }
     buf_release(&joined);
-    if (fault != ACL_OK) {
+    if (result != ACL_OK) {
         user_free(changed);
         return false;
     }
@@ -414,19 +416,19 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         user = user_new(name);
         insert(acl, user);
     }
-    user_become(user, changed);
+    user_replace(user, changed);
     return true;
 }
 
 void acl_remove(struct acl *acl, struct acl_user *user)
 {
-    ASSERT(user != acl->everybody);
+    ASSERT(user != acl->default_user);
     list_remove(&user->link);
     acl->count--;
     user_free(user);
 }
 
-/* The words of a line; at most `max` of them. */
+/* Split a line at white space into at most `max` tokens, and return their number. */
 static uint32_t split(struct bytes text, struct bytes *out, uint32_t max)
 {
     uint32_t count = 0;
@@ -443,13 +445,12 @@ static uint32_t split(struct bytes text, struct bytes *out, uint32_t max)
     return count;
 }
 
-/* Errors of users-file are logged, and a rule that is not about commands, keys or channels can be a
- * password or part of one. Remove such a rule, which stands in quotes, from the error in `words`.
- */
-static void hide_rule(struct buf *words)
+/* Errors in users-file are logged, and a rule that is not about commands, keys or channels may
+ * contain a password. Remove such a quoted rule from the message in `error`. */
+static void redact_rule(struct buf *error)
 {
-    uint8_t *open = memchr(words->data, '\'', words->size);
-    uint8_t *end = words->data + words->size;
+    uint8_t *open = memchr(error->data, '\'', error->size);
+    uint8_t *end = error->data + error->size;
     uint8_t *close = open == NULL ? NULL : memrchr(open, '\'', (size_t)(end - open));
     uint8_t *reason = close;
 
@@ -462,53 +463,54 @@ static void hide_rule(struct buf *words)
     char rest[256];
     reason = reason > open ? reason + 1 : end;
     snprintf(rest, sizeof(rest), "%.*s", (int)(end - reason), (const char *)reason);
-    words->size = (size_t)(open - words->data);
-    buf_printf(words, "(redacted)%s", rest);
+    error->size = (size_t)(open - error->data);
+    buf_printf(error, "(redacted)%s", rest);
 }
 
-/* A line says all of a user: what "default" may do besides is forgotten. */
-static bool read_line(struct acl *acl, struct bytes *line, uint32_t count, struct buf *words)
+/* Define a user from one line. The line replaces all earlier rules, including those of
+ * "default". */
+static bool load_line(struct acl *acl, struct bytes *line, uint32_t count, struct buf *error)
 {
     struct bytes name = line[1];
     struct acl_user *user = acl_find(acl, name);
 
     if (user != NULL && user->loaded_from_file) {
-        buf_printf(words, "there is another line for the same user");
+        buf_printf(error, "the user is already defined on an earlier line");
         return false;
     }
     line[1] = BYTES_LITERAL("reset");
-    if (!acl_set_user(acl, name, line + 1, count - 1, words)) {
-        hide_rule(words);
+    if (!acl_set_user(acl, name, line + 1, count - 1, error)) {
+        redact_rule(error);
         return false;
     }
     acl_find(acl, name)->loaded_from_file = true;
     return true;
 }
 
-bool acl_load(struct acl *acl, struct bytes text, struct buf *words)
+bool acl_load(struct acl *acl, struct bytes text, struct buf *error)
 {
-    enum { WORDS_MAX = 1024 };
-    struct bytes line[WORDS_MAX];
+    enum { TOKENS_MAX = 1024 };
+    struct bytes line[TOKENS_MAX];
     unsigned number = 0;
 
     while (text.size > 0) {
         const uint8_t *end = memchr(text.data, '\n', text.size);
         size_t size = end == NULL ? text.size : (size_t)(end - text.data);
-        uint32_t count = split((struct bytes){text.data, size}, line, WORDS_MAX);
+        uint32_t count = split((struct bytes){text.data, size}, line, TOKENS_MAX);
         number++;
         text = acl_skip(text, size + (end != NULL));
         if (count == 0 || line[0].data[0] == '#') {
             continue;
         }
-        buf_printf(words, "line %u: ", number);
-        if (count < 2 || count == WORDS_MAX || !bytes_equal(line[0], BYTES_LITERAL("user"))) {
-            buf_printf(words, "must be `user NAME RULES`, of less than %d words", WORDS_MAX);
+        buf_printf(error, "line %u: ", number);
+        if (count < 2 || count == TOKENS_MAX || !bytes_equal(line[0], BYTES_LITERAL("user"))) {
+            buf_printf(error, "expected `user NAME RULES`, with fewer than %d words", TOKENS_MAX);
             return false;
         }
-        if (!read_line(acl, line, count, words)) {
+        if (!load_line(acl, line, count, error)) {
             return false;
         }
-        buf_clear(words);
+        buf_clear(error);
     }
     return true;
 }
@@ -520,7 +522,7 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     uint64_t budget = GLOB_STEPS;
 
     *at = 0;
-    if (user->free) {
+    if (user->unrestricted) {
         return ACL_ALLOWED;
     }
     LIST_FOR (item, &user->selectors) {

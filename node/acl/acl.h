@@ -1,11 +1,11 @@
-/* node/acl/acl.h - users, and what each may do: commands, keys, channels.
+/* node/acl/acl.h - users and their permissions for commands, keys and channels.
  *
- * The rules are those of Redis 7.0, in its words: `on >secret ~cache:* %R~shared:* &news +@read`. A
- * user has a set of them, and may have further ones in parentheses, the *selectors*: a command is
- * allowed when one of the sets allows all of it. Commands of Redis that are not here have their
- * places in the rules, so that users can be taken over as they are.
+ * The rule syntax is that of Redis 7.0: `on >secret ~cache:* %R~shared:* &news +@read`. A user
+ * has a root selector and may have more selectors, written in parentheses. A request is allowed
+ * if one selector allows all of it. Rules may name Redis commands that Ringfort lacks, so
+ * existing ACL files load unchanged.
  *
- * Pure. What a user holds in memory is bounded by ACL_USERS_MAX and ACL_LIST_SIZE_MAX. */
+ * Pure. A struct acl owns its users, and the limits below bound their memory. */
 #pragma once
 
 #include "base/bytes.h"
@@ -17,26 +17,26 @@ struct command;
 enum {
     ACL_USERS_MAX = 1000,
     ACL_NAME_MAX = 1024,
-    ACL_LIST_SIZE_MAX = 64 * 1024,   /* Bytes of a user's passwords, keys, or channels. */
-    ACL_SELECTORS_MAX = 32,          /* Of a user. */
-    ACL_RULES_PER_CHANGE_MAX = 1024, /* Rules of one change, including those inside selectors. */
-    ACL_FIRST_ARGS_SIZE_MAX =
-        1024, /* Bytes of a selector's first-argument rules, such as +select|0. */
+    ACL_LIST_SIZE_MAX = 64 * 1024,   /* Bytes of one password, key or channel list. */
+    ACL_SELECTORS_MAX = 32,          /* Selectors per user. */
+    ACL_RULES_PER_CHANGE_MAX = 1024, /* Includes the rules inside selectors. */
+    ACL_FIRST_ARGS_SIZE_MAX = 1024,  /* Bytes of a selector's rules like +select|0. */
 };
 
 struct acl_user {
     struct list link;
     struct bytes name; /* Owned. */
     bool on, nopass;
-    bool free;             /* May do everything. */
-    bool loaded_from_file; /* acl_load has made it. */
-    const char *sanitize;  /* "", or a word that changes nothing here and is shown. */
-    struct buf passwords;  /* SHA-256 of each, 32 bytes. */
-    struct list selectors; /* The first is the user's own set of rules. */
-    struct buf text;       /* The rules that make such a user, as ACL LIST shows them. */
+    bool unrestricted;     /* The root selector allows every request. */
+    bool loaded_from_file; /* The user was defined by acl_load. */
+    const char *sanitize;  /* "" or a *sanitize-payload flag, which is only displayed. */
+    struct buf passwords;  /* The 32-byte SHA-256 hash of each password. */
+    struct list selectors; /* The first element is the root selector. */
+    struct buf text;       /* The user's rules as ACL LIST shows them. */
 };
 
-/* What is denied; the later ones tell more. */
+/* The result of a permission check. If all selectors deny a request, the highest value is
+ * reported. */
 enum acl_denial {
     ACL_ALLOWED,
     ACL_DENIED_COMMAND,
@@ -45,37 +45,43 @@ enum acl_denial {
     ACL_OVER_BUDGET, /* Matching the arguments against the user's patterns takes too long. */
 };
 
-/* There is one user, "default", with this password; "": none is needed. */
+/* Return a table with the user "default", which has all permissions and requires `password`
+ * unless that is "". The caller frees the table with acl_free. */
 struct acl *acl_new(const char *password);
+/* Free the table and all of its users. */
 void acl_free(struct acl *acl);
-/* All users by name. */
+/* Return the list of struct acl_user, sorted by name. */
 const struct list *acl_users(const struct acl *acl);
+/* Return the user "default", which always exists. */
 struct acl_user *acl_default(const struct acl *acl);
-struct acl_user *acl_find(const struct acl *acl, struct bytes name); /* NULL: there is none. */
-/* CONFIG SET requirepass */
+/* Return the user with this name, or NULL. */
+struct acl_user *acl_find(const struct acl *acl, struct bytes name);
+/* Replace the passwords of the default user, as `requirepass` does. "" means no password. */
 void acl_set_password(struct acl *acl, const char *password);
-/* Who connects is the user "default", and needs no password. */
+/* Return whether a new connection is authenticated as "default" without AUTH. */
 bool acl_is_open(const struct acl *acl);
-/* The user of that name, if it may log in with this password; else NULL. */
+/* Return the named user if it is enabled and accepts the password, otherwise NULL. */
 struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password);
 
-/* Make or change a user by these rules, all or none. Return false, with Redis's words in `words`,
- * when one of them is none. */
+/* Create or change a user, as ACL SETUSER does. If the name or a rule is invalid, or a limit is
+ * exceeded, change nothing, append a message to `error` and return false. */
 bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules, uint32_t count,
-                  struct buf *words);
-/* Nobody may refer to it any more. */
+                  struct buf *error);
+/* Remove and free a user other than "default". No session may still refer to the user. */
 void acl_remove(struct acl *acl, struct acl_user *user);
-/* Take in the lines of a file, one for each user: `user NAME rules ...`. Empty ones and comments
- * are passed over. */
-bool acl_load(struct acl *acl, struct bytes text, struct buf *words);
+/* Load an ACL file, which has one `user NAME RULES` line per user, empty lines and # comments.
+ * At the first invalid line, write a message without passwords to `error` and return false. The
+ * users of earlier lines remain defined. */
+bool acl_load(struct acl *acl, struct bytes text, struct buf *error);
 
-/* Whether a request is allowed; `*at` is the argument that is not. */
+/* Check a request. If a key or channel is denied, `*at` is its index in `argv`. */
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at);
-/* Whether a user may listen to a channel, or to exactly this pattern. The steps are taken from
- * `*budget` (node/resp/glob.h); the result is false if they do not suffice. */
+/* Return whether the user may subscribe to a channel, or to a pattern, which must equal one in
+ * the rules. Matching consumes `*budget` (node/resp/glob.h); the result is false if the budget
+ * runs out. */
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget);
 
-/* Write user->text anew (node/acl/describe.c). */
+/* Regenerate user->text from the user's current rules. */
 void acl_describe(struct acl_user *user);

@@ -1,8 +1,8 @@
 #include "node/acl/selector.h"
 
-/* The categories that Redis 7.0.15 tells of its commands, those that are missing here included:
- * `-@dangerous` of a user that was made for Redis means the same here. Bit 0 is the first of
- * ACL_CATEGORY_NAMES. */
+/* The ACL categories that Redis 7.0.15 reports for its commands, including commands that
+ * Ringfort lacks, so that a rule such as `-@dangerous` has the same meaning. Bit i stands for
+ * ACL_CATEGORY_NAMES[i]. */
 /* clang-format off */
 const uint32_t ACL_REDIS_CATEGORIES[] = {
     0x8000, 0x8000, 0x2a000, 0x2a000, 0x8000, 0x2a000, 0x8000, 0x2a000, 0x2a000, 0x2a000, 0x2a000,

@@ -4,12 +4,13 @@
 
 #include <limits.h>
 
-/* What a user may do, in rules that would make the same user. Of commands, only a bit each is
- * known: as Redis 7.0 does, categories are taken as long as they say more than they spoil, each
- * time the one that spoils least; what is left is told one by one. */
+/* A selector stores one bit per command, not the rules that set the bits, so the rules are
+ * reconstructed. To match the output of Redis 7.0, a greedy loop picks categories that cover
+ * more commands correctly than incorrectly, fewest mistakes first. The remaining commands are
+ * listed individually. */
 
-/* How many commands of a category are allowed, and how many are not. Our own are not counted: a
- * user is told as Redis tells it. */
+/* Count the allowed and denied commands of a category. Ringfort's own commands are excluded so
+ * that the description equals that of Redis. */
 static void count_category(const struct acl_selector *selector, unsigned category, unsigned *on,
                            unsigned *off)
 {
@@ -22,8 +23,9 @@ static void count_category(const struct acl_selector *selector, unsigned categor
     }
 }
 
-/* The category that is told next; -1: none would help. */
-static int best_category(const struct acl_selector *left, uint32_t told, bool adds)
+/* Return the next category to list, or -1 if none helps. `used` is a bitmap of those already
+ * listed. */
+static int best_category(const struct acl_selector *left, uint32_t used, bool adds)
 {
     unsigned least = UINT_MAX;
     unsigned most = 0;
@@ -34,7 +36,7 @@ static int best_category(const struct acl_selector *left, uint32_t told, bool ad
         count_category(left, i, &on, &off);
         unsigned wrong = adds ? off : on;
         unsigned right = adds ? on : off;
-        if ((told >> i & 1) == 0 && right > wrong &&
+        if ((used >> i & 1) == 0 && right > wrong &&
             (wrong < least || (wrong == least && right > most))) {
             best = (int)i;
             least = wrong;
@@ -44,14 +46,14 @@ static int best_category(const struct acl_selector *left, uint32_t told, bool ad
     return best;
 }
 
-static void put_firsts(const struct acl_selector *selector, unsigned number, struct buf *out)
+static void put_first_args(const struct acl_selector *selector, unsigned id, struct buf *out)
 {
     struct acl_entry entry = {0};
 
-    while (!acl_selector_has_command(selector, number) &&
-           acl_next_entry(&selector->firsts, &entry)) {
-        if (entry.tag == number) {
-            buf_printf(out, " +%s|%.*s", acl_command_name(number), (int)entry.text.size,
+    while (!acl_selector_has_command(selector, id) &&
+           acl_next_entry(&selector->first_args, &entry)) {
+        if (entry.tag == id) {
+            buf_printf(out, " +%s|%.*s", acl_command_name(id), (int)entry.text.size,
                        (const char *)entry.text.data);
         }
     }
@@ -59,21 +61,21 @@ static void put_firsts(const struct acl_selector *selector, unsigned number, str
 
 void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
 {
-    if (selector->any_command) { /* The usual one: each start of a node describes it. */
+    if (selector->any_command) { /* The common case, which runs at every startup. */
         buf_printf(out, "+@all");
         return;
     }
-    struct acl_selector *told = acl_selector_new(); /* Who obeys what has been written so far. */
+    struct acl_selector *described = acl_selector_new(); /* The effect of the rules so far. */
     struct acl_selector *left = acl_selector_copy(selector);
-    bool adds = !selector->later;
+    bool adds = !selector->allows_future;
     uint32_t categories = 0;
     int best;
 
-    acl_selector_set_all(told, !adds);
+    acl_selector_set_all(described, !adds);
     buf_printf(out, "%c@all", adds ? '-' : '+');
     while ((best = best_category(left, categories, adds)) >= 0) {
         buf_printf(out, " %c@%s", adds ? '+' : '-', ACL_CATEGORY_NAMES[best]);
-        acl_selector_set_category(told, (unsigned)best, adds);
+        acl_selector_set_category(described, (unsigned)best, adds);
         acl_selector_set_category(left, (unsigned)best, !adds);
         categories |= (uint32_t)1 << best;
     }
@@ -81,14 +83,14 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
         if (acl_command_name(i) == NULL) {
             continue;
         }
-        if (acl_selector_has_command(told, i) != acl_selector_has_command(selector, i)) {
+        if (acl_selector_has_command(described, i) != acl_selector_has_command(selector, i)) {
             buf_printf(out, " %c%s", acl_selector_has_command(selector, i) ? '+' : '-',
                        acl_command_name(i));
-            acl_selector_set_command(told, i, acl_selector_has_command(selector, i));
+            acl_selector_set_command(described, i, acl_selector_has_command(selector, i));
         }
-        put_firsts(selector, i, out);
+        put_first_args(selector, i, out);
     }
-    acl_selector_free(told);
+    acl_selector_free(described);
     acl_selector_free(left);
 }
 
@@ -96,30 +98,30 @@ void acl_describe_keys(const struct acl_selector *selector, struct buf *out)
 {
     static const char *const MARKS[] = {"", "%R", "%W", ""}; /* By enum acl_access. */
     struct acl_entry entry = {0};
-    const char *between = "";
+    const char *separator = "";
 
     if (selector->any_key) {
         buf_printf(out, "~*");
     }
     while (acl_next_entry(&selector->keys, &entry)) {
-        buf_printf(out, "%s%s~", between, MARKS[entry.tag]);
+        buf_printf(out, "%s%s~", separator, MARKS[entry.tag]);
         buf_put_bytes(out, entry.text);
-        between = " ";
+        separator = " ";
     }
 }
 
 void acl_describe_channels(const struct acl_selector *selector, struct buf *out)
 {
     struct acl_entry entry = {0};
-    const char *between = "";
+    const char *separator = "";
 
     if (selector->any_channel) {
         buf_printf(out, "&*");
     }
     while (acl_next_entry(&selector->channels, &entry)) {
-        buf_printf(out, "%s&", between);
+        buf_printf(out, "%s&", separator);
         buf_put_bytes(out, entry.text);
-        between = " ";
+        separator = " ";
     }
 }
 
@@ -147,9 +149,9 @@ void acl_describe(struct acl_user *user)
         buf_printf(out, "%s%02x", i % 32 == 0 ? " #" : "", user->passwords.data[i]);
     }
     LIST_FOR (item, &user->selectors) {
-        bool is_own = item == user->selectors.next;
-        buf_printf(out, is_own ? " " : " (");
+        bool is_root = item == user->selectors.next;
+        buf_printf(out, is_root ? " " : " (");
         describe_selector(CONTAINER_OF(item, struct acl_selector, link), out);
-        buf_printf(out, is_own ? "" : ")");
+        buf_printf(out, is_root ? "" : ")");
     }
 }

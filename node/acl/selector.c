@@ -13,14 +13,14 @@ const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES] = {
     "fast",     "slow",   "blocking",    "dangerous", "connection", "transaction", "scripting",
 };
 
-/* ---- Commands have numbers: those of Redis first, then our own ---- */
+/* ---- Command ids ---- */
 
 static int compare_name(const void *name, const void *entry)
 {
     return strcmp(name, *(const char *const *)entry);
 }
 
-static int redis_number(const char *name)
+static int redis_id(const char *name)
 {
     const char *const *found = bsearch(name, REDIS_COMMANDS, REDIS_COMMANDS_COUNT,
                                        sizeof(REDIS_COMMANDS[0]), compare_name);
@@ -30,9 +30,9 @@ static int redis_number(const char *name)
 
 unsigned acl_command_id(const struct command *command)
 {
-    int number = redis_number(command->name);
+    int id = redis_id(command->name);
 
-    return number >= 0 ? (unsigned)number : REDIS_COMMANDS_COUNT + command_number(command);
+    return id >= 0 ? (unsigned)id : REDIS_COMMANDS_COUNT + command_number(command);
 }
 
 unsigned acl_command_ids_count(void)
@@ -43,32 +43,31 @@ unsigned acl_command_ids_count(void)
     return count;
 }
 
-const char *acl_command_name(unsigned number)
+const char *acl_command_name(unsigned id)
 {
-    if (number < REDIS_COMMANDS_COUNT) {
-        return REDIS_COMMANDS[number];
+    if (id < REDIS_COMMANDS_COUNT) {
+        return REDIS_COMMANDS[id];
     }
-    const char *name = COMMANDS[number - REDIS_COMMANDS_COUNT].name;
-    return redis_number(name) >= 0 ? NULL : name;
+    const char *name = COMMANDS[id - REDIS_COMMANDS_COUNT].name;
+    return redis_id(name) >= 0 ? NULL : name;
 }
 
-bool acl_command_in_category(unsigned number, unsigned category)
+bool acl_command_in_category(unsigned id, unsigned category)
 {
-    return number < REDIS_COMMANDS_COUNT
-               ? (ACL_REDIS_CATEGORIES[number] >> category & 1) != 0
-               : command_has_word(COMMANDS[number - REDIS_COMMANDS_COUNT].acl,
-                                  bytes_of(ACL_CATEGORY_NAMES[category]));
+    return id < REDIS_COMMANDS_COUNT ? (ACL_REDIS_CATEGORIES[id] >> category & 1) != 0
+                                     : command_has_word(COMMANDS[id - REDIS_COMMANDS_COUNT].acl,
+                                                        bytes_of(ACL_CATEGORY_NAMES[category]));
 }
 
-static bool is_sub_of(const char *name, const char *container)
+static bool is_subcommand_of(const char *name, const char *container)
 {
     size_t size = strlen(container);
 
     return strncmp(name, container, size) == 0 && name[size] == '|';
 }
 
-/* By the name as rules have it, "config|get", in any mixture of case. -1: there is none. */
-static int find_number(struct bytes name)
+/* Return the id of a command such as "config|get", ignoring case, or -1. */
+static int find_id(struct bytes name)
 {
     for (unsigned i = 0; i < acl_command_ids_count(); i++) {
         if (acl_command_name(i) != NULL && bytes_equal_nocase(name, acl_command_name(i))) {
@@ -78,20 +77,19 @@ static int find_number(struct bytes name)
     return -1;
 }
 
-static bool is_container(unsigned number)
+static bool is_container(unsigned id)
 {
     for (unsigned i = 0; i < acl_command_ids_count(); i++) {
         if (acl_command_name(i) != NULL &&
-            is_sub_of(acl_command_name(i), acl_command_name(number))) {
+            is_subcommand_of(acl_command_name(i), acl_command_name(id))) {
             return true;
         }
     }
     return false;
 }
 
-/* ---- Lists of texts ---- */
+/* ---- Entry lists ---- */
 
-/* The next one behind `*entry`, which begins as {0}. */
 bool acl_next_entry(const struct buf *list, struct acl_entry *entry)
 {
     size_t at = entry->text.data == NULL ? 0 : entry->at + 8 + entry->text.size;
@@ -124,7 +122,7 @@ struct acl_selector *acl_selector_new(void)
     list_init(&selector->link);
     buf_init(&selector->keys, ACL_LIST_SIZE_MAX);
     buf_init(&selector->channels, ACL_LIST_SIZE_MAX);
-    buf_init(&selector->firsts, ACL_LIST_SIZE_MAX);
+    buf_init(&selector->first_args, ACL_LIST_SIZE_MAX);
     return selector;
 }
 
@@ -133,7 +131,7 @@ void acl_selector_free(struct acl_selector *selector)
     list_remove(&selector->link);
     buf_release(&selector->keys);
     buf_release(&selector->channels);
-    buf_release(&selector->firsts);
+    buf_release(&selector->first_args);
     mem_free(selector);
 }
 
@@ -146,50 +144,51 @@ struct acl_selector *acl_selector_copy(const struct acl_selector *from)
     list_init(&to->link);
     to->keys = empty.keys;
     to->channels = empty.channels;
-    to->firsts = empty.firsts;
+    to->first_args = empty.first_args;
     buf_put_bytes(&to->keys, buf_bytes(&from->keys));
     buf_put_bytes(&to->channels, buf_bytes(&from->channels));
-    buf_put_bytes(&to->firsts, buf_bytes(&from->firsts));
+    buf_put_bytes(&to->first_args, buf_bytes(&from->first_args));
     return to;
 }
 
-static void put_bit(struct acl_selector *selector, unsigned number, bool allow)
+static void set_bit(struct acl_selector *selector, unsigned id, bool allow)
 {
-    uint64_t bit = (uint64_t)1 << number % 64;
+    uint64_t bit = (uint64_t)1 << id % 64;
 
-    selector->commands[number / 64] =
-        allow ? selector->commands[number / 64] | bit : selector->commands[number / 64] & ~bit;
+    selector->commands[id / 64] =
+        allow ? selector->commands[id / 64] | bit : selector->commands[id / 64] & ~bit;
     selector->any_command = selector->any_command && allow;
 }
 
-/* Names are sorted, so subcommands follow; and some of them are only here. */
-static void put_subs(struct acl_selector *selector, unsigned number, bool allow)
+/* Allow or deny the subcommands of a command. Those of Redis follow the command in name order,
+ * and Ringfort may add its own. */
+static void set_subcommands(struct acl_selector *selector, unsigned id, bool allow)
 {
-    const char *name = acl_command_name(number);
-    unsigned next = number + 1;
+    const char *name = acl_command_name(id);
+    unsigned next = id + 1;
 
-    for (; next < REDIS_COMMANDS_COUNT && is_sub_of(acl_command_name(next), name); next++) {
-        put_bit(selector, next, allow);
+    for (; next < REDIS_COMMANDS_COUNT && is_subcommand_of(acl_command_name(next), name); next++) {
+        set_bit(selector, next, allow);
     }
-    if (number < REDIS_COMMANDS_COUNT && next == number + 1) {
-        return; /* It has none. */
+    if (id < REDIS_COMMANDS_COUNT && next == id + 1) {
+        return; /* The command has no subcommands. */
     }
     for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_sub_of(COMMANDS[i].name, name)) {
-            put_bit(selector, acl_command_id(COMMANDS + i), allow);
+        if (is_subcommand_of(COMMANDS[i].name, name)) {
+            set_bit(selector, acl_command_id(COMMANDS + i), allow);
         }
     }
 }
 
-void acl_selector_set_command(struct acl_selector *selector, unsigned number, bool allow)
+void acl_selector_set_command(struct acl_selector *selector, unsigned id, bool allow)
 {
     struct acl_entry entry = {0};
 
-    put_bit(selector, number, allow);
-    put_subs(selector, number, allow);
-    while (acl_next_entry(&selector->firsts, &entry)) {
-        if (entry.tag == number) {
-            be32_set(selector->firsts.data + entry.at, UINT32_MAX); /* Of no command. */
+    set_bit(selector, id, allow);
+    set_subcommands(selector, id, allow);
+    while (acl_next_entry(&selector->first_args, &entry)) {
+        if (entry.tag == id) {
+            be32_set(selector->first_args.data + entry.at, UINT32_MAX); /* Matches no command id. */
         }
     }
 }
@@ -206,8 +205,8 @@ void acl_selector_set_category(struct acl_selector *selector, unsigned category,
 void acl_selector_set_all(struct acl_selector *selector, bool allow)
 {
     memset(selector->commands, allow ? 255 : 0, sizeof(selector->commands));
-    selector->any_command = selector->later = allow;
-    buf_clear(&selector->firsts);
+    selector->any_command = selector->allows_future = allow;
+    buf_clear(&selector->first_args);
 }
 
 /* ---- Rules ---- */
@@ -229,8 +228,8 @@ const char *const ACL_ERROR_TEXTS[] = {
         "hexadecimal characters",
     [ACL_ERROR_SUBCOMMAND_FIRST_ARG] = "Allowing first-arg of a subcommand is not supported",
     [ACL_ERROR_LIMIT] =
-        "a user's passwords, keys and channels take 64 KB each at most, its first-argument "
-        "rules 1 KB, and it has 32 selectors",
+        "limit exceeded: a user can have 64 KB each of passwords, key patterns and channel "
+        "patterns, 1 KB of first-argument rules, and 32 selectors",
 };
 
 bool acl_has_spaces(struct bytes text)
@@ -243,7 +242,6 @@ bool acl_has_spaces(struct bytes text)
     return false;
 }
 
-/* Words of rules end before a zero byte, as in Redis. */
 struct bytes acl_until_nul(struct bytes text)
 {
     const uint8_t *end = text.size == 0 ? NULL : memchr(text.data, '\0', text.size);
@@ -256,7 +254,7 @@ struct bytes acl_skip(struct bytes text, size_t size)
     return (struct bytes){text.data + size, text.size - size};
 }
 
-/* ~pattern, %R~pattern, %W~pattern */
+/* Apply a ~pattern, %R~pattern or %W~pattern rule. */
 static enum acl_error add_key(struct acl_selector *selector, struct bytes rule)
 {
     struct acl_entry entry = {0};
@@ -307,30 +305,30 @@ static enum acl_error add_channel(struct acl_selector *selector, struct bytes pa
     return add_entry(&selector->channels, 0, pattern) ? ACL_OK : ACL_ERROR_LIMIT;
 }
 
-/* +select|0 allows a command with this first argument only. */
-static enum acl_error add_first(struct acl_selector *selector, unsigned number, struct bytes first)
+/* Apply a rule such as +select|0, which allows a command with one first argument only. */
+static enum acl_error add_first_arg(struct acl_selector *selector, unsigned id, struct bytes first)
 {
     struct acl_entry entry = {0};
 
-    while (acl_next_entry(&selector->firsts, &entry)) {
-        if (entry.tag == number && entry.text.size == first.size &&
+    while (acl_next_entry(&selector->first_args, &entry)) {
+        if (entry.tag == id && entry.text.size == first.size &&
             strncasecmp((const char *)entry.text.data, (const char *)first.data, first.size) == 0) {
             return ACL_OK;
         }
     }
-    bool fits = selector->firsts.size + first.size <= ACL_FIRST_ARGS_SIZE_MAX;
-    return fits && add_entry(&selector->firsts, number, first) ? ACL_OK : ACL_ERROR_LIMIT;
+    bool fits = selector->first_args.size + first.size <= ACL_FIRST_ARGS_SIZE_MAX;
+    return fits && add_entry(&selector->first_args, id, first) ? ACL_OK : ACL_ERROR_LIMIT;
 }
 
-/* +command, +command|sub, -command, -command|sub */
-static enum acl_error put_command(struct acl_selector *selector, struct bytes name, bool allow)
+/* Apply a +command, +command|subcommand, -command or -command|subcommand rule. */
+static enum acl_error apply_command(struct acl_selector *selector, struct bytes name, bool allow)
 {
     const uint8_t *bar = name.size == 0 ? NULL : memrchr(name.data, '|', name.size);
-    int number = find_number(name);
+    int id = find_id(name);
 
     if (bar != NULL && allow) {
         struct bytes head = {name.data, (size_t)(bar - name.data)};
-        int container = find_number(head);
+        int container = find_id(head);
         if (container < 0) {
             return ACL_ERROR_UNKNOWN_NAME;
         }
@@ -341,17 +339,17 @@ static enum acl_error put_command(struct acl_selector *selector, struct bytes na
             return ACL_ERROR_SYNTAX;
         }
         if (!is_container((unsigned)container)) {
-            return add_first(selector, (unsigned)container, acl_skip(name, head.size + 1));
+            return add_first_arg(selector, (unsigned)container, acl_skip(name, head.size + 1));
         }
     }
-    if (number < 0) {
+    if (id < 0) {
         return ACL_ERROR_UNKNOWN_NAME;
     }
-    acl_selector_set_command(selector, (unsigned)number, allow);
+    acl_selector_set_command(selector, (unsigned)id, allow);
     return ACL_OK;
 }
 
-static enum acl_error put_category(struct acl_selector *selector, struct bytes name, bool allow)
+static enum acl_error apply_category(struct acl_selector *selector, struct bytes name, bool allow)
 {
     for (unsigned i = 0; i < ACL_CATEGORIES; i++) {
         if (bytes_equal_nocase(name, ACL_CATEGORY_NAMES[i])) {
@@ -362,43 +360,42 @@ static enum acl_error put_category(struct acl_selector *selector, struct bytes n
     return ACL_ERROR_UNKNOWN_NAME;
 }
 
-/* A rule about commands, keys or channels. */
 enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes rule)
 {
-    struct bytes word = acl_until_nul(rule);
-    uint8_t first = word.size == 0 ? 0 : word.data[0];
+    struct bytes keyword = acl_until_nul(rule);
+    uint8_t first = keyword.size == 0 ? 0 : keyword.data[0];
 
-    if (bytes_equal_nocase(word, "allkeys") || bytes_equal_nocase(word, "~*") ||
-        bytes_equal_nocase(word, "resetkeys")) {
+    if (bytes_equal_nocase(keyword, "allkeys") || bytes_equal_nocase(keyword, "~*") ||
+        bytes_equal_nocase(keyword, "resetkeys")) {
         selector->any_key = first != 'r' && first != 'R';
         buf_clear(&selector->keys);
-    } else if (bytes_equal_nocase(word, "allchannels") || bytes_equal_nocase(word, "&*") ||
-               bytes_equal_nocase(word, "resetchannels")) {
+    } else if (bytes_equal_nocase(keyword, "allchannels") || bytes_equal_nocase(keyword, "&*") ||
+               bytes_equal_nocase(keyword, "resetchannels")) {
         selector->any_channel = first != 'r' && first != 'R';
         buf_clear(&selector->channels);
-    } else if (bytes_equal_nocase(word, "allcommands") || bytes_equal_nocase(word, "+@all")) {
+    } else if (bytes_equal_nocase(keyword, "allcommands") || bytes_equal_nocase(keyword, "+@all")) {
         acl_selector_set_all(selector, true);
-    } else if (bytes_equal_nocase(word, "nocommands") || bytes_equal_nocase(word, "-@all")) {
+    } else if (bytes_equal_nocase(keyword, "nocommands") || bytes_equal_nocase(keyword, "-@all")) {
         acl_selector_set_all(selector, false);
     } else if (first == '~' || first == '%') {
         return add_key(selector, rule);
     } else if (first == '&') {
         return add_channel(selector, acl_skip(rule, 1));
-    } else if ((first == '+' || first == '-') && word.size > 1 && word.data[1] == '@') {
-        return put_category(selector, acl_skip(word, 2), first == '+');
+    } else if ((first == '+' || first == '-') && keyword.size > 1 && keyword.data[1] == '@') {
+        return apply_category(selector, acl_skip(keyword, 2), first == '+');
     } else if (first == '+' || first == '-') {
-        return put_command(selector, acl_skip(word, 1), first == '+');
+        return apply_command(selector, acl_skip(keyword, 1), first == '+');
     } else {
         return ACL_ERROR_SYNTAX;
     }
     return ACL_OK;
 }
 
-/* ---- May it be done? ---- */
+/* ---- Permission checks ---- */
 
-/* Some commands are allowed with a first argument only. */
-static bool allows_first(const struct acl_selector *selector, unsigned number,
-                         const struct command *command, const struct bytes *argv, uint32_t argc)
+/* Return whether a first-argument rule allows the request. */
+static bool allows_first_arg(const struct acl_selector *selector, unsigned id,
+                             const struct command *command, const struct bytes *argv, uint32_t argc)
 {
     struct acl_entry entry = {0};
     uint32_t at = strchr(command->name, '|') == NULL ? 1 : 2;
@@ -406,8 +403,8 @@ static bool allows_first(const struct acl_selector *selector, unsigned number,
 
     given = acl_until_nul(
         (struct bytes){given.data, MIN(given.size, (size_t)ACL_FIRST_ARGS_SIZE_MAX + 1)});
-    while (acl_next_entry(&selector->firsts, &entry)) {
-        if (entry.tag == number && at < argc && given.size == entry.text.size &&
+    while (acl_next_entry(&selector->first_args, &entry)) {
+        if (entry.tag == id && at < argc && given.size == entry.text.size &&
             strncasecmp((const char *)given.data, (const char *)entry.text.data, given.size) == 0) {
             return true;
         }
@@ -437,7 +434,7 @@ static bool allows_key(const struct acl_selector *selector, struct bytes key, ui
     return false;
 }
 
-/* What a command does with its keys, by the flags that COMMAND tells of them. */
+/* Return the key permissions that a command needs, from the flags of its key specification. */
 static uint32_t access_of(const char *flags)
 {
     bool writes = strstr(flags, "insert") != NULL || strstr(flags, "delete") != NULL ||
@@ -461,7 +458,8 @@ bool acl_selector_allows_channel(const struct acl_selector *selector, struct byt
     return selector->any_channel;
 }
 
-/* Which arguments are channels: first..last; 0: none. */
+/* Return the index of the first channel argument, or 0 if there is none. Set `*last` to the
+ * index of the last one. */
 static uint32_t channels_of(const struct command *command, uint32_t argc, uint32_t *last)
 {
     static const char *const NAMES[] = {"subscribe", "psubscribe", "ssubscribe"};
@@ -486,9 +484,9 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
     uint32_t last;
 
     if (!selector->any_command && !always) {
-        unsigned number = acl_command_id(command);
-        if (!acl_selector_has_command(selector, number) &&
-            !allows_first(selector, number, command, argv, argc)) {
+        unsigned id = acl_command_id(command);
+        if (!acl_selector_has_command(selector, id) &&
+            !allows_first_arg(selector, id, command, argv, argc)) {
             return ACL_DENIED_COMMAND;
         }
     }

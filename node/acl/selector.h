@@ -1,26 +1,26 @@
-/* node/acl/selector.h - one set of rules of a user (node/acl/acl.h): commands, keys, channels.
+/* node/acl/selector.h - one set of command, key and channel permissions of an ACL user.
  *
- * A command has a number: first come those of Redis 7.0, by name, then our own. So a set knows also
- * what is missing here.
+ * Command permissions are a bitmap indexed by command id. The commands of Redis 7.0 come first,
+ * in name order, including those that Ringfort lacks. Ringfort's own commands follow.
  *
- * For acl*.c and the ACL commands. Pure. */
+ * Only node/acl/ and the ACL commands use this header. Pure. */
 #pragma once
 
 #include "node/acl/acl.h"
 
 enum { ACL_COMMAND_IDS_MAX = 640, ACL_CATEGORIES = 21 };
 
-/* What may be done with a key. */
+/* The permissions on a key, as bit flags. */
 enum acl_access { ACL_READ = 1, ACL_WRITE = 2 };
 
 struct acl_selector {
     struct list link;
     bool any_command, any_key, any_channel;
-    bool later; /* Began with all commands: those of later versions are allowed, too. */
+    bool allows_future; /* The rules start from +@all, so future commands are allowed too. */
     uint64_t commands[ACL_COMMAND_IDS_MAX / 64];
-    /* Texts, see acl_next_entry. The tag of a key's pattern says what may be done with it; that of
-     * a first argument is the number of the command that is allowed with such only. */
-    struct buf keys, channels, firsts;
+    /* Lists of struct acl_entry. The tag of a key pattern is its enum acl_access. The tag of a
+     * first argument is the id of the command that is allowed with that argument. */
+    struct buf keys, channels, first_args;
 };
 
 enum acl_error {
@@ -34,61 +34,72 @@ enum acl_error {
     ACL_ERROR_SUBCOMMAND_FIRST_ARG,
     ACL_ERROR_LIMIT,
 };
-/* What is wrong with a rule, in Redis's words. */
+/* The message for each enum acl_error. */
 extern const char *const ACL_ERROR_TEXTS[];
 
+/* Return a selector that allows nothing. The caller frees it with acl_selector_free. */
 struct acl_selector *acl_selector_new(void);
+/* Unlink the selector from its list and free it. */
 void acl_selector_free(struct acl_selector *selector);
+/* Return an unlinked deep copy. The caller frees it with acl_selector_free. */
 struct acl_selector *acl_selector_copy(const struct acl_selector *from);
-/* Add one rule about commands, keys or channels. */
+/* Apply one command, key or channel rule. On error the selector is unchanged. */
 enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes rule);
-/* See acl_check. */
+/* Check a request against this selector. If a key or channel is denied, `*at` is its index in
+ * `argv`. Matching consumes `*budget`, and the request is denied if the budget runs out. */
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
                                    uint32_t argc, uint32_t *at, uint64_t *budget);
+/* Return whether the selector allows a channel or pattern; see acl_may_subscribe. */
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
                                  bool is_pattern, uint64_t *budget);
 
-/* ---- Numbers of commands ---- */
+/* ---- Command ids ---- */
 
 extern const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES];
-/* Of REDIS_COMMANDS, in their order: a bit for each category (node/acl/categories.c). */
+/* A bitmap of categories for each entry of REDIS_COMMANDS. */
 extern const uint32_t ACL_REDIS_CATEGORIES[];
 
-/* Numbers are below this; not each of them is a command. */
+/* Return the upper bound of command ids. Some ids below the bound are unused. */
 unsigned acl_command_ids_count(void);
+/* Return the id of a command. */
 unsigned acl_command_id(const struct command *command);
-/* The full name of a command, as "config|get"; NULL: this is the number of none. */
-const char *acl_command_name(unsigned number);
-bool acl_command_in_category(unsigned number, unsigned category);
-static inline bool acl_selector_has_command(const struct acl_selector *selector, unsigned number)
+/* Return the full name of a command, such as "config|get", or NULL if the id is unused. */
+const char *acl_command_name(unsigned id);
+/* Return whether a command belongs to a category, which is an index into ACL_CATEGORY_NAMES. */
+bool acl_command_in_category(unsigned id, unsigned category);
+/* Return whether the selector allows a command with any first argument. */
+static inline bool acl_selector_has_command(const struct acl_selector *selector, unsigned id)
 {
-    return (selector->commands[number / 64] >> number % 64 & 1) != 0;
+    return (selector->commands[id / 64] >> id % 64 & 1) != 0;
 }
-/* Allow a command with its subcommands, or forbid it. */
-void acl_selector_set_command(struct acl_selector *selector, unsigned number, bool allow);
-/* The same for all of a category. */
+/* Allow or deny a command and its subcommands, and drop the command's first-argument rules. */
+void acl_selector_set_command(struct acl_selector *selector, unsigned id, bool allow);
+/* Allow or deny every command of a category. */
 void acl_selector_set_category(struct acl_selector *selector, unsigned category, bool allow);
-/* All commands, or none. */
+/* Allow or deny all commands, and drop all first-argument rules. */
 void acl_selector_set_all(struct acl_selector *selector, bool allow);
 
-/* ---- Words ---- */
+/* ---- Entry lists and rule text ---- */
 
-/* Of a list of texts in a buffer: each a tag u32, a size u32 and bytes. */
+/* One entry of a list that is stored in a buffer as: tag u32 | size u32 | bytes. */
 struct acl_entry {
-    size_t at; /* Of its tag. */
+    size_t at; /* The offset of the entry in the buffer. */
     uint32_t tag;
     struct bytes text;
 };
-/* The next one behind `*entry`, which begins as {0}. False: that was the last. */
+/* Advance `*entry`, which starts as {0}, to the next entry. Return false at the end of the list. */
 bool acl_next_entry(const struct buf *list, struct acl_entry *entry);
+/* Return whether the text contains white space or a NUL. */
 bool acl_has_spaces(struct bytes text);
-/* Words of rules end before a zero byte, as in Redis. */
+/* Return the text before its first NUL. Redis ends keywords and command names there. */
 struct bytes acl_until_nul(struct bytes text);
-/* Without its first `size` bytes. */
+/* Return the text without its first `size` bytes, which must exist. */
 struct bytes acl_skip(struct bytes text, size_t size);
 
-/* Parts of what acl_describe tells: `-@all +get`; `~a* %R~b*`; `&news` (node/acl/describe.c). */
+/* Append the selector's command rules, such as `-@all +get`. */
 void acl_describe_commands(const struct acl_selector *selector, struct buf *out);
+/* Append the selector's key rules, such as `~a* %R~b*`. */
 void acl_describe_keys(const struct acl_selector *selector, struct buf *out);
+/* Append the selector's channel rules, such as `&news`. */
 void acl_describe_channels(const struct acl_selector *selector, struct buf *out);

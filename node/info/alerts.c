@@ -24,6 +24,7 @@ static const struct {
     [ALERT_CLOCK_SKEW] = {"clock_skew", "clock"},
 };
 
+/* The list of alerts under construction. */
 struct collector {
     struct clients *clients;
     const struct view *view;
@@ -125,6 +126,7 @@ static void check_local_data(struct collector *to)
     }
 }
 
+/* `awaited` means that a handoff cannot finish without this member. */
 static void check_down(struct collector *to, uint16_t index, bool awaited)
 {
     const struct view_member *member = &to->view->members[index];

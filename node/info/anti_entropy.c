@@ -1,4 +1,5 @@
-/* node/info/anti_entropy.c - the section # Repair of INFO: what brings replicas together again. */
+/* node/info/anti_entropy.c - the repair section of INFO: anti-entropy, partition transfer and
+ * scrub. */
 #include "node/info/info.h"
 
 #include "node/command/clients.h"

@@ -1,5 +1,4 @@
-/* node/info/gossip.c - what the members agree on about each other: who is up, suspected or dead,
- * since when, and on whose word. */
+/* node/info/gossip.c - the gossip state of each member, for INFO and RF.STATUS. */
 #include "node/info/info.h"
 
 #include <stdio.h>
@@ -7,23 +6,23 @@
 
 typedef unsigned long long ull;
 
-static const char *state_word(const struct verdict *verdict)
+static const char *state_name(const struct verdict *verdict)
 {
-    static const char *const WORDS[] = {
+    static const char *const NAMES[] = {
         [RUMOR_ALIVE] = "alive",
         [RUMOR_SUSPECT] = "suspect",
         [RUMOR_DEAD] = "dead",
         [RUMOR_LEFT] = "stopped",
     };
 
-    return verdict->is_known ? WORDS[verdict->state] : "unknown";
+    return verdict->is_known ? NAMES[verdict->state] : "unknown";
 }
 
 void info_put_verdict(const struct verdict *verdict, struct buf *out)
 {
     char age[24];
 
-    buf_printf(out, "%s", state_word(verdict));
+    buf_printf(out, "%s", state_name(verdict));
     if (verdict->state != RUMOR_ALIVE) {
         info_age_text(verdict->since_ms, age);
         buf_printf(out, " for %s", age);
@@ -36,7 +35,7 @@ void info_put_verdict(const struct verdict *verdict, struct buf *out)
 void info_put_verdict_json(const struct verdict *verdict, struct buf *out)
 {
     buf_printf(out, "\"gossip\":\"%s\",\"gossip_since_ms\":%llu,\"reported_by\":[",
-               state_word(verdict), (ull)verdict->since_ms);
+               state_name(verdict), (ull)verdict->since_ms);
     for (const char *at = verdict->accusers; *at != '\0';) {
         size_t size = strcspn(at, " ");
         buf_printf(out, "%s\"%.*s\"", at == verdict->accusers ? "" : ",", (int)size, at);
@@ -74,7 +73,7 @@ void info_put_gossip(struct clients *clients, enum listener_mode listener_mode, 
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct verdict *verdict = &view->members[i].verdict;
         buf_printf(out, "gossip_member%u:name=%s,state=%s,since_ms=%llu,reported_by=", i,
-                   view->members[i].name, state_word(verdict), (ull)verdict->since_ms);
+                   view->members[i].name, state_name(verdict), (ull)verdict->since_ms);
         for (const char *at = verdict->accusers; *at != '\0'; at++) {
             buf_put_u8(out, *at == ' ' ? '+' : (uint8_t)*at);
         }

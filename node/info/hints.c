@@ -1,5 +1,4 @@
-/* node/info/hints.c - INFO's section of hints: what this node keeps for owners that are down, and
- * how many of the writes that it coordinated fallbacks helped to finish. */
+/* node/info/hints.c - the hints section of INFO: sloppy quorums and hinted handoff. */
 #include "node/info/info.h"
 
 void info_put_hints(struct clients *clients, enum listener_mode listener_mode, struct buf *out)

@@ -50,7 +50,7 @@ static void put_clients(struct clients *clients, enum listener_mode listener_mod
                clients->sessions_count, clients->options->max_clients);
     size_t input_max = 0;
     uint64_t output_max = 0;
-    unsigned blocked = 0; /* By CLIENT PAUSE: no command blocks by itself. */
+    unsigned blocked = 0; /* Only CLIENT PAUSE blocks a client. */
     LIST_FOR (item, &clients->all) {
         const struct session *session = CONTAINER_OF(item, struct session, link);
         blocked += session->block == BLOCK_PAUSE;
@@ -102,10 +102,10 @@ static void put_modules(struct clients *clients, enum listener_mode listener_mod
 {
     MAYBE(listener_mode == LISTENER_STANDALONE);
     MAYBE(clients->draining);
-    MAYBE(out->size > 0); /* There are none; the header stands alone, as in Redis. */
+    MAYBE(out->size > 0); /* Ringfort has no modules. */
 }
 
-/* usec is the time from the request to its reply, which includes other nodes and the disk. */
+/* usec is the time from request to reply, including waits for replicas and disks. */
 static void put_commandstats(struct clients *clients, enum listener_mode listener_mode,
                              struct buf *out)
 {
@@ -229,7 +229,7 @@ static void put_quorum(struct clients *clients, struct buf *out)
     }
 }
 
-static void put_shell(struct clients *clients, struct buf *out)
+static void put_process_stats(struct clients *clients, struct buf *out)
 {
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
 
@@ -260,7 +260,7 @@ static void put_shell(struct clients *clients, struct buf *out)
                storage->write_stopped, (ull)storage->write_delayed_rate);
 }
 
-/* As the dashboard and RF.STATUS show them; `# Gossip` has on whose word. */
+/* The states are those of RF.STATUS. The gossip section adds the reporters of a failure. */
 static void put_member_states(const struct view *view, struct buf *out)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
@@ -306,18 +306,18 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
                (ull)clients->pubsub.published, (ull)clients->pubsub.delivered,
                (ull)view->peer_publishes_dropped);
     put_quorum(clients, out);
-    put_shell(clients, out);
+    put_process_stats(clients, out);
 }
 
 /* ---- # Keyspace ---- */
 
-/* The slots that the cluster face shows as this node's, as if those of each member followed those
- * of the one before. */
+/* A node's share of the slots, as a range in which the shares of all members are laid end to
+ * end. */
 struct share {
     unsigned first, end;
 };
 
-static struct share share_of_node(const struct view *view, enum listener_mode listener_mode)
+static struct share slot_share_of(const struct view *view, enum listener_mode listener_mode)
 {
     struct share share = {0, 0};
 
@@ -332,8 +332,8 @@ static struct share share_of_node(const struct view *view, enum listener_mode li
     return share;
 }
 
-/* The counts are of the whole cluster, and tools add up what all nodes say: so nothing is lost
- * between them by rounding. */
+/* Append this node's share of the cluster-wide counts. Tools add up the shares of all nodes, so
+ * the rounding must preserve the sum. */
 static void put_database(unsigned database, uint64_t keys, uint64_t expires, uint64_t ttl_ms,
                          struct share share, struct buf *out)
 {
@@ -350,7 +350,7 @@ static void put_database(unsigned database, uint64_t keys, uint64_t expires, uin
 static void put_keyspace(struct clients *clients, enum listener_mode listener_mode,
                          const struct count_result *counts, struct buf *out)
 {
-    struct share share = share_of_node(clients_view(clients), listener_mode);
+    struct share share = slot_share_of(clients_view(clients), listener_mode);
     struct quorum_stats stats;
 
     if (counts == NULL || counts->outcome != OUTCOME_DONE) {
@@ -389,24 +389,24 @@ static const struct {
 
 enum {
     INFO_EVERYTHING = (1 << ARRAY_COUNT(SECTIONS)) - 1,
-    INFO_ALL = INFO_EVERYTHING, /* The header of modules too, as in Redis. */
+    INFO_ALL = INFO_EVERYTHING, /* Includes modules, as in Redis. */
     INFO_DEFAULT = INFO_EVERYTHING & ~(INFO_COMMANDSTATS | INFO_LATENCYSTATS),
 };
 
-unsigned info_sections(const struct bytes *words, uint32_t count)
+unsigned info_sections(const struct bytes *names, uint32_t count)
 {
     unsigned sections = count == 0 ? INFO_DEFAULT : 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        if (bytes_match_option(words[i], "default")) {
+        if (bytes_match_option(names[i], "default")) {
             sections |= INFO_DEFAULT;
-        } else if (bytes_match_option(words[i], "all")) {
+        } else if (bytes_match_option(names[i], "all")) {
             sections |= INFO_ALL;
-        } else if (bytes_match_option(words[i], "everything")) {
+        } else if (bytes_match_option(names[i], "everything")) {
             sections |= INFO_EVERYTHING;
         }
         for (unsigned j = 0; j < ARRAY_COUNT(SECTIONS); j++) {
-            sections |= bytes_match_option(words[i], SECTIONS[j].name) ? 1U << j : 0;
+            sections |= bytes_match_option(names[i], SECTIONS[j].name) ? 1U << j : 0;
         }
     }
     return sections;

@@ -29,7 +29,7 @@ enum info_section {
 };
 
 /* The sections that words name ("default", "all", "everything" included); unknown ones are none. */
-unsigned info_sections(const struct bytes *words, uint32_t count);
+unsigned info_sections(const struct bytes *names, uint32_t count);
 /* Append the sections. `counts` may be NULL: the keys are not known just now. */
 void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out);

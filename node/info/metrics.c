@@ -1,6 +1,5 @@
-/* node/info/metrics.c - the pages that tools read by HTTP: /healthz, /readyz, /metrics, and what
- * the dashboard shows. Pure: all that a page says comes from the same places as INFO and RF.STATUS.
- */
+/* node/info/metrics.c - the HTTP endpoints for health checks, metrics and the dashboard. Their
+ * data comes from the same functions as INFO and RF.STATUS. Pure. */
 #include "node/command/dispatch.h"
 #include "node/info/alerts.h"
 #include "node/info/info.h"
@@ -26,7 +25,7 @@ static bool is_number(struct bytes text)
     return digits > 0 && points <= 1;
 }
 
-/* Each field of INFO that is a number, by its own name. */
+/* Export each numeric INFO field with the prefix ringfort_. */
 static void put_numbers(struct clients *clients, struct buf *out)
 {
     const struct bytes all = BYTES_LITERAL("default");
@@ -69,8 +68,8 @@ static void put_commands(struct clients *clients, struct buf *out)
     }
 }
 
-/* By this node's own connections, and as the members agree. Who has left is in none: nobody should
- * be woken for it. */
+/* Export the state of each member. Members that have left are omitted, so that they trigger no
+ * alerting rule. */
 static void put_members(const struct view *view, struct buf *out)
 {
     buf_printf(out, "# TYPE ringfort_member_live gauge\n");
@@ -119,10 +118,10 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
 {
     ASSERT(clients->depth == 0);
-    arena_reset(&clients->arena); /* It holds the alerts of the previous page. */
+    arena_reset(&clients->arena); /* Frees the previous response's alerts. */
     clients->now = now;
     if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
-        buf_printf(out, "ok\n"); /* This process answers; whether it should get work says readyz. */
+        buf_printf(out, "ok\n"); /* Liveness only; /readyz reports readiness. */
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/readyz"))) {

@@ -1,5 +1,5 @@
-/* node/info/process.c - INFO's sections of Redis that are about this process: memory, persistence,
- * statistics. What a node does not do is 0, as in a Redis that does not do it either. */
+/* node/info/process.c - the memory, persistence and stats sections of INFO. Fields for features
+ * that Ringfort lacks are constants, because monitoring tools expect them. */
 #include "node/info/info.h"
 
 typedef unsigned long long ull;
@@ -37,7 +37,7 @@ static const char MEMORY[] =
     "mem_clients_slaves:0 mem_cluster_links:0 mem_aof_buffer:0 mem_allocator:libc "
     "active_defrag_running:0 lazyfree_pending_objects:0 lazyfreed_objects:0";
 
-/* Fields with a space between, as lines. */
+/* Append space-separated fields, one per line. */
 static void put_constants(struct buf *out, const char *fields)
 {
     for (; *fields != '\0'; fields++) {
@@ -50,7 +50,7 @@ static void put_constants(struct buf *out, const char *fields)
     buf_put(out, "\r\n", 2);
 }
 
-/* "1.02M", as Redis writes sizes for people. */
+/* Append a size in Redis's human-readable form, such as "1.02M". */
 static void put_human(struct buf *out, const char *name, uint64_t bytes)
 {
     static const char UNITS[] = "KMGTPE";
@@ -81,13 +81,13 @@ void info_put_memory(struct clients *clients, enum listener_mode listener_mode, 
     uint64_t resident = shell == NULL ? 0 : shell->resident_bytes;
     uint64_t above = resident > used ? resident - used : 0;
     uint64_t total = shell == NULL ? 0 : shell->machine_bytes;
-    uint64_t of_clients = 0;
+    uint64_t clients_bytes = 0;
     struct quorum_stats quorum;
 
     MAYBE(listener_mode == LISTENER_STANDALONE);
     clients->io.quorum_stats(clients->io.context, &quorum);
     LIST_FOR (item, &clients->all) {
-        of_clients += session_memory(CONTAINER_OF(item, struct session, link));
+        clients_bytes += session_memory(CONTAINER_OF(item, struct session, link));
     }
     uint64_t dataset = MIN(quorum.cache_bytes, used);
     buf_printf(out, "used_memory:%llu\r\n", (ull)used);
@@ -112,7 +112,7 @@ void info_put_memory(struct clients *clients, enum listener_mode listener_mode, 
     put_human(out, "total_system_memory_human", total);
     buf_printf(out, "mem_fragmentation_ratio:%.2f\r\nmem_fragmentation_bytes:%llu\r\n",
                ratio(resident, used), (ull)above);
-    buf_printf(out, "mem_clients_normal:%llu\r\n", (ull)of_clients);
+    buf_printf(out, "mem_clients_normal:%llu\r\n", (ull)clients_bytes);
     put_constants(out, MEMORY);
 }
 
@@ -122,7 +122,7 @@ void info_put_persistence(struct clients *clients, enum listener_mode listener_m
     const struct view *view = clients_view(clients);
 
     MAYBE(listener_mode == LISTENER_STANDALONE);
-    /* ioredis sends nothing for a second where it reads loading:1. */
+    /* ioredis sends nothing for a second after it reads loading:1. */
     bool loading = !view->ready && !hold_is_start(clients, view);
     buf_printf(out, "loading:%d\r\n", loading);
     if (loading) {

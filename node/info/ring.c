@@ -7,13 +7,12 @@
 #include <string.h>
 
 enum {
-    RADIUS = 10, /* Rows from the middle to the first owners. */
+    RADIUS = 10, /* Rows from the center to the outermost circle. */
     BAR_SIZE = 24,
 };
 
 static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 
-/* Who serves the partition: new owners are shown once they have joined. */
 const struct configured_set *info_ring_owners(const struct view *view, uint32_t partition)
 {
     const struct configured_partition *of = &view->agreed->partitions[partition];
@@ -25,11 +24,11 @@ void info_ring_loads(const struct view *view, struct ring_load *loads)
 {
     memset(loads, 0, view->agreed->members_count * sizeof(loads[0]));
     for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
-        const struct configured_set *owners = info_ring_owners(view, p);
-        for (unsigned i = 0; i < owners->count; i++) {
-            loads[owners->members[i]].owned++;
+        const struct configured_set *replicas = info_ring_owners(view, p);
+        for (unsigned i = 0; i < replicas->count; i++) {
+            loads[replicas->members[i]].partitions++;
         }
-        loads[owners->members[0]].first++;
+        loads[replicas->members[0]].primaries++;
     }
 }
 
@@ -38,9 +37,9 @@ bool info_ring_shows(const struct view *view, unsigned member)
     return member < view->members_count && view->agreed->members[member].status != MEMBER_GONE;
 }
 
-/* -- For people. */
+/* ---- Text ---- */
 
-/* By their place among those that are there; who comes after the last letter shares it. */
+/* Return a member's letter. Members beyond the alphabet share the last letter. */
 static char letter_of(const struct view *view, unsigned member)
 {
     unsigned before = 0;
@@ -51,8 +50,7 @@ static char letter_of(const struct view *view, unsigned member)
     return LETTERS[MIN(before, (unsigned)sizeof(LETTERS) - 2)];
 }
 
-/* What stands `right` of the middle and `down` from it; the ring begins on top and runs clockwise,
- * as slots do. */
+/* Return the character at an offset from the center. Slots run clockwise from the top. */
 static char cell_of(const struct view *view, int right, int down)
 {
     const double turn = 2 * acos(-1);
@@ -63,9 +61,9 @@ static char cell_of(const struct view *view, int right, int down)
     }
     double angle = atan2(right, -down);
     double place = (angle < 0 ? angle + turn : angle) / turn * view->agreed->partitions_count;
-    const struct configured_set *owners =
+    const struct configured_set *replicas =
         info_ring_owners(view, (uint32_t)place % view->agreed->partitions_count);
-    return depth < owners->count ? letter_of(view, owners->members[depth]) : ' ';
+    return depth < replicas->count ? letter_of(view, replicas->members[depth]) : ' ';
 }
 
 static void put_circle(const struct view *view, struct buf *out)
@@ -88,11 +86,11 @@ void info_put_ring(const struct view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
-    uint32_t most = 1, moving = change_moving(agreed);
+    uint32_t load_max = 1, moving = change_moving(agreed);
 
     info_ring_loads(view, loads);
     for (unsigned i = 0; i < agreed->members_count; i++) {
-        most = MAX(most, loads[i].owned);
+        load_max = MAX(load_max, loads[i].partitions);
     }
     buf_printf(out,
                "%s: %u partitions, clockwise from the top.\n"
@@ -104,10 +102,10 @@ void info_put_ring(const struct view *view, struct buf *out)
     for (unsigned i = 0; i < agreed->members_count; i++) {
         if (info_ring_shows(view, i)) {
             char bar[BAR_SIZE + 1] = "";
-            memset(bar, '#', (size_t)loads[i].owned * BAR_SIZE / most);
+            memset(bar, '#', (size_t)loads[i].partitions * BAR_SIZE / load_max);
             buf_printf(out, " %c %-16s %-13s %-*s %10u %8u\n", letter_of(view, i),
                        agreed->members[i].ring.name, info_member_state(&view->members[i]), BAR_SIZE,
-                       bar, loads[i].owned, loads[i].first);
+                       bar, loads[i].partitions, loads[i].primaries);
         }
     }
     if (moving > 0) {
@@ -115,7 +113,7 @@ void info_put_ring(const struct view *view, struct buf *out)
     }
 }
 
-/* -- For tools. */
+/* ---- JSON ---- */
 
 static void put_names(const struct view *view, const char *name, const uint16_t *members,
                       unsigned count, struct buf *out)
@@ -130,12 +128,12 @@ static void put_names(const struct view *view, const char *name, const uint16_t 
 static void put_json_partition(const struct view *view, uint32_t p, struct buf *out)
 {
     const struct configured_partition *partition = &view->agreed->partitions[p];
-    const struct configured_set *owners = info_ring_owners(view, p);
+    const struct configured_set *replicas = info_ring_owners(view, p);
     uint32_t count = view->agreed->partitions_count;
 
     buf_printf(out, "%s\n{\"slots\":[%u,%u]", p == 0 ? "" : ",", slot_partition_first(p, count),
                slot_partition_first(p + 1, count) - 1U);
-    put_names(view, "replicas", owners->members, owners->count, out);
+    put_names(view, "replicas", replicas->members, replicas->count, out);
     if (partition->old.count > 0) {
         put_names(view, "new_replicas", partition->new.members, partition->new.count, out);
     }
@@ -165,7 +163,7 @@ void info_put_ring_json(const struct view *view, struct buf *out)
             buf_printf(out, ",");
             info_put_json_text(out, "state", info_member_state(&view->members[i]));
             buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_primary\":%u}",
-                       agreed->members[i].ring.weight, loads[i].owned, loads[i].first);
+                       agreed->members[i].ring.weight, loads[i].partitions, loads[i].primaries);
             comma = ",";
         }
     }

@@ -1,25 +1,28 @@
-/* node/info/ring.h - a picture of the ring: who owns which part of it, and how much each member
- * has.
+/* node/info/ring.h - the output of RF.RING: the replicas of each partition and the load of each
+ * member.
  *
- * From the configuration that is known here, as RF.STATUS is. While a partition moves it is shown
- * with its old owners, who serve it until the new ones have joined. Pure. */
+ * The data comes from the latest configuration that this node knows. A partition in handoff is
+ * shown with its old replicas, which serve it until the new ones have caught up. Pure. */
 #pragma once
 
 #include "node/command/clients.h"
 
 struct ring_load {
-    uint32_t owned, first; /* Partitions; of those, where it is the first owner. */
+    uint32_t partitions, primaries; /* Partitions stored, and those for which the member is first in
+                                   the preference list. */
 };
 
-/* For a terminal of 80 columns: one letter per member, one circle per owner, the first outermost;
- * then a bar for each member. */
+/* Append a drawing for an 80-column terminal: one letter per member and one circle per replica,
+ * with the primary outermost, then a bar chart of the load. */
 void info_put_ring(const struct view *view, struct buf *out);
-/* All of it, for tools: members, and of each partition its slots and owners in order of preference;
- * `next` while they change, `leaving` while some still hand over. */
+/* Append the members and, for each partition, its slots and preference list as JSON. A partition
+ * in handoff also has `new_replicas` or `leaving`. */
 void info_put_ring_json(const struct view *view, struct buf *out);
-/* As drawn: the owners of a partition, the load of each configured member, who is still there. */
+/* Return the replicas that currently serve a partition. */
 const struct configured_set *info_ring_owners(const struct view *view, uint32_t partition);
+/* Fill `loads`, which has one element per member of view->agreed. */
 void info_ring_loads(const struct view *view, struct ring_load *loads);
+/* Return whether a member is displayed, that is, has not left the cluster. */
 bool info_ring_shows(const struct view *view, unsigned member);
-/* The same picture, each partition in its place. */
+/* Append the drawing as an SVG document, with one arc per partition and replica. */
 void info_put_ring_svg(const struct view *view, struct buf *out);

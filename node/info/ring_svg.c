@@ -1,5 +1,5 @@
-/* node/info/ring_svg.c - the ring as a drawing: each partition an arc in the colour of its owner.
- */
+/* node/info/ring_svg.c - the ring as an SVG drawing, with each replica as an arc in the color of
+ * its member. */
 #include "node/info/ring.h"
 
 #include "node/info/info.h"
@@ -8,28 +8,29 @@
 #include <string.h>
 
 enum {
-    SIZE = 640, /* Of the ring's square; the list of members is as wide. */
+    SIZE = 640, /* The side of the ring's square, in pixels. */
     RADIUS = 290,
     MARGIN = 24,
     ROW = 22,
     BAR = 240,
 };
 
-/* Neighbours in the list are far apart in hue; then the same hues again, darker. */
-static void put_colour(unsigned member, struct buf *out)
+/* Append a member's color. Consecutive members differ by the golden angle in hue, and every
+ * third is darker. */
+static void put_color(unsigned member, struct buf *out)
 {
     const unsigned hue = member * 137 % 360, high = member % 3 == 2 ? 170 : 225, low = 70;
     unsigned between = low + (high - low) * (hue % 60) / 60;
     unsigned falls = high + low - between;
-    const unsigned colours[6][3] = {{high, between, low}, {falls, high, low},
-                                    {low, high, between}, {low, falls, high},
-                                    {between, low, high}, {high, low, falls}};
-    const unsigned *rgb = colours[hue / 60];
+    const unsigned colors[6][3] = {{high, between, low}, {falls, high, low},   {low, high, between},
+                                   {low, falls, high},   {between, low, high}, {high, low, falls}};
+    const unsigned *rgb = colors[hue / 60];
 
     buf_printf(out, "#%02x%02x%02x", rgb[0], rgb[1], rgb[2]);
 }
 
-/* The arc from partition `from` up to `to`; more than half of the ring is drawn in two. */
+/* Append the arc from partition `from` to `to`. An arc longer than half the ring is split in
+ * two. */
 static void put_arc(const struct view *view, double radius, double from, double to, struct buf *out)
 {
     const double step = 2 * acos(-1) / view->agreed->partitions_count;
@@ -44,7 +45,8 @@ static void put_arc(const struct view *view, double radius, double from, double 
                middle - radius * cos(to * step));
 }
 
-/* All that the member owns as the owner of this rank; neighbours are drawn in one piece. */
+/* Append the arcs of the partitions where the member is at position `rank` of the preference
+ * list. Adjacent partitions share one arc. */
 static void put_arcs(const struct view *view, uint16_t member, unsigned rank, double radius,
                      struct buf *out)
 {
@@ -52,8 +54,8 @@ static void put_arcs(const struct view *view, uint16_t member, unsigned rank, do
     uint32_t from = count;
 
     for (uint32_t p = 0; p <= count; p++) {
-        const struct configured_set *owners = p < count ? info_ring_owners(view, p) : NULL;
-        bool has = owners != NULL && rank < owners->count && owners->members[rank] == member;
+        const struct configured_set *replicas = p < count ? info_ring_owners(view, p) : NULL;
+        bool has = replicas != NULL && rank < replicas->count && replicas->members[rank] == member;
         bool ends = from < count && (!has || 2 * (p - from) >= count);
         if (ends) {
             put_arc(view, radius, from, p, out);
@@ -86,7 +88,7 @@ static void put_ring(const struct view *view, struct buf *out)
     for (uint16_t member = 0; member < agreed->members_count; member++) {
         if (info_ring_shows(view, member)) {
             buf_printf(out, "<path stroke=\"");
-            put_colour(member, out);
+            put_color(member, out);
             buf_printf(out, "\" d=\"");
             for (unsigned rank = 0; rank < CONFIGURATION_REPLICAS_MAX; rank++) {
                 put_arcs(view, member, rank, RADIUS - width * (rank + 0.5), out);
@@ -101,18 +103,18 @@ static void put_ring(const struct view *view, struct buf *out)
 }
 
 static void put_member(const struct view *view, unsigned member, const struct ring_load *load,
-                       uint32_t most, unsigned y, struct buf *out)
+                       uint32_t load_max, unsigned y, struct buf *out)
 {
     const unsigned bar_x = SIZE + 200;
-    unsigned width = (unsigned)((uint64_t)load->owned * BAR / most);
+    unsigned width = (unsigned)((uint64_t)load->partitions * BAR / load_max);
 
     buf_printf(out, "<text x=\"%u\" y=\"%u\">%s</text>", SIZE, y,
                view->agreed->members[member].ring.name);
     buf_printf(out, "<rect x=\"%u\" y=\"%u\" width=\"%u\" height=\"14\" fill=\"", bar_x, y - 12,
                width);
-    put_colour(member, out);
-    buf_printf(out, "\"/><text x=\"%u\" y=\"%u\">%u %s</text>\n", bar_x + width + 8, y, load->owned,
-               info_member_state(&view->members[member]));
+    put_color(member, out);
+    buf_printf(out, "\"/><text x=\"%u\" y=\"%u\">%u %s</text>\n", bar_x + width + 8, y,
+               load->partitions, info_member_state(&view->members[member]));
 }
 
 void info_put_ring_svg(const struct view *view, struct buf *out)
@@ -120,11 +122,11 @@ void info_put_ring_svg(const struct view *view, struct buf *out)
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
     unsigned y = 3 * MARGIN, shown = 0;
-    uint32_t most = 1;
+    uint32_t load_max = 1;
 
     info_ring_loads(view, loads);
     for (unsigned i = 0; i < agreed->members_count; i++) {
-        most = MAX(most, loads[i].owned);
+        load_max = MAX(load_max, loads[i].partitions);
         shown += info_ring_shows(view, i);
     }
     buf_printf(out,
@@ -144,7 +146,7 @@ void info_put_ring_svg(const struct view *view, struct buf *out)
                SIZE, 2 * MARGIN - 8, change_moving(agreed) > 0 ? "; black: moving" : "");
     for (unsigned i = 0; i < agreed->members_count; i++) {
         if (info_ring_shows(view, i)) {
-            put_member(view, i, &loads[i], most, y, out);
+            put_member(view, i, &loads[i], load_max, y, out);
             y += ROW;
         }
     }

@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* RF.STATUS: one line per fact, then a table of members; the same facts as JSON. */
+/* The text of RF.STATUS has one `label:value` line per fact, then a table of members. node/cli
+ * matches the labels. */
 
 typedef unsigned long long ull;
 
@@ -84,23 +85,23 @@ static const char *address_text(struct arena *arena, const char *host, unsigned 
     return port == 0 ? "-" : arena_printf(arena, v6 ? "[%s]:%u" : "%s:%u", host, port);
 }
 
-/* How long a member has been in its state; this node since its start. */
+/* Return how long a member has been in its state. For this node, that is its uptime. */
 static uint64_t since_ms(const struct clients *clients, const struct view_member *member)
 {
     return member->self ? (clients->now.ns - clients->started_ns) / 1000000 : member->since_ms;
 }
 
-/* Vnodes and first owners per member; zero before the cluster has formed. */
-static void member_loads(struct clients *clients, const struct view *view, uint32_t **owned,
-                         uint32_t **first)
+/* Count each member's partitions and primary partitions. All counts are 0 before bootstrap. */
+static void member_loads(struct clients *clients, const struct view *view, uint32_t **partitions,
+                         uint32_t **primaries)
 {
     size_t size = sizeof(uint32_t) * (view->members_count + 1);
 
-    *owned = arena_alloc_zero(&clients->arena, size);
-    *first = arena_alloc_zero(&clients->arena, size);
+    *partitions = arena_alloc_zero(&clients->arena, size);
+    *primaries = arena_alloc_zero(&clients->arena, size);
     if (view->place != NULL) {
         ASSERT(view->place->members_count <= view->members_count);
-        place_loads(view->place, *owned, *first);
+        place_loads(view->place, *partitions, *primaries);
     }
 }
 
@@ -122,7 +123,7 @@ static void put_eta(uint32_t eta_s, struct buf *out)
     }
 }
 
-/* A line only while vnodes count in no quorum. */
+/* Append a line if any local vnodes are catching up. */
 static void put_syncing(struct clients *clients, struct buf *out)
 {
     struct quorum_stats s;
@@ -140,7 +141,7 @@ static void put_syncing(struct clients *clients, struct buf *out)
     }
 }
 
-/* Readiness, work in progress, and one line per alert. */
+/* Append the readiness, one line per alert, and the work in progress. */
 static void put_health(struct clients *clients, const struct view *view, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
@@ -271,7 +272,8 @@ static const char *json_bool(bool value)
 }
 
 static void put_json_member(struct clients *clients, struct buf *out,
-                            const struct view_member *member, uint32_t owned, uint32_t first)
+                            const struct view_member *member, uint32_t partitions,
+                            uint32_t primaries)
 {
     struct arena *arena = &clients->arena;
     const char *client = address_text(arena, member->client_host, member->client_port);
@@ -299,7 +301,7 @@ static void put_json_member(struct clients *clients, struct buf *out,
     buf_printf(out,
                ",\"clock_ahead_ms\":%lld,\"partitions\":%u,\"partitions_primary\":%u,"
                "\"partitions_incoming\":%u,\"disk_shortfall_bytes\":%llu}",
-               (long long)member->wall_ahead_ms, owned, first, member->incoming,
+               (long long)member->wall_ahead_ms, partitions, primaries, member->incoming,
                (ull)member->missing);
 }
 
@@ -326,8 +328,8 @@ void info_put_status_json(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);
     const struct options *options = clients->options;
-    uint32_t *owned;
-    uint32_t *first;
+    uint32_t *partitions;
+    uint32_t *primaries;
 
     buf_printf(out, "{");
     info_put_json_text(out, "version", RINGFORT_VERSION);
@@ -357,12 +359,12 @@ void info_put_status_json(struct clients *clients, struct buf *out)
     put_json_health(clients, view, out);
     buf_printf(out, ",\"partitions_without_quorum\":%u,\"map\":\"%s\",\"members\":[", view->lost,
                view->map);
-    member_loads(clients, view, &owned, &first);
+    member_loads(clients, view, &partitions, &primaries);
     const char *comma = "";
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "%s", comma);
-            put_json_member(clients, out, view->members + i, owned[i], first[i]);
+            put_json_member(clients, out, view->members + i, partitions[i], primaries[i]);
             comma = ",";
         }
     }

@@ -10,11 +10,11 @@ enum {
     FORMAT = 1,
     HEADER_SIZE = 1 + 4 + 4 + 8,
     MAC_SIZE = 16,
-    CHECK_SIZE = 4,
+    CHECKSUM_SIZE = 4,
     CLUSTER_ID_SIZE = 16,
     GROUP_SIZE_MIN = 8 + 1 + 2, /* An actor with one dot. */
-    COUNT_SIZE = 2,             /* Of actors. */
-    AHEAD_MS = 3600 * 1000,
+    COUNT_SIZE = 2,             /* The varint that counts the actors. */
+    FUTURE_TOLERANCE_MS = 3600 * 1000,
     RAW_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX / 4 * 3,
 };
 
@@ -42,7 +42,7 @@ static int digit_of(uint8_t byte)
     return at == NULL ? -1 : (int)(at - DIGITS);
 }
 
-/* Only what put_base64 writes is taken: bits that stand for nothing must be 0. */
+/* Accept only the canonical encoding, in which the unused trailing bits are 0. */
 static bool get_base64(struct bytes in, struct arena *arena, struct bytes *out)
 {
     uint8_t *data = arena_alloc(arena, in.size + 1);
@@ -73,11 +73,12 @@ static bool get_base64(struct bytes in, struct arena *arena, struct bytes *out)
 
 /* ---- Writing ---- */
 
-static struct seen_dot *sorted(const struct seen_dot *dots, uint32_t count, struct arena *arena)
+static struct seen_dot *sorted_by_dot(const struct seen_dot *dots, uint32_t count,
+                                      struct arena *arena)
 {
     struct seen_dot *copy = arena_copy(arena, dots, sizeof(*dots) * count);
 
-    for (uint32_t i = 1; i < count; i++) { /* They come nearly sorted, and are few. */
+    for (uint32_t i = 1; i < count; i++) { /* Insertion sort: few dots, nearly sorted. */
         struct seen_dot dot = copy[i];
         uint32_t at = i;
         while (at > 0 && dot_compare(copy[at - 1].dot, dot.dot) > 0) {
@@ -113,7 +114,8 @@ static size_t varint_size(uint64_t value)
     return size;
 }
 
-/* The newest dots first; equal timestamps by dot, so that the same dots make the same token. */
+/* Return a copy sorted by descending timestamp. The dot breaks ties, so that equal sets give
+ * equal tokens. */
 static struct seen_dot *newest_first(const struct seen_dot *dots, uint32_t count,
                                      struct arena *arena)
 {
@@ -133,10 +135,10 @@ static struct seen_dot *newest_first(const struct seen_dot *dots, uint32_t count
     return copy;
 }
 
-/* How many of them fit a token, if each had an actor of its own. */
-static uint32_t fitting(const struct seen_dot *dots, uint32_t count)
+/* Return how many leading dots fit in a token in the worst case, with one actor per dot. */
+static uint32_t count_that_fit(const struct seen_dot *dots, uint32_t count)
 {
-    size_t left = RAW_SIZE_MAX - HEADER_SIZE - COUNT_SIZE - MAC_SIZE - CHECK_SIZE;
+    size_t left = RAW_SIZE_MAX - HEADER_SIZE - COUNT_SIZE - MAC_SIZE - CHECKSUM_SIZE;
 
     for (uint32_t i = 0; i < count; i++) {
         size_t size = 8 + 1 + varint_size(dots[i].dot.counter) +
@@ -196,8 +198,8 @@ void causal_token_encode(const struct causal_token_binding *binding, const struc
                          uint32_t count, struct arena *arena, struct buf *out)
 {
     dots = newest_first(dots, count, arena);
-    count = fitting(dots, count);
-    struct seen_dot *in_order = sorted(dots, count, arena);
+    count = count_that_fit(dots, count);
+    struct seen_dot *in_order = sorted_by_dot(dots, count, arena);
     count = remove_repeats(in_order, count);
     uint64_t newest = 0;
     uint8_t mac[MAC_SIZE];
@@ -226,10 +228,10 @@ uint64_t causal_token_timestamp_max(uint64_t hlc, int64_t wall_ms)
     uint64_t limit = timestamp_limit(wall_ms);
     uint64_t now_ms = MAX(hlc >> 16, (uint64_t)MAX(wall_ms, (int64_t)0));
 
-    return MIN(now_ms + AHEAD_MS, limit >> 16) << 16;
+    return MIN(now_ms + FUTURE_TOLERANCE_MS, limit >> 16) << 16;
 }
 
-/* Dots of one actor. */
+/* Read the dots of one actor. */
 static bool get_group(struct reader *in, uint64_t newest, struct seen_dot *dots, uint32_t *count,
                       uint32_t count_max)
 {
@@ -258,7 +260,7 @@ static bool get_dots(struct bytes body, struct arena *arena, struct seen_dot **d
                      uint32_t *count)
 {
     struct reader in = reader_of(body);
-    uint32_t count_max = (uint32_t)(body.size / 2); /* A dot takes two bytes at least. */
+    uint32_t count_max = (uint32_t)(body.size / 2); /* A dot takes at least two bytes. */
     struct seen_dot *found = ARENA_ARRAY(arena, struct seen_dot, count_max + 1);
     uint32_t found_count = 0;
 
@@ -289,10 +291,10 @@ enum causal_token_result causal_token_decode(const struct causal_token_binding *
     uint8_t mac[MAC_SIZE];
 
     if (token.size > CAUSAL_TOKEN_SIZE_MAX || !get_base64(token, arena, &raw) ||
-        raw.size < HEADER_SIZE + 1 + MAC_SIZE + CHECK_SIZE) {
+        raw.size < HEADER_SIZE + 1 + MAC_SIZE + CHECKSUM_SIZE) {
         return CAUSAL_TOKEN_MALFORMED;
     }
-    struct bytes checked = {raw.data, raw.size - CHECK_SIZE};
+    struct bytes checked = {raw.data, raw.size - CHECKSUM_SIZE};
     struct bytes body = {raw.data, checked.size - MAC_SIZE};
     if (be32_at(raw.data + checked.size) != (uint32_t)hash_xxh3(checked) ||
         body.data[0] != FORMAT) {
@@ -321,13 +323,13 @@ const char *causal_token_error_text(enum causal_token_result result)
     case CAUSAL_TOKEN_OK:
         return "ok";
     case CAUSAL_TOKEN_MALFORMED:
-        return "the context is damaged: hand back exactly what RF.GET gave";
+        return "the context is malformed: pass the exact context that RF.GET returned";
     case CAUSAL_TOKEN_OTHER_CLUSTER:
-        return "the context is of another cluster: read the key here with RF.GET";
+        return "the context belongs to another cluster: read the key with RF.GET";
     case CAUSAL_TOKEN_OTHER_KEY:
-        return "the context is of another key: use the one that RF.GET of this key gave";
+        return "the context belongs to another key: read this key with RF.GET";
     case CAUSAL_TOKEN_FORGED:
-        return "the context was not made by this cluster: read the key with RF.GET";
+        return "the context was not issued by this cluster: read the key with RF.GET";
     case CAUSAL_TOKEN_IN_FUTURE:
         return "the context is far ahead of this node's clock: read the key with RF.GET";
     }

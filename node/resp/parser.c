@@ -31,7 +31,7 @@ static void args_add(struct resp_args *args, struct bytes item)
     args->items[args->count++] = item;
 }
 
-/* Begin a new request; an array that one huge request has blown up is given back. */
+/* Empty the list, and shrink an array that a very large request has grown. */
 static void args_clear(struct resp_args *args)
 {
     args->count = 0;
@@ -41,9 +41,9 @@ static void args_clear(struct resp_args *args)
     }
 }
 
-static enum resp_result fail(struct resp_args *args, const char *words)
+static enum resp_result fail(struct resp_args *args, const char *message)
 {
-    int size = snprintf(args->error, sizeof(args->error), "Protocol error: %s", words);
+    int size = snprintf(args->error, sizeof(args->error), "Protocol error: %s", message);
 
     ASSERT(size > 0);
     ASSERT((size_t)size < sizeof(args->error));
@@ -57,8 +57,8 @@ static bool is_space(uint8_t byte)
     return byte == ' ' || (byte >= '\t' && byte <= '\r');
 }
 
-/* As in Redis: fewer than stand between words. */
-static bool ends_word(uint8_t byte)
+/* Redis skips \v and \f between arguments, but these two bytes do not end an argument. */
+static bool ends_argument(uint8_t byte)
 {
     return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
 }
@@ -90,8 +90,8 @@ static uint8_t unescape(uint8_t byte)
     }
 }
 
-/* Copy what stands between quotes to `*to`. Return the number of bytes read, both quotes
- * included, or 0 when the closing one is missing or is followed by something else than a space. */
+/* Copy the unescaped contents of a quoted string to `*to`. Return the number of bytes read,
+ * including both quotes, or 0 if the closing quote is missing or is not followed by white space. */
 static size_t unquote(struct bytes in, uint8_t **to)
 {
     uint8_t quote = in.data[0];
@@ -126,7 +126,7 @@ static size_t unquote(struct bytes in, uint8_t **to)
 
 bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *args)
 {
-    /* sds works on C strings: what follows a NUL does not count. */
+    /* Redis ignores the rest of the line after a NUL. */
     const uint8_t *nul = line.size == 0 ? NULL : memchr(line.data, 0, line.size);
     size_t size = nul == NULL ? line.size : (size_t)(nul - line.data);
     uint8_t *to = arena_alloc(arena, size + 1);
@@ -140,9 +140,9 @@ bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *a
         if (at == size) {
             return true;
         }
-        const uint8_t *word = to;
+        const uint8_t *argument = to;
         bool quoted = false;
-        while (at < size && !quoted && !ends_word(line.data[at])) {
+        while (at < size && !quoted && !ends_argument(line.data[at])) {
             uint8_t byte = line.data[at];
             if (byte == '"' || byte == '\'') {
                 size_t taken = unquote((struct bytes){line.data + at, size - at}, &to);
@@ -156,14 +156,14 @@ bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *a
                 at++;
             }
         }
-        args_add(args, (struct bytes){word, (size_t)(to - word)});
+        args_add(args, (struct bytes){argument, (size_t)(to - argument)});
     }
 }
 
 static enum resp_result parse_inline(struct resp_parser *parser, struct bytes in,
                                      struct arena *arena, struct resp_args *args, size_t *used)
 {
-    size_t size = MIN(in.size, (size_t)RESP_LINE_MAX + 2); /* Its end does not count. */
+    size_t size = MIN(in.size, (size_t)RESP_LINE_MAX + 2); /* The limit excludes CR LF. */
     const uint8_t *newline = NULL;
 
     if (parser->at < size) {
@@ -192,9 +192,10 @@ static enum resp_result parse_inline(struct resp_parser *parser, struct bytes in
 
 /* ---- Arrays of bulk strings ---- */
 
-enum line_result { LINE_MORE, LINE_TOO_BIG, LINE_WHOLE };
+enum line_result { LINE_MORE, LINE_TOO_BIG, LINE_COMPLETE };
 
-/* The line that begins at `at` and ends in \r and one more byte, which Redis does not look at. */
+/* Find the line that starts at `at`. A line ends with CR and one more byte, which Redis does not
+ * check. */
 static enum line_result line_at(struct bytes in, size_t at, struct bytes *line)
 {
     ASSERT(at <= in.size);
@@ -210,10 +211,10 @@ static enum line_result line_at(struct bytes in, size_t at, struct bytes *line)
         return LINE_MORE;
     }
     *line = (struct bytes){from, (size_t)(end - from)};
-    return LINE_WHOLE;
+    return LINE_COMPLETE;
 }
 
-/* The usual short count, without the generality of bytes_to_i64. */
+/* Parse a length, with a fast path for one digit. */
 static bool length_of(struct bytes text, int64_t *out)
 {
     if (text.size == 1 && text.data[0] >= '0' && text.data[0] <= '9') {
@@ -235,7 +236,7 @@ static enum resp_result parse_count(struct resp_parser *parser, const struct res
         return RESP_MORE;
     case LINE_TOO_BIG:
         return fail(args, "too big mbulk count string");
-    case LINE_WHOLE:
+    case LINE_COMPLETE:
         break;
     }
     struct bytes digits = {line.data + 1, line.size - 1};
@@ -262,14 +263,14 @@ static enum resp_result parse_length(struct resp_parser *parser, const struct re
         return RESP_MORE;
     case LINE_TOO_BIG:
         return fail(args, "too big bulk count string");
-    case LINE_WHOLE:
+    case LINE_COMPLETE:
         break;
     }
     if (line.size == 0 || line.data[0] != '$') {
         uint8_t got = line.size == 0 || line.data[0] == '\n' ? ' ' : line.data[0];
-        char words[32];
-        snprintf(words, sizeof(words), "expected '$', got '%c'", got);
-        return fail(args, words);
+        char message[32];
+        snprintf(message, sizeof(message), "expected '$', got '%c'", got);
+        return fail(args, message);
     }
     struct bytes digits = {line.data + 1, line.size - 1};
     if (!length_of(digits, &size) || size < 0 || size > RESP_BULK_MAX) {
@@ -286,8 +287,8 @@ static enum resp_result parse_length(struct resp_parser *parser, const struct re
     return RESP_REQUEST;
 }
 
-/* Scan on from where the parser stands. Arguments are collected only when the scan began at the
- * first byte (`collect`): a request that came in pieces is scanned once more when it is whole. */
+/* Continue scanning from the parser's position. `collect` requires a scan from the first byte,
+ * so a request that arrived in several reads is scanned again once it is complete. */
 static enum resp_result scan_array(struct resp_parser *parser, const struct resp_limits *limits,
                                    struct bytes in, bool collect, struct resp_args *args)
 {
@@ -324,14 +325,14 @@ static enum resp_result scan_array(struct resp_parser *parser, const struct resp
 static enum resp_result parse_array(struct resp_parser *parser, const struct resp_limits *limits,
                                     struct bytes in, struct resp_args *args, size_t *used)
 {
-    bool whole = parser->at == 0; /* Nothing of it has been scanned in an earlier call. */
+    bool first_scan = parser->at == 0; /* No earlier call has scanned this request. */
 
     args_clear(args);
-    enum resp_result result = scan_array(parser, limits, in, whole, args);
-    if (result == RESP_REQUEST && !whole) {
+    enum resp_result result = scan_array(parser, limits, in, first_scan, args);
+    if (result == RESP_REQUEST && !first_scan) {
         resp_parser_init(parser);
         result = scan_array(parser, limits, in, true, args);
-        ASSERT(result != RESP_MORE); /* An error only when a limit has been lowered meanwhile. */
+        ASSERT(result != RESP_MORE); /* An error is possible if a limit was lowered. */
     }
     if (result == RESP_REQUEST) {
         ASSERT(parser->at <= in.size);

@@ -1,25 +1,23 @@
-/* node/resp/parser.h - the Redis protocol as clients send it: requests cut out of a stream of
- * bytes.
+/* node/resp/parser.h - the parser of client requests in the Redis protocol (RESP).
  *
- * A request is an array of bulk strings (`*2\r\n$3\r\nGET\r\n$1\r\nk\r\n`) or one inline line,
- * split and unquoted as sds's sdssplitargs does. Limits and error texts are those of Redis
- * 7.0.15; where Redis's limits depend on how the bytes happened to arrive (it looks for the end
- * of a line in all that it has read), ours do not: parse(x) = parse(any chunking of x).
+ * A request is an array of bulk strings (`*2\r\n$3\r\nGET\r\n$1\r\nk\r\n`) or one inline line.
+ * The limits and error texts are those of Redis 7.0.15. Unlike in Redis, the result never
+ * depends on how the input was split into reads.
  *
- * Pure, and a parser holds no memory: the caller shows the same request again, from its first
- * byte and with more bytes, until it is whole. How far it has been scanned is kept, so that all
- * calls together take linear time. Nothing is ever allocated because of an announced length. */
+ * The parser is pure and holds no memory. The caller passes an incomplete request again, from
+ * its first byte, when more bytes have arrived. The parser remembers its position, so all calls
+ * together take linear time. An announced length never causes an allocation. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
 
 enum {
-    RESP_LINE_MAX = 64 * 1024,          /* Longest inline request, and longest line of a length. */
-    RESP_ARGS_MAX = 1024 * 1024,        /* Arguments of one request. */
-    RESP_UNAUTHENTICATED_ARGS_MAX = 10, /* The same before AUTH, */
-    RESP_UNAUTHENTICATED_BULK_MAX = 16384, /* and the longest argument before AUTH. */
-    RESP_BULK_MAX = 512 * 1024 * 1024,     /* No Redis takes a longer one by default. */
+    RESP_LINE_MAX = 64 * 1024,             /* Longest inline request or length line. */
+    RESP_ARGS_MAX = 1024 * 1024,           /* Arguments of one request. */
+    RESP_UNAUTHENTICATED_ARGS_MAX = 10,    /* Arguments of one request before AUTH. */
+    RESP_UNAUTHENTICATED_BULK_MAX = 16384, /* Longest argument before AUTH. */
+    RESP_BULK_MAX = 512 * 1024 * 1024,     /* The default limit of Redis. */
     RESP_ERROR_SIZE = 96,
 };
 
@@ -31,11 +29,11 @@ struct resp_limits {
 
 struct resp_parser {
     size_t at;         /* Bytes of the request that have been scanned. */
-    int64_t args_left; /* Arguments still to come; 0: the first line is not complete. */
-    int64_t bulk_size; /* Of the argument being read; -1: its length line is not complete. */
+    int64_t args_left; /* Arguments remaining; 0 while the first line is incomplete. */
+    int64_t bulk_size; /* Size of the current argument; -1 until its length is read. */
 };
 
-/* The arguments of one request: one such struct serves any number of parsers, one after another. */
+/* The arguments of one request. Many parsers can share one struct, one request at a time. */
 struct resp_args {
     struct bytes *items;
     uint32_t count, capacity;
@@ -43,23 +41,26 @@ struct resp_args {
 };
 
 enum resp_result {
-    RESP_MORE,    /* Show the same bytes again, and more. */
-    RESP_REQUEST, /* `args` is a whole request; without arguments for an empty one. */
-    RESP_ERROR,   /* Framing is lost: answer args->error and close. */
+    RESP_MORE,    /* The request is incomplete. Call again with more bytes. */
+    RESP_REQUEST, /* `args` holds a request. An empty request has no arguments. */
+    RESP_ERROR,   /* Framing is lost. Reply with args->error and close the connection. */
 };
 
+/* Reset the parser to the start of a request. */
 void resp_parser_init(struct resp_parser *parser);
+/* Initialize an empty argument list. */
 void resp_args_init(struct resp_args *args);
+/* Free the argument array. The struct is left empty and can be reused. */
 void resp_args_release(struct resp_args *args);
 
-/* Look at `in`, which begins with the first byte of a request. After RESP_REQUEST `*used` bytes
- * were it, the parser is as new, and the arguments are borrowed from `in` or (inline) from
- * `arena`. */
+/* Parse one request from `in`, which starts at the request's first byte. After RESP_REQUEST,
+ * `*used` is the request's size in bytes and the parser is reset. The arguments point into `in`,
+ * or into `arena` for an inline request. */
 MUST_CHECK enum resp_result resp_parse(struct resp_parser *parser, const struct resp_limits *limits,
                                        struct bytes in, struct arena *arena, struct resp_args *args,
                                        size_t *used);
 
-/* Split one line into words as sdssplitargs does: "..." with \n \r \t \b \a \xHH escapes, '...'
- * with \' only, and a closing quote must be followed by a space or the end. Return false when
- * quotes are unbalanced. `args` is borrowed from `arena`. */
+/* Split a line into arguments with Redis's quoting rules. Double quotes allow the escapes \n \r
+ * \t \b \a \xHH, and single quotes allow only \'. Return false if a quote is unbalanced, or if a
+ * closing quote is followed by anything but white space. The arguments are allocated in `arena`. */
 MUST_CHECK bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *args);

@@ -3,27 +3,27 @@
 #include <string.h>
 
 enum {
-    RDB_VERSION = 10, /* Of Redis 7.0. */
+    RDB_VERSION = 10, /* The version that Redis 7.0 writes. */
     RDB_TYPE_STRING = 0,
     RDB_TYPE_LAST = 21,
-    TAIL_SIZE = 2 + 8,
-    /* The two highest bits of the first byte say what the length is; 3: a short form. */
+    FOOTER_SIZE = 2 + 8,
+    /* The top two bits of the first byte select the length encoding; 3 marks an integer or LZF. */
     LENGTH_6 = 0,
     LENGTH_14 = 1,
     LENGTH_WIDE = 2,
     LENGTH_32 = 0x80,
     LENGTH_64 = 0x81,
-    SHORT_I8 = 0xc0,
-    SHORT_I16 = 0xc1,
-    SHORT_I32 = 0xc2,
-    SHORT_LZF = 0xc3,
+    ENCODING_I8 = 0xc0,
+    ENCODING_I16 = 0xc1,
+    ENCODING_I32 = 0xc2,
+    ENCODING_LZF = 0xc3,
     INTEGER_TEXT_MAX = 11, /* "-2147483648" */
 };
 
 /* ---- Checksum ---- */
 
-/* CRC-64 with the polynomial of Jones, reflected, from 0: a byte at a time by a table that is made
- * anew each time, since pure code has no variables. That takes a microsecond or two. */
+/* CRC-64/Jones, reflected, with initial value 0. Pure code has no global variables, so each call
+ * builds the table, which takes a microsecond or two. */
 static uint64_t crc64(struct bytes bytes)
 {
     const uint64_t polynomial = 0x95ac9329ac4bc9b5;
@@ -86,13 +86,13 @@ static void put_string(struct buf *out, struct bytes value)
         put_length(out, value.size);
         buf_put_bytes(out, value);
     } else if (number >= INT8_MIN && number <= INT8_MAX) {
-        buf_put_u8(out, SHORT_I8);
+        buf_put_u8(out, ENCODING_I8);
         put_le(out, (uint64_t)number, 1);
     } else if (number >= INT16_MIN && number <= INT16_MAX) {
-        buf_put_u8(out, SHORT_I16);
+        buf_put_u8(out, ENCODING_I16);
         put_le(out, (uint64_t)number, 2);
     } else {
-        buf_put_u8(out, SHORT_I32);
+        buf_put_u8(out, ENCODING_I32);
         put_le(out, (uint64_t)number, 4);
     }
 }
@@ -126,12 +126,13 @@ static uint64_t read_length(struct reader *in, uint8_t first)
     return reader_be64(in);
 }
 
-/* Undo LZF: each piece is 000LLLLL and L + 1 literal bytes, or LLLooooo (L = 7: one byte more of
- * length) oooooooo, which repeats L + 2 bytes from o + 1 bytes back. Return false unless exactly
- * `size` bytes come out. */
-static bool lzf_expand(struct bytes packed, size_t size, struct buf *out)
+/* Decompress LZF. Each item is either a literal run, 000LLLLL followed by L + 1 bytes, or a back
+ * reference, LLLooooo oooooooo, which copies L + 2 bytes from o + 1 bytes back. If L is 7, an
+ * extra length byte follows the first byte. Return false unless the output has exactly `size`
+ * bytes. */
+static bool lzf_decompress(struct bytes compressed, size_t size, struct buf *out)
 {
-    struct reader in = reader_of(packed);
+    struct reader in = reader_of(compressed);
     size_t end = out->size + size;
     size_t start = out->size;
 
@@ -152,7 +153,7 @@ static bool lzf_expand(struct bytes packed, size_t size, struct buf *out)
             return false;
         }
         uint8_t *to = buf_reserve(out, length);
-        for (size_t i = 0; i < length; i++) { /* The pieces may overlap: byte by byte. */
+        for (size_t i = 0; i < length; i++) { /* Source and destination may overlap. */
             to[i] = *(to + i - back);
         }
     }
@@ -161,17 +162,17 @@ static bool lzf_expand(struct bytes packed, size_t size, struct buf *out)
 
 static enum rdb_result read_lzf(struct reader *in, size_t size_max, struct buf *text)
 {
-    uint64_t packed_size = read_length(in, reader_u8(in));
+    uint64_t compressed_size = read_length(in, reader_u8(in));
     uint64_t size = read_length(in, reader_u8(in));
 
-    if (in->failed || packed_size > reader_left(in) || size == 0) {
+    if (in->failed || compressed_size > reader_left(in) || size == 0) {
         return RDB_MALFORMED;
     }
     if (size > size_max) {
         return RDB_TOO_LARGE;
     }
-    struct bytes packed = reader_bytes(in, (size_t)packed_size);
-    return lzf_expand(packed, (size_t)size, text) ? RDB_OK : RDB_MALFORMED;
+    struct bytes compressed = reader_bytes(in, (size_t)compressed_size);
+    return lzf_decompress(compressed, (size_t)size, text) ? RDB_OK : RDB_MALFORMED;
 }
 
 static enum rdb_result read_string(struct reader *in, size_t size_max, struct buf *text,
@@ -179,12 +180,12 @@ static enum rdb_result read_string(struct reader *in, size_t size_max, struct bu
 {
     uint8_t first = reader_u8(in);
 
-    if (first >= SHORT_I8 && first <= SHORT_I32) {
-        unsigned size = 1U << (first - SHORT_I8);
+    if (first >= ENCODING_I8 && first <= ENCODING_I32) {
+        unsigned size = 1U << (first - ENCODING_I8);
         uint64_t number = read_le(in, size);
         unsigned unused = 64 - 8 * size;
         buf_printf(text, "%lld", (long long)((int64_t)(number << unused) >> unused));
-    } else if (first == SHORT_LZF) {
+    } else if (first == ENCODING_LZF) {
         enum rdb_result result = read_lzf(in, size_max, text);
         if (result != RDB_OK) {
             return result;
@@ -210,15 +211,16 @@ static enum rdb_result read_string(struct reader *in, size_t size_max, struct bu
 enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
                            struct bytes *value)
 {
-    if (dump.size < TAIL_SIZE) {
+    if (dump.size < FOOTER_SIZE) {
         return RDB_BAD_CHECKSUM;
     }
-    struct reader tail = reader_of((struct bytes){dump.data + dump.size - TAIL_SIZE, TAIL_SIZE});
-    uint64_t version = read_le(&tail, 2);
-    if (read_le(&tail, 8) != crc64((struct bytes){dump.data, dump.size - 8})) {
+    struct reader footer =
+        reader_of((struct bytes){dump.data + dump.size - FOOTER_SIZE, FOOTER_SIZE});
+    uint64_t version = read_le(&footer, 2);
+    if (read_le(&footer, 8) != crc64((struct bytes){dump.data, dump.size - 8})) {
         return RDB_BAD_CHECKSUM;
     }
-    struct reader in = reader_of((struct bytes){dump.data, dump.size - TAIL_SIZE});
+    struct reader in = reader_of((struct bytes){dump.data, dump.size - FOOTER_SIZE});
     uint8_t type = reader_u8(&in);
     if (in.failed || (type > RDB_TYPE_LAST && version <= RDB_VERSION)) {
         return RDB_MALFORMED;

@@ -1,31 +1,31 @@
-/* node/resp/rdb.h - a value as DUMP and RESTORE of Redis exchange it.
+/* node/resp/rdb.h - the payload format of DUMP and RESTORE, for string values.
  *
- *     type u8 | value | RDB version u16 | CRC-64/Jones over all before, u64     (little-endian)
+ *     type u8 | value | RDB version u16 | CRC-64/Jones of all earlier bytes u64   (little-endian)
  *
- * The type of a string is 0. Its value is its length and bytes, or one of Redis's short forms: an
- * integer of 1, 2 or 4 bytes, or LZF (Lehmann, 2000). What we write is never compressed; a
- * redis-server reads it all the same.
+ * A string has type 0. Its value is a length and bytes, an integer of 1, 2 or 4 bytes, or LZF
+ * data (Lehmann, 2000). The encoder never compresses.
  *
- * Newer servers count their versions up for other types, strings are written as ever. So we take
- * them from any version, where Redis refuses all that is newer than itself: who moves here comes
- * from there. Pure. */
+ * Redis rejects payloads of a newer RDB version. This decoder accepts strings of any version,
+ * because their encoding has not changed and users migrate from newer servers. Pure. */
 #pragma once
 
 #include "base/bytes.h"
 
-/* What DUMP adds to a string at most: its type, a length of 9 bytes, version and checksum. */
+/* The most bytes that a payload adds to a string: type, length, version and checksum. */
 enum { RDB_OVERHEAD_MAX = 1 + 9 + 2 + 8 };
 
 enum rdb_result {
     RDB_OK,
-    RDB_BAD_CHECKSUM,     /* Its checksum is wrong. */
-    RDB_MALFORMED,        /* Sound, but no value of Redis 7.0. */
-    RDB_UNSUPPORTED_TYPE, /* A list, set, hash, sorted set, stream or module's value. */
+    RDB_BAD_CHECKSUM,     /* The checksum is wrong, or the payload is too short for one. */
+    RDB_MALFORMED,        /* The checksum is correct, but the value is invalid. */
+    RDB_UNSUPPORTED_TYPE, /* A list, set, hash, sorted set, stream or module value. */
     RDB_TOO_LARGE,        /* A string of more than `size_max` bytes. */
 };
 
+/* Append the DUMP payload of a string to `out`. */
 void rdb_encode(struct bytes value, struct buf *out);
-/* `text` is an initialised buffer for what is not spelled out in `dump`; *value borrows from one of
- * them, and is left alone unless the result is RDB_OK. */
+/* Decode a payload. `text` is an empty, initialized buffer that receives an integer or a
+ * decompressed string. After RDB_OK, `*value` points into `dump` or `text`; otherwise it is
+ * unchanged. */
 enum rdb_result rdb_decode(struct bytes dump, size_t size_max, struct buf *text,
                            struct bytes *value);

@@ -6,8 +6,8 @@
 
 enum { ERROR_TEXT_MAX = 1024 };
 
-/* The hot path: no printf. Append `mark`, a decimal number and \r\n. */
-static void put_number_line(struct buf *buf, char mark, uint64_t value, bool negative)
+/* Append a type byte, a decimal number and CR LF. This is a hot path, so it avoids printf. */
+static void put_number_line(struct buf *buf, char type, uint64_t value, bool negative)
 {
     uint8_t text[32];
     size_t at = sizeof(text);
@@ -21,7 +21,7 @@ static void put_number_line(struct buf *buf, char mark, uint64_t value, bool neg
     if (negative) {
         text[--at] = '-';
     }
-    text[--at] = (uint8_t)mark;
+    text[--at] = (uint8_t)type;
     buf_put(buf, text + at, sizeof(text) - at);
 }
 
@@ -64,7 +64,7 @@ void reply_error_bytes(struct reply *reply, struct bytes text)
 {
     ASSERT(text.size > 0);
     while (text.data[text.size - 1] == '\r' || text.data[text.size - 1] == '\n') {
-        text.size--; /* Of a client's word: Redis leaves these out at the end. */
+        text.size--; /* Redis drops line breaks at the end of a quoted argument. */
         ASSERT(text.size > 0);
     }
     buf_put(reply->buf, "-", 1);
@@ -99,16 +99,17 @@ void reply_error_printf(struct reply *reply, const char *format, ...)
                       (struct bytes){(const uint8_t *)text, MIN((size_t)size, sizeof(text) - 1)});
 }
 
-void reply_error_with_argument(struct reply *reply, const char *before, struct bytes word,
+void reply_error_with_argument(struct reply *reply, const char *before, struct bytes argument,
                                const char *after)
 {
-    const uint8_t *zero = word.size == 0 ? NULL : memchr(word.data, '\0', word.size);
+    const uint8_t *zero = argument.size == 0 ? NULL : memchr(argument.data, '\0', argument.size);
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
     buf_put_bytes(&text, bytes_of(before));
-    buf_put_bytes(&text,
-                  zero == NULL ? word : (struct bytes){word.data, (size_t)(zero - word.data)});
+    buf_put_bytes(&text, zero == NULL
+                             ? argument
+                             : (struct bytes){argument.data, (size_t)(zero - argument.data)});
     buf_put_bytes(&text, bytes_of(after));
     reply_error_bytes(reply, buf_bytes(&text));
     buf_release(&text);

@@ -1,58 +1,70 @@
-/* node/resp/reply.h - replies as clients read them, in RESP2 or RESP3.
+/* node/resp/reply.h - the encoder of replies in RESP2 and RESP3.
  *
- * Each function appends one element. Types that RESP2 lacks become what Redis sends there: a map
- * is a flat array, a set an array, null a null bulk, a double or a verbatim string a bulk, true
- * is 1. Streamed types are never sent, and attributes only to who asks for one with DEBUG: clients
- * die of them. */
+ * Each function appends one element to reply->buf and cannot fail. For a RESP2 client, each
+ * RESP3 type is converted as in Redis. Streamed types are never sent, and only DEBUG PROTOCOL
+ * sends attributes, because many clients cannot parse them. */
 #pragma once
 
 #include "base/bytes.h"
 
 enum { REPLY_ERRORS_MAX = 16, REPLY_PREFIX_SIZE = 20 };
 
-/* How many error replies of each prefix were sent (INFO errorstats). */
+/* The number of error replies per prefix, for INFO errorstats. */
 struct reply_errors {
     struct {
         char prefix[REPLY_PREFIX_SIZE];
         uint64_t count;
     } items[REPLY_ERRORS_MAX];
     unsigned count;
-    uint64_t total; /* Those of a seventeenth prefix included. */
+    uint64_t total; /* All errors, including those whose prefix did not fit in `items`. */
 };
 
 struct reply {
     struct buf *buf;
-    uint8_t resp;                /* 2 or 3 */
-    struct reply_errors *errors; /* May be NULL. */
-    bool *failed;                /* Set by every error; may be NULL. */
+    uint8_t resp;                /* The protocol version: 2 or 3. */
+    struct reply_errors *errors; /* Counts the error replies. May be NULL. */
+    bool *failed;                /* Set to true by every error reply. May be NULL. */
 };
 
+/* Append +OK. */
 void reply_ok(struct reply *reply);
-/* `text` has no CR or LF. */
+/* Append a simple string. `text` must not contain CR or LF. */
 void reply_simple(struct reply *reply, const char *text);
-/* `text` begins with its prefix: "ERR syntax error". CR and LF become spaces, as in Redis. */
+/* Append an error. `text` starts with its prefix, as in "ERR syntax error". CR and LF are
+ * replaced by spaces. */
 void reply_error(struct reply *reply, const char *text);
+/* Append a formatted error, truncated to 1023 bytes. */
 void reply_error_printf(struct reply *reply, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Append an error whose text is not NUL-terminated. The text must start with its prefix. */
 void reply_error_bytes(struct reply *reply, struct bytes text);
-/* An error about a client's word, which stands in it up to its first zero byte, as in Redis. */
-void reply_error_with_argument(struct reply *reply, const char *before, struct bytes word,
+/* Append an error that quotes a client's argument up to its first NUL, as Redis does. */
+void reply_error_with_argument(struct reply *reply, const char *before, struct bytes argument,
                                const char *after);
+/* Append an integer. */
 void reply_integer(struct reply *reply, int64_t value);
+/* Append a copy of `value` as a bulk string. */
 void reply_bulk(struct reply *reply, struct bytes value);
+/* Append a C string as a bulk string. */
 void reply_bulk_text(struct reply *reply, const char *text);
+/* Append a number in decimal as a bulk string. */
 void reply_bulk_u64(struct reply *reply, uint64_t value);
+/* Append a null, which is a null bulk string in RESP2. */
 void reply_null(struct reply *reply);
+/* Append a boolean, which is the integer 1 or 0 in RESP2. */
 void reply_bool(struct reply *reply, bool value);
+/* Append a double with 17 significant digits, which is a bulk string in RESP2. */
 void reply_double(struct reply *reply, double value);
-/* `digits`: a decimal integer of any length. */
+/* Append a decimal integer of any length, which is a bulk string in RESP2. */
 void reply_big_number(struct reply *reply, const char *digits);
-/* Text for people: a verbatim string of format txt. */
+/* Append human-readable text as a verbatim string, which is a bulk string in RESP2. */
 void reply_verbatim(struct reply *reply, struct bytes text);
-/* The `count` elements that follow are its contents; `count` pairs in case of a map. */
+/* Start an array. The caller appends `count` elements. */
 void reply_array(struct reply *reply, size_t count);
+/* Start a map, which is a flat array in RESP2. The caller appends `count` key-value pairs. */
 void reply_map(struct reply *reply, size_t count);
+/* Start a set, which is an array in RESP2. The caller appends `count` elements. */
 void reply_set(struct reply *reply, size_t count);
-/* `count` pairs about the element that comes after them; RESP3 only. */
+/* Start `count` attribute pairs, which describe the element after them. Requires RESP3. */
 void reply_attribute(struct reply *reply, size_t count);
-/* Only to a RESP3 client that asked for pushes. */
+/* Start a push message of `count` elements. Requires RESP3. */
 void reply_push(struct reply *reply, size_t count);

@@ -1,4 +1,5 @@
-/* Users and their rules. What clients see of them is compared with redis-server (e2e_as_redis). */
+/* tests/unit/node/acl/test_acl.c - ACL rules, authentication and ACL files. e2e_as_redis
+ * compares the ACL commands with redis-server. */
 #include "node/acl/selector.h"
 
 #include "base/prng.h"
@@ -7,9 +8,9 @@
 
 #include <string.h>
 
-static struct buf words = {.size_max = 1 << 16};
+static struct buf message = {.size_max = 1 << 16};
 
-/* Set a user by rules with spaces between. */
+/* Apply space-separated rules to a user. */
 static bool set(struct acl *acl, const char *name, const char *rules)
 {
     struct bytes line[64];
@@ -21,8 +22,8 @@ static bool set(struct acl *acl, const char *name, const char *rules)
         line[count++] = (struct bytes){(const uint8_t *)rules, size};
         rules += size + (rules[size] == ' ');
     }
-    buf_clear(&words);
-    return acl_set_user(acl, bytes_of(name), line, count, &words);
+    buf_clear(&message);
+    return acl_set_user(acl, bytes_of(name), line, count, &message);
 }
 
 static const char *described(const struct acl *acl, const char *name)
@@ -47,7 +48,7 @@ static const struct command *command_of(const char *name)
     return NULL;
 }
 
-/* What a user is denied of a request, which is one of `command`. */
+/* Check a request for `command` against a user's permissions. */
 static enum acl_denial denial(const struct acl *acl, const char *user, const char *command,
                               const char *request)
 {
@@ -63,7 +64,7 @@ static enum acl_denial denial(const struct acl *acl, const char *user, const cha
     return acl_check(acl_find(acl, bytes_of(user)), command_of(command), argv, argc, &at);
 }
 
-TEST(a_user_may_do_what_one_of_its_sets_of_rules_allows)
+TEST(a_request_is_allowed_if_one_selector_allows_it)
 {
     struct acl *acl = acl_new("");
 
@@ -91,7 +92,7 @@ TEST(a_user_may_do_what_one_of_its_sets_of_rules_allows)
     acl_free(acl);
 }
 
-TEST(who_is_known_logs_in_with_one_of_its_passwords)
+TEST(an_enabled_user_authenticates_with_any_of_its_passwords)
 {
     struct acl *acl = acl_new("secret");
     struct bytes x = BYTES_LITERAL("x");
@@ -102,7 +103,7 @@ TEST(who_is_known_logs_in_with_one_of_its_passwords)
     ck_assert_ptr_null(acl_authenticate(acl, BYTES_LITERAL("default"), BYTES_LITERAL("Secret")));
     ck_assert_ptr_null(acl_authenticate(acl, x, BYTES_LITERAL("a")));
     ck_assert(set(acl, "x", ">a >b"));
-    ck_assert_ptr_null(acl_authenticate(acl, x, BYTES_LITERAL("a"))); /* It is off. */
+    ck_assert_ptr_null(acl_authenticate(acl, x, BYTES_LITERAL("a"))); /* Disabled. */
     ck_assert(set(acl, "x", "on"));
     ck_assert_ptr_nonnull(acl_authenticate(acl, x, BYTES_LITERAL("a")));
     ck_assert_ptr_nonnull(acl_authenticate(acl, x, BYTES_LITERAL("b")));
@@ -116,7 +117,7 @@ TEST(who_is_known_logs_in_with_one_of_its_passwords)
     acl_free(acl);
 }
 
-TEST(a_wrong_rule_changes_nothing)
+TEST(an_invalid_rule_changes_nothing)
 {
     static const char *const WRONG[] = {
         "+get +nosuch", "+get foo",       "+get +@nosuch", "+get <nosuch",  "+get #12",
@@ -127,7 +128,7 @@ TEST(a_wrong_rule_changes_nothing)
     ck_assert(set(acl, "x", "+ping ~k"));
     for (size_t i = 0; i < ARRAY_COUNT(WRONG); i++) {
         ck_assert_msg(!set(acl, "x", WRONG[i]), "%s", WRONG[i]);
-        ck_assert_uint_gt(words.size, 0);
+        ck_assert_uint_gt(message.size, 0);
         ck_assert_str_eq(described(acl, "x"), "off ~k resetchannels -@all +ping");
         ck_assert(!set(acl, "y", WRONG[i]));
         ck_assert_ptr_null(acl_find(acl, BYTES_LITERAL("y")));
@@ -153,8 +154,8 @@ static bool is_same(const struct acl_user *a, const struct acl_user *b)
     return at == &b->selectors;
 }
 
-/* What ACL LIST shows can be put into a file. */
-TEST(who_is_made_by_its_description_is_the_same)
+/* The output of ACL LIST must be usable as an ACL file. */
+TEST(a_description_recreates_the_user)
 {
     static const char *const RULES[] = {
         "+@all",      "-@all",         "+@read",    "-@write",      "+@string",     "-@dangerous",
@@ -175,10 +176,10 @@ TEST(who_is_made_by_its_description_is_the_same)
             (void)set(acl, "x", RULES[prng_below(&prng, ARRAY_COUNT(RULES))]);
         }
         int size = snprintf(file, sizeof(file), "# A user.\n\nuser x %s\n", described(acl, "x"));
-        buf_clear(&words);
+        buf_clear(&message);
         struct bytes text = {(const uint8_t *)file, (size_t)size};
-        ck_assert_msg(acl_load(again, text, &words), "%s%.*s", file, (int)words.size,
-                      (const char *)words.data);
+        ck_assert_msg(acl_load(again, text, &message), "%s%.*s", file, (int)message.size,
+                      (const char *)message.data);
         ck_assert_msg(
             is_same(acl_find(acl, BYTES_LITERAL("x")), acl_find(again, BYTES_LITERAL("x"))), "%s",
             file);
@@ -192,18 +193,18 @@ TEST(a_file_has_one_line_for_each_user)
 {
     struct acl *acl = acl_new("");
 
-    buf_clear(&words);
-    ck_assert(!acl_load(acl, BYTES_LITERAL("user x on\n\nuser x off"), &words));
-    ck_assert_mem_eq(words.data, "line 3: there is another", 24);
-    buf_clear(&words);
-    ck_assert(!acl_load(acl, BYTES_LITERAL("usr y on"), &words));
-    buf_clear(&words);
-    ck_assert(acl_load(acl, BYTES_LITERAL("user default on >p +@read ~*"), &words));
+    buf_clear(&message);
+    ck_assert(!acl_load(acl, BYTES_LITERAL("user x on\n\nuser x off"), &message));
+    ck_assert_mem_eq(message.data, "line 3: there is another", 24);
+    buf_clear(&message);
+    ck_assert(!acl_load(acl, BYTES_LITERAL("usr y on"), &message));
+    buf_clear(&message);
+    ck_assert(acl_load(acl, BYTES_LITERAL("user default on >p +@read ~*"), &message));
     ck_assert_int_eq(denial(acl, "default", "set", "set a b"), ACL_DENIED_COMMAND);
     ck_assert(!acl_is_open(acl));
     acl_free(acl);
 }
 
-UNIT_MAIN(a_user_may_do_what_one_of_its_sets_of_rules_allows,
-          who_is_known_logs_in_with_one_of_its_passwords, a_wrong_rule_changes_nothing,
-          who_is_made_by_its_description_is_the_same, a_file_has_one_line_for_each_user)
+UNIT_MAIN(a_request_is_allowed_if_one_selector_allows_it,
+          an_enabled_user_authenticates_with_any_of_its_passwords, an_invalid_rule_changes_nothing,
+          a_description_recreates_the_user, a_file_has_one_line_for_each_user)

@@ -229,7 +229,7 @@ TEST(info_has_the_fields_that_tools_read)
         "db0:keys=2,expires=1,",
         "db5:keys=1,expires=0,",
         "# Ringfort",
-        "hedges:0",
+        "hedges_sent:0",
         "run_id:0000",
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);

@@ -1,18 +1,18 @@
-/* What RF.RING draws, and what it lists for tools. */
+/* tests/unit/node/info/test_ring_view.c - the text, JSON and SVG output of RF.RING. */
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-static unsigned count_of(const char *text, const char *word)
+static unsigned count_of(const char *text, const char *needle)
 {
     unsigned count = 0;
 
-    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word)) {
+    for (const char *at = strstr(text, needle); at != NULL; at = strstr(at + 1, needle)) {
         count++;
     }
     return count;
 }
 
-TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
+TEST(the_drawing_has_a_bar_for_each_current_member)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
@@ -26,13 +26,13 @@ TEST(a_drawing_has_a_bar_for_each_member_that_is_there)
     }
     text = fake_ask(fake, 1, "RF.RING");
     ck_assert_ptr_null(strstr(text, "n2"));
-    ck_assert_ptr_nonnull(strstr(text, "      b b b b b b b\n")); /* Outermost is n3. */
+    ck_assert_ptr_nonnull(strstr(text, "      b b b b b b b\n")); /* n3 is the primary. */
     ck_assert_ptr_nonnull(strstr(text, "64       64\n"));
     ck_assert_str_eq(fake_ask(fake, 1, "RF.RING PNG"), "-ERR syntax error\r\n");
     fake_free(fake);
 }
 
-TEST(a_partition_that_moves_is_shown_where_it_is_served)
+TEST(a_moving_partition_is_shown_with_its_old_replicas)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     struct configured_partition *moves = &fake->agreed.partitions[63];
@@ -62,6 +62,6 @@ TEST(an_svg_has_an_arc_for_each_run_of_partitions)
     fake_free(fake);
 }
 
-UNIT_MAIN(a_drawing_has_a_bar_for_each_member_that_is_there,
-          a_partition_that_moves_is_shown_where_it_is_served,
+UNIT_MAIN(the_drawing_has_a_bar_for_each_current_member,
+          a_moving_partition_is_shown_with_its_old_replicas,
           an_svg_has_an_arc_for_each_run_of_partitions)

@@ -1,4 +1,5 @@
-/* Requests cut out of a stream: however it is cut into pieces, and at the limits. */
+/* tests/unit/node/resp/test_parser.c - request parsing, for every split of the input and at each
+ * limit. */
 #include "node/resp/parser.h"
 
 #include "base/prng.h"
@@ -9,7 +10,7 @@
 static const struct resp_limits LIMITS = {
     .authenticated = true, .bulk_max = 1024, .request_max = 4096};
 
-/* All that a stream means, as text: "<a><b>;" per request, "!words" for an error. */
+/* Parse a stream and describe the result: "<a><b>;" per request, and "!message" for an error. */
 static void describe(const struct resp_limits *limits, struct bytes in, const size_t *cuts,
                      unsigned cuts_count, struct buf *out)
 {
@@ -26,7 +27,7 @@ static void describe(const struct resp_limits *limits, struct bytes in, const si
     for (;;) {
         size_t used = 0;
         struct bytes visible = {in.data + begin, end - begin};
-        /* A copy of exactly what has arrived, so that reading on is caught. */
+        /* An exact-size copy lets ASan catch reads past the received bytes. */
         uint8_t *copy = mem_alloc(visible.size);
         memcpy(copy, visible.data, visible.size);
         enum resp_result result =
@@ -65,7 +66,7 @@ static const struct {
     {"PING\r\nECHO hi\n\r\n\n  \r\nGET k\r\n", "<PING>;<ECHO><hi>;;;;<GET><k>;"},
     {"*0\r\n*-1\r\n*1\r\n$1\r\na\r\n", ";;<a>;"},
     {"SET k \"a b\\n\\x41\\\"\" 'it\\'s' x\"y z\"\r\n", "<SET><k><a b\nA\"><it's><xy z>;"},
-    {"a\vb\fc\t\vd\r\n", "<a\vb\fc><d>;"}, /* Two bytes stand between words, but end none. */
+    {"a\vb\fc\t\vd\r\n", "<a\vb\fc><d>;"}, /* \v and \f do not end an argument. */
     {"a\"b\"c d\r\n", "!Protocol error: unbalanced quotes in request"},
     {"\"open\r\nGET k\r\n", "!Protocol error: unbalanced quotes in request"},
     {"'a'b\r\n", "!Protocol error: unbalanced quotes in request"},
@@ -86,14 +87,14 @@ static const struct {
     {"*1\r\n$-1\r\n", "!Protocol error: invalid bulk length"},
     {"*1\r\n$1025\r\n", "!Protocol error: invalid bulk length"},
     {"*1\r\n$\r\n", "!Protocol error: invalid bulk length"},
-    {"*1\r\n$4\r\nPINGxx*1\r\n$1\r\na\r\n", "<PING>;<a>;"}, /* Nor does Redis look at these two. */
+    {"*1\r\n$4\r\nPINGxx*1\r\n$1\r\na\r\n", "<PING>;<a>;"}, /* Redis does not check CR LF here. */
     {"*1\rx$1\r\na\r\n", "<a>;"},
     {"GET k\r\n*1\r\n$4\r\nPI", "<GET><k>;"},
     {"*2\r\n$3\r\nGET\r\n", ""},
     {"*", ""},
 };
 
-TEST(a_stream_means_the_same_however_it_is_cut)
+TEST(the_result_is_the_same_for_every_split)
 {
     for (unsigned i = 0; i < ARRAY_COUNT(TRICKY); i++) {
         struct bytes in = bytes_of(TRICKY[i].in);
@@ -113,7 +114,7 @@ TEST(a_stream_means_the_same_however_it_is_cut)
 }
 END_TEST
 
-TEST(a_stream_means_the_same_byte_by_byte)
+TEST(the_result_is_the_same_byte_by_byte)
 {
     for (unsigned i = 0; i < ARRAY_COUNT(TRICKY); i++) {
         struct bytes in = bytes_of(TRICKY[i].in);
@@ -131,8 +132,8 @@ TEST(a_stream_means_the_same_byte_by_byte)
 }
 END_TEST
 
-/* Random bytes of an alphabet that is likely to be understood, in random pieces. */
-TEST(random_streams_mean_the_same_however_they_are_cut)
+/* The alphabet makes valid requests likely. */
+TEST(random_input_parses_the_same_for_random_splits)
 {
     static const char *const PIECES[] = {"*1\r\n", "*2\r\n", "$3\r\n", "$0\r\n", "abc",     "\r\n",
                                          "\r",     "\n",     "\"",     "'",      " ",       "\\x41",
@@ -166,9 +167,9 @@ TEST(random_streams_mean_the_same_however_they_are_cut)
 }
 END_TEST
 
-/* ---- Limits, from one below to one above ---- */
+/* ---- Limits ---- */
 
-/* The parser's word on `in`, all of which has arrived. */
+/* Parse `in` in one call. */
 static enum resp_result parse(const struct resp_limits *limits, const struct buf *in,
                               struct resp_args *args)
 {
@@ -184,12 +185,12 @@ static enum resp_result parse(const struct resp_limits *limits, const struct buf
 }
 
 static void check(const struct resp_limits *limits, const struct buf *in, enum resp_result expected,
-                  const char *words)
+                  const char *message)
 {
     struct resp_args args;
     ck_assert_int_eq(parse(limits, in, &args), expected);
-    if (words != NULL) {
-        ck_assert_str_eq(args.error, words);
+    if (message != NULL) {
+        ck_assert_str_eq(args.error, message);
     }
     resp_args_release(&args);
 }
@@ -199,7 +200,7 @@ static void put_many(struct buf *in, char byte, size_t count)
     memset(buf_reserve(in, count), byte, count);
 }
 
-TEST(an_inline_line_has_at_most_64_kb_and_its_end)
+TEST(an_inline_request_is_limited_to_64_kb)
 {
     static const char *const ENDS[] = {"", "\r", "\n", "\r\n"};
     for (size_t size = RESP_LINE_MAX - 1; size <= RESP_LINE_MAX + 1; size++) {
@@ -220,7 +221,7 @@ TEST(an_inline_line_has_at_most_64_kb_and_its_end)
 }
 END_TEST
 
-TEST(a_line_of_a_length_has_at_most_64_kb)
+TEST(a_length_line_is_limited_to_64_kb)
 {
     static const char *const BEGINNINGS[] = {"*", "*1\r\n$"};
     static const char *const WORDS[] = {"Protocol error: too big mbulk count string",
@@ -239,13 +240,13 @@ TEST(a_line_of_a_length_has_at_most_64_kb)
 }
 END_TEST
 
-TEST(arguments_requests_and_strangers_have_limits)
+TEST(argument_limits_are_lower_before_auth)
 {
     static const struct {
         bool authenticated;
         const char *in;
         enum resp_result result;
-        const char *words;
+        const char *message;
     } CASES[] = {
         {true, "*1048576\r\n", RESP_MORE, NULL},
         {true, "*1048577\r\n", RESP_ERROR, "Protocol error: invalid multibulk length"},
@@ -261,7 +262,7 @@ TEST(arguments_requests_and_strangers_have_limits)
         limits.authenticated = CASES[i].authenticated;
         buf_init(&in, 1 << 20);
         buf_put_bytes(&in, bytes_of(CASES[i].in));
-        check(&limits, &in, CASES[i].result, CASES[i].words);
+        check(&limits, &in, CASES[i].result, CASES[i].message);
         buf_release(&in);
     }
     struct resp_limits limits = {.bulk_max = 1 << 20, .request_max = 1 << 20};
@@ -307,8 +308,7 @@ TEST(an_announced_length_allocates_nothing)
 }
 END_TEST
 
-UNIT_MAIN(a_stream_means_the_same_however_it_is_cut, a_stream_means_the_same_byte_by_byte,
-          random_streams_mean_the_same_however_they_are_cut,
-          an_inline_line_has_at_most_64_kb_and_its_end, a_line_of_a_length_has_at_most_64_kb,
-          arguments_requests_and_strangers_have_limits, a_whole_request_has_a_limit,
-          an_announced_length_allocates_nothing)
+UNIT_MAIN(the_result_is_the_same_for_every_split, the_result_is_the_same_byte_by_byte,
+          random_input_parses_the_same_for_random_splits, an_inline_request_is_limited_to_64_kb,
+          a_length_line_is_limited_to_64_kb, argument_limits_are_lower_before_auth,
+          a_whole_request_has_a_limit, an_announced_length_allocates_nothing)

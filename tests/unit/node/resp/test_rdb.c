@@ -1,5 +1,5 @@
-/* tests/unit/node/resp/test_rdb.c - values as redis-server 7.0.15 dumped them, and what nobody
- * dumped. */
+/* tests/unit/node/resp/test_rdb.c - payloads recorded from redis-server 7.0.15, and corrupt
+ * ones. */
 #include "node/resp/rdb.h"
 
 #include <string.h>
@@ -11,7 +11,7 @@ enum { SIZE_MAX_HERE = 1 << 20 };
 
 #define DUMPED(text) text, sizeof(text) - 1
 
-/* What DUMP answered for each value. */
+/* The reply of DUMP for each value. */
 /* clang-format off */
 static const struct {
     const char *value, *dump;
@@ -86,7 +86,7 @@ static enum rdb_result decode(struct bytes dump, struct buf *text, struct bytes 
     return rdb_decode(dump, SIZE_MAX_HERE, text, value);
 }
 
-/* The CRC-64 of a changed dump, so that the damage gets past it. */
+/* Recompute the checksum of a modified payload, so that the decoder parses its contents. */
 static void seal(uint8_t *dump, size_t size)
 {
     uint64_t crc = 0;
@@ -114,7 +114,7 @@ TEST(dumps_of_redis_are_read)
 }
 END_TEST
 
-/* Redis 8.8.0 and Valkey 9.1.0 wrote these; a type that Redis 7.0 does not have is another one. */
+/* Redis 8.8.0 and Valkey 9.1.0 wrote these payloads. A newer type is unsupported, not malformed. */
 TEST(strings_of_newer_servers_are_read)
 {
     const struct bytes DUMPS[] = {
@@ -137,7 +137,7 @@ TEST(strings_of_newer_servers_are_read)
 }
 END_TEST
 
-/* All but the compressed ones, which come back spelled out. */
+/* Compressed values are excluded, because the encoder does not compress. */
 TEST(values_are_dumped_as_redis_dumps_them)
 {
     struct buf dump;
@@ -180,8 +180,8 @@ TEST(strings_of_all_lengths_survive)
 }
 END_TEST
 
-/* Whatever bytes come: an answer, and nothing read or written that is not ours (under ASan). */
-TEST(damaged_dumps_are_refused_or_read_within_bounds)
+/* ASan checks that no input causes an out-of-bounds access. */
+TEST(corrupt_dumps_are_rejected_or_read_within_bounds)
 {
     struct prng prng;
     struct buf text;
@@ -216,4 +216,4 @@ END_TEST
 
 UNIT_MAIN(dumps_of_redis_are_read, strings_of_newer_servers_are_read,
           values_are_dumped_as_redis_dumps_them, strings_of_all_lengths_survive,
-          damaged_dumps_are_refused_or_read_within_bounds)
+          corrupt_dumps_are_rejected_or_read_within_bounds)

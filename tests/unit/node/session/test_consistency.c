@@ -193,13 +193,14 @@ TEST(rf_get_shows_siblings_and_a_context_that_rf_set_takes)
     expect(fake, line, ":1\r\n");
     snprintf(line, sizeof(line), "RF.SET other three CONTEXT %s", context);
     expect(fake, line,
-           "-ERR the context is of another key: use the one that RF.GET of this key gave; nothing "
+           "-ERR the context belongs to another key: read this key with RF.GET; nothing "
            "was written\r\n");
     context[5] = context[5] == 'A' ? 'B' : 'A';
     snprintf(line, sizeof(line), "RF.SET k three CONTEXT %s", context);
-    expect(fake, line,
-           "-ERR the context is damaged: hand back exactly what RF.GET gave; nothing was "
-           "written\r\n");
+    expect(
+        fake, line,
+        "-ERR the context is malformed: pass the exact context that RF.GET returned; nothing was "
+        "written\r\n");
     expect_prefix(fake, "HELLO 3", "%7\r\n");
     expect_prefix(fake, "RF.GET k", "%2\r\n$7\r\ncontext\r\n");
     fake_free(fake);

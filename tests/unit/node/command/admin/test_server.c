@@ -616,7 +616,7 @@ TEST(names_and_rules_of_users_may_be_long)
     }
     ck_assert(starts_with(fake_ask(fake, 1, "ACL LIST"), "*3\r\n"));
     snprintf(line, sizeof(line), "ACL SETUSER %01025u", 7U);
-    expect_of(fake, 1, line, "-ERR a user's name is longer than 1024 bytes\r\n");
+    expect_of(fake, 1, line, "-ERR the user name is longer than 1024 bytes\r\n");
     fake_free(fake);
 }
 
