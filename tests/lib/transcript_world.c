@@ -1,7 +1,7 @@
 /* tests/lib/transcript_world.c - advances time, steps the nodes and executes their effects. */
 #include "tests/lib/transcript_world.h"
 
-#include "tests/lib/owners_step.h"
+#include "tests/lib/replicas_step.h"
 
 #include "base/prng.h"
 #include "storage/memory.h"
@@ -199,7 +199,7 @@ void world_set_replicas(struct world *world, unsigned index, const struct owners
                       WORLD_WALL_START_MS + (int64_t)(world->now_ns / MS) + node->skew_ms};
     struct effects effects;
 
-    owners_step(node->core, now, 0, owners, &effects);
+    replicas_step(node->core, now, 0, owners, &effects);
     after_step(world, index, false, &effects);
 }
 
