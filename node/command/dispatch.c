@@ -255,7 +255,7 @@ static bool admit(struct invocation *in)
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return false;
     }
-    if (!in->session->user->free && !acl_admits(in)) {
+    if (!in->session->user->unrestricted && !acl_admits(in)) {
         return false;
     }
     if (in->session->resp == 2 && (command->traits & COMMAND_LISTENER) == 0 &&
