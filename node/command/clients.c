@@ -101,7 +101,7 @@ void clients_free(struct clients *clients)
         session_detach(CONTAINER_OF(item, struct session, link));
     }
     free_dead(clients);
-    larges_free(clients);
+    large_value_release(clients);
     free_calls(clients);
     pubsub_release(&clients->pubsub);
     map_release(&clients->sessions);
@@ -184,7 +184,7 @@ static void leave(struct clients *clients)
             run_ready(clients);
         }
         while (!list_empty(&clients->flooded)) {
-            session_kill(CONTAINER_OF(clients->flooded.next, struct session, flooded_link));
+            lifecycle_close(CONTAINER_OF(clients->flooded.next, struct session, flooded_link));
         }
         sessions_evict(clients);
         clients_flush(clients);
@@ -241,9 +241,9 @@ void clients_on_blocked(struct clients *clients, struct now now, uint64_t client
     session->unread_bytes = unread_bytes;
     session_weigh(session);
     clients->large_at_ns = 0; /* A large value may go on. */
-    if (unread_bytes > 0 && !session_is_known(session)) {
+    if (unread_bytes > 0 && !login_is_authenticated(session)) {
         clients->stats.evicted++; /* An unauthenticated client gets no output buffer. */
-        session_kill(session);
+        lifecycle_close(session);
     } else if (unread_bytes == 0 &&
                (session->block == BLOCK_FULL || !list_empty(&session->woken))) {
         session_ready(session); /* The commands behind it may go on. */
@@ -330,7 +330,7 @@ void call_on_op(struct clients *clients, uint64_t token, const struct op_result 
         clients->stats.hits += result->found;
         clients->stats.misses += !result->found;
     }
-    if (!large_takes_result(call, ended.part, result)) {
+    if (!large_value_takes_result(call, ended.part, result)) {
         uint32_t waited_ms = call->terms.waited_ms + result->waited_ms;
         call->starved = call->starved || (result->outcome == OUTCOME_NO_QUORUM &&
                                           waited_ms >= call->terms.timeout_ms);
@@ -360,7 +360,7 @@ void clients_on_piece(struct clients *clients, struct now now, uint64_t token, e
                       struct bytes piece)
 {
     enter(clients, now);
-    large_on_piece(clients, token, err, piece);
+    large_value_on_chunk(clients, token, err, piece);
     leave(clients);
 }
 
@@ -451,7 +451,7 @@ void clients_on_room(struct clients *clients, struct now now)
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key)
 {
     enter(clients, now);
-    notice_expired(clients, key);
+    keyspace_events_on_expired(clients, key);
     leave(clients);
 }
 
@@ -462,7 +462,7 @@ void clients_on_timer(struct clients *clients, struct now now)
         session_ready(CONTAINER_OF(clients->burst.next, struct session, ready_link));
     }
     calls_wake(clients, false);
-    larges_on_timer(clients);
+    large_value_on_timer(clients);
     intakes_on_timer(clients);
     pause_on_timer(clients);
     hold_on_timer(clients);
@@ -506,7 +506,7 @@ void clients_drain(struct clients *clients, struct now now, bool served)
     clients->sent_on_ns = now.ns; /* They may be about to send something. */
     calls_wake(clients, true);
     clients->pause_until_ns = 0;
-    larges_drain(clients);
+    large_value_drain(clients);
     sessions_go_on(clients);
     leave(clients);
 }
@@ -517,7 +517,7 @@ void clients_close_plain(struct clients *clients, struct now now)
     LIST_FOR_SAFE (item, after, &clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (session->listener_mode == LISTENER_STANDALONE && !session->closing) {
-            session_close_later(session);
+            lifecycle_close_after_replies(session);
         }
     }
     leave(clients);

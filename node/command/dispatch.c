@@ -134,9 +134,9 @@ static bool arguments_fit(struct invocation *in)
 {
     size_t size = 0;
 
-    if (in->argc > COMMAND_TELLS_MAX) {
+    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) {
         reply_error_printf(&in->reply, "ERR '%s' takes at most %d arguments at a time",
-                           in->command->name, COMMAND_TELLS_MAX);
+                           in->command->name, COMMAND_EXPENSIVE_ARGS_MAX);
         return false;
     }
     for (uint32_t i = 0; i < in->argc; i++) {
@@ -158,14 +158,14 @@ static bool resolve(struct invocation *in)
 
     in->session->last = NULL;
     if (command == NULL || memchr(in->argv[0].data, '|', in->argv[0].size) != NULL) {
-        command_unknown(in);
+        unsupported_command(in);
         return false;
     }
     in->command = command;
     if ((command->traits & COMMAND_CONTAINER) != 0 && in->argc >= 2) {
         const struct command *sub = command_find(in->clients, in->argv[0], in->argv[1]);
         if (sub == NULL || in->argv[1].size == 0) {
-            command_unknown_sub(in, command);
+            unsupported_subcommand(in, command);
             in->command = NULL; /* It counts for none. */
             return false;
         }
@@ -251,7 +251,7 @@ static bool admit(struct invocation *in)
 {
     const struct command *command = in->command;
 
-    if ((command->traits & COMMAND_NO_AUTH) == 0 && !session_is_known(in->session)) {
+    if ((command->traits & COMMAND_NO_AUTH) == 0 && !login_is_authenticated(in->session)) {
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return false;
     }
@@ -259,7 +259,7 @@ static bool admit(struct invocation *in)
         return false;
     }
     if (in->session->resp == 2 && (command->traits & COMMAND_LISTENER) == 0 &&
-        session_listens(in->session)) {
+        pubsub_is_subscriber(in->session)) {
         uint32_t first = 0;
         uint32_t step = 0;
         uint32_t count = command_keys(command, in->argc, &first, &step);
@@ -375,7 +375,7 @@ bool command_prepare(struct invocation *in, bool *alone)
         return false;
     }
     if ((in->command->traits & COMMAND_WITH) != 0) {
-        if (!wish_parse(in, &at, false, &in->wish)) {
+        if (!consistency_parse(in, &at, false, &in->wish)) {
             return false;
         }
         if (at == in->argc) {
@@ -387,7 +387,7 @@ bool command_prepare(struct invocation *in, bool *alone)
         if (!resolve(in) || !admit(in)) {
             return false;
         }
-        if ((in->command->traits & COMMAND_PASSABLE) == 0) {
+        if ((in->command->traits & COMMAND_TUNABLE) == 0) {
             reply_error_printf(&in->reply, "ERR RF.WITH does not take the command '%s'",
                                in->command->name);
             return false;
@@ -401,7 +401,7 @@ bool command_prepare(struct invocation *in, bool *alone)
     if (in->keyed) {
         in->key = key_encode(&in->clients->arena, in->session->database, in->argv[first]);
     }
-    *alone = (in->command->traits & COMMAND_ALONE) != 0 || count > 1;
+    *alone = (in->command->traits & COMMAND_EXCLUSIVE) != 0 || count > 1;
     return true;
 }
 
@@ -411,7 +411,7 @@ static bool agree_terms(struct invocation *in)
     if ((in->command->traits & (COMMAND_READ | COMMAND_WRITE)) == 0) {
         return true;
     }
-    if (!terms_resolve(in->session, &in->wish, &in->call->terms, &in->reply)) {
+    if (!consistency_resolve(in->session, &in->wish, &in->call->terms, &in->reply)) {
         return false;
     }
     in->call->terms.waited_ms = (uint32_t)((in->clients->now.ns - in->call->came_ns) / 1000000);
@@ -454,7 +454,7 @@ static void run(struct invocation *in, bool alone)
     if (in->keyed) {
         uint64_t position = key_position(in->key);
         call_hold_key(in->call, position);
-        if ((in->command->traits & COMMAND_USES) != 0 && !session->no_touch) {
+        if ((in->command->traits & COMMAND_RESETS_IDLE) != 0 && !session->no_touch) {
             use_note(in->clients, session->database, position);
         }
     }
@@ -561,13 +561,13 @@ void command_execute(struct session *session, const struct bytes *argv, uint32_t
         return;
     }
     if (is_cross_protocol(argv[0])) {
-        if (session_is_known(session)) { /* Unauthenticated clients cannot write the log. */
+        if (login_is_authenticated(session)) { /* Unauthenticated clients cannot write the log. */
             clients->io.log(
                 clients->io.context, LOG_WARNING,
                 "a client sent POST or Host:, as a web page's request to this port would; "
                 "its connection is closed");
         }
-        session_close_later(session);
+        lifecycle_close_after_replies(session);
         return;
     }
     if (command_executes_transaction(&in)) {

@@ -13,24 +13,26 @@
 #include "node/session/session.h"
 
 enum command_trait {
-    COMMAND_READ = 1,    /* Reads data: refused while the node does not serve. */
-    COMMAND_WRITE = 2,   /* Writes data: the same. */
-    COMMAND_ALONE = 4,   /* Waits for all earlier calls of its connection, and later ones for it. */
+    COMMAND_READ = 1,  /* Reads data: refused while the node does not serve. */
+    COMMAND_WRITE = 2, /* Writes data: the same. */
+    COMMAND_EXCLUSIVE =
+        4,               /* Waits for all earlier calls of its connection, and later ones for it. */
     COMMAND_NO_AUTH = 8, /* Allowed before AUTH. */
     COMMAND_CONTAINER = 16, /* Its second word names a command of its own: "client|id". */
     COMMAND_WITH = 32,      /* RF.WITH: the command follows after options. */
-    COMMAND_PASSABLE = 64,  /* May follow RF.WITH. */
+    COMMAND_TUNABLE = 64,   /* May follow RF.WITH. */
     COMMAND_LISTENER =
         128,            /* For a RESP2 connection that has subscribed, and may do little else. */
     COMMAND_HELD = 256, /* Writes no data, yet CLIENT PAUSE WRITE holds it up. */
-    COMMAND_USES = 512, /* Reading with it counts for OBJECT IDLETIME. */
+    COMMAND_RESETS_IDLE = 512, /* Reading with it counts for OBJECT IDLETIME. */
     COMMAND_MEETS =
         1024, /* Of messages, which pass between nodes: waits while this one meets the others. */
-    COMMAND_TELLS = 2048, /* Much for each of its words: takes COMMAND_TELLS_MAX of them. */
+    COMMAND_TELLS =
+        2048, /* Much for each of its words: takes COMMAND_EXPENSIVE_ARGS_MAX of them. */
 };
 
 /* COMMAND DOCS of a million words would be gigabytes, and hold the node up for a minute. */
-enum { COMMAND_TELLS_MAX = 1024, COMMAND_TELLS_BYTES_MAX = 64 * 1024 };
+enum { COMMAND_EXPENSIVE_ARGS_MAX = 1024, COMMAND_TELLS_BYTES_MAX = 64 * 1024 };
 
 /* The error for GLOB_OVER_BUDGET, and for a pattern beyond GLOB_NAME_PATTERN_MAX. */
 #define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
@@ -111,8 +113,8 @@ void command_index_init(struct clients *clients);
 /* True when `full` is `name`, or "name|sub" when `sub` is not empty, in any mixture of case. */
 bool command_is_named(const char *full, struct bytes name, struct bytes sub);
 /* Refuse what is no command here, or no subcommand of `container` (node/command/unsupported.c). */
-void command_unknown(struct invocation *in);
-void command_unknown_sub(struct invocation *in, const struct command *container);
+void unsupported_command(struct invocation *in);
+void unsupported_subcommand(struct invocation *in, const struct command *container);
 /* MULTI, and what follows it up to EXEC or DISCARD (node/command/multi.c). False: the request is
  * none of these. */
 bool command_in_transaction(struct invocation *in);
@@ -146,32 +148,32 @@ bool command_has_word(const char *words, struct bytes word);
 
 /* ---- Helpers of handlers (node/session/outcome.c and others) ---- */
 
-enum run command_syntax_error(struct invocation *in);
+enum run invocation_syntax_error(struct invocation *in);
 /* Redis's words for a subcommand with too many arguments, which its arity lets pass. */
-enum run command_subcommand_error(struct invocation *in);
+enum run invocation_subcommand_error(struct invocation *in);
 /* Count negative numbers from the end and cut the range to 0..size - 1. False: it is empty. */
-bool range_cut(int64_t *first, int64_t *last, int64_t size);
+bool invocation_clamp_range(int64_t *first, int64_t *last, int64_t size);
 /* An int64 argument, else answer -ERR value is not an integer or out of range. */
-bool command_i64(struct invocation *in, struct bytes text, int64_t *out);
+bool invocation_parse_i64(struct invocation *in, struct bytes text, int64_t *out);
 /* An operation on the command's one key, with the terms of its connection and request. */
-struct op command_op(struct invocation *in, enum op_kind kind);
+struct op operation_for_request(struct invocation *in, enum op_kind kind);
 /* The same for any key of the call. */
-struct op command_op_on(const struct call *call, enum op_kind kind, struct bytes key);
+struct op operation_for_key(const struct call *call, enum op_kind kind, struct bytes key);
 /* Read the command's one key; `on_op` answers. */
-enum run command_get(struct invocation *in,
-                     void (*on_op)(struct call *, uint32_t, const struct op_result *));
+enum run operation_read_key(struct invocation *in,
+                            void (*on_op)(struct call *, uint32_t, const struct op_result *));
 /* True for OUTCOME_DONE. Else answer in words; `write`: the operation may have changed
  * something. */
-bool command_outcome(struct reply *reply, const struct op_result *result, bool write);
+bool outcome_check(struct reply *reply, const struct op_result *result, bool write);
 /* Remember for WAIT what a write of this connection has reached. */
-void command_note_write(struct call *call, const struct op_result *result);
+void outcome_record_write(struct call *call, const struct op_result *result);
 /* call->on_op of a write of one key that is answered with OK; or with how many it has changed. */
-void command_on_written(struct call *call, uint32_t part, const struct op_result *result);
-void command_on_removed(struct call *call, uint32_t part, const struct op_result *result);
+void outcome_on_written(struct call *call, uint32_t part, const struct op_result *result);
+void outcome_on_removed(struct call *call, uint32_t part, const struct op_result *result);
 /* Milliseconds to wait, in Redis's words when they are none. False: answered. */
-bool command_timeout(struct invocation *in, struct bytes text, int64_t *ms);
+bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t *ms);
 /* The n-th word, or an empty one past the last. */
-struct bytes command_word(const struct invocation *in, uint32_t index);
+struct bytes invocation_arg(const struct invocation *in, uint32_t index);
 /* Log an administrative command with its user and client address (node/command/admin/audit.c).
  * Passwords and their hashes are replaced by "(redacted)". Call it only after the arguments have
  * been accepted: a rejected argument may be a misplaced password. */
@@ -181,12 +183,12 @@ const struct view *clients_view(struct clients *clients);
 /* r, w, rounds and time of an operation (node/session/consistency.c). Return false, words in
  * `reply`, for what cannot be had: R or W above N, or linearizable where the quorums would not
  * overlap. */
-bool terms_resolve(const struct session *session, const struct wish *wish, struct terms *terms,
-                   struct reply *reply);
+bool consistency_resolve(const struct session *session, const struct wish *wish,
+                         struct terms *terms, struct reply *reply);
 /* Read [R n] [W n] [CONSISTENCY c | linearizable | quorum] [SLOPPY yes | no] [TIMEOUT ms] from word
  * `*at` on; stop at the first other word. `bare`: consistency stands without its keyword, and
  * "sloppy" means quorum with SLOPPY yes. False: answered. */
-bool wish_parse(struct invocation *in, uint32_t *at, bool bare, struct wish *wish);
+bool consistency_parse(struct invocation *in, uint32_t *at, bool bare, struct wish *wish);
 
 /* When a value ends to be: words EX, PX, EXAT, PXAT with a number. */
 enum expiry_unit { EXPIRY_NONE, EXPIRY_EX, EXPIRY_PX, EXPIRY_EXAT, EXPIRY_PXAT };
@@ -217,7 +219,7 @@ bool client_is_of_type(const struct session *session, struct bytes type);
 size_t session_memory(const struct session *session);
 bool client_set_name(struct invocation *in, struct bytes name);
 /* Give back every state that HELLO, SELECT, AUTH, CLIENT and RF.CONSISTENCY changed. */
-void session_reset(struct session *session);
+void lifecycle_reset(struct session *session);
 
 /* A cluster client's keys are not this node's any more, which stops or has left: MOVED is answered,
  * to the one who serves them now. False: nothing is, it may go on. */
@@ -228,24 +230,24 @@ bool command_knows_nobody(struct invocation *in, const struct view *view);
 /* Owners of slots as clients of the cluster face see them (node/command/admin/cluster.c): the first
  * live owner of the slot's preference list, else another live member, which refuses, else the first
  * owner. QUORUM_MEMBER_NONE before the cluster has formed. */
-unsigned slot_primary(const struct view *view, unsigned slot);
+unsigned slot_map_primary(const struct view *view, unsigned slot);
 /* The slot has no quorum here, but enough of its owners may be beyond a cut to serve it there, and
  * clients may reach them: the first of these. -1: there are not so many. */
 int slot_beyond(const struct view *view, unsigned slot);
 /* Who clients are told to ask: that one, else the primary. */
-unsigned slot_shown(const struct view *view, unsigned slot);
+unsigned slot_map_advertised(const struct view *view, unsigned slot);
 
 /* The partition's slots are this node's to show on the cluster face (node/command/data/scan.c). */
-bool partition_is_ours(const struct view *view, uint32_t partition);
+bool slot_map_is_local(const struct view *view, uint32_t partition);
 /* It was, and the client has not been told yet that it is no more: it would not ask who has it now
  * (node/command/admin/slot_push.c). */
-bool partition_was_ours(const struct session *session, uint32_t partition);
+bool routing_was_local(const struct session *session, uint32_t partition);
 
 /* ---- Watching commands ---- */
 
 /* Tell the clients that have asked for MONITOR (node/command/admin/monitor.c). */
 void monitors_feed(struct invocation *in);
-void session_monitor(struct session *session, bool on);
+void session_set_monitor(struct session *session, bool on);
 /* An argument that nobody else may see: passwords of AUTH, HELLO and CONFIG SET. */
 bool argument_is_secret(const struct invocation *in, uint32_t index);
 /* Append as Redis quotes: "a\x00\n". */
@@ -277,7 +279,7 @@ bool hold_applies(const struct invocation *in, const struct view *view);
 /* The node stops, and the command had come before: it may still begin. */
 bool hold_finishes(const struct invocation *in);
 /* The node has begun so recently that nobody needs to know that it does not serve yet. */
-bool hold_is_start(const struct clients *clients, const struct view *view);
+bool hold_is_starting(const struct clients *clients, const struct view *view);
 void hold_begin(struct clients *clients);
 void hold_on_timer(struct clients *clients);
 
@@ -427,7 +429,7 @@ enum run run_rf_del(struct invocation *in);
 enum run run_rf_explain(struct invocation *in);
 enum run run_rf_fallbacks(struct invocation *in);
 /* Return what binds a token to this cluster and to the stored name `key`, which stays borrowed. */
-struct causal_token_binding command_binding(struct clients *clients, struct bytes key);
+struct causal_token_binding clients_token_binding(struct clients *clients, struct bytes key);
 enum run run_rf_get(struct invocation *in);
 enum run run_rf_repair(struct invocation *in);
 enum run run_rf_scrub(struct invocation *in);

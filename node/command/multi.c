@@ -71,8 +71,8 @@ static bool begin(struct invocation *in)
         session->watch_refused = bytes_equal_nocase(name, "watch");
         return false;
     }
-    if (in->argc != 1 || !session_is_known(session) ||
-        (session->resp == 2 && session_listens(session))) {
+    if (in->argc != 1 || !login_is_authenticated(session) ||
+        (session->resp == 2 && pubsub_is_subscriber(session))) {
         return false;
     }
     if (bytes_equal_nocase(name, "exec") || bytes_equal_nocase(name, "discard")) {

@@ -101,13 +101,13 @@ static const char *redis_name(struct bytes name, struct bytes sub)
     return NULL;
 }
 
-void command_unknown(struct invocation *in)
+void unsupported_command(struct invocation *in)
 {
     struct bytes name = in->argv[0];
     const char *redis = redis_name(name, (struct bytes){NULL, 0});
     char text[512];
 
-    if (redis != NULL && !session_is_known(in->session)) {
+    if (redis != NULL && !login_is_authenticated(in->session)) {
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return;
     }
@@ -129,7 +129,7 @@ void command_unknown(struct invocation *in)
     reply_error(&in->reply, text);
 }
 
-void command_unknown_sub(struct invocation *in, const struct command *container)
+void unsupported_subcommand(struct invocation *in, const struct command *container)
 {
     struct bytes sub = in->argv[1];
     const char *redis = sub.size == 0 ? NULL : redis_name(in->argv[0], sub);
@@ -143,7 +143,7 @@ void command_unknown_sub(struct invocation *in, const struct command *container)
                        upper_text(&in->clients->arena, container->name, strlen(container->name)));
 }
 
-enum run command_subcommand_error(struct invocation *in)
+enum run invocation_subcommand_error(struct invocation *in)
 {
     size_t size = strcspn(in->command->name, "|");
 

@@ -325,7 +325,7 @@ static struct share share_of_node(const struct view *view, enum listener_mode li
         return (struct share){0, SLOTS_COUNT};
     }
     for (unsigned slot = 0; slot < SLOTS_COUNT; slot++) {
-        unsigned primary = slot_primary(view, slot);
+        unsigned primary = slot_map_primary(view, slot);
         share.first += primary < view->self;
         share.end += primary <= view->self;
     }

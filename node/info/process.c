@@ -123,7 +123,7 @@ void info_put_persistence(struct clients *clients, enum listener_mode listener_m
 
     MAYBE(listener_mode == LISTENER_STANDALONE);
     /* ioredis sends nothing for a second where it reads loading:1. */
-    bool loading = !view->ready && !hold_is_start(clients, view);
+    bool loading = !view->ready && !hold_is_starting(clients, view);
     buf_printf(out, "loading:%d\r\n", loading);
     if (loading) {
         buf_printf(out, "loading_eta_seconds:1\r\n");

@@ -69,7 +69,7 @@ void turns_on_end(struct clients *clients, uint32_t took_ms)
     }
 }
 
-bool turns_are_spare(struct clients *clients)
+bool admission_has_spare(struct clients *clients)
 {
     bool spare = clients->queued_count == 0 &&
                  clients->requests_weight < clients->running - clients->running / 4;
@@ -78,7 +78,7 @@ bool turns_are_spare(struct clients *clients)
     return spare;
 }
 
-uint32_t turns_hoping(const struct clients *clients)
+uint32_t admission_stalled_count(const struct clients *clients)
 {
     const struct quorum *quorum =
         clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
@@ -91,7 +91,7 @@ static bool has_room(const struct clients *clients, bool heavy)
     uint32_t running =
         heavy ? clients->requests_weight : clients->requests_count - clients->joined_count;
 
-    return running < clients->running + turns_hoping(clients);
+    return running < clients->running + admission_stalled_count(clients);
 }
 
 /* Nobody of the same kind waits. */

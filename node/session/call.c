@@ -134,7 +134,7 @@ static void session_settle(struct session *session)
         call_recycle(call);
     }
     if (session->closing && list_empty(&session->calls)) {
-        session_close_later(session);
+        lifecycle_close_after_replies(session);
     }
 }
 
@@ -294,11 +294,11 @@ static struct request *request_new(struct call *call, uint32_t part, size_t valu
     return request;
 }
 
-void call_start(struct call *call, uint32_t part, const struct op *op)
+void operation_start(struct call *call, uint32_t part, const struct op *op)
 {
     ASSERT(call->on_op != NULL);
-    if (!large_takes_op(call, part, op)) {
-        call_begin(call, part, op);
+    if (!large_value_takes_op(call, part, op)) {
+        operation_submit(call, part, op);
     }
 }
 
@@ -314,7 +314,7 @@ static bool looks_for_key(const struct call *call, const struct op *op)
     return op->kind == OP_GET && command->first != 0 && command->run != run_memory_usage;
 }
 
-void call_begin(struct call *call, uint32_t part, const struct op *op)
+void operation_submit(struct call *call, uint32_t part, const struct op *op)
 {
     struct clients *clients = call->clients;
     uint64_t token;

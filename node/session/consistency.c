@@ -33,8 +33,8 @@ static bool above_n(struct reply *reply, const char *name, unsigned value, unsig
     return true;
 }
 
-bool terms_resolve(const struct session *session, const struct wish *wish, struct terms *terms,
-                   struct reply *reply)
+bool consistency_resolve(const struct session *session, const struct wish *wish,
+                         struct terms *terms, struct reply *reply)
 {
     const struct options *options = session->clients->options;
     const struct options_database *database = options->databases + session->database;
@@ -80,7 +80,7 @@ bool terms_resolve(const struct session *session, const struct wish *wish, struc
         .sloppy = quorum &&
                   (sloppy == WISH_SLOPPY_NONE ? options_database_sloppy(options, session->database)
                                               : sloppy == WISH_SLOPPY),
-        .tells_fallbacks = wish->sloppy == WISH_SLOPPY,
+        .reports_fallbacks = wish->sloppy == WISH_SLOPPY,
         .timeout_ms = wish->timeout_ms != 0       ? wish->timeout_ms
                       : defaults->timeout_ms != 0 ? defaults->timeout_ms
                                                   : options->request_timeout_ms,
@@ -96,7 +96,7 @@ static bool parse_count(struct invocation *in, const char *name, struct bytes te
 {
     int64_t value;
 
-    if (!command_i64(in, text, &value)) {
+    if (!invocation_parse_i64(in, text, &value)) {
         return false;
     }
     if (value < 1 || value > in->clients->options->n) {
@@ -113,7 +113,7 @@ static bool parse_timeout(struct invocation *in, struct bytes text, uint32_t *ou
 {
     int64_t value;
 
-    if (!command_i64(in, text, &value)) {
+    if (!invocation_parse_i64(in, text, &value)) {
         return false;
     }
     if (value < TIMEOUT_MIN_MS || value > TIMEOUT_MAX_MS) {
@@ -153,11 +153,11 @@ static bool parse_consistency(struct bytes word, bool bare, struct wish *wish)
     return true;
 }
 
-bool wish_parse(struct invocation *in, uint32_t *at, bool bare, struct wish *wish)
+bool consistency_parse(struct invocation *in, uint32_t *at, bool bare, struct wish *wish)
 {
     while (*at < in->argc) {
         struct bytes word = in->argv[*at];
-        struct bytes value = command_word(in, *at + 1);
+        struct bytes value = invocation_arg(in, *at + 1);
         bool is_r = bytes_equal_nocase(word, "R");
         bool is_w = bytes_equal_nocase(word, "W");
         bool is_timeout = bytes_equal_nocase(word, "TIMEOUT") && !bare;
@@ -177,7 +177,7 @@ bool wish_parse(struct invocation *in, uint32_t *at, bool bare, struct wish *wis
         }
         if (*at + 1 == in->argc || (is_consistency && !parse_consistency(value, false, wish)) ||
             (is_sloppy && !parse_sloppy(value, wish))) {
-            command_syntax_error(in);
+            invocation_syntax_error(in);
             return false;
         }
         if ((is_r && !parse_count(in, "R", value, &wish->r)) ||
@@ -201,17 +201,17 @@ enum run run_rf_consistency_set(struct invocation *in)
     struct terms terms;
     uint32_t at = 2;
 
-    if (!wish_parse(in, &at, true, &wish)) {
+    if (!consistency_parse(in, &at, true, &wish)) {
         return RUN_REPLIED;
     }
     if (at < in->argc) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     in->session->wish = wish;
     /* Asked for by name, so that SLOPPY yes without quorum is refused here and not ignored later.
      */
     none.sloppy = wish.sloppy;
-    if (!terms_resolve(in->session, &none, &terms, &in->reply)) {
+    if (!consistency_resolve(in->session, &none, &terms, &in->reply)) {
         in->session->wish = before;
         return RUN_REPLIED;
     }
@@ -225,7 +225,7 @@ enum run run_rf_consistency_get(struct invocation *in)
     struct wish none = {.r = 0};
     struct terms terms;
 
-    if (!terms_resolve(in->session, &none, &terms, &in->reply)) {
+    if (!consistency_resolve(in->session, &none, &terms, &in->reply)) {
         return RUN_REPLIED;
     }
     /* What counts: with fewer members than N, R and W are those of the members there are. */

@@ -114,7 +114,7 @@ static void read_again(struct call *call, uint32_t part, struct op *op, enum see
         op->w = (uint8_t)MAX(op->w, n / 2 + 1);
         op->one_round = false;
     }
-    call_start(call, part, op);
+    operation_start(call, part, op);
 }
 
 bool guard_end(struct guard *guard, struct call *call, uint32_t part,
@@ -164,7 +164,8 @@ static const char *words_of(enum causal_token_result result)
 enum run run_rf_session(struct invocation *in)
 {
     struct session *session = in->session;
-    struct causal_token_binding cluster = command_binding(in->clients, (struct bytes){NULL, 0});
+    struct causal_token_binding cluster =
+        clients_token_binding(in->clients, (struct bytes){NULL, 0});
     struct seen seen = {.count = 0};
 
     if (in->argc > 2) {

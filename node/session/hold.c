@@ -11,7 +11,7 @@ static const uint64_t START_NS = 5000000000; /* So long after its start; then in
 static const uint64_t LOOK_NS = 5000000;
 static const uint64_t FINISH_NS = 2500000000; /* Then a stop begins nothing more. */
 
-bool hold_is_start(const struct clients *clients, const struct view *view)
+bool hold_is_starting(const struct clients *clients, const struct view *view)
 {
     return !clients->draining && !view->rebuilding && !view->has_duplicate &&
            clients->now.ns < clients->started_ns + START_NS;
@@ -33,7 +33,8 @@ bool hold_applies(const struct invocation *in, const struct view *view)
 {
     bool waited = in->call != NULL; /* For its key: it is answered now. */
 
-    return !waited && !had_come(in) && (in->clients->draining || hold_is_start(in->clients, view));
+    return !waited && !had_come(in) &&
+           (in->clients->draining || hold_is_starting(in->clients, view));
 }
 
 void hold_begin(struct clients *clients)

@@ -165,7 +165,7 @@ void notice_end(struct notice *notice, struct call *call, const struct op_result
     mem_free(notice);
 }
 
-void notice_expired(struct clients *clients, struct bytes key)
+void keyspace_events_on_expired(struct clients *clients, struct bytes key)
 {
     struct key_parts parts;
 
@@ -173,7 +173,7 @@ void notice_expired(struct clients *clients, struct bytes key)
         return;
     }
     const struct view *view = clients_view(clients);
-    if (view->place != NULL && slot_primary(view, parts.slot) == view->self) {
+    if (view->place != NULL && slot_map_primary(view, parts.slot) == view->self) {
         tell(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
     }
 }

@@ -21,4 +21,4 @@ void notice_end(struct notice *notice, struct call *call, const struct op_result
 bool notice_wants_old(const struct clients *clients, const struct op *op);
 /* Every owner of a key notices that it has expired; the slot's primary, as this node sees it,
  * tells. So it is told once as long as the nodes agree who that is. */
-void notice_expired(struct clients *clients, struct bytes key);
+void keyspace_events_on_expired(struct clients *clients, struct bytes key);

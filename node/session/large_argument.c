@@ -75,7 +75,7 @@ void intakes_on_timer(struct clients *clients)
     }
 }
 
-bool intake_is_reference(const struct session *session, uint32_t index)
+bool large_argument_is_reference(const struct session *session, uint32_t index)
 {
     return session->request_size > 0 && session->intake != NULL && session->intake->index == index;
 }
@@ -163,12 +163,12 @@ void intake_begin_if_large(struct session *session)
 
     if (size < clients->options->large_value_bytes || size > clients->options->max_value_bytes ||
         session->intake != NULL || session->transaction != NULL || session->block != BLOCK_NONE ||
-        quorum == NULL || !session_is_known(session) || !clients_view(clients)->ready ||
+        quorum == NULL || !login_is_authenticated(session) || !clients_view(clients)->ready ||
         !is_value(session, &index)) {
         return;
     }
     struct bytes key = key_encode(&clients->arena, session->database, clients->args.items[1]);
-    struct blob_ref ref = {.size = size, .piece_size = large_piece_size(clients, size)};
+    struct blob_ref ref = {.size = size, .piece_size = large_argument_chunk_size(clients, size)};
     bool refused = !may_write(session);
     if (!refused && !quorum_blob_new(quorum, clients->now, size, ref.piece_size, key, &ref)) {
         return; /* It is refused once it is whole. */

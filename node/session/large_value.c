@@ -85,7 +85,7 @@ static void large_free(struct clients *clients, struct large *large)
     mem_free(large);
 }
 
-void larges_free(struct clients *clients)
+void large_value_release(struct clients *clients)
 {
     while (!list_empty(&clients->larges)) {
         struct large *large = CONTAINER_OF(clients->larges.next, struct large, link);
@@ -120,7 +120,7 @@ static void use_ref(struct clients *clients, struct large *large, const struct b
     quorum_blob_use(quorum_of(clients), clients->now, ref);
 }
 
-size_t large_memory(const struct session *session)
+size_t large_value_session_memory(const struct session *session)
 {
     uint64_t size = 0;
 
@@ -152,7 +152,7 @@ static void begin_op(struct clients *clients, struct large *large)
     op.value = (struct bytes){ref, sizeof(ref)};
     op.large = true;
     op.sloppy = false; /* Fallbacks keep no large values. */
-    call_begin(large_end(large), large->part, &op);
+    operation_submit(large_end(large), large->part, &op);
     large_free(clients, large);
 }
 
@@ -191,14 +191,14 @@ static void put_some(struct clients *clients, struct large *large)
 }
 
 /* As large as they can be, but where tests call small values large. */
-uint32_t large_piece_size(const struct clients *clients, uint64_t size)
+uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
 {
     uint64_t part = MAX(clients->options->large_value_bytes / 4, size / 64);
 
     return (uint32_t)MAX((uint64_t)1, MIN(part, (uint64_t)BLOB_PIECE_MAX));
 }
 
-bool large_takes_op(struct call *call, uint32_t part, const struct op *op)
+bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
 {
     struct clients *clients = call->clients;
     struct quorum *quorum = quorum_of(clients);
@@ -220,9 +220,9 @@ bool large_takes_op(struct call *call, uint32_t part, const struct op *op)
     }
     struct large *large = large_new(call, part, LARGE_PUTTING);
     bool fits = take_memory(clients, large, op->value.size);
-    if (!fits ||
-        !quorum_blob_new(quorum, clients->now, op->value.size,
-                         large_piece_size(clients, op->value.size), op->key, &large->ref)) {
+    if (!fits || !quorum_blob_new(quorum, clients->now, op->value.size,
+                                  large_argument_chunk_size(clients, op->value.size), op->key,
+                                  &large->ref)) {
         bool is_full = fits && !quorum_blob_has_room(quorum); /* Else the store is behind. */
         (void)large_end(large);
         large_free(clients, large);
@@ -245,7 +245,7 @@ static void end_stream(struct clients *clients, struct large *large, const char 
     large_free(clients, large);
     if (call->session != NULL && why != NULL) {
         clients->io.log(clients->io.context, LOG_WARNING, why);
-        session_kill(call->session);
+        lifecycle_close(call->session);
     }
     call_finish(call);
 }
@@ -289,7 +289,7 @@ static void gather_begin(struct large *large)
     large->next = 0;
     large->end = large->ref.size;
     if (call->cuts) {
-        bool some = range_cut(&first, &last, (int64_t)large->ref.size);
+        bool some = invocation_clamp_range(&first, &last, (int64_t)large->ref.size);
         large->next = some ? (uint32_t)((uint64_t)first / large->ref.piece_size) : 0;
         large->end = some ? (uint64_t)last + 1 : 1;
     }
@@ -344,12 +344,12 @@ static bool may_stream(const struct call *call)
 {
     const struct session *session = call->session;
 
-    return call->streams && session != NULL && !session_listens(session) && !session->monitor &&
-           !session->maint && !session->exclusive && session->transaction == NULL &&
-           session->calls.next == &call->link;
+    return call->streams && session != NULL && !pubsub_is_subscriber(session) &&
+           !session->monitor && !session->maint && !session->exclusive &&
+           session->transaction == NULL && session->calls.next == &call->link;
 }
 
-bool large_takes_result(struct call *call, uint32_t part, const struct op_result *result)
+bool large_value_takes_result(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct clients *clients = call->clients;
     uint64_t size = size_of(result, clients, NULL);
@@ -381,7 +381,8 @@ bool large_takes_result(struct call *call, uint32_t part, const struct op_result
     }
     if (!take_memory(clients, large, size)) {
         if (call->multi != NULL && call->session != NULL) { /* Is it too much by itself? */
-            uint64_t own = call->multi->value_bytes + large_memory(call->session) + size;
+            uint64_t own =
+                call->multi->value_bytes + large_value_session_memory(call->session) + size;
             if (own > clients->options->client_output_max_bytes) {
                 call->multi->too_large = "client-output-max-bytes";
             }
@@ -415,7 +416,7 @@ static struct large *large_find(struct clients *clients, uint64_t token)
     return NULL;
 }
 
-void large_on_piece(struct clients *clients, uint64_t token, enum err err, struct bytes piece)
+void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err, struct bytes piece)
 {
     struct large *large = large_find(clients, token);
 
@@ -449,7 +450,7 @@ void large_on_piece(struct clients *clients, uint64_t token, enum err err, struc
 
 /* -- Time. */
 
-void larges_drain(struct clients *clients)
+void large_value_drain(struct clients *clients)
 {
     clients->large_until_ns = clients->now.ns + STOP_WAIT_NS;
     clients->large_at_ns = 0;
@@ -497,7 +498,7 @@ static void go_on(struct clients *clients, struct large *large)
     }
 }
 
-void larges_on_timer(struct clients *clients)
+void large_value_on_timer(struct clients *clients)
 {
     uint64_t last = clients->large_next;
 

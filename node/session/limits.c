@@ -21,7 +21,7 @@ void session_end(struct session *session)
 
     /* redis-server closes a paused client too. A delayed AUTH gives up its place in the queue. */
     if (gave_up || session->block == BLOCK_PAUSE || session->block == BLOCK_LOGIN) {
-        session_close_later(session);
+        lifecycle_close_after_replies(session);
         return;
     }
     session->ended = true;
@@ -31,7 +31,7 @@ void session_end(struct session *session)
 static bool is_waiting(const struct session *session)
 {
     return !list_empty(&session->calls) || session->block != BLOCK_NONE ||
-           session->unread_bytes > 0 || session->monitor || session_listens(session);
+           session->unread_bytes > 0 || session->monitor || pubsub_is_subscriber(session);
 }
 
 uint64_t idle_deadline_ns(const struct clients *clients)
@@ -54,7 +54,7 @@ void idle_on_timer(struct clients *clients)
         if (due_ns > now_ns) {
             next_ns = MIN(next_ns, due_ns);
         } else if (!is_waiting(session)) {
-            session_close_later(session);
+            lifecycle_close_after_replies(session);
         }
     }
     clients->idle_at_ns = MAX(next_ns, now_ns + SECOND_NS / 10);

@@ -73,8 +73,8 @@ bool login_admit(struct clients *clients, const char *address)
         struct session *oldest =
             CONTAINER_OF(clients->unauthenticated.next, struct session, unauthenticated_link);
         clients->stats.connections_rejected++;
-        session_push(oldest, BYTES_LITERAL("-" CLIENTS_FULL_ERROR "\r\n"));
-        session_kill(oldest);
+        output_push(oldest, BYTES_LITERAL("-" CLIENTS_FULL_ERROR "\r\n"));
+        lifecycle_close(oldest);
     }
     return true;
 }

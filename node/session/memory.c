@@ -39,12 +39,12 @@ static void evict_unauthenticated(struct clients *clients, uint64_t most)
 {
     LIST_FOR_SAFE (item, after, &clients->unauthenticated) {
         struct session *session = CONTAINER_OF(item, struct session, unauthenticated_link);
-        if (clients->buffer_bytes <= most || session_is_known(session)) {
+        if (clients->buffer_bytes <= most || login_is_authenticated(session)) {
             return;
         }
         if (session->buffer_bytes > 0) {
             clients->stats.evicted++;
-            session_kill(session);
+            lifecycle_close(session);
         }
     }
 }
@@ -69,6 +69,6 @@ void sessions_evict(struct clients *clients)
                  (unsigned long long)most >> 20);
         clients->io.log(clients->io.context, LOG_WARNING, words);
         clients->stats.evicted++;
-        session_kill(session);
+        lifecycle_close(session);
     }
 }

@@ -4,13 +4,13 @@
 
 /* Helpers of handlers: arguments, operations, and the words for outcomes. */
 
-enum run command_syntax_error(struct invocation *in)
+enum run invocation_syntax_error(struct invocation *in)
 {
     reply_error(&in->reply, "ERR syntax error");
     return RUN_REPLIED;
 }
 
-bool command_i64(struct invocation *in, struct bytes text, int64_t *out)
+bool invocation_parse_i64(struct invocation *in, struct bytes text, int64_t *out)
 {
     if (!bytes_to_i64(text, out)) {
         reply_error(&in->reply, "ERR value is not an integer or out of range");
@@ -19,7 +19,7 @@ bool command_i64(struct invocation *in, struct bytes text, int64_t *out)
     return true;
 }
 
-bool command_timeout(struct invocation *in, struct bytes text, int64_t *ms)
+bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t *ms)
 {
     if (!bytes_to_i64(text, ms)) {
         reply_error(&in->reply, "ERR timeout is not an integer or out of range");
@@ -32,7 +32,7 @@ bool command_timeout(struct invocation *in, struct bytes text, int64_t *ms)
     return true;
 }
 
-struct bytes command_word(const struct invocation *in, uint32_t index)
+struct bytes invocation_arg(const struct invocation *in, uint32_t index)
 {
     return index < in->argc ? in->argv[index] : (struct bytes){NULL, 0};
 }
@@ -42,7 +42,7 @@ const struct view *clients_view(struct clients *clients)
     return clients->io.view(clients->io.context);
 }
 
-struct op command_op_on(const struct call *call, enum op_kind kind, struct bytes key)
+struct op operation_for_key(const struct call *call, enum op_kind kind, struct bytes key)
 {
     return (struct op){
         .kind = kind,
@@ -56,19 +56,19 @@ struct op command_op_on(const struct call *call, enum op_kind kind, struct bytes
     };
 }
 
-struct op command_op(struct invocation *in, enum op_kind kind)
+struct op operation_for_request(struct invocation *in, enum op_kind kind)
 {
     ASSERT(in->keyed);
-    return command_op_on(in->call, kind, in->key);
+    return operation_for_key(in->call, kind, in->key);
 }
 
-enum run command_get(struct invocation *in,
-                     void (*on_op)(struct call *, uint32_t, const struct op_result *))
+enum run operation_read_key(struct invocation *in,
+                            void (*on_op)(struct call *, uint32_t, const struct op_result *))
 {
-    struct op op = command_op(in, OP_GET);
+    struct op op = operation_for_request(in, OP_GET);
 
     in->call->on_op = on_op;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -101,7 +101,7 @@ static void reply_no_quorum(struct reply *reply, const struct op_result *result,
     }
 }
 
-bool command_outcome(struct reply *reply, const struct op_result *result, bool write)
+bool outcome_check(struct reply *reply, const struct op_result *result, bool write)
 {
     switch (result->outcome) {
     case OUTCOME_DONE:
@@ -169,7 +169,7 @@ bool command_outcome(struct reply *reply, const struct op_result *result, bool w
     return false;
 }
 
-void command_note_write(struct call *call, const struct op_result *result)
+void outcome_record_write(struct call *call, const struct op_result *result)
 {
     struct session *session = call->session;
 
@@ -191,25 +191,25 @@ void command_note_write(struct call *call, const struct op_result *result)
     session->fallbacks = call->fallbacks;
 }
 
-void command_on_written(struct call *call, uint32_t part, const struct op_result *result)
+void outcome_on_written(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    command_note_write(call, result);
-    if (command_outcome(&reply, result, true)) {
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
         reply_ok(&reply);
     }
     call_finish(call);
 }
 
-void command_on_removed(struct call *call, uint32_t part, const struct op_result *result)
+void outcome_on_removed(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    command_note_write(call, result);
-    if (command_outcome(&reply, result, true)) {
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
         reply_integer(&reply, result->removed);
     }
     call_finish(call);

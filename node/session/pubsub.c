@@ -135,7 +135,7 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic)
     mem_free(topic);
 }
 
-void pubsub_join(struct session *session, enum channel_kind kind, struct bytes name)
+void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
     struct pubsub *pubsub = &session->clients->pubsub;
     struct topic *topic = topic_find(pubsub, kind, name);
@@ -186,7 +186,7 @@ static void subscription_free(struct subscription *it)
     }
 }
 
-void pubsub_leave(struct session *session, enum channel_kind kind, struct bytes name)
+void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
     struct topic *topic = topic_find(&session->clients->pubsub, kind, name);
     struct subscription *it = topic == NULL ? NULL : subscription_find(session, topic);
@@ -196,7 +196,7 @@ void pubsub_leave(struct session *session, enum channel_kind kind, struct bytes 
     }
 }
 
-void pubsub_leave_all(struct session *session)
+void pubsub_unsubscribe_all(struct session *session)
 {
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
         LIST_FOR_SAFE (item, after, &session->subscriptions[i]) {
@@ -251,8 +251,8 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     }
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, of_topic)->session;
-        if (session_takes(session, parcel.buf.size + size)) {
-            session_publish(session, parcel_for(&parcel, session), publication);
+        if (output_reserve_message(session, parcel.buf.size + size)) {
+            output_push_message(session, parcel_for(&parcel, session), publication);
         }
     }
     buf_release(&parcel.buf);
@@ -289,8 +289,7 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct public
             receivers += deliver_to(clients, topic, publication);
         } else if (result != GLOB_MISMATCH) {
             LIST_FOR (link, &topic->subscriptions) {
-                session_evict_subscriber(
-                    CONTAINER_OF(link, struct subscription, of_topic)->session);
+                output_evict_subscriber(CONTAINER_OF(link, struct subscription, of_topic)->session);
             }
         }
         pubsub->spent_steps += granted - budget;

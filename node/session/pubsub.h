@@ -55,10 +55,10 @@ void pubsub_release(struct pubsub *pubsub);
 /* What a new subscription to `name` costs at most, to compare with pubsub-max-bytes. */
 size_t pubsub_cost(struct bytes name);
 /* Nothing changes for who listens already. */
-void pubsub_join(struct session *session, enum channel_kind kind, struct bytes name);
+void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name);
 /* Nothing changes for who does not. */
-void pubsub_leave(struct session *session, enum channel_kind kind, struct bytes name);
-void pubsub_leave_all(struct session *session);
+void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name);
+void pubsub_unsubscribe_all(struct session *session);
 /* How many listen to exactly this. */
 uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name);
 /* The first channel, pattern or shard channel of a session, by age; NULL: none. */

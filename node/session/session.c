@@ -31,7 +31,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     session->resp = 2;
     list_init(&session->unauthenticated_link);
     list_init(&session->delayed_link);
-    session_forget_user(session);
+    login_reset(session);
     session->opened_ns = session->active_ns = session->read_ns = clients->now.ns;
     /* How long its values are is not known yet: its first commands begin a few at a time. */
     session->usual_bytes =
@@ -104,22 +104,22 @@ struct buf *session_out(struct session *session)
     return &clients->out;
 }
 
-bool session_is_known(const struct session *session)
+bool login_is_authenticated(const struct session *session)
 {
     return session->authenticated || acl_is_open(session->clients->acl);
 }
 
-void session_forget_user(struct session *session)
+void login_reset(struct session *session)
 {
     session->user = acl_default(session->clients->acl);
     login_set(session, acl_is_open(session->clients->acl));
 }
 
-void session_close_later(struct session *session)
+void lifecycle_close_after_replies(struct session *session)
 {
     session->closing = true;
     if (list_empty(&session->calls) && !session->dead) {
-        session_kill(session);
+        lifecycle_close(session);
     }
 }
 
@@ -153,7 +153,7 @@ void session_detach(struct session *session)
     session_leave_queue(session);
     login_leave(session);
     intake_end(session, false);
-    pubsub_leave_all(session);
+    pubsub_unsubscribe_all(session);
     session->dead = session->closing = true;
     session_weigh(session);
     session->calls_count = 0;
@@ -167,7 +167,7 @@ void session_detach(struct session *session)
     clients->cluster_count -= session->listener_mode == LISTENER_CLUSTER;
 }
 
-void session_kill(struct session *session)
+void lifecycle_close(struct session *session)
 {
     struct clients *clients = session->clients;
 
@@ -191,7 +191,7 @@ static void make_way(struct session *session, size_t size)
     clients->stats.writes++;
 }
 
-void session_push(struct session *session, struct bytes bytes)
+void output_push(struct session *session, struct bytes bytes)
 {
     if (!session->dead) {
         make_way(session, bytes.size);
@@ -199,8 +199,8 @@ void session_push(struct session *session, struct bytes bytes)
     }
 }
 
-void session_publish(struct session *session, struct bytes kept,
-                     const struct publication *publication)
+void output_push_message(struct session *session, struct bytes kept,
+                         const struct publication *publication)
 {
     static const struct bytes END = {(const uint8_t *)"\r\n", 2};
     const struct clients_io *io = &session->clients->io;
@@ -215,7 +215,7 @@ void session_publish(struct session *session, struct bytes kept,
     }
 }
 
-struct refbuf *session_share(struct session *session, struct bytes *argument)
+struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument)
 {
     struct buf copy;
 
@@ -235,7 +235,7 @@ struct refbuf *session_share(struct session *session, struct bytes *argument)
     return share;
 }
 
-bool session_takes(struct session *session, size_t size)
+bool output_reserve_message(struct session *session, size_t size)
 {
     struct clients *clients = session->clients;
 
@@ -248,18 +248,18 @@ bool session_takes(struct session *session, size_t size)
     if (first || session->flood_bytes <= clients->options->pubsub_output_max_bytes) {
         return true;
     }
-    session_evict_subscriber(session);
+    output_evict_subscriber(session);
     return false;
 }
 
-void session_evict_subscriber(struct session *session)
+void output_evict_subscriber(struct session *session)
 {
     if (list_empty(&session->flooded_link)) {
         list_push_back(&session->clients->flooded, &session->flooded_link);
     }
 }
 
-bool session_listens(const struct session *session)
+bool pubsub_is_subscriber(const struct session *session)
 {
     uint32_t count = 0;
 
@@ -360,7 +360,7 @@ static size_t session_parse(struct session *session, struct bytes input)
     while (!session->closing && at < input.size) {
         struct bytes rest = {input.data + at, input.size - at};
         struct resp_limits limits = {
-            .authenticated = session_is_known(session),
+            .authenticated = login_is_authenticated(session),
             /* Also what DUMP has made of the longest value: RESTORE takes it back. */
             .bulk_max =
                 MAX(clients->options->max_value_bytes, (uint64_t)KEY_USER_MAX) + RDB_OVERHEAD_MAX,
@@ -452,6 +452,6 @@ void session_run(struct session *session, struct bytes chunk)
                       (session->block != BLOCK_NONE && session->in.size > SESSION_IN_PAUSE_SIZE));
     session_weigh(session);
     if (session->ended && session->block == BLOCK_NONE && !session->closing) {
-        session_close_later(session); /* What is left is no whole request. */
+        lifecycle_close_after_replies(session); /* What is left is no whole request. */
     }
 }

@@ -111,7 +111,7 @@ struct session {
     uint64_t number; /* CLIENT ID */
     enum listener_mode listener_mode;
     uint8_t resp, database;
-    bool authenticated; /* See session_is_known. */
+    bool authenticated; /* See login_is_authenticated. */
     struct acl_user *user;
     struct list unauthenticated_link, delayed_link; /* In the lists of `clients`. */
     struct login_source *source;                    /* NULL before the first AUTH. */
@@ -149,7 +149,7 @@ struct session {
     struct arrival arrivals[2]; /* Of what waits: the oldest bytes, and all behind them. */
     uint64_t finishes;          /* What begins before that had come when the node began to stop. */
     struct buf in;              /* The beginning of a request, or what a blocked one holds up. */
-    struct refbuf *lent;         /* What was in it until a message of it was published; or NULL. */
+    struct refbuf *lent;        /* What was in it until a message of it was published; or NULL. */
     size_t request_size;        /* Of the request that is being carried out; 0: none is. */
     struct intake *intake; /* A large argument of the request that `in` begins with; or NULL. */
     struct wish wish;
@@ -170,7 +170,7 @@ struct session {
 struct terms {
     uint8_t r, w;
     bool one_round, sloppy;
-    bool tells_fallbacks; /* RF.WITH SLOPPY yes: the reply says how many there were. */
+    bool reports_fallbacks; /* RF.WITH SLOPPY yes: the reply says how many there were. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Since the command came, before it began. */
 };
@@ -366,39 +366,39 @@ void turns_on_end(struct clients *clients, uint32_t took_ms);
 bool session_has_turn(struct session *session);
 /* Nobody waits, and there would be room left for who comes: a command of many keys may begin more
  * operations than its share. */
-bool turns_are_spare(struct clients *clients);
+bool admission_has_spare(struct clients *clients);
 /* Operations that wait for members that are silent: they keep nobody from anything. */
-uint32_t turns_hoping(const struct clients *clients);
+uint32_t admission_stalled_count(const struct clients *clients);
 /* Somebody is queued, and may begin. */
 bool session_turn_is_free(const struct clients *clients);
 /* Take out who may begin now; NULL: nobody. */
 struct session *session_next_turn(struct clients *clients);
 void session_leave_queue(struct session *session);
 /* Who it is, is known, or nobody has to say so. */
-bool session_is_known(const struct session *session);
+bool login_is_authenticated(const struct session *session);
 /* As it was when it was opened: the user "default", who may need a password. */
-void session_forget_user(struct session *session);
+void login_reset(struct session *session);
 /* The client sends nothing more (node/session/limits.c). */
 void session_end(struct session *session);
 /* Stop parsing; close once every call has been answered. */
-void session_close_later(struct session *session);
+void lifecycle_close_after_replies(struct session *session);
 /* Cut the connection at once: replies that are complete still leave. */
-void session_kill(struct session *session);
+void lifecycle_close(struct session *session);
 /* Send bytes that are no reply, between replies. Not while a reply is being written. */
-void session_push(struct session *session, struct bytes bytes);
+void output_push(struct session *session, struct bytes bytes);
 /* The same for a message that many get. `kept` is from io.keep: all of it, or what comes before a
  * large one, which lies in a share. */
-void session_publish(struct session *session, struct bytes kept,
-                     const struct publication *publication);
+void output_push_message(struct session *session, struct bytes kept,
+                         const struct publication *publication);
 /* An argument of the request that is being carried out, or a copy: the caller is its user. */
-struct refbuf *session_share(struct session *session, struct bytes *argument);
+struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument);
 /* Whether so many bytes more may be pushed during this call. If not, the session will be closed:
  * the shell, which bounds what is unread, sees messages only when the call has ended. */
-bool session_takes(struct session *session, size_t size);
+bool output_reserve_message(struct session *session, size_t size);
 /* Close a subscriber when the outermost clients_* call ends. */
-void session_evict_subscriber(struct session *session);
+void output_evict_subscriber(struct session *session);
 /* It has subscribed to something. */
-bool session_listens(const struct session *session);
+bool pubsub_is_subscriber(const struct session *session);
 /* What this clients_* call has for a client, and nobody has had the time to read. */
 uint64_t session_burst(const struct session *session);
 /* Have session_run called, with no new bytes, before the outermost clients_* call ends. */
@@ -448,9 +448,10 @@ struct reply call_reply(struct call *call);
 void call_finish(struct call *call);
 /* Start an operation; call->on_op gets its result, possibly before this returns (after which `call`
  * may be gone). A full table of requests is OUTCOME_BUSY. */
-void call_start(struct call *call, uint32_t part, const struct op *op);
-/* The same for an operation that is ready to go: call_start without a look at the value's size. */
-void call_begin(struct call *call, uint32_t part, const struct op *op);
+void operation_start(struct call *call, uint32_t part, const struct op *op);
+/* The same for an operation that is ready to go: operation_start without a look at the value's
+ * size. */
+void operation_submit(struct call *call, uint32_t part, const struct op *op);
 /* The same for a list of keys, and for their number. */
 void call_list(struct call *call, const struct list_query *query);
 void call_count(struct call *call, uint32_t timeout_ms);
@@ -480,7 +481,7 @@ void session_resume(struct session *session);
 /* What a command, if it has no more than `argc` words, can be one operation with. */
 enum join_kind join_kind_of(const struct command *command, uint32_t argc);
 /* All operations from here to join_go are of one kind, key and connection, at most `room` of them:
- * call_begin keeps them together. */
+ * operation_submit keeps them together. */
 void join_begin(struct clients *clients, enum join_kind kind, uint32_t room);
 void join_add(struct clients *clients, uint64_t token, const struct op *op);
 void join_go(struct clients *clients);
@@ -493,17 +494,18 @@ void call_on_op(struct clients *clients, uint64_t token, const struct op_result 
 /* ---- Large values (node/session/large_value.c) ---- */
 
 /* The operation writes a large value: it is started later. */
-bool large_takes_op(struct call *call, uint32_t part, const struct op *op);
+bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op);
 /* The result holds a large value that the call wants to have: it is handed on later. */
-bool large_takes_result(struct call *call, uint32_t part, const struct op_result *result);
-void large_on_piece(struct clients *clients, uint64_t token, enum err err, struct bytes piece);
-void larges_on_timer(struct clients *clients);
+bool large_value_takes_result(struct call *call, uint32_t part, const struct op_result *result);
+void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
+                          struct bytes piece);
+void large_value_on_timer(struct clients *clients);
 /* The node stops: give those that read a large value some seconds more. */
-void larges_drain(struct clients *clients);
-void larges_free(struct clients *clients);
+void large_value_drain(struct clients *clients);
+void large_value_release(struct clients *clients);
 /* What a connection's large values take in one piece. */
-size_t large_memory(const struct session *session);
-uint32_t large_piece_size(const struct clients *clients, uint64_t size);
+size_t large_value_session_memory(const struct session *session);
+uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size);
 
 /* ---- Large arguments (node/session/large_argument.c) ---- */
 
@@ -512,7 +514,7 @@ void intake_begin_if_large(struct session *session);
 /* Take what belongs to the argument that is coming; return the rest. */
 struct bytes intake_take(struct session *session, struct bytes bytes);
 /* Argument `index` of the request that is carried out is the reference of a large value. */
-bool intake_is_reference(const struct session *session, uint32_t index);
+bool large_argument_is_reference(const struct session *session, uint32_t index);
 /* One of the request that is being carried out found no room on the disk, and was not kept. */
 bool intake_was_refused(const struct session *session);
 /* The request is over. `done`: it was carried out. */

@@ -171,9 +171,9 @@ static bool has_forbidden_subscription(const struct session *session, uint64_t *
 static void disconnect(const struct invocation *in, struct session *session)
 {
     if (session == in->session) {
-        session_close_later(session);
+        lifecycle_close_after_replies(session);
     } else {
-        session_kill(session);
+        lifecycle_close(session);
     }
 }
 
@@ -223,7 +223,7 @@ enum run run_acl_deluser(struct invocation *in)
         LIST_FOR_SAFE (item, after, &clients->all) {
             struct session *session = CONTAINER_OF(item, struct session, link);
             if (session->user == user) {
-                session_forget_user(session);
+                login_reset(session);
                 login_set(session, false);
                 disconnect(in, session);
             }
@@ -283,7 +283,7 @@ enum run run_acl_cat(struct invocation *in)
     size_t count = 0;
 
     if (in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (in->argc == 2) {
         reply_array(&in->reply, ACL_CATEGORIES);
@@ -382,7 +382,7 @@ enum run run_acl_dryrun(struct invocation *in)
     inner.argc -= 3;
     if (!check_permissions(&inner, user, inner.argv, inner.argc, &command) ||
         ((command->traits & COMMAND_WITH) != 0 &&
-         (!wish_parse(&inner, &at, false, &wish) ||
+         (!consistency_parse(&inner, &at, false, &wish) ||
           (at < inner.argc &&
            !check_permissions(&inner, user, inner.argv + at, inner.argc - at, &command))))) {
         in->reply = inner.reply;
@@ -401,9 +401,9 @@ enum run run_acl_genpass(struct invocation *in)
     int64_t bits = 256;
 
     if (in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
-    if (in->argc == 3 && !command_i64(in, in->argv[2], &bits)) {
+    if (in->argc == 3 && !invocation_parse_i64(in, in->argv[2], &bits)) {
         return RUN_REPLIED;
     }
     if (bits <= 0 || bits > BITS_MAX) {

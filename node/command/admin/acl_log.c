@@ -99,7 +99,7 @@ enum run run_acl_log(struct invocation *in)
     int64_t wanted = 10;
 
     if (in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (in->argc == 3 && bytes_match_option(in->argv[2], "RESET")) {
         if (log != NULL) {
@@ -108,7 +108,7 @@ enum run run_acl_log(struct invocation *in)
         reply_ok(&in->reply);
         return RUN_REPLIED;
     }
-    if (in->argc == 3 && !command_i64(in, in->argv[2], &wanted)) {
+    if (in->argc == 3 && !invocation_parse_i64(in, in->argv[2], &wanted)) {
         return RUN_REPLIED;
     }
     unsigned count = log == NULL || wanted < 0 ? 0 : (unsigned)MIN(wanted, (int64_t)log->count);

@@ -104,7 +104,7 @@ enum run run_client_flag(struct invocation *in)
     bool on = bytes_match_option(in->argv[2], "on");
 
     if (!on && !bytes_match_option(in->argv[2], "off")) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     if (in->command->variant == 0) {
         in->session->no_evict = on;
@@ -131,14 +131,14 @@ void client_local(const struct session *session, char *out, size_t size)
 bool client_is_of_type(const struct session *session, struct bytes type)
 {
     MAYBE(session->monitor); /* A monitor counts as a normal client, as in Redis. */
-    return bytes_match_option(type, session_listens(session) ? "pubsub" : "normal");
+    return bytes_match_option(type, pubsub_is_subscriber(session) ? "pubsub" : "normal");
 }
 
 size_t session_memory(const struct session *session)
 {
     return sizeof(*session) + session->in.capacity + session->waiting_bytes +
            (size_t)session->held_bytes + (size_t)session->unread_bytes +
-           session->calls_count * sizeof(struct call) + large_memory(session) +
+           session->calls_count * sizeof(struct call) + large_value_session_memory(session) +
            transaction_memory(session) + (size_t)session->subscriptions_bytes +
            (session->seen != NULL ? sizeof(*session->seen) : 0) +
            (session->intake != NULL ? (size_t)BLOB_PIECE_MAX : 0);
@@ -148,7 +148,7 @@ void client_describe(struct buf *out, struct session *session)
 {
     uint64_t now_ns = session->clients->now.ns;
     bool blocked = session->block == BLOCK_PAUSE;
-    bool listens = session_listens(session);
+    bool listens = pubsub_is_subscriber(session);
     bool no_flags = !session->no_evict && !session->no_touch && !session->monitor && !blocked &&
                     !listens && session->transaction == NULL && !session->readonly;
     char local[160];
@@ -225,8 +225,8 @@ static void describe_listed(struct invocation *in, struct buf *out)
 /* Parse the filter of CLIENT LIST. Return false after replying with an error. */
 static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
 {
-    struct bytes word = command_word(in, 2);
-    struct bytes value = command_word(in, 3);
+    struct bytes word = invocation_arg(in, 2);
+    struct bytes value = invocation_arg(in, 3);
 
     if (in->argc == 4 && bytes_match_option(word, "TYPE")) {
         bool known = bytes_match_option(value, "master") || bytes_match_option(value, "replica") ||
@@ -250,7 +250,7 @@ static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
         return true;
     }
     if (in->argc != 2) {
-        command_syntax_error(in);
+        invocation_syntax_error(in);
         return false;
     }
     return true;

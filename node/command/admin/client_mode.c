@@ -43,7 +43,7 @@ enum run run_client_pause(struct invocation *in)
     int64_t ms;
 
     if (in->argc > 4) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (in->argc == 4) {
         all = bytes_match_option(in->argv[3], "ALL");
@@ -52,7 +52,7 @@ enum run run_client_pause(struct invocation *in)
             return RUN_REPLIED;
         }
     }
-    if (!command_timeout(in, in->argv[2], &ms)) {
+    if (!invocation_parse_timeout(in, in->argv[2], &ms)) {
         return RUN_REPLIED;
     }
     if (ms > INT64_MAX - clients->now.wall_ms) {
@@ -93,7 +93,7 @@ enum run run_client_reply(struct invocation *in)
     } else if (bytes_match_option(in->argv[2], "SKIP")) {
         session->reply_skip = !session->reply_off;
     } else {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     return RUN_REPLIED;
 }
@@ -144,7 +144,7 @@ static bool kill_option(struct invocation *in, struct kill *kill, struct bytes n
                (bytes_match_option(value, "yes") || bytes_match_option(value, "no"))) {
         kill->skip_me = bytes_match_option(value, "yes");
     } else {
-        command_syntax_error(in);
+        invocation_syntax_error(in);
         return false;
     }
     return true;
@@ -175,7 +175,7 @@ enum run run_client_kill(struct invocation *in)
     } else {
         for (uint32_t i = 2; i < in->argc; i += 2) {
             if (i + 1 == in->argc) {
-                return command_syntax_error(in);
+                return invocation_syntax_error(in);
             }
             if (!kill_option(in, &kill, in->argv[i], in->argv[i + 1])) {
                 return RUN_REPLIED;
@@ -191,7 +191,7 @@ enum run run_client_kill(struct invocation *in)
         killed++;
         kills_self = kills_self || session == in->session;
         if (session != in->session) {
-            session_kill(session);
+            lifecycle_close(session);
         }
     }
     in->reply =
@@ -204,7 +204,7 @@ enum run run_client_kill(struct invocation *in)
         reply_error(&in->reply, "ERR No such client");
     }
     if (kills_self) {
-        session_close_later(in->session);
+        lifecycle_close_after_replies(in->session);
     }
     return RUN_REPLIED;
 }
@@ -215,14 +215,14 @@ enum run run_client_unblock(struct invocation *in)
     int64_t number;
 
     if (in->argc > 4) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (in->argc == 4 && !bytes_match_option(in->argv[3], "TIMEOUT") &&
         !bytes_match_option(in->argv[3], "ERROR")) {
         reply_error(&in->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         return RUN_REPLIED;
     }
-    if (command_i64(in, in->argv[2], &number)) {
+    if (invocation_parse_i64(in, in->argv[2], &number)) {
         reply_integer(&in->reply, 0);
     }
     return RUN_REPLIED;
@@ -254,7 +254,7 @@ enum run run_client_tracking(struct invocation *in)
         }
         if (!known && i + 1 < in->argc && bytes_match_option(in->argv[i], "REDIRECT")) {
             int64_t number;
-            if (!command_i64(in, in->argv[++i], &number)) {
+            if (!invocation_parse_i64(in, in->argv[++i], &number)) {
                 return RUN_REPLIED;
             }
             if (!is_client(in, number)) {
@@ -266,7 +266,7 @@ enum run run_client_tracking(struct invocation *in)
         if (!known && i + 1 < in->argc && bytes_match_option(in->argv[i], "PREFIX")) {
             i++;
         } else if (!known) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
     }
     if (on) {
@@ -277,7 +277,7 @@ enum run run_client_tracking(struct invocation *in)
     } else if (bytes_match_option(in->argv[2], "OFF")) {
         reply_ok(&in->reply);
     } else {
-        command_syntax_error(in);
+        invocation_syntax_error(in);
     }
     return RUN_REPLIED;
 }

@@ -17,7 +17,7 @@ static bool can_be_shown(const struct view *view, unsigned index)
     return member->live && !member->stops && !member->rebuilding && member->cluster_port != 0;
 }
 
-unsigned slot_primary(const struct view *view, unsigned slot)
+unsigned slot_map_primary(const struct view *view, unsigned slot)
 {
     ASSERT(slot < SLOTS_COUNT);
     if (view->place == NULL) {
@@ -67,11 +67,11 @@ int slot_beyond(const struct view *view, unsigned slot)
     return count >= MAX(view->r, view->w) ? first : -1;
 }
 
-unsigned slot_shown(const struct view *view, unsigned slot)
+unsigned slot_map_advertised(const struct view *view, unsigned slot)
 {
     int beyond = slot_beyond(view, slot);
 
-    return beyond >= 0 ? (unsigned)beyond : slot_primary(view, slot);
+    return beyond >= 0 ? (unsigned)beyond : slot_map_primary(view, slot);
 }
 
 /* Return the last slot of the range that starts at `first` and is advertised at one node. */
@@ -79,10 +79,11 @@ static unsigned range_end(const struct view *view, unsigned first)
 {
     uint32_t partitions_count = view->place->partitions_count;
     uint32_t partition = slot_partition((uint16_t)first, partitions_count) + 1U;
-    unsigned primary = slot_shown(view, first);
+    unsigned primary = slot_map_advertised(view, first);
 
     while (partition < partitions_count &&
-           slot_shown(view, slot_partition_first(partition, partitions_count)) == primary) {
+           slot_map_advertised(view, slot_partition_first(partition, partitions_count)) ==
+               primary) {
         partition++;
     }
     return slot_partition_first(partition, partitions_count) - 1U;
@@ -226,7 +227,7 @@ enum run run_cluster_slots(struct invocation *in)
     }
     reply_array(&in->reply, count);
     for (unsigned slot = 0; slot < slots;) {
-        const struct view_member *member = view->members + slot_shown(view, slot);
+        const struct view_member *member = view->members + slot_map_advertised(view, slot);
         unsigned last = range_end(view, slot);
         reply_array(&in->reply, 3);
         reply_integer(&in->reply, slot);
@@ -255,7 +256,7 @@ static size_t reply_member_ranges(const struct view *view, unsigned member, stru
 
     for (unsigned slot = 0; slot < slots;) {
         unsigned last = range_end(view, slot);
-        if (slot_shown(view, slot) == member) {
+        if (slot_map_advertised(view, slot) == member) {
             count++;
             if (reply != NULL) {
                 reply_integer(reply, slot);
@@ -335,7 +336,7 @@ static void put_node(struct buf *text, const struct clients *clients, const stru
                member->connected || member->self ? "connected" : "disconnected");
     for (unsigned slot = 0; slot < slots;) {
         unsigned last = range_end(view, slot);
-        if (slot_shown(view, slot) == index) {
+        if (slot_map_advertised(view, slot) == index) {
             buf_printf(text, slot == last ? " %u" : " %u-%u", slot, last);
         }
         slot = last + 1;

@@ -152,7 +152,7 @@ static int beyond_cut(struct invocation *in, const struct view *view, unsigned s
  * slot that it has again: a client with an old map soon sends one. */
 static bool is_early_to_hint(const struct session *session, const struct view *view, unsigned slot)
 {
-    return !session->hint_presses && slot_primary(view, slot) == view->self &&
+    return !session->hint_presses && slot_map_primary(view, slot) == view->self &&
            session->clients->now.ns - session->hint_ns < HINT_NS;
 }
 

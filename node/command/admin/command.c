@@ -219,8 +219,8 @@ static bool matches_filter(const struct command *command, enum list_filter filte
 enum run run_command_list(struct invocation *in)
 {
     enum list_filter filter = FILTER_NONE;
-    struct bytes kind = command_word(in, 3);
-    struct bytes value = command_word(in, 4);
+    struct bytes kind = invocation_arg(in, 3);
+    struct bytes value = invocation_arg(in, 4);
     size_t count = 0;
 
     if (in->argc == 5 && bytes_match_option(in->argv[2], "FILTERBY")) {
@@ -230,7 +230,7 @@ enum run run_command_list(struct invocation *in)
                                                        : FILTER_NONE;
     }
     if (in->argc != 2 && filter == FILTER_NONE) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     if (filter == FILTER_PATTERN && value.size > GLOB_NAME_PATTERN_MAX) {
         reply_error(&in->reply, ERROR_PATTERN_COST);
@@ -257,7 +257,7 @@ static bool skip_with(struct invocation *inner, const struct command **command)
     struct wish wish = {.r = 0};
     uint32_t at = 1;
 
-    if (!wish_parse(inner, &at, false, &wish)) {
+    if (!consistency_parse(inner, &at, false, &wish)) {
         return false;
     }
     inner->argv += at;

@@ -8,11 +8,11 @@ enum run run_ping(struct invocation *in)
 {
     if (in->argc > 2) {
         reply_error(&in->reply, "ERR wrong number of arguments for 'ping' command");
-    } else if (in->reply.resp == 2 && session_listens(in->session)) {
+    } else if (in->reply.resp == 2 && pubsub_is_subscriber(in->session)) {
         /* A RESP2 subscriber expects an array, and recognizes it by the first element. */
         reply_array(&in->reply, 2);
         reply_bulk_text(&in->reply, "pong");
-        reply_bulk(&in->reply, command_word(in, 1));
+        reply_bulk(&in->reply, invocation_arg(in, 1));
     } else if (in->argc == 2) {
         reply_bulk(&in->reply, in->argv[1]);
     } else {
@@ -30,23 +30,23 @@ enum run run_echo(struct invocation *in)
 enum run run_quit(struct invocation *in)
 {
     reply_ok(&in->reply);
-    session_close_later(in->session);
+    lifecycle_close_after_replies(in->session);
     return RUN_REPLIED;
 }
 
-void session_reset(struct session *session)
+void lifecycle_reset(struct session *session)
 {
     session->resp = 2;
     session->database = 0;
     transaction_end(session);
     session->watch_refused = false;
-    session_forget_user(session);
+    login_reset(session);
     session->no_evict = session->no_touch = session->readonly = false;
     session->name[0] = '\0';
     session->wish = (struct wish){.r = 0};
     session->reply_off = session->reply_skip = false;
-    session_monitor(session, false);
-    pubsub_leave_all(session);
+    session_set_monitor(session, false);
+    pubsub_unsubscribe_all(session);
     mem_free(session->seen);
     session->seen = NULL;
     session->maint = false;
@@ -56,7 +56,7 @@ enum run run_reset(struct invocation *in)
 {
     /* RESET ends CLIENT REPLY OFF, but a preceding SKIP still suppresses its reply. */
     in->call->silent = in->call->silent && !in->session->reply_off;
-    session_reset(in->session);
+    lifecycle_reset(in->session);
     in->reply = call_reply(in->call);
     reply_simple(&in->reply, "RESET");
     return RUN_REPLIED;
@@ -66,7 +66,7 @@ enum run run_select(struct invocation *in)
 {
     int64_t index;
 
-    if (!command_i64(in, in->argv[1], &index)) {
+    if (!invocation_parse_i64(in, in->argv[1], &index)) {
         return RUN_REPLIED;
     }
     if (index < INT32_MIN || index > INT32_MAX) {
@@ -111,10 +111,10 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
         reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
         return false;
     }
-    if (!session_is_known(session) && !login_has_slot(in->clients, session->address)) {
+    if (!login_is_authenticated(session) && !login_has_slot(in->clients, session->address)) {
         in->clients->stats.connections_rejected++;
         reply_error(&in->reply, CLIENTS_FULL_ERROR);
-        session_close_later(session);
+        lifecycle_close_after_replies(session);
         return false;
     }
     session->user = user;
@@ -125,7 +125,7 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
 enum run run_auth(struct invocation *in)
 {
     if (in->argc > 3) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     if (in->argc == 2 && acl_default(in->clients->acl)->nopass) {
         reply_error(&in->reply,
@@ -180,7 +180,7 @@ enum run run_hello(struct invocation *in)
     if (!hello_options(in)) {
         return RUN_REPLIED;
     }
-    if (!session_is_known(session)) {
+    if (!login_is_authenticated(session)) {
         reply_error(&in->reply,
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise "
                     "the HELLO AUTH <user> <pass> option can be used to authenticate the client "
@@ -219,7 +219,8 @@ enum run run_wait(struct invocation *in)
     int64_t wanted;
     int64_t timeout_ms;
 
-    if (!command_i64(in, in->argv[1], &wanted) || !command_timeout(in, in->argv[2], &timeout_ms)) {
+    if (!invocation_parse_i64(in, in->argv[1], &wanted) ||
+        !invocation_parse_timeout(in, in->argv[2], &timeout_ms)) {
         return RUN_REPLIED;
     }
     const struct view *view = clients_view(in->clients);
@@ -237,7 +238,8 @@ enum run run_waitaof(struct invocation *in)
     int64_t others;
     int64_t timeout_ms;
 
-    if (!command_i64(in, in->argv[1], &local) || !command_i64(in, in->argv[2], &others)) {
+    if (!invocation_parse_i64(in, in->argv[1], &local) ||
+        !invocation_parse_i64(in, in->argv[2], &others)) {
         return RUN_REPLIED;
     }
     if (local < 0 || local > 1) {
@@ -248,7 +250,7 @@ enum run run_waitaof(struct invocation *in)
         reply_error(&in->reply, "ERR value is out of range, must be positive");
         return RUN_REPLIED;
     }
-    if (!command_timeout(in, in->argv[3], &timeout_ms)) {
+    if (!invocation_parse_timeout(in, in->argv[3], &timeout_ms)) {
         return RUN_REPLIED;
     }
     const struct view *view = clients_view(in->clients);
@@ -283,18 +285,18 @@ enum run run_shutdown(struct invocation *in)
             word++;
         }
         if (word == ARRAY_COUNT(WORDS)) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
         given |= 1U << word;
     }
     if ((given & (NOSAVE | SAVE)) == (NOSAVE | SAVE) || ((given & ABORT) != 0 && given != ABORT)) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     if (given == ABORT) {
         reply_error(&in->reply, "ERR No shutdown in progress.");
         return RUN_REPLIED;
     }
-    session_close_later(in->session); /* Redis sends no reply either. */
+    lifecycle_close_after_replies(in->session); /* Redis sends no reply either. */
     in->clients->io.stop(in->clients->io.context);
     return RUN_REPLIED;
 }

@@ -140,7 +140,7 @@ bool debug_may_read(struct invocation *in)
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
-    return terms_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
+    return consistency_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
 }
 
 static void on_object(struct call *call, uint32_t part, const struct op_result *result)
@@ -148,7 +148,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (!result->found) {
             reply_error(&reply, "ERR no such key");
         } else {
@@ -166,10 +166,10 @@ static enum run debug_object(struct invocation *in)
         return RUN_REPLIED;
     }
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
-    struct op op = command_op_on(in->call, OP_GET, key);
+    struct op op = operation_for_key(in->call, OP_GET, key);
     in->call->on_op = on_object;
     in->call->position = key_position(key); /* For the idle time. */
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -215,7 +215,7 @@ enum run run_debug(struct invocation *in)
         in->clients->io.log(in->clients->io.context, LOG_WARNING, text);
         reply_ok(&in->reply);
     } else {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     return RUN_REPLIED;
 }

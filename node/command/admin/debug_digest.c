@@ -78,7 +78,7 @@ static void reply_values(struct call *call)
     struct reply reply = call_reply(call);
 
     if (multi->walk.bad.outcome != OUTCOME_DONE) {
-        command_outcome(&reply, &multi->walk.bad, false);
+        outcome_check(&reply, &multi->walk.bad, false);
     } else {
         reply_array(&reply, multi->parts_count);
         for (uint32_t i = 0; i < multi->parts_count; i++) {
@@ -99,9 +99,9 @@ static void read_next_values(struct call *call)
     multi->pumping = true;
     while (multi->next < multi->parts_count && multi->in_flight < READS_MAX &&
            multi->walk.bad.outcome == OUTCOME_DONE && call->session != NULL) {
-        struct op op = command_op_on(call, OP_GET, multi->parts[multi->next].key);
+        struct op op = operation_for_key(call, OP_GET, multi->parts[multi->next].key);
         multi->in_flight++;
-        call_start(call, multi->next++, &op);
+        operation_start(call, multi->next++, &op);
     }
     multi->pumping = false;
     if (multi->in_flight > 0) {
@@ -170,9 +170,9 @@ enum run debug_digest(struct invocation *in)
         walk_pump(call);
         return RUN_STARTED;
     }
-    if (in->argc > COMMAND_TELLS_MAX) { /* Each key costs a SHA-1 of its value. */
+    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) { /* Each key costs a SHA-1 of its value. */
         reply_error_printf(&in->reply, "ERR 'debug' takes at most %d arguments at a time",
-                           COMMAND_TELLS_MAX);
+                           COMMAND_EXPENSIVE_ARGS_MAX);
         return RUN_REPLIED;
     }
     struct multi *multi = multi_new(call, in->argc - 2);

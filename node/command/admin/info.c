@@ -47,7 +47,7 @@ enum run run_rf_status(struct invocation *in)
     struct buf text;
 
     if (in->argc > 1 && !json) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     buf_init(&text, INFO_TEXT_MAX);
     if (json) {
@@ -67,7 +67,7 @@ enum run run_rf_ring(struct invocation *in)
     struct buf text;
 
     if (in->argc > 1 && !json && !svg) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     buf_init(&text, INFO_TEXT_MAX);
     (json  ? info_put_ring_json

@@ -50,7 +50,7 @@ static bool change(struct invocation *in, struct change_request *request, unsign
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
     if (in->argc > args_count + 1 + (request->capacity_bytes > 0) ||
         (in->argc > args_count && !plan_only && !request->follows)) {
-        (void)command_syntax_error(in);
+        (void)invocation_syntax_error(in);
         return false;
     }
     if (!clients_view(in->clients)->serving) {
@@ -88,7 +88,7 @@ enum run run_rf_join(struct invocation *in)
                     CONFIGURATION_ADDRESS_CHARACTERS) ||
         !parse_text(in, in->argv[3], member->ring.rack, sizeof(member->ring.rack), "the rack",
                     CONFIGURATION_RACK_CHARACTERS) ||
-        !command_i64(in, in->argv[4], &weight)) {
+        !invocation_parse_i64(in, in->argv[4], &weight)) {
         return RUN_REPLIED;
     }
     if (member->ring.name[0] == '\0' || !options_address(member->address, host, &port) ||
@@ -117,7 +117,7 @@ enum run run_rf_join(struct invocation *in)
     }
     int64_t room = 0;
     if (in->argc == args_count + 2 && plan_only &&
-        !command_i64(in, in->argv[args_count + 1], &room)) {
+        !invocation_parse_i64(in, in->argv[args_count + 1], &room)) {
         return RUN_REPLIED;
     }
     request.capacity_bytes = (uint64_t)MAX(room, (int64_t)0);
@@ -201,7 +201,7 @@ static bool parse_weight(struct invocation *in, unsigned at, struct change_reque
 
     if (!parse_text(in, in->argv[at], name, sizeof(name), "the name",
                     CONFIGURATION_NAME_CHARACTERS) ||
-        !command_i64(in, in->argv[at + 1], &weight)) {
+        !invocation_parse_i64(in, in->argv[at + 1], &weight)) {
         return false;
     }
     int index = configuration_find(agreed, name);
@@ -260,11 +260,12 @@ enum run run_rf_setn(struct invocation *in)
     bool all = in->argc > 3;
     int64_t n, r, w;
 
-    if (!command_i64(in, in->argv[1], &n)) {
+    if (!invocation_parse_i64(in, in->argv[1], &n)) {
         return RUN_REPLIED;
     }
     r = w = n / 2 + 1;
-    if (all && (!command_i64(in, in->argv[2], &r) || !command_i64(in, in->argv[3], &w))) {
+    if (all && (!invocation_parse_i64(in, in->argv[2], &r) ||
+                !invocation_parse_i64(in, in->argv[3], &w))) {
         return RUN_REPLIED;
     }
     if (n < 1 || n > CONFIGURATION_REPLICAS_MAX || r < 1 || r > n || w < 1 || w > n) {
@@ -285,7 +286,7 @@ enum run run_rf_recover(struct invocation *in)
     struct buf text;
 
     if (in->argc > 1 && !accept) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     buf_init(&text, SIZE_MAX);
     const char *problem = in->clients->io.recover(in->clients->io.context, accept, &text);

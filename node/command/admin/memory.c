@@ -15,7 +15,7 @@ static void on_usage(struct call *call, uint32_t part, const struct op_result *r
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             uint64_t size = KEY_OVERHEAD + call->reply_key_size + result->value.size;
             reply_integer(&reply, (int64_t)size);
@@ -32,19 +32,19 @@ enum run run_memory_usage(struct invocation *in)
     for (uint32_t i = 3; i < in->argc; i += 2) {
         int64_t samples;
         if (!bytes_match_option(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
-        if (!command_i64(in, in->argv[i + 1], &samples)) {
+        if (!invocation_parse_i64(in, in->argv[i + 1], &samples)) {
             return RUN_REPLIED;
         }
         if (samples < 0) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
     }
-    struct op op = command_op(in, OP_GET);
+    struct op op = operation_for_request(in, OP_GET);
     in->call->on_op = on_usage;
     in->call->reply_key_size = in->key.size;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 

@@ -96,13 +96,13 @@ void monitors_feed(struct invocation *in)
         struct session *session = CONTAINER_OF(item, struct session, link);
         bool resets = session == from && strcmp(in->command->name, "reset") == 0;
         if (session->monitor && !resets && !session->reply_off) {
-            session_push(session, buf_bytes(&line));
+            output_push(session, buf_bytes(&line));
         }
     }
     buf_release(&line);
 }
 
-void session_monitor(struct session *session, bool on)
+void session_set_monitor(struct session *session, bool on)
 {
     session->clients->monitors_count += (uint32_t)on - session->monitor;
     session->monitor = on;
@@ -112,7 +112,7 @@ void session_monitor(struct session *session, bool on)
 enum run run_monitor(struct invocation *in)
 {
     if (!in->session->monitor) {
-        session_monitor(in->session, true);
+        session_set_monitor(in->session, true);
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;

@@ -12,14 +12,14 @@ static bool slots_parse(struct invocation *in, uint32_t *first, uint32_t *last)
     int64_t from = 0, to = SLOTS_COUNT - 1;
 
     if (in->argc > 3) {
-        (void)command_syntax_error(in);
+        (void)invocation_syntax_error(in);
         return false;
     }
-    if (in->argc > 1 && !command_i64(in, in->argv[1], &from)) {
+    if (in->argc > 1 && !invocation_parse_i64(in, in->argv[1], &from)) {
         return false;
     }
     to = in->argc == 2 ? from : to;
-    if (in->argc > 2 && !command_i64(in, in->argv[2], &to)) {
+    if (in->argc > 2 && !invocation_parse_i64(in, in->argv[2], &to)) {
         return false;
     }
     if (from < 0 || to >= SLOTS_COUNT || from > to) {

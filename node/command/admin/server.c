@@ -30,7 +30,7 @@ enum run run_save(struct invocation *in)
 
     if (in->command->variant == BGSAVE && in->argc > 1 &&
         (in->argc > 2 || !bytes_match_option(in->argv[1], "schedule"))) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     reply_error(&in->reply,
                 in->command->variant == BGREWRITEAOF
@@ -78,7 +78,7 @@ enum run run_script_flush(struct invocation *in)
                                                      bytes_match_option(in->argv[2], "ASYNC")));
 
     if (in->command->variant == 1 && in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (known) {
         reply_ok(&in->reply);
@@ -154,7 +154,7 @@ enum run run_lolwut(struct invocation *in)
     int64_t version;
 
     if (in->argc >= 3 && bytes_match_option(in->argv[1], "version") &&
-        !command_i64(in, in->argv[2], &version)) {
+        !invocation_parse_i64(in, in->argv[2], &version)) {
         return RUN_REPLIED;
     }
     snprintf(text, sizeof(text), "Redis ver. %s\n", REDIS_VERSION);

@@ -61,8 +61,8 @@ void migrations_on_open(struct clients *clients)
 
 static uint16_t primary_of(const struct view *view, uint32_t partition)
 {
-    return (uint16_t)slot_shown(view,
-                                slot_partition_first(partition, view->place->partitions_count));
+    return (uint16_t)slot_map_advertised(
+        view, slot_partition_first(partition, view->place->partitions_count));
 }
 
 static bool is_there(const struct view *view, unsigned member)
@@ -137,7 +137,7 @@ static void remember(struct migrations *seen, const struct view *view, uint64_t 
     remember_members(seen, view);
 }
 
-bool partition_was_ours(const struct session *session, uint32_t partition)
+bool routing_was_local(const struct session *session, uint32_t partition)
 {
     const struct migrations *seen = session->clients->migrations;
 
@@ -256,7 +256,7 @@ static void push(struct clients *clients, size_t moves, struct bytes contents, u
     LIST_FOR (item, &clients->all) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (session->maint && session->resp >= 3) {
-            session_push(session, buf_bytes(&out));
+            output_push(session, buf_bytes(&out));
         }
     }
     buf_release(&out);
@@ -309,7 +309,7 @@ enum run run_client_maint_notifications(struct invocation *in)
                           bytes_match_option(in->argv[4], TYPES[i]));
     }
     if (!known || (!on && !bytes_match_option(in->argv[2], "OFF"))) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     if (session->listener_mode ==
         LISTENER_STANDALONE) { /* Where no slots are shown none can move. */

@@ -160,7 +160,7 @@ enum run run_slowlog_get(struct invocation *in)
     int64_t count = 10;
 
     if (in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (in->argc == 3 && (!bytes_to_i64(in->argv[2], &count) || count < -1)) {
         reply_error(&in->reply, "ERR count should be greater than or equal to -1");

@@ -18,7 +18,7 @@ enum range {
 
 /* ---- Ranges ---- */
 
-bool range_cut(int64_t *first, int64_t *last, int64_t size)
+bool invocation_clamp_range(int64_t *first, int64_t *last, int64_t size)
 {
     if (*first < 0) {
         *first = MAX(*first + size, (int64_t)0);
@@ -45,10 +45,10 @@ static void on_getrange(struct call *call, uint32_t part, const struct op_result
     int64_t last = call->numbers[1];
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         struct bytes out = {NULL, 0};
         if (result->found && !is_backwards(first, last) &&
-            range_cut(&first, &last, (int64_t)result->value.size)) {
+            invocation_clamp_range(&first, &last, (int64_t)result->value.size)) {
             out = (struct bytes){result->value.data + first, (size_t)(last - first + 1)};
         }
         reply_bulk(&reply, out);
@@ -59,12 +59,12 @@ static void on_getrange(struct call *call, uint32_t part, const struct op_result
 /* GETRANGE key start end, SUBSTR key start end */
 enum run run_getrange(struct invocation *in)
 {
-    if (!command_i64(in, in->argv[2], &in->call->numbers[0]) ||
-        !command_i64(in, in->argv[3], &in->call->numbers[1])) {
+    if (!invocation_parse_i64(in, in->argv[2], &in->call->numbers[0]) ||
+        !invocation_parse_i64(in, in->argv[3], &in->call->numbers[1])) {
         return RUN_REPLIED;
     }
     in->call->cuts = true;
-    return command_get(in, on_getrange);
+    return operation_read_key(in, on_getrange);
 }
 
 static bool bit_at(struct bytes value, uint64_t index)
@@ -79,7 +79,7 @@ static void on_getbit(struct call *call, uint32_t part, const struct op_result *
     uint64_t index = (uint64_t)(call->numbers[0] * 8 + call->numbers[2]);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         bool in_value = result->found && index / 8 < result->value.size;
         reply_integer(&reply, in_value && bit_at(result->value, index));
     }
@@ -98,7 +98,7 @@ enum run run_getbit(struct invocation *in)
     in->call->cuts = true;
     in->call->numbers[0] = in->call->numbers[1] = index / 8;
     in->call->numbers[2] = index % 8;
-    return command_get(in, on_getbit);
+    return operation_read_key(in, on_getbit);
 }
 
 /* ---- BITCOUNT, BITPOS ---- */
@@ -158,7 +158,7 @@ static bool range_bits(const struct call *call, struct bytes value, int64_t *fir
 
     *first = call->numbers[0];
     *last = call->numbers[1];
-    if (!range_cut(first, last, in_bits ? size * 8 : size)) {
+    if (!invocation_clamp_range(first, last, in_bits ? size * 8 : size)) {
         return false;
     }
     if (!in_bits) {
@@ -173,7 +173,7 @@ static void on_bitcount(struct call *call, uint32_t part, const struct op_result
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         int64_t first;
         int64_t last;
         if (!result->found) {
@@ -194,7 +194,7 @@ static void on_bitpos(struct call *call, uint32_t part, const struct op_result *
     bool bit = call->numbers[2] == 1;
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         int64_t first;
         int64_t last;
         if (!result->found) {
@@ -236,7 +236,7 @@ enum run run_bitcount(struct invocation *in)
         range = unit_of(in->argv[4]); /* Redis ignores the unit of an empty range. */
     }
     in->call->variant = (uint8_t)range;
-    return command_get(in, on_bitcount);
+    return operation_read_key(in, on_bitcount);
 }
 
 /* BITPOS key bit [start [end [BYTE | BIT]]] */
@@ -245,7 +245,7 @@ enum run run_bitpos(struct invocation *in)
     int64_t *numbers = in->call->numbers;
     enum range range = in->argc == 3 ? RANGE_ALL : in->argc == 4 ? RANGE_OPEN : RANGE_BYTES;
 
-    if (!command_i64(in, in->argv[2], &numbers[2])) {
+    if (!invocation_parse_i64(in, in->argv[2], &numbers[2])) {
         return RUN_REPLIED;
     }
     if (numbers[2] != 0 && numbers[2] != 1) {
@@ -264,5 +264,5 @@ enum run run_bitpos(struct invocation *in)
         range = RANGE_NOT_INTEGER;
     }
     in->call->variant = (uint8_t)range;
-    return command_get(in, on_bitpos);
+    return operation_read_key(in, on_bitpos);
 }

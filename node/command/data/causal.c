@@ -7,7 +7,7 @@
 
 enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
 
-struct causal_token_binding command_binding(struct clients *clients, struct bytes key)
+struct causal_token_binding clients_token_binding(struct clients *clients, struct bytes key)
 {
     const struct view *view = clients_view(clients);
     const struct clients_io *io = &clients->io;
@@ -60,9 +60,9 @@ static void on_rf_get(struct call *call, uint32_t part, const struct op_result *
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         struct bytes key = {call->reply_key, call->reply_key_size};
-        struct causal_token_binding binding = command_binding(clients, key);
+        struct causal_token_binding binding = clients_token_binding(clients, key);
         struct buf token;
         buf_init(&token, TEXT_SIZE_MAX);
         causal_token_encode(&binding, result->context, result->context_count, &clients->arena,
@@ -95,11 +95,11 @@ static void keep_key(struct invocation *in)
 
 enum run run_rf_get(struct invocation *in)
 {
-    struct op op = command_op(in, OP_CAUSAL_GET);
+    struct op op = operation_for_request(in, OP_CAUSAL_GET);
 
     keep_key(in);
     in->call->on_op = on_rf_get;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -123,7 +123,7 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
             unit = this_unit;
             expiry = in->argv[at + 1];
         } else {
-            command_syntax_error(in);
+            invocation_syntax_error(in);
             return false;
         }
     }
@@ -133,7 +133,7 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
     if (token.data == NULL) {
         return true;
     }
-    struct causal_token_binding binding = command_binding(in->clients, in->key);
+    struct causal_token_binding binding = clients_token_binding(in->clients, in->key);
     struct seen_dot *dots = NULL;
     enum causal_token_result result =
         causal_token_decode(&binding, token, &in->clients->arena, &dots, &op->context_count);
@@ -148,26 +148,26 @@ static bool causal_options(struct invocation *in, uint32_t at, bool may_expire, 
 
 enum run run_rf_set(struct invocation *in)
 {
-    struct op op = command_op(in, OP_CAUSAL_SET);
+    struct op op = operation_for_request(in, OP_CAUSAL_SET);
 
     op.value = in->argv[2];
     if (!value_fits(in, op.value) || !causal_options(in, 3, true, &op)) {
         return RUN_REPLIED;
     }
-    in->call->on_op = command_on_written;
-    call_start(in->call, 0, &op);
+    in->call->on_op = outcome_on_written;
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
 enum run run_rf_del(struct invocation *in)
 {
-    struct op op = command_op(in, OP_CAUSAL_DEL);
+    struct op op = operation_for_request(in, OP_CAUSAL_DEL);
 
     if (!causal_options(in, 2, false, &op)) {
         return RUN_REPLIED;
     }
-    in->call->on_op = command_on_removed;
-    call_start(in->call, 0, &op);
+    in->call->on_op = outcome_on_removed;
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -223,7 +223,7 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         const struct view *view = clients_view(call->clients);
         reply_map(&reply, 8);
         reply_bulk_text(&reply, "slot");
@@ -251,9 +251,9 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
 
 enum run run_rf_explain(struct invocation *in)
 {
-    struct op op = command_op(in, OP_EXPLAIN);
+    struct op op = operation_for_request(in, OP_EXPLAIN);
 
     in->call->on_op = on_rf_explain;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

@@ -12,8 +12,8 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
     int64_t number = 0;
 
     ASSERT(part == 0);
-    command_note_write(call, result);
-    if (command_outcome(&reply, result, true)) {
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
         if (call->variant == COUNT_INCRBYFLOAT) {
             reply_bulk(&reply, result->value);
         } else if (bytes_to_i64(result->value, &number)) {
@@ -27,13 +27,13 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
 
 enum run run_count(struct invocation *in)
 {
-    struct op op = command_op(in, OP_INCREMENT);
+    struct op op = operation_for_request(in, OP_INCREMENT);
     uint8_t variant = (uint8_t)in->command->variant;
     int64_t amount = variant == COUNT_DECR ? -1 : 1;
     char text[24];
 
     if ((variant == COUNT_INCRBY || variant == COUNT_DECRBY) &&
-        !command_i64(in, in->argv[2], &amount)) {
+        !invocation_parse_i64(in, in->argv[2], &amount)) {
         return RUN_REPLIED;
     }
     if (variant == COUNT_DECRBY) {
@@ -48,6 +48,6 @@ enum run run_count(struct invocation *in)
     op.value = op.is_float ? in->argv[2] : bytes_of(text);
     in->call->variant = variant;
     in->call->on_op = on_count;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

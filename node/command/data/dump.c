@@ -9,7 +9,7 @@ static void on_dump(struct call *call, uint32_t part, const struct op_result *re
     struct buf dump;
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             buf_init(&dump, result->value.size + RDB_OVERHEAD_MAX);
             rdb_encode(result->value, &dump);
@@ -24,7 +24,7 @@ static void on_dump(struct call *call, uint32_t part, const struct op_result *re
 
 enum run run_dump(struct invocation *in)
 {
-    return command_get(in, on_dump);
+    return operation_read_key(in, on_dump);
 }
 
 /* ---- RESTORE ---- */
@@ -75,7 +75,7 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
         } else if (bytes_match_option(word, "ABSTTL")) {
             out->absolute = true;
         } else if (bytes_match_option(word, "IDLETIME") && more && !out->frequency) {
-            if (!command_i64(in, in->argv[++i], &number)) {
+            if (!invocation_parse_i64(in, in->argv[++i], &number)) {
                 return false;
             }
             if (number < 0) {
@@ -84,7 +84,7 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
             }
             out->idle = true;
         } else if (bytes_match_option(word, "FREQ") && more && !out->idle) {
-            if (!command_i64(in, in->argv[++i], &number)) {
+            if (!invocation_parse_i64(in, in->argv[++i], &number)) {
                 return false;
             }
             if (number < 0 || number > 255) {
@@ -93,7 +93,7 @@ static bool restore_options_parse(struct invocation *in, struct restore_options 
             }
             out->frequency = true;
         } else {
-            command_syntax_error(in);
+            invocation_syntax_error(in);
             return false;
         }
     }
@@ -135,7 +135,7 @@ static void on_existence_checked(struct call *call, uint32_t part, const struct 
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             reply_error(&reply, "BUSYKEY Target key name already exists.");
         } else {
@@ -149,7 +149,7 @@ static void on_existence_checked(struct call *call, uint32_t part, const struct 
 enum run run_restore(struct invocation *in)
 {
     struct restore_options options = {.replace = false};
-    struct op op = command_op(in, OP_SET);
+    struct op op = operation_for_request(in, OP_SET);
     struct buf text;
 
     if (!restore_options_parse(in, &options)) {
@@ -160,7 +160,7 @@ enum run run_restore(struct invocation *in)
     in->call->variant = (uint8_t)error;
     if (!options.replace) {
         buf_release(&text);
-        return command_get(in, on_existence_checked);
+        return operation_read_key(in, on_existence_checked);
     }
     if (error != RESTORE_OK) {
         buf_release(&text);
@@ -172,8 +172,8 @@ enum run run_restore(struct invocation *in)
         op.value = (struct bytes){NULL, 0};
         op.expiry_ms = 0;
     }
-    in->call->on_op = command_on_written;
-    call_start(in->call, 0, &op);
+    in->call->on_op = outcome_on_written;
+    operation_start(in->call, 0, &op);
     buf_release(&text);
     return RUN_STARTED;
 }

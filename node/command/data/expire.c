@@ -45,7 +45,7 @@ static bool time_parse(struct invocation *in, int64_t *out)
     int64_t base_ms = (variant & EXPIRE_AT) != 0 ? 0 : in->clients->now.wall_ms;
     int64_t time;
 
-    if (!command_i64(in, in->argv[2], &time)) {
+    if (!invocation_parse_i64(in, in->argv[2], &time)) {
         return false;
     }
     bool valid =
@@ -62,24 +62,24 @@ static bool time_parse(struct invocation *in, int64_t *out)
 
 enum run run_expire(struct invocation *in)
 {
-    struct op op = command_op(in, OP_TOUCH);
+    struct op op = operation_for_request(in, OP_TOUCH);
 
     if (!condition_parse(in, &op.touch) || !time_parse(in, &op.expiry_ms)) {
         return RUN_REPLIED;
     }
     op.touch |= op.expiry_ms <= in->clients->now.wall_ms ? TOUCH_ENDS : 0;
-    in->call->on_op = command_on_removed;
-    call_start(in->call, 0, &op);
+    in->call->on_op = outcome_on_removed;
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
 enum run run_persist(struct invocation *in)
 {
-    struct op op = command_op(in, OP_TOUCH);
+    struct op op = operation_for_request(in, OP_TOUCH);
 
     op.touch = TOUCH_PERSIST;
-    in->call->on_op = command_on_removed;
-    call_start(in->call, 0, &op);
+    in->call->on_op = outcome_on_removed;
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -92,8 +92,8 @@ static void on_getex(struct call *call, uint32_t part, const struct op_result *r
     enum expiry_fault fault = (enum expiry_fault)call->variant;
 
     ASSERT(part == 0);
-    command_note_write(call, result);
-    if (command_outcome(&reply, result, fault == EXPIRY_GOOD)) {
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, fault == EXPIRY_GOOD)) {
         if (!result->found) {
             reply_null(&reply);
         } else if (fault != EXPIRY_GOOD) {
@@ -109,7 +109,7 @@ static void on_getex(struct call *call, uint32_t part, const struct op_result *r
  */
 enum run run_getex(struct invocation *in)
 {
-    struct op op = command_op(in, in->argc == 2 ? OP_GET : OP_TOUCH);
+    struct op op = operation_for_request(in, in->argc == 2 ? OP_GET : OP_TOUCH);
     enum expiry_unit unit = EXPIRY_NONE;
     struct bytes number = {NULL, 0};
 
@@ -122,7 +122,7 @@ enum run run_getex(struct invocation *in)
         } else if (bytes_match_option(in->argv[i], "PERSIST") && unit == EXPIRY_NONE) {
             op.touch = TOUCH_PERSIST;
         } else {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
     }
     if (unit != EXPIRY_NONE) {
@@ -133,6 +133,6 @@ enum run run_getex(struct invocation *in)
     }
     op.want_old = true;
     in->call->on_op = on_getex;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

@@ -43,7 +43,7 @@ void multi_set_key(struct call *call, struct multi_part *part, struct bytes user
 
     part->key = key_encode(&multi->arena, call->database, user);
     part->user = arena_copy_bytes(&multi->arena, user);
-    if ((call->command->traits & COMMAND_USES) != 0 && !call->session->no_touch) {
+    if ((call->command->traits & COMMAND_RESETS_IDLE) != 0 && !call->session->no_touch) {
         use_note(call->clients, call->database, key_position(part->key));
     }
 }
@@ -61,7 +61,7 @@ static void start_part(struct call *call, uint32_t index)
 {
     struct multi *multi = call->multi;
     struct multi_part *part = multi->parts + index;
-    struct op op = command_op_on(call, multi->kind, part->key);
+    struct op op = operation_for_key(call, multi->kind, part->key);
 
     if (multi->kind == OP_SET) {
         op.value = part->value;
@@ -69,7 +69,7 @@ static void start_part(struct call *call, uint32_t index)
     }
     multi->in_flight++;
     call->skims = !multi->keep_values;
-    call_start(call, index, &op);
+    operation_start(call, index, &op);
 }
 
 static void request_timestamp(struct call *call);
@@ -106,10 +106,10 @@ static bool retry_with_new_timestamp(struct call *call)
 static bool may_start(const struct call *call)
 {
     uint32_t in_flight = call->multi->in_flight;
-    uint32_t stalled = call->multi->try_all ? turns_hoping(call->clients) : 0;
+    uint32_t stalled = call->multi->try_all ? admission_stalled_count(call->clients) : 0;
 
     return in_flight < MULTI_CONCURRENCY + MIN(stalled, (uint32_t)MULTI_HOPING_MAX) ||
-           (in_flight < MULTI_CONCURRENCY_MAX && turns_are_spare(call->clients));
+           (in_flight < MULTI_CONCURRENCY_MAX && admission_has_spare(call->clients));
 }
 
 void multi_pump(struct call *call)
@@ -288,7 +288,7 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     part->found = result->found;
     count_timeout(call, result);
     if (call->writes) {
-        command_note_write(call, result);
+        outcome_record_write(call, result);
     }
     if (result->outcome == OUTCOME_DONE && multi->keep_values && result->found) {
         keep_value(call, part, result);
@@ -307,5 +307,5 @@ bool multi_read_failed(struct call *call, struct reply *reply)
                            call->multi->too_large);
         return true;
     }
-    return call->multi->failed && !command_outcome(reply, &call->multi->first_bad, false);
+    return call->multi->failed && !outcome_check(reply, &call->multi->first_bad, false);
 }

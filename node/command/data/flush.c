@@ -22,7 +22,7 @@ static void on_end_flush(struct call *call)
     if (done == multi->parts_count) {
         reply_ok(&reply);
     } else if (done + unknown == 0) {
-        command_outcome(&reply, &multi->first_bad, true);
+        outcome_check(&reply, &multi->first_bad, true);
     } else {
         reply_error_printf(&reply,
                            "UNCERTAIN %s: done in %u of %u partitions, unknown in %u, nothing "
@@ -41,15 +41,15 @@ enum run run_flush(struct invocation *in)
     uint8_t database = in->command->variant == 1 ? KEY_DATABASE_ALL : in->session->database;
 
     if (in->argc > 2 || !known) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     command_audit(in);
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct multi *multi = multi_new(in->call, partitions);
     uint32_t count = 0;
     for (uint32_t i = 0; i < partitions; i++) {
-        if (in->session->listener_mode == LISTENER_STANDALONE || partition_is_ours(view, i) ||
-            partition_was_ours(in->session, i)) {
+        if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
+            routing_was_local(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
             multi->parts[count++].key = key_encode_clear(&multi->arena, database, slot);
         }

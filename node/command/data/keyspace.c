@@ -13,8 +13,8 @@ static void on_del(struct call *call, uint32_t part, const struct op_result *res
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    command_note_write(call, result);
-    if (command_outcome(&reply, result, true)) {
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
         reply_integer(&reply, result->found ? 1 : 0);
     }
     call_finish(call);
@@ -25,7 +25,7 @@ static void on_exists(struct call *call, uint32_t part, const struct op_result *
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         reply_integer(&reply, result->found ? 1 : 0);
     }
     call_finish(call);
@@ -36,7 +36,7 @@ static void on_type(struct call *call, uint32_t part, const struct op_result *re
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         reply_simple(&reply, result->found ? "string" : "none");
     }
     call_finish(call);
@@ -49,7 +49,7 @@ static void on_ttl(struct call *call, uint32_t part, const struct op_result *res
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         int64_t left_ms = MAX(result->expiry_ms - call->clients->now.wall_ms, (int64_t)0);
         bool in_ms = (call->command->variant & TTL_MS) != 0;
         if ((call->command->variant & TTL_AT) != 0) {
@@ -69,11 +69,11 @@ static void on_ttl(struct call *call, uint32_t part, const struct op_result *res
 static enum run start_one(struct invocation *in, enum op_kind kind,
                           void (*on_op)(struct call *, uint32_t, const struct op_result *))
 {
-    struct op op = command_op(in, kind);
+    struct op op = operation_for_request(in, kind);
 
     in->call->on_op = on_op;
     in->call->skims = true;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -250,7 +250,7 @@ static bool writes_done(struct call *call, struct reply *reply, const char *name
         return true;
     }
     if (done == 0 && unknown == 0) {
-        command_outcome(reply, &multi->first_bad, true);
+        outcome_check(reply, &multi->first_bad, true);
     } else {
         reply_partial(call, reply, name, done, unknown);
     }

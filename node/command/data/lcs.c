@@ -144,11 +144,11 @@ static bool lcs_options(struct invocation *in)
         } else if (bytes_match_option(word, "WITHMATCHLEN")) {
             options |= LCS_MATCH_LEN;
         } else if (bytes_match_option(word, "MINMATCHLEN") && i + 1 < in->argc) {
-            if (!command_i64(in, in->argv[++i], match_min)) {
+            if (!invocation_parse_i64(in, in->argv[++i], match_min)) {
                 return false;
             }
         } else {
-            command_syntax_error(in);
+            invocation_syntax_error(in);
             return false;
         }
     }

@@ -94,7 +94,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     int64_t written_ms = (int64_t)(result->timestamp >> 16);
 
     ASSERT(part == 0);
-    if (!command_outcome(&reply, result, false)) {
+    if (!outcome_check(&reply, result, false)) {
         call_finish(call);
         return;
     }
@@ -116,7 +116,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
 
 enum run run_object(struct invocation *in)
 {
-    return command_get(in, on_object);
+    return operation_read_key(in, on_object);
 }
 
 static void on_digest(struct call *call, uint32_t part, const struct op_result *result)
@@ -125,7 +125,7 @@ static void on_digest(struct call *call, uint32_t part, const struct op_result *
     char text[17];
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             snprintf(text, sizeof(text), "%016llx", (unsigned long long)hash_xxh3(result->value));
             reply_bulk_text(&reply, text);
@@ -139,5 +139,5 @@ static void on_digest(struct call *call, uint32_t part, const struct op_result *
 /* DIGEST key: as Redis 8.4. */
 enum run run_digest(struct invocation *in)
 {
-    return command_get(in, on_digest);
+    return operation_read_key(in, on_digest);
 }

@@ -99,7 +99,7 @@ enum run run_subscribe(struct invocation *in)
     }
     unsilence(in);
     for (uint32_t i = 1; i < in->argc; i++) {
-        pubsub_join(in->session, kind, in->argv[i]);
+        pubsub_subscribe(in->session, kind, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],
                            count_of(in->session, kind));
     }
@@ -113,7 +113,7 @@ enum run run_unsubscribe(struct invocation *in)
 
     unsilence(in);
     for (uint32_t i = 1; i < in->argc; i++) {
-        pubsub_leave(in->session, kind, in->argv[i]);
+        pubsub_unsubscribe(in->session, kind, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],
                            count_of(in->session, kind));
     }
@@ -126,7 +126,7 @@ enum run run_unsubscribe(struct invocation *in)
     while ((topic = pubsub_first(in->session, kind)) != NULL) {
         struct bytes name =
             arena_copy_bytes(&in->clients->arena, (struct bytes){topic->name, topic->size});
-        pubsub_leave(in->session, kind, name);
+        pubsub_unsubscribe(in->session, kind, name);
         reply_confirmation(&in->reply, in->command->name, &name, count_of(in->session, kind));
     }
     return RUN_REPLIED;
@@ -152,7 +152,7 @@ enum run run_publish(struct invocation *in)
     struct publication publication = {
         .kind = in->command->variant, .channel = in->argv[1], .message = in->argv[2]};
     if (publication.channel.size + publication.message.size > PUBLICATION_LARGE_SIZE) {
-        publication.share = session_share(in->session, &publication.message);
+        publication.share = pipeline_share_argument(in->session, &publication.message);
     }
     uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
     refbuf_release(publication.share);
@@ -171,7 +171,7 @@ enum run run_pubsub_channels(struct invocation *in)
     size_t count = 0;
 
     if (in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes,
                                       in->clients->pubsub.counts[in->command->variant]);

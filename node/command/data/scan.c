@@ -34,9 +34,9 @@ static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
 
 /* ---- Ranges ---- */
 
-bool partition_is_ours(const struct view *view, uint32_t partition)
+bool slot_map_is_local(const struct view *view, uint32_t partition)
 {
-    return slot_primary(view, slot_partition_first(partition, view->place->partitions_count)) ==
+    return slot_map_primary(view, slot_partition_first(partition, view->place->partitions_count)) ==
            view->self;
 }
 
@@ -49,8 +49,8 @@ static uint64_t slot_position(const struct place *place, uint32_t partition)
  * just moved away, because it may return a key twice but must not miss one. */
 static bool covers_partition(const struct call *call, uint32_t partition)
 {
-    return partition_is_ours(clients_view(call->clients), partition) ||
-           (call->multi->walk.kind == WALK_SCAN && partition_was_ours(call->session, partition));
+    return slot_map_is_local(clients_view(call->clients), partition) ||
+           (call->multi->walk.kind == WALK_SCAN && routing_was_local(call->session, partition));
 }
 
 /* Set `position` and `end` to the next range to read. Return false if none is left. */
@@ -310,7 +310,7 @@ static void walk_reply(struct call *call)
     struct reply reply = call_reply(call);
 
     if (walk->bad.outcome != OUTCOME_DONE) {
-        command_outcome(&reply, &walk->bad, false);
+        outcome_check(&reply, &walk->bad, false);
     } else if (walk->over_budget) {
         reply_error(&reply, ERROR_PATTERN_COST);
     } else if (walk->found.size > call->clients->options->client_output_max_bytes) {
@@ -411,15 +411,15 @@ static bool scan_options(struct invocation *in, struct walk *walk)
 {
     for (uint32_t i = 2; i < in->argc; i += 2) {
         struct bytes word = in->argv[i];
-        struct bytes value = command_word(in, i + 1);
+        struct bytes value = invocation_arg(in, i + 1);
         bool has_value = i + 1 < in->argc;
         if (bytes_match_option(word, "COUNT") && has_value) {
             int64_t count;
-            if (!command_i64(in, value, &count)) {
+            if (!invocation_parse_i64(in, value, &count)) {
                 return false;
             }
             if (count < 1) {
-                command_syntax_error(in);
+                invocation_syntax_error(in);
                 return false;
             }
             walk->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
@@ -428,7 +428,7 @@ static bool scan_options(struct invocation *in, struct walk *walk)
         } else if (bytes_match_option(word, "TYPE") && has_value) {
             walk->no_type = !bytes_match_option(value, "string");
         } else {
-            command_syntax_error(in);
+            invocation_syntax_error(in);
             return false;
         }
     }
@@ -474,7 +474,7 @@ static void on_counted(struct call *call, const struct count_result *result)
     if (result->outcome == OUTCOME_DONE) {
         reply_integer(&reply, (int64_t)result->keys[call->database]);
     } else if (result->outcome == OUTCOME_BUSY) {
-        command_outcome(&reply, &outcome, false);
+        outcome_check(&reply, &outcome, false);
     } else {
         reply_error(&reply, "TRYAGAIN not enough nodes answered to count all keys");
     }
@@ -503,8 +503,8 @@ static bool slot_parse(struct invocation *in, int64_t *slot, const char *error)
     }
     int64_t count;
     /* Redis parses both numbers before it checks their ranges. */
-    if (!command_i64(in, in->argv[2], slot) ||
-        (in->argc > 3 && !command_i64(in, in->argv[3], &count))) {
+    if (!invocation_parse_i64(in, in->argv[2], slot) ||
+        (in->argc > 3 && !invocation_parse_i64(in, in->argv[3], &count))) {
         return false;
     }
     if (*slot < 0 || *slot >= SLOTS_COUNT) {
@@ -522,7 +522,7 @@ enum run run_cluster_getkeysinslot(struct invocation *in)
     int64_t count;
 
     if (!slot_parse(in, &slot, "ERR Invalid slot or number of keys") ||
-        !command_i64(in, in->argv[3], &count)) {
+        !invocation_parse_i64(in, in->argv[3], &count)) {
         return RUN_REPLIED;
     }
     if (count < 0) {

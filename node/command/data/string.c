@@ -11,7 +11,7 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             reply_bulk(&reply, result->value);
         } else {
@@ -23,11 +23,11 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
 
 enum run run_get(struct invocation *in)
 {
-    struct op op = command_op(in, OP_GET);
+    struct op op = operation_for_request(in, OP_GET);
 
     in->call->on_op = on_get;
     in->call->streams = true;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -36,7 +36,7 @@ static void on_strlen(struct call *call, uint32_t part, const struct op_result *
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         struct blob_ref ref = {.size = result->value.size};
         bool is_ref = result->large && blob_ref_decode(result->value, &ref);
         MAYBE(is_ref);
@@ -47,11 +47,11 @@ static void on_strlen(struct call *call, uint32_t part, const struct op_result *
 
 enum run run_strlen(struct invocation *in)
 {
-    struct op op = command_op(in, OP_GET);
+    struct op op = operation_for_request(in, OP_GET);
 
     in->call->on_op = on_strlen;
     in->call->skims = true;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -156,9 +156,9 @@ static void on_set(struct call *call, uint32_t part, const struct op_result *res
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    command_note_write(call, result);
-    if (command_outcome(&reply, result, true)) {
-        if (call->variant != SET_WANTS_OLD && call->terms.tells_fallbacks) {
+    outcome_record_write(call, result);
+    if (outcome_check(&reply, result, true)) {
+        if (call->variant != SET_WANTS_OLD && call->terms.reports_fallbacks) {
             char text[64];
             snprintf(text, sizeof(text), "OK %u of %u durable, %u on fallbacks", result->got,
                      result->needed, result->fallbacks);
@@ -185,14 +185,14 @@ bool value_fits(struct invocation *in, struct bytes value)
 
 enum run run_set(struct invocation *in)
 {
-    struct op op = command_op(in, OP_SET);
+    struct op op = operation_for_request(in, OP_SET);
 
     op.value = in->argv[2];
-    op.large = intake_is_reference(in->session, 2);
+    op.large = large_argument_is_reference(in->session, 2);
     if (in->argc > 3) {
         struct set_options options = {.nx = false};
         if (!set_options_parse(in, &options)) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
         if (options.unit != EXPIRY_NONE &&
             !expiry_parse(in, options.unit, options.expiry, &op.expiry_ms)) {
@@ -215,22 +215,22 @@ enum run run_set(struct invocation *in)
         return RUN_REPLIED;
     }
     in->call->on_op = on_set;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
 /* SETEX key seconds value, PSETEX key milliseconds value */
 enum run run_setex(struct invocation *in)
 {
-    struct op op = command_op(in, OP_SET);
+    struct op op = operation_for_request(in, OP_SET);
     enum expiry_unit unit = in->command->variant == 1 ? EXPIRY_PX : EXPIRY_EX;
 
     op.value = in->argv[3];
-    op.large = intake_is_reference(in->session, 3);
+    op.large = large_argument_is_reference(in->session, 3);
     if (!expiry_parse(in, unit, in->argv[2], &op.expiry_ms) || !value_fits(in, op.value)) {
         return RUN_REPLIED;
     }
     in->call->on_op = on_set;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

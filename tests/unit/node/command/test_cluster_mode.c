@@ -417,13 +417,13 @@ TEST(what_tells_much_for_each_word_takes_few)
                                                     "CONFIG GET",   "CLIENT LIST ID 1",
                                                     "INFO",         "LATENCY HISTOGRAM"};
     struct fake *fake = fake_new(1);
-    char line[3 * COMMAND_TELLS_MAX];
+    char line[3 * COMMAND_EXPENSIVE_ARGS_MAX];
 
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     for (size_t i = 0; i < ARRAY_COUNT(COMMANDS_OF_WORDS); i++) {
         size_t size = (size_t)snprintf(line, sizeof(line), "%s", COMMANDS_OF_WORDS[i]);
-        for (unsigned words = 0; words < COMMAND_TELLS_MAX; words++) {
+        for (unsigned words = 0; words < COMMAND_EXPENSIVE_ARGS_MAX; words++) {
             line[size++] = ' ';
             line[size++] = '1';
         }

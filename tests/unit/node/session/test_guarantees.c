@@ -379,7 +379,8 @@ TEST(a_signed_token_that_no_session_can_produce_is_refused)
 
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
-    struct causal_token_binding binding = command_binding(fake->clients, (struct bytes){NULL, 0});
+    struct causal_token_binding binding =
+        clients_token_binding(fake->clients, (struct bytes){NULL, 0});
     for (size_t i = 0; i < ARRAY_COUNT(IMPOSSIBLE); i++) {
         ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, IMPOSSIBLE[i], 2)), damaged);
     }
