@@ -1,8 +1,10 @@
 #include "node/acl/acl.h"
 
 #include "base/hash.h"
+#include "node/acl/describe.h"
 #include "node/acl/selector.h"
 #include "node/resp/glob.h"
+#include "node/resp/spec.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -24,7 +26,7 @@ static struct acl_selector *own_rules(const struct acl_user *user)
     return CONTAINER_OF(user->selectors.next, struct acl_selector, link);
 }
 
-static struct acl_user *user_new(struct bytes name)
+static struct acl_user *user_new(const struct command_table *table, struct bytes name)
 {
     struct acl_user *user = mem_alloc_zero(1, sizeof(*user));
     uint8_t *copy = mem_alloc(name.size + 1);
@@ -32,10 +34,11 @@ static struct acl_user *user_new(struct bytes name)
     memcpy(copy, name.data, name.size);
     user->name = (struct bytes){copy, name.size};
     user->sanitize = "";
+    user->table = table;
     buf_init(&user->passwords, ACL_LIST_SIZE_MAX);
     buf_init(&user->text, SIZE_MAX);
     list_init(&user->selectors);
-    list_push_back(&user->selectors, &acl_selector_new()->link);
+    list_push_back(&user->selectors, &acl_selector_new(user->table)->link);
     return user;
 }
 
@@ -61,7 +64,7 @@ static void user_free(struct acl_user *user)
 
 static struct acl_user *user_copy(const struct acl_user *from)
 {
-    struct acl_user *to = user_new(from->name);
+    struct acl_user *to = user_new(from->table, from->name);
 
     to->on = from->on;
     to->nopass = from->nopass;
@@ -93,7 +96,7 @@ static void user_become(struct acl_user *to, struct acl_user *from)
     }
     const struct acl_selector *own = own_rules(to);
     to->free = own->any_command && own->any_key && own->any_channel;
-    list_push_back(&from->selectors, &acl_selector_new()->link);
+    list_push_back(&from->selectors, &acl_selector_new(from->table)->link);
     user_free(from);
     acl_describe(to); /* Now, since ACL LIST tells of all at once: each takes a millisecond. */
 }
@@ -173,7 +176,7 @@ static enum acl_error add_selector(struct acl_user *user, struct bytes rules)
     if (count > ACL_SELECTORS_MAX) {
         return ACL_ERROR_LIMIT;
     }
-    selector = acl_selector_new();
+    selector = acl_selector_new(user->table);
     list_push_back(&user->selectors, &selector->link);
     while (fault == ACL_OK && at < rules.size) {
         size_t end = at;
@@ -212,7 +215,7 @@ static enum acl_error user_set(struct acl_user *user, struct bytes rule)
         clear_selectors(user, false);
     } else if (bytes_equal_nocase(word, "reset")) {
         clear_selectors(user, true);
-        list_push_back(&user->selectors, &acl_selector_new()->link);
+        list_push_back(&user->selectors, &acl_selector_new(user->table)->link);
         buf_clear(&user->passwords);
         user->on = user->nopass = false;
         user->sanitize = "sanitize-payload";
@@ -224,10 +227,10 @@ static enum acl_error user_set(struct acl_user *user, struct bytes rule)
 
 /* ---- All users ---- */
 
-struct acl *acl_new(const char *password)
+struct acl *acl_new(const struct command_table *table, const char *password)
 {
     struct acl *acl = mem_alloc_zero(1, sizeof(*acl));
-    struct acl_user *everybody = user_new(BYTES_LITERAL("default"));
+    struct acl_user *everybody = user_new(table, BYTES_LITERAL("default"));
     struct acl_selector *own = own_rules(everybody);
 
     list_init(&acl->users);
@@ -394,7 +397,8 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         buf_release(&joined);
         return false;
     }
-    struct acl_user *changed = user == NULL ? user_new(name) : user_copy(user);
+    struct acl_user *changed =
+        user == NULL ? user_new(acl->everybody->table, name) : user_copy(user);
     struct reader reader = reader_of(buf_bytes(&joined));
     while (fault == ACL_OK && reader_left(&reader) > 0) {
         struct bytes rule = reader_bytes(&reader, reader_be32(&reader));
@@ -411,7 +415,7 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         return false;
     }
     if (user == NULL) {
-        user = user_new(name);
+        user = user_new(acl->everybody->table, name);
         insert(acl, user);
     }
     user_become(user, changed);

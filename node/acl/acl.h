@@ -13,6 +13,7 @@
 
 struct acl;
 struct command;
+struct command_table;
 
 enum {
     ACL_USERS_MAX = 1000,
@@ -26,7 +27,8 @@ enum {
 
 struct acl_user {
     struct list link;
-    struct bytes name; /* Owned. */
+    const struct command_table *table; /* Borrowed. */
+    struct bytes name;                 /* Owned. */
     bool on, nopass;
     bool free;             /* May do everything. */
     bool loaded_from_file; /* acl_load has made it. */
@@ -46,7 +48,7 @@ enum acl_denial {
 };
 
 /* There is one user, "default", with this password; "": none is needed. */
-struct acl *acl_new(const char *password);
+struct acl *acl_new(const struct command_table *table, const char *password);
 void acl_free(struct acl *acl);
 /* All users by name. */
 const struct list *acl_users(const struct acl *acl);
@@ -76,6 +78,3 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
  * `*budget` (node/resp/glob.h); the result is false if they do not suffice. */
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget);
-
-/* Write user->text anew (node/acl/describe.c). */
-void acl_describe(struct acl_user *user);

@@ -1,4 +1,4 @@
-#include "node/acl/selector.h"
+#include "node/acl/categories.h"
 
 /* The categories that Redis 7.0.15 tells of its commands, those that are missing here included:
  * `-@dangerous` of a user that was made for Redis means the same here. Bit 0 is the first of

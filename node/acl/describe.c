@@ -1,6 +1,8 @@
-#include "node/acl/selector.h"
+#include "node/acl/describe.h"
 
-#include "node/command/dispatch.h"
+#include "node/acl/acl.h"
+#include "node/acl/selector.h"
+#include "node/resp/redis_names.h"
 
 #include <limits.h>
 
@@ -15,7 +17,7 @@ static void count_category(const struct acl_selector *selector, unsigned categor
 {
     *on = *off = 0;
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
-        if (acl_command_in_category(i, category)) {
+        if (acl_command_in_category(selector->table, i, category)) {
             *on += acl_selector_has_command(selector, i);
             *off += !acl_selector_has_command(selector, i);
         }
@@ -51,8 +53,8 @@ static void put_firsts(const struct acl_selector *selector, unsigned number, str
     while (!acl_selector_has_command(selector, number) &&
            acl_next_entry(&selector->firsts, &entry)) {
         if (entry.tag == number) {
-            buf_printf(out, " +%s|%.*s", acl_command_name(number), (int)entry.text.size,
-                       (const char *)entry.text.data);
+            buf_printf(out, " +%s|%.*s", acl_command_name(selector->table, number),
+                       (int)entry.text.size, (const char *)entry.text.data);
         }
     }
 }
@@ -63,7 +65,8 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
         buf_printf(out, "+@all");
         return;
     }
-    struct acl_selector *told = acl_selector_new(); /* Who obeys what has been written so far. */
+    struct acl_selector *told =
+        acl_selector_new(selector->table); /* Who obeys what has been written so far. */
     struct acl_selector *left = acl_selector_copy(selector);
     bool adds = !selector->later;
     uint32_t categories = 0;
@@ -77,13 +80,13 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
         acl_selector_set_category(left, (unsigned)best, !adds);
         categories |= (uint32_t)1 << best;
     }
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_name(i) == NULL) {
+    for (unsigned i = 0; i < acl_command_ids_count(selector->table); i++) {
+        if (acl_command_name(selector->table, i) == NULL) {
             continue;
         }
         if (acl_selector_has_command(told, i) != acl_selector_has_command(selector, i)) {
             buf_printf(out, " %c%s", acl_selector_has_command(selector, i) ? '+' : '-',
-                       acl_command_name(i));
+                       acl_command_name(selector->table, i));
             acl_selector_set_command(told, i, acl_selector_has_command(selector, i));
         }
         put_firsts(selector, i, out);

@@ -1,7 +1,10 @@
 #include "node/acl/selector.h"
 
-#include "node/command/dispatch.h"
+#include "node/acl/acl.h"
+#include "node/acl/categories.h"
 #include "node/resp/glob.h"
+#include "node/resp/redis_names.h"
+#include "node/resp/spec.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -28,35 +31,35 @@ static int redis_number(const char *name)
     return found == NULL ? -1 : (int)(found - REDIS_COMMANDS);
 }
 
-unsigned acl_command_id(const struct command *command)
+unsigned acl_command_id(const struct command_table *table, const struct command *command)
 {
     int number = redis_number(command->name);
 
-    return number >= 0 ? (unsigned)number : REDIS_COMMANDS_COUNT + command_number(command);
+    return number >= 0 ? (unsigned)number : REDIS_COMMANDS_COUNT + command_number(table, command);
 }
 
-unsigned acl_command_ids_count(void)
+unsigned acl_command_ids_count(const struct command_table *table)
 {
-    unsigned count = REDIS_COMMANDS_COUNT + COMMANDS_COUNT;
+    unsigned count = REDIS_COMMANDS_COUNT + table->count;
 
     ASSERT(count <= ACL_COMMAND_IDS_MAX);
     return count;
 }
 
-const char *acl_command_name(unsigned number)
+const char *acl_command_name(const struct command_table *table, unsigned number)
 {
     if (number < REDIS_COMMANDS_COUNT) {
         return REDIS_COMMANDS[number];
     }
-    const char *name = COMMANDS[number - REDIS_COMMANDS_COUNT].name;
+    const char *name = table->rows[number - REDIS_COMMANDS_COUNT].name;
     return redis_number(name) >= 0 ? NULL : name;
 }
 
-bool acl_command_in_category(unsigned number, unsigned category)
+bool acl_command_in_category(const struct command_table *table, unsigned number, unsigned category)
 {
     return number < REDIS_COMMANDS_COUNT
                ? (ACL_REDIS_CATEGORIES[number] >> category & 1) != 0
-               : command_has_word(COMMANDS[number - REDIS_COMMANDS_COUNT].acl,
+               : command_has_word(table->rows[number - REDIS_COMMANDS_COUNT].acl,
                                   bytes_of(ACL_CATEGORY_NAMES[category]));
 }
 
@@ -68,21 +71,22 @@ static bool is_sub_of(const char *name, const char *container)
 }
 
 /* By the name as rules have it, "config|get", in any mixture of case. -1: there is none. */
-static int find_number(struct bytes name)
+static int find_number(const struct command_table *table, struct bytes name)
 {
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_name(i) != NULL && bytes_equal_nocase(name, acl_command_name(i))) {
+    for (unsigned i = 0; i < acl_command_ids_count(table); i++) {
+        if (acl_command_name(table, i) != NULL &&
+            bytes_equal_nocase(name, acl_command_name(table, i))) {
             return (int)i;
         }
     }
     return -1;
 }
 
-static bool is_container(unsigned number)
+static bool is_container(const struct command_table *table, unsigned number)
 {
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_name(i) != NULL &&
-            is_sub_of(acl_command_name(i), acl_command_name(number))) {
+    for (unsigned i = 0; i < acl_command_ids_count(table); i++) {
+        if (acl_command_name(table, i) != NULL &&
+            is_sub_of(acl_command_name(table, i), acl_command_name(table, number))) {
             return true;
         }
     }
@@ -117,10 +121,11 @@ static bool add_entry(struct buf *list, uint32_t tag, struct bytes text)
 
 /* ---- Selectors ---- */
 
-struct acl_selector *acl_selector_new(void)
+struct acl_selector *acl_selector_new(const struct command_table *table)
 {
     struct acl_selector *selector = mem_alloc_zero(1, sizeof(*selector));
 
+    selector->table = table;
     list_init(&selector->link);
     buf_init(&selector->keys, ACL_LIST_SIZE_MAX);
     buf_init(&selector->channels, ACL_LIST_SIZE_MAX);
@@ -139,7 +144,7 @@ void acl_selector_free(struct acl_selector *selector)
 
 struct acl_selector *acl_selector_copy(const struct acl_selector *from)
 {
-    struct acl_selector *to = acl_selector_new();
+    struct acl_selector *to = acl_selector_new(from->table);
     struct acl_selector empty = *to;
 
     *to = *from;
@@ -165,18 +170,19 @@ static void put_bit(struct acl_selector *selector, unsigned number, bool allow)
 /* Names are sorted, so subcommands follow; and some of them are only here. */
 static void put_subs(struct acl_selector *selector, unsigned number, bool allow)
 {
-    const char *name = acl_command_name(number);
+    const char *name = acl_command_name(selector->table, number);
     unsigned next = number + 1;
 
-    for (; next < REDIS_COMMANDS_COUNT && is_sub_of(acl_command_name(next), name); next++) {
+    for (; next < REDIS_COMMANDS_COUNT && is_sub_of(acl_command_name(selector->table, next), name);
+         next++) {
         put_bit(selector, next, allow);
     }
     if (number < REDIS_COMMANDS_COUNT && next == number + 1) {
         return; /* It has none. */
     }
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_sub_of(COMMANDS[i].name, name)) {
-            put_bit(selector, acl_command_id(COMMANDS + i), allow);
+    for (unsigned i = 0; i < selector->table->count; i++) {
+        if (is_sub_of(selector->table->rows[i].name, name)) {
+            put_bit(selector, acl_command_id(selector->table, selector->table->rows + i), allow);
         }
     }
 }
@@ -196,8 +202,9 @@ void acl_selector_set_command(struct acl_selector *selector, unsigned number, bo
 
 void acl_selector_set_category(struct acl_selector *selector, unsigned category, bool allow)
 {
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_in_category(i, category) && acl_command_name(i) != NULL) {
+    for (unsigned i = 0; i < acl_command_ids_count(selector->table); i++) {
+        if (acl_command_in_category(selector->table, i, category) &&
+            acl_command_name(selector->table, i) != NULL) {
             acl_selector_set_command(selector, i, allow);
         }
     }
@@ -326,11 +333,11 @@ static enum acl_error add_first(struct acl_selector *selector, unsigned number, 
 static enum acl_error put_command(struct acl_selector *selector, struct bytes name, bool allow)
 {
     const uint8_t *bar = name.size == 0 ? NULL : memrchr(name.data, '|', name.size);
-    int number = find_number(name);
+    int number = find_number(selector->table, name);
 
     if (bar != NULL && allow) {
         struct bytes head = {name.data, (size_t)(bar - name.data)};
-        int container = find_number(head);
+        int container = find_number(selector->table, head);
         if (container < 0) {
             return ACL_ERROR_UNKNOWN_NAME;
         }
@@ -340,7 +347,7 @@ static enum acl_error put_command(struct acl_selector *selector, struct bytes na
         if (head.size + 1 == name.size) {
             return ACL_ERROR_SYNTAX;
         }
-        if (!is_container((unsigned)container)) {
+        if (!is_container(selector->table, (unsigned)container)) {
             return add_first(selector, (unsigned)container, acl_skip(name, head.size + 1));
         }
     }
@@ -486,7 +493,7 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
     uint32_t last;
 
     if (!selector->any_command && !always) {
-        unsigned number = acl_command_id(command);
+        unsigned number = acl_command_id(selector->table, command);
         if (!acl_selector_has_command(selector, number) &&
             !allows_first(selector, number, command, argv, argc)) {
             return ACL_DENIED_COMMAND;

@@ -15,6 +15,7 @@ enum acl_access { ACL_READ = 1, ACL_WRITE = 2 };
 
 struct acl_selector {
     struct list link;
+    const struct command_table *table; /* Borrowed. */
     bool any_command, any_key, any_channel;
     bool later; /* Began with all commands: those of later versions are allowed, too. */
     uint64_t commands[ACL_COMMAND_IDS_MAX / 64];
@@ -37,7 +38,7 @@ enum acl_error {
 /* What is wrong with a rule, in Redis's words. */
 extern const char *const ACL_ERROR_TEXTS[];
 
-struct acl_selector *acl_selector_new(void);
+struct acl_selector *acl_selector_new(const struct command_table *table);
 void acl_selector_free(struct acl_selector *selector);
 struct acl_selector *acl_selector_copy(const struct acl_selector *from);
 /* Add one rule about commands, keys or channels. */
@@ -52,15 +53,13 @@ bool acl_selector_allows_channel(const struct acl_selector *selector, struct byt
 /* ---- Numbers of commands ---- */
 
 extern const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES];
-/* Of REDIS_COMMANDS, in their order: a bit for each category (node/acl/categories.c). */
-extern const uint32_t ACL_REDIS_CATEGORIES[];
 
 /* Numbers are below this; not each of them is a command. */
-unsigned acl_command_ids_count(void);
-unsigned acl_command_id(const struct command *command);
+unsigned acl_command_ids_count(const struct command_table *table);
+unsigned acl_command_id(const struct command_table *table, const struct command *command);
 /* The full name of a command, as "config|get"; NULL: this is the number of none. */
-const char *acl_command_name(unsigned number);
-bool acl_command_in_category(unsigned number, unsigned category);
+const char *acl_command_name(const struct command_table *table, unsigned number);
+bool acl_command_in_category(const struct command_table *table, unsigned number, unsigned category);
 static inline bool acl_selector_has_command(const struct acl_selector *selector, unsigned number)
 {
     return (selector->commands[number / 64] >> number % 64 & 1) != 0;
@@ -87,8 +86,3 @@ bool acl_has_spaces(struct bytes text);
 struct bytes acl_until_nul(struct bytes text);
 /* Without its first `size` bytes. */
 struct bytes acl_skip(struct bytes text, size_t size);
-
-/* Parts of what acl_describe tells: `-@all +get`; `~a* %R~b*`; `&news` (node/acl/describe.c). */
-void acl_describe_commands(const struct acl_selector *selector, struct buf *out);
-void acl_describe_keys(const struct acl_selector *selector, struct buf *out);
-void acl_describe_channels(const struct acl_selector *selector, struct buf *out);

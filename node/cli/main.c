@@ -6,6 +6,7 @@
 #include "node/cli/repair.h"
 #include "node/cli/status.h"
 #include "node/command/admin/help.h"
+#include "node/command/table.h"
 #include "node/config/options.h"
 #include "node/io/config_file.h"
 #include "node/io/server.h"
@@ -205,7 +206,7 @@ static int print_reference(int count, char **arguments)
     }
     buf_init(&text, SIZE_MAX);
     if (strcmp(arguments[0], "commands") == 0) {
-        command_reference(&text, markdown);
+        command_reference(&COMMAND_TABLE, &text, markdown);
     } else if (markdown) {
         config_reference(&text);
     } else {

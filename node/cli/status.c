@@ -1,8 +1,8 @@
 /* node/cli/status.c - parse the flags, connect, ask, print. */
 #include "node/cli/status.h"
 
-#include "node/command/clients.h"
 #include "node/config/options.h"
+#include "node/session/login.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

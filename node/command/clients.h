@@ -1,75 +1,116 @@
-/* node/command/clients.h - all client connections of a node: streams of RESP in, replies in order
- * out.
+/* node/command/clients.h - the entry point of a node's client side: RESP requests in, replies out.
  *
- * Sits between node.c, which owns time, peers and the quorum, and the commands. Pure. Every
- * function of `struct clients_io` may be called during any clients_* call; clients_on_op and its
- * siblings may be called by node.c during clients_io.start (an operation that ends at once). */
+ * The rest of the node reports events through these functions, and the client side acts only
+ * through `struct clients_io`. Any clients_io function may be called during any event. The result
+ * functions, such as clients_on_op, may be called from inside the clients_io function that started
+ * the work. Pure.
+ *
+ * The path of `SET k v`:
+ *
+ *     clients_on_bytes          command/clients.c     finds the session
+ *     pipeline_on_bytes         session/pipeline.c    parses the request
+ *     dispatch_execute          command/dispatch.c    looks up and checks it, creates the call
+ *     run_set                   command/data/string.c builds the struct op
+ *     operation_start           session/operation.c   passes the op to clients_io.start
+ *       ... the coordinator writes to W replicas ...
+ *     clients_on_op             command/clients.c
+ *     operation_on_result       session/operation.c   finds the call
+ *     on_set                    command/data/string.c writes +OK
+ *     call_finish               session/call.c        puts the reply in request order
+ *     output_flush              session/output.c      passes the reply to clients_io.send
+ *
+ * In all functions, `client` is the IO layer's id of a connection, and byte strings and results are
+ * borrowed for the call. Events for a closed connection, and results whose token is no longer in
+ * flight, are ignored. */
 #pragma once
 
 #include "node/env/view.h"
 
 struct clients;
 
-/* The process starts `now`. `options` is borrowed and may be changed by CONFIG SET. `seed` for hash
- * tables and cursors. */
+/* Create the client side of a node that starts at `now`. `options` is borrowed and must be valid;
+ * CONFIG SET changes it. `io` is copied. `seed` keys the hash tables. */
 struct clients *clients_new(struct options *options, const struct clients_io *io, struct now now,
                             uint64_t seed);
+/* Free everything, including unfinished calls, without closing connections. Not during an event. */
 void clients_free(struct clients *clients);
 
-/* The verbs of `ringfort` come from this address of the machine itself, where no client does that
- * did not choose to: when max-clients has been reached, a few places more are theirs. */
-#define CLIENTS_OWN_ADDRESS "127.255.82.70"
-enum { CLIENTS_OWN_MORE = 8 };
+/* ---- Connections ---- */
 
+/* Accept a connection from `address` (host:port), or close it if max-clients has been reached. */
 void clients_on_open(struct clients *clients, struct now now, uint64_t client,
                      enum listener_mode listener_mode, const char *address);
+/* Process the next bytes of a connection's request stream. */
 void clients_on_bytes(struct clients *clients, struct now now, uint64_t client, struct bytes bytes);
-/* Replies that the client has not read: as EVENT_CLIENT_BLOCKED tells. */
+/* Report that a client's unread output is over the limit, or with 0 that it no longer is. */
 void clients_on_blocked(struct clients *clients, struct now now, uint64_t client,
                         uint64_t unread_bytes);
-/* It sends nothing more: what has come is answered, then it is closed. */
+/* Report the end of a request stream. The received requests are answered, then the connection
+ * closes.
+ */
 void clients_on_ended(struct clients *clients, struct now now, uint64_t client);
+/* Report that a connection is gone. Its operations in flight continue. */
 void clients_on_closed(struct clients *clients, struct now now, uint64_t client);
+
+/* ---- Results ---- */
+
+/* Deliver the result of clients_io.start. */
 void clients_on_op(struct clients *clients, struct now now, uint64_t token,
                    const struct op_result *result);
+/* Deliver a chunk of a large value that was read, or report the end of its replication. */
 void clients_on_piece(struct clients *clients, struct now now, uint64_t token, enum err err,
-                      struct bytes piece);
+                      struct bytes chunk);
+/* Deliver the result of clients_io.list. */
 void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
                        const struct list_result *result);
+/* Deliver the result of clients_io.count. */
 void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
                         const struct count_result *result);
+/* Deliver the result of clients_io.stamp. */
 void clients_on_stamped(struct clients *clients, struct now now, uint64_t token,
                         const struct stamp_result *result);
-/* `counts`: of each name. */
+/* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
 void clients_on_listeners(struct clients *clients, struct now now, uint64_t token,
                           const uint64_t *counts);
-/* How many clients of this node listen to a channel. */
+
+/* ---- Pub/sub ---- */
+
+/* Return the number of this node's subscribers of a channel. */
 uint64_t clients_listeners(const struct clients *clients, enum channel_kind kind,
                            struct bytes channel);
-/* Something was published on another node. */
+/* Deliver a message that was published on another node. */
 void clients_on_published(struct clients *clients, struct now now,
-                          const struct publication *publication);
-/* io.may_publish may have another answer now. */
+                          const struct publication *message);
+/* Retry the blocked publishers, because clients_io.may_publish may now return true. */
 void clients_on_room(struct clients *clients, struct now now);
-/* What the notify-keyspace-events of the other nodes ask for: it is published here too. */
+/* Set the keyspace events (enum notify_class) that other nodes need this node to publish. */
 void clients_share_events(struct clients *clients, uint32_t events);
-/* This node has seen that a stored key has no value any more. */
+/* Report that this replica has found an encoded key to be expired. */
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
-/* A page for tools; return its status, 200, 404 or 503 (metrics.c). */
-unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);
-void clients_on_timer(struct clients *clients, struct now now);
-/* A member is gone, or goes: cluster clients are told at once where its slots are now. */
-void clients_look(struct clients *clients);
-/* When clients_on_timer wants to be called; UINT64_MAX: never. */
+
+/* ---- Time, HTTP and the cluster ---- */
+
+/* Return the monotonic time at which clients_on_timer is next due, or UINT64_MAX. */
 uint64_t clients_deadline_ns(const struct clients *clients);
-/* Orderly stop: begin no new commands; finish those in flight and, where the node `served`, those
- * that had come. */
-void clients_drain(struct clients *clients, struct now now, bool served);
-/* While a stop waits for clients of the cluster face: the others cannot be sent to another node,
- * and the sooner they see that this one is gone the less they send in vain. */
+/* Do all work that is due. */
+void clients_on_timer(struct clients *clients, struct now now);
+/* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. Not during an
+ * event. */
+unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);
+/* Report that a member has failed or is stopping, so that cluster-mode clients are rerouted at
+ * once. */
+void clients_look(struct clients *clients);
+
+/* ---- Graceful shutdown ---- */
+
+/* Start no new commands, and finish those in flight. If the node `was_serving`, also finish the
+ * requests that have already arrived. */
+void clients_drain(struct clients *clients, struct now now, bool was_serving);
+/* Close the standalone-mode connections after their replies. These clients cannot be redirected, so
+ * they should not wait while the node redirects cluster-mode clients. */
 void clients_close_plain(struct clients *clients, struct now now);
-/* No command is in flight and every reply has been sent. */
+/* Return true if no command is queued or in flight and every reply has been sent. */
 bool clients_idle(const struct clients *clients);
-/* Since `since_ns` nothing has come from clients that go on at another node when they are told to.
- */
+/* Return true if there are no cluster-mode clients, or none has needed a redirection since the
+ * monotonic time `since_ns`. */
 bool clients_gone_on(const struct clients *clients, uint64_t since_ns);

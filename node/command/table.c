@@ -1,31 +1,69 @@
-#include "node/command/dispatch.h"
+#include "node/command/table.h"
 
-/* The command table. Dispatch, COMMAND INFO, COMMAND DOCS, the HELP subcommands and the command
- * reference are all generated from it. Each group has one file, sorted by name. A row has:
+#include "node/command/admin/acl.h"
+#include "node/command/admin/acl_log.h"
+#include "node/command/admin/client.h"
+#include "node/command/admin/client_mode.h"
+#include "node/command/admin/cluster.h"
+#include "node/command/admin/cluster_nodes.h"
+#include "node/command/admin/command.h"
+#include "node/command/admin/config.h"
+#include "node/command/admin/connection.h"
+#include "node/command/admin/consistency.h"
+#include "node/command/admin/debug.h"
+#include "node/command/admin/help.h"
+#include "node/command/admin/info.h"
+#include "node/command/admin/latency.h"
+#include "node/command/admin/latency_monitor.h"
+#include "node/command/admin/members.h"
+#include "node/command/admin/memory.h"
+#include "node/command/admin/monitor.h"
+#include "node/command/admin/scrub.h"
+#include "node/command/admin/server.h"
+#include "node/command/admin/slowlog.h"
+#include "node/command/admin/syntax.h"
+#include "node/command/data/bitmap.h"
+#include "node/command/data/causal.h"
+#include "node/command/data/counter.h"
+#include "node/command/data/dump.h"
+#include "node/command/data/expire.h"
+#include "node/command/data/flush.h"
+#include "node/command/data/keyspace.h"
+#include "node/command/data/lcs.h"
+#include "node/command/data/object.h"
+#include "node/command/data/pubsub.h"
+#include "node/command/data/scan.h"
+#include "node/command/data/string.h"
+
+/* Each table_*.h holds the rows of one group. The columns are the fields of struct command:
  *
  *     name, arity, traits, flags, ACL categories, first key, last key, key step, key flags, tips,
  *     since, group,
  *     summary,
- *     syntax (its grammar is in node/command/admin/command.c), handler, variant
+ *     syntax, handler, variant
  *
  * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
  * what the command does in Ringfort. */
 
+/* Short names for the traits column. */
 enum {
     READ = COMMAND_READ | COMMAND_TUNABLE,
-    USE = READ | COMMAND_RESETS_IDLE,
+    ACCESS = READ | COMMAND_RESETS_IDLE,
     WRITE = COMMAND_WRITE | COMMAND_TUNABLE,
-    ALONE = COMMAND_EXCLUSIVE,
-    STRANGER = COMMAND_NO_AUTH,
+    DELETE = WRITE | COMMAND_DELETE,
+    GET = ACCESS | COMMAND_SEES_VALUE | COMMAND_COALESCE_GET,
+    SET = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE,
+    INCR = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
+    INCR_FLOAT = WRITE | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
     CONTAINER = COMMAND_CONTAINER,
-    WITH = COMMAND_WITH,
-    LISTENER = COMMAND_LISTENER,
-    HELD = COMMAND_HELD,
-    MEETS = COMMAND_MEETS,
-    TELLS = COMMAND_TELLS,
+    EXCLUSIVE = COMMAND_EXCLUSIVE,
+    EXPENSIVE = COMMAND_EXPENSIVE,
+    NEEDS_PEERS = COMMAND_NEEDS_PEERS,
+    NO_AUTH = COMMAND_NO_AUTH,
+    SUBSCRIBER = COMMAND_SUBSCRIBER,
 };
 
-const struct command COMMANDS[] = {
+static const struct command ROWS[] = {
 #include "node/command/table_bitmap.h"
 #include "node/command/table_cluster.h"
 #include "node/command/table_connection.h"
@@ -37,4 +75,4 @@ const struct command COMMANDS[] = {
 #include "node/command/table_string.h"
 };
 
-const unsigned COMMANDS_COUNT = ARRAY_COUNT(COMMANDS);
+const struct command_table COMMAND_TABLE = {ROWS, ARRAY_COUNT(ROWS)};

@@ -1,29 +1,14 @@
-#include "node/command/dispatch.h"
+#include "node/command/unsupported.h"
+
+#include "node/resp/redis_names.h"
+#include "node/session/invocation.h"
+#include "node/session/login.h"
 
 #include <stdio.h>
 #include <string.h>
 
 /* Refusals of what is no command here: in Redis's words when Redis does not know it either, else
  * with the reason why it is missing. */
-
-/* The part of a word that Redis shows: C strings end at a NUL. */
-static int shown_size(struct bytes word, size_t size_max)
-{
-    size_t size = strnlen((const char *)word.data, MIN(word.size, size_max));
-
-    return (int)size;
-}
-
-static const char *upper_text(struct arena *arena, const char *text, size_t size)
-{
-    char *out = arena_alloc(arena, size + 1);
-
-    for (size_t i = 0; i < size; i++) {
-        out[i] = text[i] >= 'a' && text[i] <= 'z' ? (char)(text[i] - 0x20) : text[i];
-    }
-    out[size] = '\0';
-    return out;
-}
 
 /* Why commands of Redis 7.0 are missing; each of them is in one row. */
 static const struct {
@@ -74,7 +59,7 @@ static void reply_missing(struct invocation *in, const char *what, struct bytes 
         reply_error_printf(&in->reply,
                            "ERR unknown %s '%.*s': no node is a replica of another, and there are "
                            "no RDB files; 'ringfort join' adds a node, SCAN and DUMP copy keys",
-                           what, shown_size(word, 128), (const char *)word.data);
+                           what, invocation_quoted_size(word, 128), (const char *)word.data);
         return;
     }
     const char *why = "it is"; /* The table lacks it; a test sees to that. */
@@ -84,7 +69,7 @@ static void reply_missing(struct invocation *in, const char *what, struct bytes 
     reply_error_printf(
         &in->reply,
         "ERR unknown %s '%.*s': %s not in Ringfort %s yet, see docs/clients/redis-compatibility.md",
-        what, shown_size(word, 128), (const char *)word.data, why, RINGFORT_VERSION);
+        what, invocation_quoted_size(word, 128), (const char *)word.data, why, RINGFORT_VERSION);
 }
 
 /* The name of a command or subcommand of Redis as its tables have it; NULL: it has none. */
@@ -117,12 +102,12 @@ void unsupported_command(struct invocation *in)
     }
     size_t size = (size_t)snprintf(text, sizeof(text),
                                    "ERR unknown command '%.*s', with args beginning with: ",
-                                   shown_size(name, 128), (const char *)name.data);
+                                   invocation_quoted_size(name, 128), (const char *)name.data);
     size_t args_size = 0;
     for (uint32_t i = 1; i < in->argc && args_size < 128; i++) {
         size_t room = sizeof(text) - size - args_size;
         args_size += (size_t)snprintf(text + size + args_size, room, "'%.*s' ",
-                                      shown_size(in->argv[i], 128 - args_size),
+                                      invocation_quoted_size(in->argv[i], 128 - args_size),
                                       (const char *)in->argv[i].data);
         ASSERT(size + args_size < sizeof(text));
     }
@@ -139,19 +124,6 @@ void unsupported_subcommand(struct invocation *in, const struct command *contain
         return;
     }
     reply_error_printf(&in->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",
-                       shown_size(sub, 128), (const char *)sub.data,
-                       upper_text(&in->clients->arena, container->name, strlen(container->name)));
-}
-
-enum run invocation_subcommand_error(struct invocation *in)
-{
-    size_t size = strcspn(in->command->name, "|");
-
-    ASSERT(in->argc > 1);
-    reply_error_printf(&in->reply,
-                       "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s "
-                       "HELP.",
-                       shown_size(in->argv[1], 128), (const char *)in->argv[1].data,
-                       upper_text(&in->clients->arena, in->command->name, size));
-    return RUN_REPLIED;
+                       invocation_quoted_size(sub, 128), (const char *)sub.data,
+                       invocation_container_name(in, container));
 }

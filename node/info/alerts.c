@@ -1,6 +1,6 @@
 #include "node/info/alerts.h"
 
-#include "node/info/info.h"
+#include "node/info/status.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
  * functions return, so a new alert appears everywhere at once. Pure. */
 #pragma once
 
-#include "node/command/clients.h"
+#include "node/session/env.h"
 
 enum alert_kind {
     ALERT_NO_QUORUM,

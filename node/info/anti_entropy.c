@@ -1,7 +1,5 @@
 /* node/info/anti_entropy.c - the section # Repair of INFO: what brings replicas together again. */
-#include "node/info/info.h"
-
-#include "node/command/clients.h"
+#include "node/info/anti_entropy.h"
 
 typedef unsigned long long ull;
 

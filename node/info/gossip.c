@@ -1,6 +1,8 @@
 /* node/info/gossip.c - what the members agree on about each other: who is up, suspected or dead,
  * since when, and on whose word. */
-#include "node/info/info.h"
+#include "node/info/gossip.h"
+
+#include "node/info/status.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* node/info/hints.c - INFO's section of hints: what this node keeps for owners that are down, and
  * how many of the writes that it coordinated fallbacks helped to finish. */
-#include "node/info/info.h"
+#include "node/info/hints.h"
 
 void info_put_hints(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {

@@ -1,6 +1,17 @@
 #include "node/info/info.h"
 
 #include "node/info/alerts.h"
+#include "node/info/anti_entropy.h"
+#include "node/info/command_stats.h"
+#include "node/info/gossip.h"
+#include "node/info/hints.h"
+#include "node/info/process.h"
+#include "node/info/status.h"
+#include "node/resp/slot_map.h"
+#include "node/session/admission.h"
+#include "node/session/hold.h"
+#include "node/session/large_value.h"
+#include "node/session/session.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -47,22 +58,22 @@ static void put_clients(struct clients *clients, enum listener_mode listener_mod
 {
     MAYBE(listener_mode == LISTENER_STANDALONE);
     buf_printf(out, "connected_clients:%u\r\ncluster_connections:0\r\nmaxclients:%u\r\n",
-               clients->sessions_count, clients->options->max_clients);
+               sessions_count(clients), clients->options->max_clients);
     size_t input_max = 0;
     uint64_t output_max = 0;
     unsigned blocked = 0; /* By CLIENT PAUSE: no command blocks by itself. */
-    LIST_FOR (item, &clients->all) {
+    LIST_FOR (item, sessions_all(clients)) {
         const struct session *session = CONTAINER_OF(item, struct session, link);
         blocked += session->block == BLOCK_PAUSE;
-        input_max = MAX(input_max, session->in.capacity);
-        output_max = MAX(output_max, session->held_bytes + session->unread_bytes);
+        input_max = MAX(input_max, session->input.buf.capacity);
+        output_max = MAX(output_max, session->calls.held_bytes + session->output.unread_bytes);
     }
     buf_printf(out,
                "client_recent_max_input_buffer:%zu\r\nclient_recent_max_output_buffer:%llu\r\n",
                input_max, (ull)output_max);
     buf_printf(out, "blocked_clients:%u\r\ntracking_clients:0\r\nclients_in_timeout_table:0\r\n",
                blocked);
-    buf_printf(out, "paused_clients:%u\r\npeak_clients:%u\r\n", clients->paused_count,
+    buf_printf(out, "paused_clients:%u\r\npeak_clients:%u\r\n", sessions_paused_count(clients),
                clients->stats.clients_peak);
 }
 
@@ -101,7 +112,7 @@ static void put_cpu(struct clients *clients, enum listener_mode listener_mode, s
 static void put_modules(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
     MAYBE(listener_mode == LISTENER_STANDALONE);
-    MAYBE(clients->draining);
+    MAYBE(hold_is_draining(clients));
     MAYBE(out->size > 0); /* There are none; the header stands alone, as in Redis. */
 }
 
@@ -110,13 +121,13 @@ static void put_commandstats(struct clients *clients, enum listener_mode listene
                              struct buf *out)
 {
     MAYBE(listener_mode == LISTENER_STANDALONE);
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+    for (unsigned i = 0; i < clients->commands->count; i++) {
         const struct command_stats *stats = clients->command_stats + i;
         if (stats->calls + stats->rejected > 0) {
             buf_printf(out,
                        "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,"
                        "failed_calls=%llu\r\n",
-                       COMMANDS[i].name, (ull)stats->calls, (ull)stats->us,
+                       clients->commands->rows[i].name, (ull)stats->calls, (ull)stats->us,
                        stats->calls == 0 ? 0.0 : (double)stats->us / (double)stats->calls,
                        (ull)stats->rejected, (ull)stats->failed);
         }
@@ -127,17 +138,17 @@ static void put_latencystats(struct clients *clients, enum listener_mode listene
                              struct buf *out)
 {
     MAYBE(listener_mode == LISTENER_STANDALONE);
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+    for (unsigned i = 0; i < clients->commands->count; i++) {
         const char *percentile = clients->options->latency_percentiles;
-        if (clients->latencies[i] == NULL || *percentile == '\0') {
+        if (clients->command_stats[i].latency == NULL || *percentile == '\0') {
             continue;
         }
-        buf_printf(out, "latency_percentiles_usec_%s:", COMMANDS[i].name);
+        buf_printf(out, "latency_percentiles_usec_%s:", clients->commands->rows[i].name);
         while (*percentile != '\0') {
             int size = (int)strcspn(percentile, " ");
             double part = strtod(percentile, NULL) / 100;
             buf_printf(out, "p%.*s=%.3f", size, percentile,
-                       latency_percentile_us(clients, COMMANDS + i, part));
+                       command_stats_percentile_us(clients->command_stats[i].latency, part));
             percentile += size;
             if (*percentile == ' ') {
                 buf_put_u8(out, ',');
@@ -160,7 +171,7 @@ static void put_errorstats(struct clients *clients, enum listener_mode listener_
 
 static void put_cluster(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {
-    MAYBE(clients->draining);
+    MAYBE(hold_is_draining(clients));
     buf_printf(out, "cluster_enabled:%d\r\n", listener_mode == LISTENER_CLUSTER);
 }
 
@@ -218,7 +229,7 @@ static void put_quorum(struct clients *clients, struct buf *out)
         {"large_values", s.large_values},
         {"large_chunks_fetched", s.large_chunks_fetched},
         {"large_messages_waiting", s.large_messages_waiting},
-        {"large_bytes_in_memory", clients->large_bytes},
+        {"large_bytes_in_memory", large_value_memory(clients)},
         {"requests_in_flight", s.requests_in_flight},
         {"disk_reads_in_flight", s.disk_reads_in_flight},
         {"waiting_for_fsync", s.waiting_for_fsync},
@@ -239,8 +250,8 @@ static void put_shell(struct clients *clients, struct buf *out)
     const struct storage_stats *storage = &shell->storage;
     buf_printf(out, "syscalls_read:%llu\r\nsyscalls_write:%llu\r\nfsyncs:%llu\r\n",
                (ull)shell->syscalls_read, (ull)shell->syscalls_write, (ull)shell->syncs);
-    buf_printf(out, "admission_limit:%u\r\nclients_queued:%u\r\n", clients->running,
-               clients->queued_count);
+    buf_printf(out, "admission_limit:%u\r\nclients_queued:%u\r\n", admission_window(clients),
+               admission_queued_count(clients));
     buf_printf(out, "event_loop_stall_ms_max:%llu\r\n", (ull)shell->slice_us_max / 1000);
     static const char *const ROOM[] = {"ok", "low", "full"};
     buf_printf(out, "disk_free_bytes:%llu\r\ndisk_bytes:%llu\r\n", (ull)shell->disk_free_bytes,
@@ -303,7 +314,7 @@ static void put_ringfort(struct clients *clients, enum listener_mode listener_mo
         (ull)view->peer_bytes_sent, (ull)view->peer_bytes_received, (ull)view->peer_writes_dropped);
     buf_printf(out,
                "pubsub_published:%llu\r\npubsub_delivered:%llu\r\npeer_publishes_dropped:%llu\r\n",
-               (ull)clients->pubsub.published, (ull)clients->pubsub.delivered,
+               (ull)clients->pubsub->published, (ull)clients->pubsub->delivered,
                (ull)view->peer_publishes_dropped);
     put_quorum(clients, out);
     put_shell(clients, out);

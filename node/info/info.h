@@ -6,7 +6,7 @@
  * files. */
 #pragma once
 
-#include "node/command/dispatch.h"
+#include "node/session/env.h"
 
 enum info_section {
     INFO_SERVER = 1 << 0,
@@ -33,28 +33,3 @@ unsigned info_sections(const struct bytes *words, uint32_t count);
 /* Append the sections. `counts` may be NULL: the keys are not known just now. */
 void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out);
-/* # Memory, # Persistence, # Stats (node/info/process.c) */
-void info_put_memory(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
-void info_put_persistence(struct clients *clients, enum listener_mode listener_mode,
-                          struct buf *out);
-void info_put_stats(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
-/* The section # Repair. */
-void info_put_repair(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
-/* # Hints (node/info/hints.c) */
-void info_put_hints(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
-/* # Gossip (node/info/gossip.c); and its verdict on one member, for people and as fields of JSON.
- */
-void info_put_gossip(struct clients *clients, enum listener_mode listener_mode, struct buf *out);
-void info_put_verdict(const struct verdict *verdict, struct buf *out);
-void info_put_verdict_json(const struct verdict *verdict, struct buf *out);
-/* "12s", "5m", "3h", "2d" */
-void info_age_text(uint64_t ms, char text[24]);
-/* Who has left may still answer: it is no member any more. */
-unsigned info_count_live(const struct view *view);
-/* One word for how a member is. */
-const char *info_member_state(const struct view_member *member);
-/* "name":"text", escaped. */
-void info_put_json_text(struct buf *out, const char *name, const char *text);
-/* The cluster as this node sees it, for people and as JSON. */
-void info_put_status(struct clients *clients, struct buf *out);
-void info_put_status_json(struct clients *clients, struct buf *out);

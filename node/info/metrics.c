@@ -1,10 +1,13 @@
 /* node/info/metrics.c - the pages that tools read by HTTP: /healthz, /readyz, /metrics, and what
  * the dashboard shows. Pure: all that a page says comes from the same places as INFO and RF.STATUS.
  */
-#include "node/command/dispatch.h"
+#include "node/info/metrics.h"
+
 #include "node/info/alerts.h"
+#include "node/info/command_stats.h"
 #include "node/info/info.h"
-#include "node/info/ring.h"
+#include "node/info/ring_svg.h"
+#include "node/info/status.h"
 
 #include <string.h>
 
@@ -58,12 +61,12 @@ static void put_commands(struct clients *clients, struct buf *out)
 
     for (unsigned field = 0; field < ARRAY_COUNT(NAMES); field++) {
         buf_printf(out, "# TYPE ringfort_command_%s_total counter\n", NAMES[field]);
-        for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        for (unsigned i = 0; i < clients->commands->count; i++) {
             const struct command_stats *stats = &clients->command_stats[i];
             const uint64_t values[] = {stats->calls, stats->us, stats->rejected, stats->failed};
             if (stats->calls + stats->rejected > 0) {
                 buf_printf(out, "ringfort_command_%s_total{command=\"%s\"} %llu\n", NAMES[field],
-                           COMMANDS[i].name, (ull)values[field]);
+                           clients->commands->rows[i].name, (ull)values[field]);
             }
         }
     }
@@ -116,11 +119,8 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
     }
 }
 
-unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
+unsigned metrics_page(struct clients *clients, struct bytes path, struct buf *out)
 {
-    ASSERT(clients->depth == 0);
-    arena_reset(&clients->arena); /* It holds the alerts of the previous page. */
-    clients->now = now;
     if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
         buf_printf(out, "ok\n"); /* This process answers; whether it should get work says readyz. */
         return 200;

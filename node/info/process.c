@@ -1,6 +1,10 @@
 /* node/info/process.c - INFO's sections of Redis that are about this process: memory, persistence,
  * statistics. What a node does not do is 0, as in a Redis that does not do it either. */
-#include "node/info/info.h"
+#include "node/info/process.h"
+
+#include "node/session/hold.h"
+#include "node/session/limits.h"
+#include "node/session/session.h"
 
 typedef unsigned long long ull;
 
@@ -86,8 +90,8 @@ void info_put_memory(struct clients *clients, enum listener_mode listener_mode, 
 
     MAYBE(listener_mode == LISTENER_STANDALONE);
     clients->io.quorum_stats(clients->io.context, &quorum);
-    LIST_FOR (item, &clients->all) {
-        of_clients += session_memory(CONTAINER_OF(item, struct session, link));
+    LIST_FOR (item, sessions_all(clients)) {
+        of_clients += limits_session_memory(CONTAINER_OF(item, struct session, link));
     }
     uint64_t dataset = MIN(quorum.cache_bytes, used);
     buf_printf(out, "used_memory:%llu\r\n", (ull)used);
@@ -159,8 +163,8 @@ void info_put_stats(struct clients *clients, enum listener_mode listener_mode, s
     buf_printf(out, "total_reads_processed:%llu\r\ntotal_writes_processed:%llu\r\n",
                (ull)stats->reads, (ull)stats->writes);
     buf_printf(out, "pubsub_channels:%u\r\npubsub_patterns:%u\r\npubsubshard_channels:%u\r\n",
-               clients->pubsub.counts[CHANNEL_NAME], clients->pubsub.counts[CHANNEL_PATTERN],
-               clients->pubsub.counts[CHANNEL_SHARD]);
+               clients->pubsub->counts[CHANNEL_NAME], clients->pubsub->counts[CHANNEL_PATTERN],
+               clients->pubsub->counts[CHANNEL_SHARD]);
     buf_printf(out, "latest_fork_usec:0\r\ntotal_forks:0\r\nunexpected_error_replies:0\r\n");
     buf_printf(out, "total_error_replies:%llu\r\n", (ull)clients->errors.total);
     put_constants(out, STATS);

@@ -1,6 +1,6 @@
 #include "node/info/ring.h"
 
-#include "node/info/info.h"
+#include "node/info/status.h"
 #include "ring/slot.h"
 
 #include <math.h>

@@ -5,7 +5,7 @@
  * with its old owners, who serve it until the new ones have joined. Pure. */
 #pragma once
 
-#include "node/command/clients.h"
+#include "node/env/view.h"
 
 struct ring_load {
     uint32_t owned, first; /* Partitions; of those, where it is the first owner. */
@@ -21,5 +21,3 @@ void info_put_ring_json(const struct view *view, struct buf *out);
 const struct configured_set *info_ring_owners(const struct view *view, uint32_t partition);
 void info_ring_loads(const struct view *view, struct ring_load *loads);
 bool info_ring_shows(const struct view *view, unsigned member);
-/* The same picture, each partition in its place. */
-void info_put_ring_svg(const struct view *view, struct buf *out);

@@ -1,8 +1,9 @@
 /* node/info/ring_svg.c - the ring as a drawing: each partition an arc in the colour of its owner.
  */
-#include "node/info/ring.h"
+#include "node/info/ring_svg.h"
 
-#include "node/info/info.h"
+#include "node/info/ring.h"
+#include "node/info/status.h"
 
 #include <math.h>
 #include <string.h>

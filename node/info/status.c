@@ -1,6 +1,7 @@
-#include "node/info/info.h"
+#include "node/info/status.h"
 
 #include "node/info/alerts.h"
+#include "node/info/gossip.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -2,6 +2,7 @@
 #include "node/io/config_file.h"
 
 #include "node/acl/acl.h"
+#include "node/command/table.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -478,7 +479,7 @@ static enum err read_users(struct options *options, struct buf *words)
         return ERR_INVALID;
     }
     options->users[size] = '\0';
-    struct acl *acl = acl_new(options->requirepass);
+    struct acl *acl = acl_new(&COMMAND_TABLE, options->requirepass);
     struct buf problem;
     buf_init(&problem, 4096);
     bool good = acl_load(acl, (struct bytes){(const uint8_t *)options->users, size}, &problem);

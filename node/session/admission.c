@@ -1,156 +1,172 @@
-/* node/session/admission.c - a node with enough to do takes the commands of its connections in
- * turn.
- *
- * An operation's time runs from its begin. Were all begun that clients have sent, each would wait
- * for all the others, and many until their time is up: then a node works for nobody. So with enough
- * in flight connections wait, first come, first served, one command at a time. Those that have sent
- * one command, those with more behind it and those with a long one are three queues, and are served
- * by turns: who asks for little does not wait for those who ask for much. What needs no operation,
- * as PING, never waits.
- *
- * How many are enough is found as TCP finds its rate: half as many once an operation has run out of
- * time; more again, up to `running-max`, while they end within half of it and somebody waits. That
- * they take long says nothing by itself: members may be far away, and a sync of the disk serves all
- * that wait for it. Who has not needed many for a while begins with few (RFC 7661).
- *
- * Long commands are counted by their bytes: 80 SETs of 100 KB at once took a busy node longer than
- * a second.
- *
- *     command_execute -> session_has_turn: no -> queued ... an operation ends -> session_next_turn
- */
-#include "node/command/dispatch.h"
+#include "node/session/admission.h"
+
+#include "node/session/inflight.h"
+#include "node/session/session.h"
 
 enum {
-    RUNNING_MIN = 32,
-    RUNNING_FIRST = 128,
-    STEP_ENDS = 8, /* So many that were fast make room for one more, or one less. */
-    WEIGHT_BYTES = 8 * 1024,
+    WINDOW_MIN = 32,
+    WINDOW_INITIAL = 128,
+    RESULTS_PER_STEP = 8, /* Fast results that move the window by one. */
 };
 
-uint32_t turn_weight(size_t value_size)
-{
-    return 1 + (uint32_t)(value_size / WEIGHT_BYTES);
-}
+enum admission_queue { QUEUE_SINGLE, QUEUE_PIPELINED, QUEUE_LARGE, QUEUES_COUNT };
 
-void turns_init(struct clients *clients)
+struct admission {
+    struct list queues[QUEUES_COUNT];
+    enum admission_queue last_served;
+    uint32_t queued_count;
+    uint32_t window;
+    uint32_t fast_results; /* Since the last step. */
+    uint64_t halved_ns;
+    bool fanout_waits; /* A multi-key command has been refused extra operations. */
+};
+
+void admission_init(struct clients *clients)
 {
-    for (size_t i = 0; i < TURN_QUEUES; i++) {
-        list_init(&clients->queued[i]);
+    struct admission *admission = mem_alloc_zero(1, sizeof(*admission));
+
+    for (size_t i = 0; i < QUEUES_COUNT; i++) {
+        list_init(&admission->queues[i]);
     }
-    clients->running = MIN(clients->options->running_max, (uint32_t)RUNNING_FIRST);
+    admission->window = MIN(clients->options->running_max, (uint32_t)WINDOW_INITIAL);
+    clients->admission = admission;
 }
 
-void turns_weigh(struct clients *clients, struct request *request, uint32_t weight)
+void admission_release(struct clients *clients)
 {
-    clients->requests_weight += weight - request->weight;
-    clients->joined_count += (uint32_t)(weight == 0) - (uint32_t)(request->weight == 0);
-    request->weight = weight;
+    mem_free(clients->admission);
 }
 
-void turns_on_end(struct clients *clients, uint32_t took_ms)
+void admission_attach(struct session *session)
 {
-    uint32_t most = clients->options->running_max, limit_ms = clients->options->request_timeout_ms;
+    list_init(&session->admission.link);
+}
 
-    if (took_ms >= limit_ms) {
-        /* Those that began before the last step say nothing of it. */
-        if (clients->now.ns >= clients->running_at_ns + took_ms * 1000000ULL) {
-            clients->running = MAX(clients->running / 2, MIN(most, (uint32_t)RUNNING_MIN));
-            clients->running_at_ns = clients->now.ns;
+void admission_detach(struct session *session)
+{
+    if (!list_empty(&session->admission.link)) {
+        list_remove(&session->admission.link);
+        session->clients->admission->queued_count--;
+    }
+}
+
+/* ---- Queues ---- */
+
+static bool window_is_open(const struct clients *clients, bool large)
+{
+    uint32_t used = large ? inflight_weight(clients) : inflight_running(clients);
+
+    return used < clients->admission->window + admission_stalled_count(clients);
+}
+
+static bool has_competitors(const struct admission *admission, bool large)
+{
+    const struct list *queues = admission->queues;
+
+    return large ? !list_empty(&queues[QUEUE_LARGE])
+                 : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
+}
+
+bool admission_try(struct session *session)
+{
+    struct admission *admission = session->clients->admission;
+    bool large = inflight_weight_of(session->input.request_size) > 1;
+
+    if (!list_empty(&session->admission.link)) {
+        return false; /* New input made a queued session parse its request again. */
+    }
+    if ((session->admission.granted || !has_competitors(admission, large)) &&
+        window_is_open(session->clients, large)) {
+        session->admission.granted = false;
+        return true;
+    }
+    enum admission_queue queue = large                     ? QUEUE_LARGE
+                                 : session->input.has_more ? QUEUE_PIPELINED
+                                                           : QUEUE_SINGLE;
+    list_push_back(&admission->queues[queue], &session->admission.link);
+    admission->queued_count++;
+    return false;
+}
+
+static bool can_serve(const struct clients *clients, enum admission_queue queue)
+{
+    return !list_empty(&clients->admission->queues[queue]) &&
+           window_is_open(clients, queue == QUEUE_LARGE);
+}
+
+bool admission_has_next(const struct clients *clients)
+{
+    return clients->admission->queued_count > 0 &&
+           (can_serve(clients, QUEUE_SINGLE) || can_serve(clients, QUEUE_PIPELINED) ||
+            can_serve(clients, QUEUE_LARGE));
+}
+
+struct session *admission_next(struct clients *clients)
+{
+    struct admission *admission = clients->admission;
+
+    if (!admission_has_next(clients)) {
+        return NULL;
+    }
+    do {
+        admission->last_served = (admission->last_served + 1) % QUEUES_COUNT;
+    } while (!can_serve(clients, admission->last_served));
+    struct list *first = admission->queues[admission->last_served].next;
+    struct session *session = CONTAINER_OF(first, struct session, admission.link);
+    admission_detach(session);
+    session->admission.granted = true;
+    return session;
+}
+
+/* ---- The window ---- */
+
+void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
+{
+    struct admission *admission = clients->admission;
+    uint32_t window_max = clients->options->running_max;
+    uint32_t timeout_ms = clients->options->request_timeout_ms;
+
+    if (elapsed_ms >= timeout_ms) {
+        /* An operation that started before the last halving says nothing about the new window. */
+        if (clients->now.ns >= admission->halved_ns + elapsed_ms * 1000000ULL) {
+            admission->window = MAX(admission->window / 2, MIN(window_max, (uint32_t)WINDOW_MIN));
+            admission->halved_ns = clients->now.ns;
         }
-    } else if (took_ms < limit_ms / 2 && ++clients->fast_ends >= STEP_ENDS) {
-        bool unused = clients->requests_weight < clients->running / 2;
-        if (clients->queued_count > 0 || clients->many_wait) {
-            clients->running = MIN(clients->running + 1, most);
-        } else if (unused && clients->running > RUNNING_FIRST) {
-            clients->running--;
+    } else if (elapsed_ms < timeout_ms / 2 && ++admission->fast_results >= RESULTS_PER_STEP) {
+        bool unused = inflight_weight(clients) < admission->window / 2;
+        if (admission->queued_count > 0 || admission->fanout_waits) {
+            admission->window = MIN(admission->window + 1, window_max);
+        } else if (unused && admission->window > WINDOW_INITIAL) {
+            admission->window--;
         }
-        clients->fast_ends = 0;
-        clients->many_wait = false;
+        admission->fast_results = 0;
+        admission->fanout_waits = false;
     }
 }
 
 bool admission_has_spare(struct clients *clients)
 {
-    bool spare = clients->queued_count == 0 &&
-                 clients->requests_weight < clients->running - clients->running / 4;
+    struct admission *admission = clients->admission;
+    bool spare = admission->queued_count == 0 &&
+                 inflight_weight(clients) < admission->window - admission->window / 4;
 
-    clients->many_wait = clients->many_wait || !spare;
+    admission->fanout_waits = admission->fanout_waits || !spare;
     return spare;
 }
 
 uint32_t admission_stalled_count(const struct clients *clients)
 {
-    const struct quorum *quorum =
-        clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
+    const struct quorum *quorum = clients_quorum(clients);
 
     return quorum != NULL ? quorum_hoping(quorum) : 0;
 }
 
-static bool has_room(const struct clients *clients, bool heavy)
+uint32_t admission_window(const struct clients *clients)
 {
-    uint32_t running =
-        heavy ? clients->requests_weight : clients->requests_count - clients->joined_count;
-
-    return running < clients->running + admission_stalled_count(clients);
+    return clients->admission->window;
 }
 
-/* Nobody of the same kind waits. */
-static bool is_first(const struct clients *clients, bool heavy)
+uint32_t admission_queued_count(const struct clients *clients)
 {
-    return heavy
-               ? list_empty(&clients->queued[TURN_HEAVY])
-               : list_empty(&clients->queued[TURN_ONE]) && list_empty(&clients->queued[TURN_MORE]);
-}
-
-bool session_has_turn(struct session *session)
-{
-    struct clients *clients = session->clients;
-    bool heavy = turn_weight(session->request_size) > 1;
-
-    if (!list_empty(&session->queued_link)) {
-        return false; /* More of its bytes have come. */
-    }
-    if ((session->has_turn || is_first(clients, heavy)) && has_room(clients, heavy)) {
-        session->has_turn = false;
-        return true;
-    }
-    enum turn_queue queue = heavy ? TURN_HEAVY : session->has_more ? TURN_MORE : TURN_ONE;
-    list_push_back(&clients->queued[queue], &session->queued_link);
-    clients->queued_count++;
-    return false;
-}
-
-void session_leave_queue(struct session *session)
-{
-    if (!list_empty(&session->queued_link)) {
-        list_remove(&session->queued_link);
-        session->clients->queued_count--;
-    }
-}
-
-static bool may_begin(const struct clients *clients, enum turn_queue queue)
-{
-    return !list_empty(&clients->queued[queue]) && has_room(clients, queue == TURN_HEAVY);
-}
-
-bool session_turn_is_free(const struct clients *clients)
-{
-    return clients->queued_count > 0 &&
-           (may_begin(clients, TURN_ONE) || may_begin(clients, TURN_MORE) ||
-            may_begin(clients, TURN_HEAVY));
-}
-
-struct session *session_next_turn(struct clients *clients)
-{
-    if (!session_turn_is_free(clients)) {
-        return NULL;
-    }
-    do {
-        clients->queue_next = (clients->queue_next + 1) % TURN_QUEUES;
-    } while (!may_begin(clients, clients->queue_next));
-    struct list *first = clients->queued[clients->queue_next].next;
-    struct session *session = CONTAINER_OF(first, struct session, queued_link);
-    session_leave_queue(session);
-    session->has_turn = true;
-    return session;
+    return clients->admission->queued_count;
 }

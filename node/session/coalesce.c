@@ -1,188 +1,172 @@
-/* node/session/coalesce.c - commands for one key that have waited together become one operation.
- *
- * A connection's commands for one key are carried out one after the other, and each write takes a
- * round to the other owners and a sync. Those that wait behind it are all under way, as their
- * client sees it: they may as well take effect at one moment, in their order and with nobody else's
- * in between. So of several SETs the last one is written for all of them, one GET reads for all,
- * and one INCR adds the sum of all; what each is answered follows from that.
- *
- *     SET k 1 | SET k 2, SET k 3, SET k 4 | INCR k, INCR k
- *     at once | once the first has ended  | then
- */
-#include "node/command/dispatch.h"
+#include "node/session/coalesce.h"
 
 #include "base/mutant.h"
+#include "node/session/inflight.h"
+#include "node/session/operation.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-struct join_member {
+struct coalesce_member {
     uint64_t token;
-    int64_t amount; /* Of an INCR. */
+    int64_t increment;
 };
 
-struct join {
-    enum join_kind kind;
-    uint32_t room, count;
-    uint32_t first, end; /* The operation in flight stands for these members. */
-    int64_t sum;
-    bool under_way, starting;
-    bool overflows; /* Their sum, but perhaps not the first of them. */
-    struct op op;   /* Of the last member. */
-    uint8_t *key;   /* Outlives what `op` borrows: INCRs can take several operations. */
-    struct join_member members[];
+struct coalesce_group {
+    enum coalesce_kind kind;
+    uint32_t capacity, count;
+    uint32_t first, end; /* The current operation covers members first to end - 1. */
+    int64_t sum;         /* The increments of those members. */
+    bool in_flight;
+    bool starting;   /* clients_io.start is on the stack. */
+    bool overflowed; /* The last sum overflowed, so the next operation covers one member. */
+    struct op op;    /* The operation of the last member. */
+    uint8_t *key;    /* An owned copy, because increments can take several operations. */
+    struct coalesce_member members[];
 };
 
-enum join_kind join_kind_of(const struct command *command, uint32_t argc)
+void coalesce_open(struct clients *clients, enum coalesce_kind kind, uint32_t capacity)
 {
-    if (command->run == run_get) {
-        return JOIN_GET;
-    }
-    if (command->run == run_setex || (command->run == run_set && argc == 3)) {
-        return JOIN_SET; /* With options it may go by what it finds. */
-    }
-    bool counts = command->run == run_count && command->variant != COUNT_INCRBYFLOAT;
-    return counts ? JOIN_COUNT : JOIN_NONE; /* Sums of fractions depend on their order. */
+    struct coalesce_group *group =
+        mem_alloc_zero(1, sizeof(*group) + capacity * sizeof(group->members[0]));
+
+    ASSERT(clients->open_group == NULL);
+    ASSERT(kind != COALESCE_NONE);
+    group->kind = kind;
+    group->capacity = capacity;
+    clients->open_group = group;
 }
 
-void join_begin(struct clients *clients, enum join_kind kind, uint32_t room)
+void coalesce_add(struct clients *clients, uint64_t token, const struct op *op)
 {
-    struct join *join = mem_alloc_zero(1, sizeof(*join) + room * sizeof(join->members[0]));
+    struct coalesce_group *group = clients->open_group;
+    bool is_first = group->count == 0;
+    bool want_old = group->op.want_old || op->want_old;
 
-    ASSERT(clients->join == NULL);
-    ASSERT(kind != JOIN_NONE);
-    join->kind = kind;
-    join->room = room;
-    clients->join = join;
-}
-
-void join_add(struct clients *clients, uint64_t token, const struct op *op)
-{
-    struct join *join = clients->join;
-    struct join_member *member = &join->members[join->count++];
-    bool first = join->count == 1, wants_old = join->op.want_old || op->want_old;
-
-    ASSERT(join->count <= join->room);
+    ASSERT(group->count < group->capacity);
+    struct coalesce_member *member = &group->members[group->count++];
     member->token = token;
-    if (join->kind == JOIN_COUNT) {
-        bool good = bytes_to_i64(op->value, &member->amount);
-        ASSERT(good);
+    if (group->kind == COALESCE_INCR) {
+        bool is_integer = bytes_to_i64(op->value, &member->increment);
+        ASSERT(is_integer);
     }
-    if (first) {
-        join->key = mem_alloc(op->key.size);
-        memcpy(join->key, op->key.data, op->key.size);
+    if (is_first) {
+        group->key = mem_alloc(op->key.size);
+        memcpy(group->key, op->key.data, op->key.size);
     } else {
-        turns_weigh(clients, &clients->requests[(uint32_t)token], 0);
+        inflight_set_weight(clients, inflight_find(clients, token), 0);
     }
-    if (first || !MUTANT(coalesce_first_only)) {
-        join->op = *op;
+    if (is_first || !MUTANT(coalesce_first_only)) {
+        group->op = *op;
     }
-    join->op.key = (struct bytes){join->key, op->key.size};
-    join->op.want_old = wants_old;
+    group->op.key = (struct bytes){group->key, op->key.size};
+    group->op.want_old = want_old;
 }
 
-/* Have the next operation stand for as many amounts as can be added at once, `most` of them. Where
- * all have the same sign none overflows unless their sum does. */
-static void sum_up(struct join *join, uint32_t most)
+/* Cover up to `count_max` increments with the next operation. Only increments of one sign are
+ * summed, so that no intermediate value overflows unless the final value does. */
+static void sum_increments(struct coalesce_group *group, uint32_t count_max)
 {
-    bool up = false, down = false;
-    int64_t next;
+    bool has_positive = false, has_negative = false;
+    int64_t sum;
 
-    join->sum = 0;
-    for (join->end = join->first; join->end < join->first + most; join->end++) {
-        int64_t amount = join->members[join->end].amount;
-        up = up || amount > 0;
-        down = down || amount < 0;
-        if ((up && down) || __builtin_add_overflow(join->sum, amount, &next)) {
+    group->sum = 0;
+    for (group->end = group->first; group->end < group->first + count_max; group->end++) {
+        int64_t increment = group->members[group->end].increment;
+        has_positive = has_positive || increment > 0;
+        has_negative = has_negative || increment < 0;
+        if ((has_positive && has_negative) || __builtin_add_overflow(group->sum, increment, &sum)) {
             break;
         }
-        join->sum = MUTANT(coalesce_first_only) && join->end > join->first ? join->sum : next;
+        if (group->end == group->first || !MUTANT(coalesce_first_only)) {
+            group->sum = sum;
+        }
     }
 }
 
-/* Begin operations until one does not end at once. */
-static void run(struct clients *clients, struct join *join)
+/* Start operations until one stays in flight or all members are complete. */
+static void advance(struct clients *clients, struct coalesce_group *group)
 {
-    while (join->first < join->count) {
-        struct op op = join->op;
-        uint64_t token = join->members[join->first].token;
-        struct request *request = &clients->requests[(uint32_t)token];
+    while (group->first < group->count) {
+        struct op op = group->op;
+        uint64_t token = group->members[group->first].token;
+        struct inflight_entry *entry = inflight_find(clients, token);
         char text[24];
 
-        join->end = join->count;
-        if (join->kind == JOIN_COUNT) {
-            uint32_t most = join->overflows ? 1 : join->count - join->first;
-            sum_up(join, most);
-            (void)snprintf(text, sizeof(text), "%" PRId64, join->sum);
+        group->end = group->count;
+        if (group->kind == COALESCE_INCR) {
+            sum_increments(group, group->overflowed ? 1 : group->count - group->first);
+            (void)snprintf(text, sizeof(text), "%" PRId64, group->sum);
             op.value = bytes_of(text);
         }
-        ASSERT(join->end > join->first);
-        join->under_way = join->starting = true;
-        request->join = join;
-        turns_weigh(clients, request, MAX(request->weight, 1U));
+        ASSERT(group->end > group->first);
+        group->in_flight = group->starting = true;
+        entry->op.group = group;
+        inflight_set_weight(clients, entry, MAX(entry->weight, 1U));
         clients->io.start(clients->io.context, &op, token);
-        join->starting = false;
-        if (join->under_way) {
+        group->starting = false;
+        if (group->in_flight) {
             return;
         }
     }
-    join_free(join);
+    coalesce_free(group);
 }
 
-void join_go(struct clients *clients)
+void coalesce_start(struct clients *clients)
 {
-    struct join *join = clients->join;
+    struct coalesce_group *group = clients->open_group;
 
-    clients->join = NULL;
-    run(clients, join);
+    clients->open_group = NULL;
+    advance(clients, group);
 }
 
-void join_free(struct join *join)
+static void complete_members(struct clients *clients, struct coalesce_group *group,
+                             const struct op_result *result)
 {
-    if (join != NULL) {
-        mem_free(join->key);
-        mem_free(join);
-    }
-}
-
-/* Tell each member what it would have been told, had they come one by one. */
-static void answer(struct clients *clients, struct join *join, const struct op_result *result)
-{
-    uint32_t first = join->first, end = join->end;
+    uint32_t first = group->first, end = group->end;
     bool done = result->outcome == OUTCOME_DONE;
-    int64_t number = 0;
-    bool counts = done && join->kind == JOIN_COUNT && bytes_to_i64(result->value, &number);
-    uint64_t before = (uint64_t)number - (uint64_t)join->sum;
+    int64_t total = 0;
+    bool is_counter = done && group->kind == COALESCE_INCR && bytes_to_i64(result->value, &total);
+    uint64_t counter = (uint64_t)total - (uint64_t)group->sum;
     char text[24];
 
-    join->first = end;
+    group->first = end;
     for (uint32_t i = first; i < end; i++) {
         struct op_result own = *result;
-        if (done && join->kind != JOIN_GET) {
-            own.found = result->found || i > first; /* By then the key was there. */
+        if (done && group->kind != COALESCE_GET) {
+            own.found = result->found || i > first; /* The first write has created the key. */
         }
-        if (counts) {
-            before += (uint64_t)join->members[i].amount;
-            (void)snprintf(text, sizeof(text), "%" PRId64, (int64_t)before);
+        if (is_counter) {
+            counter += (uint64_t)group->members[i].increment;
+            (void)snprintf(text, sizeof(text), "%" PRId64, (int64_t)counter);
             own.value = bytes_of(text);
         }
-        call_on_op(clients, join->members[i].token, &own);
+        operation_complete(clients, group->members[i].token, &own);
     }
 }
 
-void join_on_op(struct clients *clients, struct join *join, const struct op_result *result)
+void coalesce_on_result(struct clients *clients, struct coalesce_group *group,
+                        const struct op_result *result)
 {
-    bool starved = result->outcome == OUTCOME_NO_QUORUM &&
-                   join->op.waited_ms + result->waited_ms >= join->op.timeout_ms;
-
-    join->under_way = false;
-    join->end = starved ? join->count : join->end; /* The others have waited as long. */
-    join->overflows = result->outcome == OUTCOME_OVERFLOW && join->end - join->first > 1;
-    if (!join->overflows) {
-        answer(clients, join, result);
+    group->in_flight = false;
+    if (result->outcome == OUTCOME_NO_QUORUM &&
+        group->op.waited_ms + result->waited_ms >= group->op.timeout_ms) {
+        group->end = group->count; /* The remaining members have waited just as long. */
     }
-    if (!join->starting) {
-        run(clients, join);
+    group->overflowed = result->outcome == OUTCOME_OVERFLOW && group->end - group->first > 1;
+    if (!group->overflowed) {
+        complete_members(clients, group, result);
+    }
+    if (!group->starting) {
+        advance(clients, group);
+    }
+}
+
+void coalesce_free(struct coalesce_group *group)
+{
+    if (group != NULL) {
+        mem_free(group->key);
+        mem_free(group);
     }
 }

@@ -1,51 +1,152 @@
-/* node/session/hold.c - commands that come while a node starts or stops wait, without a word.
- *
- * A node is back within a second or two of its start, and listens before. What would be answered
- * with -LOADING then becomes an error of the application in most clients: few repeat it. So it
- * waits, as behind CLIENT PAUSE. A node that is stopping carries out what had come before, and
- * answers no new command: its connections are closed with the process, as redis-server's are, and
- * ioredis sends again what was not answered. */
-#include "node/command/dispatch.h"
+#include "node/session/hold.h"
 
-static const uint64_t START_NS = 5000000000; /* So long after its start; then in words. */
-static const uint64_t LOOK_NS = 5000000;
-static const uint64_t FINISH_NS = 2500000000; /* Then a stop begins nothing more. */
+#include "node/session/call.h"
+#include "node/session/key_order.h"
+#include "node/session/session.h"
 
-bool hold_is_starting(const struct clients *clients, const struct view *view)
+#include <string.h>
+
+static const uint64_t STARTUP_NS = 5000000000; /* After this, commands fail with -LOADING. */
+static const uint64_t RETRY_NS = 5000000;
+static const uint64_t DRAIN_NS = 2500000000; /* After this, a stopping node starts no command. */
+
+struct hold {
+    uint64_t pause_until_ns; /* 0 if no pause is in effect. */
+    bool pause_all;
+    uint64_t retry_ns; /* 0 if no command waits for startup. */
+    bool draining;
+    uint64_t drain_started_ns;
+};
+
+void hold_init(struct clients *clients)
 {
-    return !clients->draining && !view->rebuilding && !view->has_duplicate &&
-           clients->now.ns < clients->started_ns + START_NS;
+    clients->hold = mem_alloc_zero(1, sizeof(*clients->hold));
 }
 
-static bool had_come(const struct invocation *in)
+void hold_release(struct clients *clients)
 {
-    uint64_t begun = in->call != NULL ? in->call->begun : in->session->begun;
-
-    return begun < in->session->finishes;
+    mem_free(clients->hold);
 }
 
-bool hold_finishes(const struct invocation *in)
+/* A session that still has to wait blocks again. */
+static void wake_sessions(struct clients *clients)
 {
-    return had_come(in) && in->clients->now.ns < in->clients->drained_ns + FINISH_NS;
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->block == BLOCK_PAUSE || session->block == BLOCK_START ||
+            key_order_first_runnable(session) != NULL) {
+            session_enqueue(session, SESSIONS_READY);
+        }
+    }
 }
 
-bool hold_applies(const struct invocation *in, const struct view *view)
+uint64_t hold_deadline_ns(const struct clients *clients)
 {
-    bool waited = in->call != NULL; /* For its key: it is answered now. */
+    const struct hold *hold = clients->hold;
 
-    return !waited && !had_come(in) &&
-           (in->clients->draining || hold_is_starting(in->clients, view));
-}
-
-void hold_begin(struct clients *clients)
-{
-    clients->held_at_ns = clients->draining ? 0 : clients->now.ns + LOOK_NS;
+    return MIN(hold->retry_ns != 0 ? hold->retry_ns : UINT64_MAX,
+               hold->pause_until_ns != 0 ? hold->pause_until_ns : UINT64_MAX);
 }
 
 void hold_on_timer(struct clients *clients)
 {
-    if (clients->held_at_ns != 0 && clients->held_at_ns <= clients->now.ns) {
-        clients->held_at_ns = 0; /* Who still has to wait begins to again. */
-        sessions_go_on(clients);
+    struct hold *hold = clients->hold;
+
+    if (hold->pause_until_ns <= clients->now.ns) {
+        hold_unpause(clients);
     }
+    if (hold->retry_ns != 0 && hold->retry_ns <= clients->now.ns) {
+        hold->retry_ns = 0;
+        wake_sessions(clients);
+    }
+}
+
+/* ---- CLIENT PAUSE ---- */
+
+void hold_pause(struct clients *clients, uint64_t until_ns, bool all)
+{
+    struct hold *hold = clients->hold;
+
+    hold->pause_all = all || (hold->pause_until_ns != 0 && hold->pause_all);
+    hold->pause_until_ns = MAX(hold->pause_until_ns, until_ns);
+}
+
+void hold_unpause(struct clients *clients)
+{
+    if (clients->hold->pause_until_ns != 0) {
+        clients->hold->pause_until_ns = 0;
+        wake_sessions(clients);
+    }
+}
+
+bool hold_is_paused(const struct clients *clients, const struct command *command)
+{
+    const struct hold *hold = clients->hold;
+
+    if (hold->pause_until_ns == 0 || (command->traits & COMMAND_NO_PAUSE) != 0) {
+        return false;
+    }
+    return hold->pause_all || (command->traits & COMMAND_PUBLISH) != 0 ||
+           strstr(command->flags, "write") != NULL;
+}
+
+/* ---- Startup and shutdown ---- */
+
+bool hold_is_starting(const struct clients *clients, const struct view *view)
+{
+    return !clients->hold->draining && !view->rebuilding && !view->has_duplicate &&
+           clients->now.ns < clients->started_ns + STARTUP_NS;
+}
+
+void hold_drain(struct clients *clients, bool finish)
+{
+    struct hold *hold = clients->hold;
+
+    finish = finish && hold->pause_until_ns == 0;
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        session->input.drain_end = finish ? session->input.received : 0;
+    }
+    hold->draining = true;
+    hold->drain_started_ns = clients->now.ns;
+    hold->pause_until_ns = 0;
+    wake_sessions(clients);
+}
+
+bool hold_is_draining(const struct clients *clients)
+{
+    return clients->hold->draining;
+}
+
+static bool arrived_before_drain(const struct session *session, const struct call *deferred)
+{
+    uint64_t start = deferred != NULL ? deferred->request_start : session->input.request_start;
+
+    return start < session->input.drain_end;
+}
+
+bool hold_may_serve(const struct session *session, const struct call *deferred,
+                    const struct view *view)
+{
+    const struct clients *clients = session->clients;
+
+    if (!clients->hold->draining) {
+        return view->serving;
+    }
+    return arrived_before_drain(session, deferred) &&
+           clients->now.ns < clients->hold->drain_started_ns + DRAIN_NS;
+}
+
+bool hold_should_wait(const struct session *session, const struct call *deferred,
+                      const struct view *view)
+{
+    const struct clients *clients = session->clients;
+
+    return deferred == NULL && !arrived_before_drain(session, NULL) &&
+           (clients->hold->draining || hold_is_starting(clients, view));
+}
+
+void hold_schedule_retry(struct clients *clients)
+{
+    clients->hold->retry_ns = clients->hold->draining ? 0 : clients->now.ns + RETRY_NS;
 }

@@ -1,163 +1,187 @@
-/* node/session/key_order.c - calls that wait for their key, so that others of their connection go
- * on.
- *
- *     command_execute -> key in flight -> call_wait ... the earlier call ends -> session_wake
- *                                            -> session_run -> session_resume -> command_resume */
-#include "node/command/dispatch.h"
+#include "node/session/key_order.h"
 
-enum { JOIN_LOOK_MAX = 64 }; /* Other commands that may stand between two that are joined. */
+#include "node/session/call.h"
+#include "node/session/inflight.h"
+#include "node/session/session.h"
 
-bool session_can_wait(const struct session *session, size_t size)
+enum { LOOKAHEAD_MAX = 64 }; /* Calls on other keys that a search for coalescing may skip. */
+
+void key_order_attach(struct session *session)
 {
-    return session->intake == NULL && session->waiting_bytes + size <= SESSION_IN_PAUSE_SIZE;
+    list_init(&session->keys.runnable);
 }
 
-void call_wait(struct call *call, const struct bytes *argv, uint32_t argc)
-{
-    struct session *session = call->session;
+/* ---- Held keys ---- */
 
-    ASSERT(call->keyed);
-    ASSERT(call->request.size == 0);
-    for (uint32_t i = 0; i < argc; i++) {
-        buf_put_be32(&call->request, (uint32_t)argv[i].size);
-        buf_put_bytes(&call->request, argv[i]);
+bool key_order_is_held(const struct session *session, uint64_t position)
+{
+    const struct call *call = session->keys.buckets[position % KEY_ORDER_BUCKETS];
+
+    while (call != NULL && call->key.position != position) {
+        call = call->key.next;
     }
-    call->waits = true;
-    session->waiting_count++;
-    session->waiting_bytes += call->request.size;
+    return call != NULL;
 }
 
-/* Whether a call that waits may be one operation with others. Large values are written later, and
- * what a session has seen is looked after call by call. */
-static enum join_kind kind_of(const struct call *call)
+void key_order_hold(struct call *call, uint64_t position)
 {
-    bool plain = call->session->seen == NULL &&
-                 call->request.size < call->clients->options->large_value_bytes;
+    struct call **bucket = &call->session->keys.buckets[position % KEY_ORDER_BUCKETS];
+    struct call_key *key = &call->key;
 
-    return plain ? call->join_kind : JOIN_NONE;
-}
-
-static struct bytes key_of(const struct call *call)
-{
-    struct reader words = reader_of(buf_bytes(&call->request));
-
-    (void)reader_bytes(&words, reader_be32(&words)); /* The command's name. */
-    return reader_bytes(&words, reader_be32(&words));
-}
-
-/* It can be one operation with `last`, which was woken just now. Another key can have the same
- * position. */
-static bool goes_with(const struct call *call, const struct call *last)
-{
-    return kind_of(call) == kind_of(last) && bytes_equal(key_of(call), key_of(last));
-}
-
-/* How many commands more may be one operation with the first that waits. Its GETs are all answered
- * at once, and so no more of them than may be on their way to the client: each other would hold the
- * value until then. Of its length it is known what `ended` has seen. */
-static uint32_t others_max(const struct call *ended, enum join_kind kind)
-{
-    const struct clients *clients = ended->clients;
-    uint32_t half = clients->requests_max / 2; /* The other one is for who asks for other keys. */
-    uint32_t room = half - MIN(half, clients->requests_count);
-    uint64_t size = ended->value_bytes + 1;
-    uint64_t pause_bytes = options_pause_bytes(clients->options, clients->sessions_count);
-    const struct command *command = ended->command;
-
-    if (kind != JOIN_GET) {
-        return room;
+    ASSERT(!key->held);
+    *key = (struct call_key){
+        .position = position, .held = true, .next = *bucket, .previous_next = bucket};
+    list_init(&key->runnable_link);
+    if (key->next != NULL) {
+        key->next->key.previous_next = &key->next;
     }
-    bool knows = command != NULL && (command->run == run_get || command->run == run_set ||
-                                     command->run == run_setex || command->run == run_count);
-    bool is_large = size > clients->options->large_value_bytes;
-    return knows && !is_large ? (uint32_t)MIN((uint64_t)room, pause_bytes / size) : 0;
+    *bucket = call;
 }
 
-void session_wake(struct session *session, const struct call *ended)
-{
-    const struct call *last = NULL;
-    uint64_t position = ended->position;
-    unsigned others = 0;
-    uint32_t room = 0;
+/* ---- Choosing the calls that run next ---- */
 
-    LIST_FOR (item, &session->calls) {
+/* Large values are written asynchronously and session guarantees are checked per call, so neither
+ * can be coalesced. */
+static enum coalesce_kind kind_of(const struct call *call)
+{
+    bool is_plain = call->session->guarantees == NULL &&
+                    call->args.size < call->clients->options->large_value_bytes;
+
+    return is_plain ? call->key.kind : COALESCE_NONE;
+}
+
+static struct bytes key_argument(const struct call *call)
+{
+    struct reader args = reader_of(buf_bytes(&call->args));
+
+    (void)reader_bytes(&args, reader_be32(&args)); /* The command's name. */
+    return reader_bytes(&args, reader_be32(&args));
+}
+
+/* The keys are compared because different keys can have the same position. */
+static bool can_coalesce(const struct call *call, const struct call *previous)
+{
+    return kind_of(call) == kind_of(previous) &&
+           bytes_equal(key_argument(call), key_argument(previous));
+}
+
+/* Return how many calls may join the first runnable call. Coalesced GETs are answered together, so
+ * their replies must fit the output limit. The size of the value is known from the call that has
+ * `finished`. */
+static uint32_t followers_max(const struct call *finished, enum coalesce_kind kind)
+{
+    const struct clients *clients = finished->clients;
+    uint32_t half = inflight_capacity(clients) / 2; /* The other half is left for other keys. */
+    uint32_t entries = half - MIN(half, inflight_count(clients));
+    uint64_t size = finished->value_bytes + 1;
+
+    if (kind != COALESCE_GET) {
+        return entries;
+    }
+    if (finished->command == NULL || (finished->command->traits & COMMAND_SEES_VALUE) == 0 ||
+        size > clients->options->large_value_bytes) {
+        return 0;
+    }
+    return (uint32_t)MIN((uint64_t)entries, sessions_output_limit(clients) / size);
+}
+
+static void wake_successors(struct session *session, const struct call *finished)
+{
+    const struct call *previous = NULL;
+    unsigned skipped = 0;
+    uint32_t followers = 0;
+
+    LIST_FOR (item, &session->calls.list) {
         struct call *call = CONTAINER_OF(item, struct call, link);
-        if (!call->keyed || call->done || call->position != position) {
-            others += last != NULL;
-            if (others == JOIN_LOOK_MAX) {
+        if (!call->key.held || call->key.position != finished->key.position) {
+            skipped += previous != NULL;
+            if (skipped == LOOKAHEAD_MAX) {
                 return;
             }
             continue;
         }
-        if (!call->waits || !list_empty(&call->sleep_link) ||
-            (last != NULL && (room-- == 0 || !goes_with(call, last)))) {
-            return; /* An earlier one is in flight still, or will be. */
+        if (!call->key.deferred || !list_empty(&call->key.runnable_link)) {
+            return; /* Another call on this key is in flight or about to run. */
         }
-        call->joined = last != NULL;
-        call->starved = ended->starved;
-        list_push_back(&session->woken, &call->sleep_link);
-        session_ready(session);
-        if (kind_of(call) == JOIN_NONE) {
+        if (previous != NULL && (followers-- == 0 || !can_coalesce(call, previous))) {
             return;
         }
-        room = last == NULL ? others_max(ended, kind_of(call)) : room;
-        last = call;
+        call->key.coalesced = previous != NULL;
+        call->timed_out = finished->timed_out;
+        list_push_back(&session->keys.runnable, &call->key.runnable_link);
+        session_enqueue(session, SESSIONS_READY);
+        if (kind_of(call) == COALESCE_NONE) {
+            return;
+        }
+        if (previous == NULL) {
+            followers = followers_max(finished, kind_of(call));
+        }
+        previous = call;
     }
 }
 
-static struct call *first_woken(const struct session *session)
-{
-    return list_empty(&session->woken) ? NULL
-                                       : CONTAINER_OF(session->woken.next, struct call, sleep_link);
-}
-
-static void resume(struct call *call)
+void key_order_release(struct call *call)
 {
     struct session *session = call->session;
+    struct call_key *key = &call->key;
 
-    list_remove(&call->sleep_link);
-    call->waits = false;
-    session->waiting_count--;
-    session->waiting_bytes -= call->request.size;
-    command_resume(call);
-}
-
-/* Carry out the first that was woken, and those that go with it. */
-static void resume_first(struct session *session, struct call *call)
-{
-    struct clients *clients = session->clients;
-    const struct list *next = call->sleep_link.next;
-    bool joins =
-        next != &session->woken && CONTAINER_OF(next, const struct call, sleep_link)->joined;
-
-    if (joins) {
-        join_begin(clients, call->join_kind, session->waiting_count);
+    if (!key->held) {
+        return;
     }
-    do {
-        resume(call);
-        call = first_woken(session);
-    } while (call != NULL && call->joined);
-    if (joins) {
-        join_go(clients);
+    key->held = false;
+    *key->previous_next = key->next;
+    if (key->next != NULL) {
+        key->next->key.previous_next = key->previous_next;
+    }
+    if (session->keys.deferred_count > 0) {
+        wake_successors(session, call);
+    }
+    if (session->block == BLOCK_KEY && session->keys.blocked_position == key->position) {
+        session_enqueue(session, SESSIONS_READY);
     }
 }
 
-void session_resume(struct session *session)
-{
-    struct call *call;
+/* ---- Deferred calls ---- */
 
-    while ((call = first_woken(session)) != NULL) {
-        struct invocation next = {.clients = session->clients, .command = call->command};
-        bool is_unread = session->unread_bytes > 0 && !session->clients->draining;
-        if (pause_holds(&next) || is_unread) {
-            return; /* sessions_go_on, clients_on_blocked */
-        }
-        if (session_burst(session) >
-            options_pause_bytes(session->clients->options, session->clients->sessions_count)) {
-            list_remove(&session->ready_link);
-            list_push_back(&session->clients->burst, &session->ready_link);
-            return;
-        }
-        resume_first(session, call);
+bool key_order_reserve(struct session *session, uint64_t position)
+{
+    if (session->large_argument == NULL &&
+        session->keys.deferred_bytes + session->input.request_size <= SESSION_BACKLOG_BYTES) {
+        return true;
     }
+    session->block = BLOCK_KEY;
+    session->keys.blocked_position = position;
+    return false;
+}
+
+void key_order_defer(struct call *call, enum coalesce_kind kind, const struct bytes *argv,
+                     uint32_t argc)
+{
+    struct session_keys *keys = &call->session->keys;
+
+    ASSERT(call->key.held);
+    ASSERT(call->args.size == 0);
+    command_args_pack(&call->args, argv, argc);
+    call->key.kind = kind;
+    call->key.deferred = true;
+    keys->deferred_count++;
+    keys->deferred_bytes += call->args.size;
+}
+
+struct call *key_order_first_runnable(const struct session *session)
+{
+    const struct list *head = &session->keys.runnable;
+
+    return list_empty(head) ? NULL : CONTAINER_OF(head->next, struct call, key.runnable_link);
+}
+
+void key_order_take(struct call *call)
+{
+    struct session_keys *keys = &call->session->keys;
+
+    ASSERT(call->key.deferred);
+    list_remove(&call->key.runnable_link);
+    call->key.deferred = false;
+    keys->deferred_count--;
+    keys->deferred_bytes -= call->args.size;
 }

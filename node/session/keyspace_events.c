@@ -1,6 +1,8 @@
 #include "node/session/keyspace_events.h"
 
-#include "node/command/dispatch.h"
+#include "node/resp/slot_map.h"
+#include "node/session/call.h"
+#include "node/session/pubsub.h"
 
 #include <string.h>
 
@@ -16,14 +18,9 @@ struct notice {
 
 enum { CHANNEL_SLACK = 64 };
 
-void clients_share_events(struct clients *clients, uint32_t events)
+static uint32_t notice_events(const struct clients *clients)
 {
-    clients->shared_events = events;
-}
-
-uint32_t notice_events(const struct clients *clients)
-{
-    return clients->options->notify_events | clients->shared_events;
+    return clients->options->notify_events | clients->peer_notify_events;
 }
 
 static void tell_one(struct clients *clients, struct bytes channel, struct bytes message)
@@ -58,7 +55,7 @@ static void tell(struct clients *clients, enum notify_class class, const char *e
 }
 
 /* Commands that name no key, as FLUSHALL, tell nothing of the keys that they find. */
-struct notice *notice_new(const struct call *call, const struct op *op)
+static struct notice *notice_new(const struct call *call, const struct op *op)
 {
     uint32_t wanted = notice_events(call->clients);
     struct key_parts parts;
@@ -82,9 +79,14 @@ struct notice *notice_new(const struct call *call, const struct op *op)
     return notice;
 }
 
-bool notice_wants_old(const struct clients *clients, const struct op *op)
+struct notice *keyspace_events_begin(const struct call *call, struct op *op)
 {
-    return (notice_events(clients) & NOTIFY_NEW) != 0 && op->kind == OP_SET && !op->one_round;
+    struct notice *notice = notice_new(call, op);
+
+    if ((notice_events(call->clients) & NOTIFY_NEW) != 0 && op->kind == OP_SET && !op->one_round) {
+        op->want_old = true;
+    }
+    return notice;
 }
 
 static void tell_set(struct call *call, const struct notice *notice, bool found, struct bytes key)
@@ -94,7 +96,7 @@ static void tell_set(struct call *call, const struct notice *notice, bool found,
     if (notice->kind == OP_SET && !notice->one_round && !found) {
         tell(clients, NOTIFY_NEW, "new", notice->database, key);
     }
-    if (strcmp(call->command->name, "restore") == 0) {
+    if ((call->command->traits & COMMAND_RESTORE) != 0) {
         tell(clients, NOTIFY_GENERIC, "restore", notice->database, key);
         return;
     }
@@ -110,7 +112,7 @@ static void tell_done(struct call *call, const struct notice *notice,
     struct clients *clients = call->clients;
     uint8_t database = notice->database;
     bool reads = (notice->kind == OP_GET && !call->writes) || notice->asks ||
-                 strcmp(call->command->name, "getex") == 0;
+                 (call->command->traits & COMMAND_LOOKUP) != 0;
 
     if (reads && !result->found && strchr(call->command->name, '|') == NULL) {
         tell(clients, NOTIFY_MISS, "keymiss", database, key); /* MEMORY USAGE misses in silence. */
@@ -154,7 +156,7 @@ static void tell_done(struct call *call, const struct notice *notice,
     }
 }
 
-void notice_end(struct notice *notice, struct call *call, const struct op_result *result)
+void keyspace_events_end(struct notice *notice, struct call *call, const struct op_result *result)
 {
     if (notice == NULL) {
         return;

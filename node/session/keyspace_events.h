@@ -1,24 +1,19 @@
-/* node/session/keyspace_events.h - keyspace notifications: what has happened to keys, as messages.
+/* node/session/keyspace_events.h - keyspace notifications: changes to keys as pub/sub messages.
  *
- * With notify-keyspace-events set on any live node, the node that a client gave a command to
- * publishes what the command has done, to the subscribers of all nodes. An operation is noted when
- * it starts and told when it is done; one that was refused or whose outcome is unknown tells
- * nothing. Pure. */
+ * If any live node has notify-keyspace-events set, the node that received a command publishes its
+ * effects to the subscribers of all nodes. An operation that failed, or whose outcome is unknown,
+ * publishes nothing. Pure. */
 #pragma once
 
-#include "node/session/session.h"
+#include "node/session/env.h"
 
-/* What is told of one operation: its kind, key and expiry. */
-struct notice;
-
-/* Of enum notify_class: what this node and the others have been asked for. */
-uint32_t notice_events(const struct clients *clients);
-/* NULL: nothing is to be told, the usual case. */
-struct notice *notice_new(const struct call *call, const struct op *op);
-/* Publish what the result says, before its reply; then free. `notice` may be NULL. */
-void notice_end(struct notice *notice, struct call *call, const struct op_result *result);
-/* A write whose old value must be known, to tell whether its key is new. */
-bool notice_wants_old(const struct clients *clients, const struct op *op);
-/* Every owner of a key notices that it has expired; the slot's primary, as this node sees it,
- * tells. So it is told once as long as the nodes agree who that is. */
+/* Prepare an operation before it starts, setting op->want_old if the "new" event needs it. Return
+ * the state for keyspace_events_end, or NULL if there is nothing to publish. An operation that is
+ * abandoned frees the state with mem_free. */
+struct notice *keyspace_events_begin(const struct call *call, struct op *op);
+/* Publish the events of an operation that has ended, and free `event`, which may be NULL. No reply
+ * may be half written. */
+void keyspace_events_end(struct notice *event, struct call *call, const struct op_result *result);
+/* Publish "expired" for an encoded key if this node is the primary of its slot. Every replica sees
+ * the expiry, so the event appears once as long as the nodes agree on the primary. */
 void keyspace_events_on_expired(struct clients *clients, struct bytes key);

@@ -1,198 +1,228 @@
-/* node/session/large_argument.c - a large argument is kept in pieces as it comes, never in one.
- *
- * Where SET, SETEX or PSETEX announce a large value, its bytes go past the session's buffer into
- * the store; in the request a reference takes their place:
- *
- *     *3 $3 SET $1 k $67108864 ...   ->   *3 $3 SET $1 k $29 reference
- *
- * The connection is read from only as fast as the quorum takes pieces. When the disk becomes nearly
- * full meanwhile, what has come is given up, the rest is not kept, and the command is refused. Of
- * who may not write the key nothing is kept at all. */
-#include "node/command/dispatch.h"
+#include "node/session/large_argument.h"
+
+#include "node/acl/acl.h"
+#include "node/session/login.h"
+#include "node/session/session.h"
 #include "quorum/large_value.h"
 
-#include <string.h>
-
-struct intake {
-    struct list link; /* In clients->intakes. */
+struct large_argument {
+    struct list link;
     struct session *session;
     struct blob_ref ref;
-    uint64_t left; /* Bytes still to come. */
-    uint64_t at_ns;
-    struct buf piece;
-    uint32_t index; /* Of the argument. */
-    bool refused;   /* There was no room for all of it, or its client may not write it. */
+    uint64_t remaining_bytes;
+    uint64_t next_chunk_ns; /* When the store accepts the next chunk. */
+    struct buf chunk;
+    uint32_t index; /* Its position in the request. */
+    bool discarded;
 };
 
-static struct quorum *quorum_of(const struct clients *clients)
+struct large_arguments {
+    struct list list;
+};
+
+void large_argument_init(struct clients *clients)
 {
-    return clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
+    clients->large_arguments = mem_alloc_zero(1, sizeof(*clients->large_arguments));
+    list_init(&clients->large_arguments->list);
 }
 
-void intake_end(struct session *session, bool done)
+void large_argument_release(struct clients *clients)
 {
-    struct intake *intake = session->intake;
+    ASSERT(list_empty(&clients->large_arguments->list));
+    mem_free(clients->large_arguments);
+}
 
-    if (intake != NULL) {
-        session->intake = NULL;
-        if (!intake->refused) {
-            quorum_blob_leave(quorum_of(session->clients), session->clients->now, &intake->ref,
-                              done);
-        }
-        list_remove(&intake->link);
-        buf_release(&intake->piece);
-        mem_free(intake);
+/* The result is the maximum unless a test has lowered large-value-bytes. */
+uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
+{
+    uint64_t wanted = MAX(clients->options->large_value_bytes / 4, size / 64);
+
+    return (uint32_t)MAX((uint64_t)1, MIN(wanted, (uint64_t)BLOB_PIECE_MAX));
+}
+
+/* ---- Receiving ---- */
+
+static void store_chunk(struct clients *clients, struct large_argument *argument)
+{
+    struct quorum *quorum = clients_quorum(clients);
+
+    if (!argument->discarded && !quorum_blob_has_room(quorum)) {
+        argument->discarded = true;
+        quorum_blob_leave(quorum, clients->now, &argument->ref, false);
     }
-}
-
-bool intake_waits(const struct session *session)
-{
-    return session->intake != NULL && session->intake->left > 0 &&
-           session->intake->at_ns > session->clients->now.ns;
-}
-
-uint64_t intakes_deadline_ns(const struct clients *clients)
-{
-    uint64_t deadline_ns = UINT64_MAX;
-
-    LIST_FOR (link, &clients->intakes) {
-        const struct intake *intake = CONTAINER_OF(link, struct intake, link);
-        if (intake->session->paused && intake->left > 0) {
-            deadline_ns = MIN(deadline_ns, intake->at_ns);
-        }
+    if (!argument->discarded) {
+        argument->next_chunk_ns =
+            quorum_blob_put(quorum, clients->now, &argument->ref, buf_bytes(&argument->chunk));
     }
-    return deadline_ns;
+    buf_clear(&argument->chunk);
 }
 
-void intakes_on_timer(struct clients *clients)
+struct bytes large_argument_take(struct session *session, struct bytes bytes)
 {
-    LIST_FOR_SAFE (link, after, &clients->intakes) {
-        struct intake *intake = CONTAINER_OF(link, struct intake, link);
-        bool is_due = intake->session->paused && intake->left > 0 && !intake_waits(intake->session);
-        if (is_due) {
-            session_run(intake->session, (struct bytes){NULL, 0});
-        }
-    }
-}
+    struct large_argument *argument = session->large_argument;
 
-bool large_argument_is_reference(const struct session *session, uint32_t index)
-{
-    return session->request_size > 0 && session->intake != NULL && session->intake->index == index;
-}
-
-bool intake_was_refused(const struct session *session)
-{
-    return session->request_size > 0 && session->intake != NULL && session->intake->refused;
-}
-
-static void put_piece(struct clients *clients, struct intake *intake)
-{
-    struct quorum *quorum = quorum_of(clients);
-
-    if (!intake->refused && !quorum_blob_has_room(quorum)) {
-        intake->refused = true;
-        quorum_blob_leave(quorum, clients->now, &intake->ref, false);
-    }
-    if (!intake->refused) {
-        intake->at_ns =
-            quorum_blob_put(quorum, clients->now, &intake->ref, buf_bytes(&intake->piece));
-    }
-    buf_clear(&intake->piece);
-}
-
-struct bytes intake_take(struct session *session, struct bytes bytes)
-{
-    struct intake *intake = session->intake;
-
-    while (intake != NULL && intake->left > 0 && bytes.size > 0) {
-        size_t room = intake->ref.piece_size - intake->piece.size;
-        size_t size = (size_t)MIN(MIN((uint64_t)room, intake->left), (uint64_t)bytes.size);
-        buf_put(&intake->piece, bytes.data, size);
+    while (argument != NULL && argument->remaining_bytes > 0 && bytes.size > 0) {
+        size_t space = argument->ref.piece_size - argument->chunk.size;
+        size_t size = (size_t)MIN(argument->remaining_bytes, (uint64_t)MIN(space, bytes.size));
+        buf_put(&argument->chunk, bytes.data, size);
         bytes = (struct bytes){bytes.data + size, bytes.size - size};
-        intake->left -= size;
-        if (size == room || intake->left == 0) {
-            put_piece(session->clients, intake);
+        argument->remaining_bytes -= size;
+        if (size == space || argument->remaining_bytes == 0) {
+            store_chunk(session->clients, argument);
         }
     }
     return bytes;
 }
 
-/* Which argument of these commands is a value. */
-static uint32_t value_index(struct bytes command)
-{
-    if (bytes_equal_nocase(command, "set")) {
-        return 2;
-    }
-    return bytes_equal_nocase(command, "setex") || bytes_equal_nocase(command, "psetex") ? 3 : 0;
-}
-
-/* The arguments before the one that is coming: parsed once more, up to there. */
-static bool is_value(struct session *session, uint32_t *index)
+/* Parse the arguments before the incomplete one into clients->args. Return their command if the
+ * incomplete argument is its value, and NULL otherwise. */
+static const struct command *parse_leading_args(struct session *session)
 {
     struct clients *clients = session->clients;
-    struct bytes begun = {session->in.data, session->parser.at};
+    struct resp_args *args = &clients->args;
+    struct bytes scanned = {session->input.buf.data, session->input.parser.at};
     struct resp_limits limits = {
         .authenticated = true, .bulk_max = SIZE_MAX / 2, .request_max = SIZE_MAX / 2};
     struct resp_parser parser;
-    size_t used;
+    size_t size;
 
     resp_parser_init(&parser);
-    enum resp_result result =
-        resp_parse(&parser, &limits, begun, &clients->arena, &clients->args, &used);
-    *index = clients->args.count;
-    return result == RESP_MORE && *index >= 2 && value_index(clients->args.items[0]) == *index &&
-           clients->args.items[1].size <= KEY_USER_MAX;
+    if (resp_parse(&parser, &limits, scanned, &clients->arena, args, &size) != RESP_MORE ||
+        args->count < 2 || args->items[1].size > KEY_USER_MAX) {
+        return NULL;
+    }
+    const struct command *command = command_find_full(&clients->index, args->items[0]);
+    return command != NULL && command_large_value_index(command) == args->count ? command : NULL;
 }
 
-static bool may_write(struct session *session)
+/* Move the received part of the value out of the input buffer, and put the reference there. */
+static void substitute_reference(struct session *session)
 {
-    const struct resp_args *args = &session->clients->args; /* As is_value has left them. */
-    const struct command *command = command_find_full(session->clients, args->items[0]);
-    uint32_t at;
+    struct session_input *input = &session->input;
+    struct bytes received = {input->buf.data + input->parser.at,
+                             input->buf.size - input->parser.at};
+    size_t length_at = input->parser.at - 2; /* Becomes the offset of the digits after '$'. */
+    uint8_t reference[BLOB_REF_SIZE];
 
-    return acl_check(session->user, command, args->items, args->count, &at) == ACL_ALLOWED;
+    while (input->buf.data[length_at - 1] != '$') {
+        length_at--;
+    }
+    blob_ref_encode(&session->large_argument->ref, reference);
+    struct bytes rest = large_argument_take(session, received);
+    ASSERT(rest.size == 0 || session->large_argument->remaining_bytes == 0);
+    rest = arena_copy_bytes(&session->clients->arena, rest);
+    input->buf.size = length_at - 1;
+    buf_printf(&input->buf, "$%d\r\n", BLOB_REF_SIZE);
+    buf_put(&input->buf, reference, sizeof(reference));
+    buf_put_bytes(&input->buf, rest);
+    resp_parser_init(&input->parser);
 }
 
-void intake_begin_if_large(struct session *session)
+void large_argument_try_begin(struct session *session)
 {
     struct clients *clients = session->clients;
-    const struct resp_parser *parser = &session->parser;
-    struct quorum *quorum = quorum_of(clients);
-    uint64_t size = parser->bulk_size > 0 ? (uint64_t)parser->bulk_size : 0;
-    uint32_t index;
+    const struct resp_args *args = &clients->args;
+    struct quorum *quorum = clients_quorum(clients);
+    uint64_t size = (uint64_t)MAX(session->input.parser.bulk_size, (int64_t)0);
+    uint32_t denied_index;
 
     if (size < clients->options->large_value_bytes || size > clients->options->max_value_bytes ||
-        session->intake != NULL || session->transaction != NULL || session->block != BLOCK_NONE ||
-        quorum == NULL || !login_is_authenticated(session) || !clients_view(clients)->ready ||
-        !is_value(session, &index)) {
+        session->large_argument != NULL || session->transaction != NULL ||
+        session->block != BLOCK_NONE || quorum == NULL || !login_is_authenticated(session) ||
+        !clients_view(clients)->ready) {
         return;
     }
-    struct bytes key = key_encode(&clients->arena, session->database, clients->args.items[1]);
+    const struct command *command = parse_leading_args(session);
+    if (command == NULL) {
+        return;
+    }
+    uint32_t index = args->count;
+    struct bytes key = key_encode(&clients->arena, session->database, args->items[1]);
     struct blob_ref ref = {.size = size, .piece_size = large_argument_chunk_size(clients, size)};
-    bool refused = !may_write(session);
-    if (!refused && !quorum_blob_new(quorum, clients->now, size, ref.piece_size, key, &ref)) {
-        return; /* It is refused once it is whole. */
+    bool allowed =
+        acl_check(session->user, command, args->items, args->count, &denied_index) == ACL_ALLOWED;
+    if (allowed && !quorum_blob_new(quorum, clients->now, size, ref.piece_size, key, &ref)) {
+        return; /* The request is buffered instead, and gets its error when it is complete. */
     }
-    struct intake *intake = mem_alloc_zero(1, sizeof(*intake));
-    *intake = (struct intake){
-        .session = session, .ref = ref, .left = size, .index = index, .refused = refused};
-    buf_init(&intake->piece, ref.piece_size);
-    list_push_back(&clients->intakes, &intake->link);
-    session->intake = intake;
+    struct large_argument *argument = mem_alloc(sizeof(*argument));
+    *argument = (struct large_argument){
+        .session = session,
+        .ref = ref,
+        .remaining_bytes = size,
+        .index = index,
+        .discarded = !allowed,
+    };
+    buf_init(&argument->chunk, ref.piece_size);
+    list_push_back(&clients->large_arguments->list, &argument->link);
+    session->large_argument = argument;
+    substitute_reference(session);
+}
 
-    size_t line = parser->at - 2; /* Where "$67108864" begins. */
-    while (session->in.data[line - 1] != '$') {
-        line--;
+void large_argument_end(struct session *session, bool executed)
+{
+    struct clients *clients = session->clients;
+    struct large_argument *argument = session->large_argument;
+
+    if (argument == NULL) {
+        return;
     }
-    uint8_t encoded[BLOB_REF_SIZE];
-    blob_ref_encode(&ref, encoded);
-    struct bytes come = {session->in.data + parser->at, session->in.size - parser->at};
-    come = intake_take(session, come);
-    ASSERT(come.size == 0 || intake->left == 0);
-    come = arena_copy_bytes(&clients->arena, come);
-    session->in.size = line - 1;
-    buf_printf(&session->in, "$%d\r\n", BLOB_REF_SIZE);
-    buf_put(&session->in, encoded, sizeof(encoded));
-    buf_put_bytes(&session->in, come);
-    resp_parser_init(&session->parser);
+    session->large_argument = NULL;
+    if (!argument->discarded) {
+        quorum_blob_leave(clients_quorum(clients), clients->now, &argument->ref, executed);
+    }
+    list_remove(&argument->link);
+    buf_release(&argument->chunk);
+    mem_free(argument);
+}
+
+static bool is_being_executed(const struct session *session)
+{
+    return session->input.request_size > 0 && session->large_argument != NULL;
+}
+
+bool large_argument_is_reference(const struct session *session, uint32_t index)
+{
+    return is_being_executed(session) && session->large_argument->index == index;
+}
+
+bool large_argument_was_discarded(const struct session *session)
+{
+    return is_being_executed(session) && session->large_argument->discarded;
+}
+
+/* ---- Throttling ---- */
+
+bool large_argument_is_throttled(const struct session *session)
+{
+    const struct large_argument *argument = session->large_argument;
+
+    return argument != NULL && argument->remaining_bytes > 0 &&
+           argument->next_chunk_ns > session->clients->now.ns;
+}
+
+static uint64_t resume_ns(const struct large_argument *argument)
+{
+    bool is_paused = argument->session->input.paused && argument->remaining_bytes > 0;
+
+    return is_paused ? argument->next_chunk_ns : UINT64_MAX;
+}
+
+uint64_t large_argument_deadline_ns(const struct clients *clients)
+{
+    uint64_t deadline_ns = UINT64_MAX;
+
+    LIST_FOR (link, &clients->large_arguments->list) {
+        deadline_ns = MIN(deadline_ns, resume_ns(CONTAINER_OF(link, struct large_argument, link)));
+    }
+    return deadline_ns;
+}
+
+void large_argument_on_timer(struct clients *clients, void (*resume)(struct session *))
+{
+    LIST_FOR_SAFE (link, after, &clients->large_arguments->list) {
+        struct large_argument *argument = CONTAINER_OF(link, struct large_argument, link);
+        if (resume_ns(argument) <= clients->now.ns) {
+            resume(argument->session);
+        }
+    }
 }

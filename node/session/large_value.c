@@ -1,14 +1,11 @@
-/* node/session/large_value.c - large values of commands: written and read piece by piece, others
- * between them.
- *
- *     SET  -> PUTTING (pieces into our own store) -> SPREADING (to W owners) -> the operation
- * itself GET  -> the operation itself -> STREAMING: each piece leaves as it comes others that want
- * the value -> GATHERING: all of it, then they go on as if it had been small
- *
- * quorum/blob/blob.h says how the pieces are kept. Here no step handles more than one piece per
- * value, and the quorum says when the next may come. */
+#include "node/session/large_value.h"
+
+#include "node/session/invocation.h"
+#include "node/session/large_argument.h"
+#include "node/session/lifecycle.h"
+#include "node/session/operation.h"
+#include "node/session/pubsub.h"
 #include "quorum/large_value.h"
-#include "node/command/data/fanout.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -42,9 +39,21 @@ struct large {
     uint64_t end;     /* up to here it is wanted. */
 };
 
-static struct quorum *quorum_of(const struct clients *clients)
+struct large_values {
+    struct list list; /* In the order of their tokens. */
+    uint64_t last_token;
+    uint64_t deadline_ns;
+    uint64_t drain_end_ns; /* When a stopping node abandons them, or UINT64_MAX. */
+    uint64_t memory;       /* Bytes of the values that are held as a whole. */
+};
+
+void large_value_init(struct clients *clients)
 {
-    return clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
+    struct large_values *values = mem_alloc_zero(1, sizeof(*values));
+
+    list_init(&values->list);
+    values->deadline_ns = values->drain_end_ns = UINT64_MAX;
+    clients->large_values = values;
 }
 
 static struct large *large_new(struct call *call, uint32_t part, enum large_state state)
@@ -52,16 +61,16 @@ static struct large *large_new(struct call *call, uint32_t part, enum large_stat
     struct clients *clients = call->clients;
     struct large *large = mem_alloc_zero(1, sizeof(*large));
 
-    large->token = ++clients->large_next;
+    large->token = ++clients->large_values->last_token;
     large->call = call;
     large->part = part;
     large->state = state;
     large->at_ns = clients->now.ns;
     large->give_up_ns = clients->now.ns + GIVE_UP_NS;
     arena_init(&large->arena, 1024);
-    list_push_back(&clients->larges, &large->link);
-    call->requests++; /* As if an operation was in flight. */
-    clients->large_at_ns = 0;
+    list_push_back(&clients->large_values->list, &large->link);
+    call->pending++; /* As if an operation was in flight. */
+    clients->large_values->deadline_ns = 0;
     return large;
 }
 
@@ -69,7 +78,7 @@ static struct large *large_new(struct call *call, uint32_t part, enum large_stat
 static struct call *large_end(struct large *large)
 {
     list_remove(&large->link);
-    large->call->requests--;
+    large->call->pending--;
     return large->call;
 }
 
@@ -78,32 +87,33 @@ static void large_free(struct clients *clients, struct large *large)
     bool wrote = large->state == LARGE_SPREADING;
 
     for (uint32_t i = 0; i < large->used_count; i++) {
-        quorum_blob_leave(quorum_of(clients), clients->now, &large->used[i], wrote);
+        quorum_blob_leave(clients_quorum(clients), clients->now, &large->used[i], wrote);
     }
-    clients->large_bytes -= large->memory;
+    clients->large_values->memory -= large->memory;
     arena_release(&large->arena);
     mem_free(large);
 }
 
 void large_value_release(struct clients *clients)
 {
-    while (!list_empty(&clients->larges)) {
-        struct large *large = CONTAINER_OF(clients->larges.next, struct large, link);
+    while (!list_empty(&clients->large_values->list)) {
+        struct large *large = CONTAINER_OF(clients->large_values->list.next, struct large, link);
         struct call *call = large_end(large);
-        if (call->requests == 0) {
+        if (call->pending == 0) {
             call_free(call);
         }
         large_free(clients, large);
     }
+    mem_free(clients->large_values);
 }
 
 /* Memory for values in one piece is bounded for all connections together. */
 static bool take_memory(struct clients *clients, struct large *large, uint64_t size)
 {
-    if (clients->large_bytes + size > clients->options->client_output_max_bytes) {
+    if (clients->large_values->memory + size > clients->options->client_output_max_bytes) {
         return false;
     }
-    clients->large_bytes += size;
+    clients->large_values->memory += size;
     large->memory += size;
     return true;
 }
@@ -117,14 +127,19 @@ static void use_ref(struct clients *clients, struct large *large, const struct b
     }
     used[large->used_count++] = *ref;
     large->used = used;
-    quorum_blob_use(quorum_of(clients), clients->now, ref);
+    quorum_blob_use(clients_quorum(clients), clients->now, ref);
+}
+
+uint64_t large_value_memory(const struct clients *clients)
+{
+    return clients->large_values->memory;
 }
 
 size_t large_value_session_memory(const struct session *session)
 {
     uint64_t size = 0;
 
-    LIST_FOR (link, &session->clients->larges) {
+    LIST_FOR (link, &session->clients->large_values->list) {
         const struct large *large = CONTAINER_OF(link, struct large, link);
         size += large->call->session == session ? large->memory : 0;
     }
@@ -160,7 +175,8 @@ static void spread(struct clients *clients, struct large *large)
 {
     large->state = LARGE_SPREADING;
     large->at_ns = UINT64_MAX;
-    quorum_blob_spread(quorum_of(clients), clients->now, &large->ref, large->op.w, large->token);
+    quorum_blob_spread(clients_quorum(clients), clients->now, &large->ref, large->op.w,
+                       large->token);
 }
 
 static void refuse(struct call *call, uint32_t part, const struct op *op, enum outcome outcome)
@@ -174,7 +190,7 @@ static void put_some(struct clients *clients, struct large *large)
 {
     uint64_t end = 0;
 
-    if (!quorum_blob_has_room(quorum_of(clients))) {
+    if (!quorum_blob_has_room(clients_quorum(clients))) {
         refuse(large_end(large), large->part, &large->op, OUTCOME_NO_ROOM);
         large_free(clients, large);
         return;
@@ -183,28 +199,20 @@ static void put_some(struct clients *clients, struct large *large)
         uint64_t begin = (uint64_t)large->next++ * large->ref.piece_size;
         end = MIN(begin + large->ref.piece_size, large->ref.size);
         struct bytes piece = {large->op.value.data + begin, (size_t)(end - begin)};
-        large->at_ns = quorum_blob_put(quorum_of(clients), clients->now, &large->ref, piece);
+        large->at_ns = quorum_blob_put(clients_quorum(clients), clients->now, &large->ref, piece);
     }
     if (end == large->ref.size) {
         spread(clients, large);
     }
 }
 
-/* As large as they can be, but where tests call small values large. */
-uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
-{
-    uint64_t part = MAX(clients->options->large_value_bytes / 4, size / 64);
-
-    return (uint32_t)MAX((uint64_t)1, MIN(part, (uint64_t)BLOB_PIECE_MAX));
-}
-
 bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
 {
     struct clients *clients = call->clients;
-    struct quorum *quorum = quorum_of(clients);
+    struct quorum *quorum = clients_quorum(clients);
     bool writes = op->kind == OP_SET || op->kind == OP_CAUSAL_SET;
 
-    if (!writes || quorum == NULL || clients->join != NULL ||
+    if (!writes || quorum == NULL || clients->open_group != NULL ||
         (!op->large && op->value.size < clients->options->large_value_bytes)) {
         return false;
     }
@@ -288,7 +296,7 @@ static void gather_begin(struct large *large)
 
     large->next = 0;
     large->end = large->ref.size;
-    if (call->cuts) {
+    if (call->value_use == VALUE_RANGE) {
         bool some = invocation_clamp_range(&first, &last, (int64_t)large->ref.size);
         large->next = some ? (uint32_t)((uint64_t)first / large->ref.piece_size) : 0;
         large->end = some ? (uint64_t)last + 1 : 1;
@@ -344,9 +352,9 @@ static bool may_stream(const struct call *call)
 {
     const struct session *session = call->session;
 
-    return call->streams && session != NULL && !pubsub_is_subscriber(session) &&
-           !session->monitor && !session->maint && !session->exclusive &&
-           session->transaction == NULL && session->calls.next == &call->link;
+    return call->value_use == VALUE_STREAMED && session != NULL && !pubsub_is_subscriber(session) &&
+           !session->mode.monitor && !session->routing.wants_pushes && !session->calls.exclusive &&
+           session->transaction == NULL && call_is_oldest(call);
 }
 
 bool large_value_takes_result(struct call *call, uint32_t part, const struct op_result *result)
@@ -355,7 +363,7 @@ bool large_value_takes_result(struct call *call, uint32_t part, const struct op_
     uint64_t size = size_of(result, clients, NULL);
 
     call->value_bytes = MAX(call->value_bytes, MAX(size, (uint64_t)result->value.size));
-    if (size == 0 || result->outcome != OUTCOME_DONE || call->skims) {
+    if (size == 0 || result->outcome != OUTCOME_DONE || call->value_use == VALUE_UNUSED) {
         return false;
     }
     if (may_stream(call)) {
@@ -363,7 +371,7 @@ bool large_value_takes_result(struct call *call, uint32_t part, const struct op_
         bool is_ref = blob_ref_decode(result->value, &large->ref);
         ASSERT(is_ref);
         use_ref(clients, large, &large->ref);
-        call->exclusive = call->session->exclusive = true;
+        call_set_exclusive(call);
         return true;
     }
     struct large *large = large_new(call, part, LARGE_GATHERING);
@@ -380,11 +388,10 @@ bool large_value_takes_result(struct call *call, uint32_t part, const struct op_
         large->siblings[i].payload = arena_copy_bytes(&large->arena, result->siblings[i].payload);
     }
     if (!take_memory(clients, large, size)) {
-        if (call->multi != NULL && call->session != NULL) { /* Is it too much by itself? */
-            uint64_t own =
-                call->multi->value_bytes + large_value_session_memory(call->session) + size;
+        if (call->session != NULL) { /* Is it too much by itself? */
+            uint64_t own = call->kept_bytes + large_value_session_memory(call->session) + size;
             if (own > clients->options->client_output_max_bytes) {
-                call->multi->too_large = "client-output-max-bytes";
+                call->exceeded_limit = "client-output-max-bytes";
             }
         }
         end_gather(clients, large, OUTCOME_BUSY);
@@ -407,7 +414,7 @@ static void fail_read(struct clients *clients, struct large *large)
 
 static struct large *large_find(struct clients *clients, uint64_t token)
 {
-    LIST_FOR (link, &clients->larges) {
+    LIST_FOR (link, &clients->large_values->list) {
         struct large *large = CONTAINER_OF(link, struct large, link);
         if (large->token == token) {
             return large;
@@ -428,7 +435,7 @@ void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
         return;
     }
     large->waits = false;
-    clients->large_at_ns = 0;
+    clients->large_values->deadline_ns = 0;
     if (err != OK && err != ERR_NOT_FOUND && clients->now.ns < large->give_up_ns) {
         large->at_ns = clients->now.ns + WAIT_NS; /* It is being fetched anew. */
         return;
@@ -450,10 +457,20 @@ void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
 
 /* -- Time. */
 
+uint64_t large_value_deadline_ns(const struct clients *clients)
+{
+    return clients->large_values->deadline_ns;
+}
+
+void large_value_wake(struct clients *clients)
+{
+    clients->large_values->deadline_ns = 0;
+}
+
 void large_value_drain(struct clients *clients)
 {
-    clients->large_until_ns = clients->now.ns + STOP_WAIT_NS;
-    clients->large_at_ns = 0;
+    clients->large_values->drain_end_ns = clients->now.ns + STOP_WAIT_NS;
+    clients->large_values->deadline_ns = 0;
 }
 
 /* When the next piece may be put or read; UINT64_MAX: something else has to happen first. */
@@ -461,9 +478,9 @@ static uint64_t next_ns(const struct large *large)
 {
     const struct session *session = large->call->session;
     bool is_read = large->state == LARGE_STREAMING && session != NULL;
-    bool waits = large->waits || (is_read && session->unread_bytes > 0);
+    bool waits = large->waits || (is_read && session->output.unread_bytes > 0);
 
-    return MIN(waits ? UINT64_MAX : large->at_ns, large->call->clients->large_until_ns);
+    return MIN(waits ? UINT64_MAX : large->at_ns, large->call->clients->large_values->drain_end_ns);
 }
 
 /* The node stops. No version names yet what is still on its way to others. */
@@ -483,14 +500,14 @@ static void go_on(struct clients *clients, struct large *large)
 {
     uint64_t token = large->token;
 
-    if (clients->now.ns >= clients->large_until_ns) {
+    if (clients->now.ns >= clients->large_values->drain_end_ns) {
         give_up(clients, large);
     } else if (large->state == LARGE_PUTTING) {
         put_some(clients, large);
     } else {
         large->waits = true;
-        uint64_t at_ns =
-            quorum_blob_read(quorum_of(clients), clients->now, &large->ref, large->next, token);
+        uint64_t at_ns = quorum_blob_read(clients_quorum(clients), clients->now, &large->ref,
+                                          large->next, token);
         large = large_find(clients, token);
         if (large != NULL) {
             large->at_ns = MAX(large->at_ns, at_ns);
@@ -500,13 +517,14 @@ static void go_on(struct clients *clients, struct large *large)
 
 void large_value_on_timer(struct clients *clients)
 {
-    uint64_t last = clients->large_next;
+    uint64_t last = clients->large_values->last_token;
 
-    if (clients->large_at_ns > clients->now.ns) {
+    if (clients->large_values->deadline_ns > clients->now.ns) {
         return;
     }
-    clients->large_at_ns = UINT64_MAX;
-    for (struct list *link = clients->larges.next; link != &clients->larges;) {
+    clients->large_values->deadline_ns = UINT64_MAX;
+    for (struct list *link = clients->large_values->list.next;
+         link != &clients->large_values->list;) {
         struct large *large = CONTAINER_OF(link, struct large, link);
         uint64_t token = large->token;
         if (token > last) {
@@ -516,13 +534,15 @@ void large_value_on_timer(struct clients *clients)
             go_on(clients, large);
         }
         /* Any of them may have ended: look for the first one behind it. */
-        link = clients->larges.next;
-        while (link != &clients->larges && CONTAINER_OF(link, struct large, link)->token <= token) {
+        link = clients->large_values->list.next;
+        while (link != &clients->large_values->list &&
+               CONTAINER_OF(link, struct large, link)->token <= token) {
             link = link->next;
         }
     }
-    LIST_FOR (link, &clients->larges) {
+    LIST_FOR (link, &clients->large_values->list) {
         const struct large *large = CONTAINER_OF(link, struct large, link);
-        clients->large_at_ns = MIN(clients->large_at_ns, next_ns(large));
+        clients->large_values->deadline_ns =
+            MIN(clients->large_values->deadline_ns, next_ns(large));
     }
 }

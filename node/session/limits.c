@@ -1,61 +1,125 @@
-#include "node/command/dispatch.h"
+#include "node/session/limits.h"
 
-/* Clients that are silent: for long, or for ever.
- *
- * Who has sent its last, as `printf 'GET k\r\n' | nc -N` does, still reads, and what it has sent is
- * carried out and answered. But a program that gives up waiting closes its connection, which looks
- * the same; were its commands begun all the same, a node with too much to do would work for nobody.
- * The one ends with its last command, the other a good while after it.
- *
- * CONFIG's `timeout`: a client that has been silent for that long is closed, as in Redis. Not one
- * that waits for a reply, for messages or for what MONITOR shows, or still reads a long reply.
- *
- * The clients are looked at when the next of them can fall due, not when each speaks: nothing of
- * this is on the path of a command. */
+#include "node/session/call.h"
+#include "node/session/guarantees.h"
+#include "node/session/large_value.h"
+#include "node/session/lifecycle.h"
+#include "node/session/login.h"
+#include "node/session/output.h"
+#include "node/session/pubsub.h"
+#include "node/session/session.h"
+#include "node/session/transaction.h"
+
+#include <stdio.h>
 
 static const uint64_t SECOND_NS = 1000000000;
 
-void session_end(struct session *session)
-{
-    bool gave_up = session->clients->now.ns - session->read_ns >= SECOND_NS;
+/* ---- Memory ---- */
 
-    /* redis-server closes a paused client too. A delayed AUTH gives up its place in the queue. */
-    if (gave_up || session->block == BLOCK_PAUSE || session->block == BLOCK_LOGIN) {
-        lifecycle_close_after_replies(session);
+static struct session *largest_evictable(const struct clients *clients)
+{
+    struct session *largest = NULL;
+
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (!session->mode.no_evict &&
+            (largest == NULL || session->buffer_bytes > largest->buffer_bytes)) {
+            largest = session;
+        }
+    }
+    return largest;
+}
+
+/* These evictions are not logged, because unauthenticated clients must not fill the log. */
+static void evict_unauthenticated(struct clients *clients, uint64_t limit)
+{
+    LIST_FOR_SAFE (item, after, login_unauthenticated(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, login.unauthenticated_link);
+        if (sessions_buffer_bytes(clients) <= limit || login_is_authenticated(session)) {
+            return;
+        }
+        if (session->buffer_bytes > 0) {
+            clients->stats.evicted++;
+            lifecycle_close(session);
+        }
+    }
+}
+
+void limits_evict(struct clients *clients)
+{
+    uint64_t limit = clients->options->clients_max_bytes;
+    struct session *session;
+
+    while ((session = output_first_evicted(clients)) != NULL) {
+        lifecycle_close(session);
+    }
+    if (limit == 0) {
         return;
     }
-    session->ended = true;
-    session_run(session, (struct bytes){NULL, 0});
+    evict_unauthenticated(clients, limit);
+    while (sessions_buffer_bytes(clients) > limit) {
+        session = largest_evictable(clients);
+        if (session == NULL || session->buffer_bytes == 0) {
+            return;
+        }
+        char text[200];
+        snprintf(text, sizeof(text),
+                 "client %s closed: it holds %llu MB, and all clients together may hold %llu MB "
+                 "(maxmemory-clients)",
+                 session->address, (unsigned long long)session->buffer_bytes >> 20,
+                 (unsigned long long)limit >> 20);
+        clients_log(clients, LOG_WARNING, text);
+        clients->stats.evicted++;
+        lifecycle_close(session);
+    }
 }
 
-static bool is_waiting(const struct session *session)
+size_t limits_session_memory(const struct session *session)
 {
-    return !list_empty(&session->calls) || session->block != BLOCK_NONE ||
-           session->unread_bytes > 0 || session->monitor || pubsub_is_subscriber(session);
+    return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
+           (size_t)session->calls.held_bytes + (size_t)session->output.unread_bytes +
+           session->calls.count * sizeof(struct call) + large_value_session_memory(session) +
+           transaction_memory(session->transaction) + (size_t)session->subscriptions.bytes +
+           (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
+           (session->large_argument != NULL ? (size_t)BLOB_PIECE_MAX : 0);
 }
 
-uint64_t idle_deadline_ns(const struct clients *clients)
+/* ---- Idle connections ---- */
+
+static bool waits_for_server(const struct session *session)
 {
-    return clients->options->client_idle_s == 0 ? UINT64_MAX : clients->idle_at_ns;
+    return session->calls.count > 0 || session->block != BLOCK_NONE ||
+           session->output.unread_bytes > 0 || session->mode.monitor ||
+           pubsub_is_subscriber(session);
 }
 
-void idle_on_timer(struct clients *clients)
+uint64_t limits_deadline_ns(const struct clients *clients)
+{
+    return clients->options->client_idle_s == 0 ? UINT64_MAX : clients->idle_check_ns;
+}
+
+void limits_on_timer(struct clients *clients)
 {
     uint64_t now_ns = clients->now.ns;
 
-    if (idle_deadline_ns(clients) > now_ns) {
+    if (limits_deadline_ns(clients) > now_ns) {
         return;
     }
-    uint64_t limit_ns = clients->options->client_idle_s * SECOND_NS;
-    uint64_t next_ns = now_ns + limit_ns; /* Who comes from now on falls due later. */
-    LIST_FOR_SAFE (item, after, &clients->all) {
+    uint64_t timeout_ns = clients->options->client_idle_s * SECOND_NS;
+    uint64_t next_ns = now_ns + timeout_ns; /* A session that opens later cannot be due earlier. */
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        uint64_t due_ns = session->active_ns + limit_ns;
+        uint64_t due_ns = session->active_ns + timeout_ns;
         if (due_ns > now_ns) {
             next_ns = MIN(next_ns, due_ns);
-        } else if (!is_waiting(session)) {
+        } else if (!waits_for_server(session)) {
             lifecycle_close_after_replies(session);
         }
     }
-    clients->idle_at_ns = MAX(next_ns, now_ns + SECOND_NS / 10);
+    clients->idle_check_ns = MAX(next_ns, now_ns + SECOND_NS / 10);
+}
+
+void limits_on_options_changed(struct clients *clients)
+{
+    clients->idle_check_ns = 0;
 }

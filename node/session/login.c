@@ -1,150 +1,202 @@
-/* node/session/login.c - limits on unauthenticated connections and on password guessing.
- *
- * Slots: only authenticated connections count against max-clients. Unauthenticated ones use the
- * free slots and LOGINS_MORE extra ones; beyond that a new connection displaces the oldest of them.
- *
- * Guessing: each wrong password adds a second to a leaky bucket of its source address. While the
- * bucket holds more than FAILURES_FREE, attempts from that address are delayed before the password
- * is checked, so that a fast reply does not reveal the right one. */
-#include "node/command/dispatch.h"
+#include "node/session/login.h"
 
 #include "base/hash.h"
+#include "node/acl/acl.h"
+#include "node/session/session.h"
 
 #include <string.h>
 
 enum {
-    LOGINS_MORE = 32,
-    FAILURES_FREE = 10,
-    FAILURES_MAX = 60,
+    EXTRA_SLOTS = 32,   /* For unauthenticated connections. */
+    FAILURES_FREE = 10, /* Wrong passwords in a bucket before attempts are delayed. */
+    FAILURES_MAX = 60,  /* The capacity of a bucket. */
     DOUBLINGS_MAX = 3,
+    SOURCES_COUNT = 1024,
 };
 
-static const uint64_t FAILURE_NS = 1000000000;
-static const uint64_t DELAY_NS = 100000000;  /* Doubles with each failure of the connection. */
-static const uint64_t SPACING_NS = 10000000; /* Between delayed attempts from one address. */
+static const uint64_t FAILURE_NS = 1000000000; /* The time in which one failure leaks away. */
+static const uint64_t DELAY_NS = 100000000;    /* Doubles with each failure of the connection. */
+static const uint64_t SPACING_NS = 10000000;   /* Between delayed attempts from one address. */
 
-/* ---- Slots ---- */
+/* The leaky bucket of all source addresses with the same hash. */
+struct login_source {
+    uint64_t empty_ns; /* When the bucket is empty. */
+    uint64_t next_ns;  /* When the next delayed attempt may be checked. */
+};
 
-void login_leave(struct session *session)
+struct logins {
+    struct list unauthenticated, delayed; /* Oldest first. */
+    uint32_t unauthenticated_count;
+    uint64_t deadline_ns;
+    struct login_source sources[SOURCES_COUNT];
+};
+
+void login_init(struct clients *clients)
 {
-    session->clients->unauthenticated_count -= !list_empty(&session->unauthenticated_link);
-    list_remove(&session->unauthenticated_link);
-    list_remove(&session->delayed_link);
+    struct logins *logins = mem_alloc_zero(1, sizeof(*logins));
+
+    list_init(&logins->unauthenticated);
+    list_init(&logins->delayed);
+    logins->deadline_ns = UINT64_MAX;
+    clients->logins = logins;
+}
+
+void login_release(struct clients *clients)
+{
+    mem_free(clients->logins);
+}
+
+void login_attach(struct session *session)
+{
+    list_init(&session->login.unauthenticated_link);
+    list_init(&session->login.delayed_link);
+    login_reset(session);
+}
+
+void login_detach(struct session *session)
+{
+    struct session_login *login = &session->login;
+
+    session->clients->logins->unauthenticated_count -= !list_empty(&login->unauthenticated_link);
+    list_remove(&login->unauthenticated_link);
+    list_remove(&login->delayed_link);
+}
+
+/* ---- Authentication state ---- */
+
+bool login_is_authenticated(const struct session *session)
+{
+    return session->login.authenticated || acl_is_open(session->clients->acl);
 }
 
 void login_set(struct session *session, bool authenticated)
 {
-    struct clients *clients = session->clients;
+    struct logins *logins = session->clients->logins;
 
     if (authenticated) {
-        login_leave(session);
-    } else if (list_empty(&session->unauthenticated_link) && !session->dead) {
-        list_push_back(&clients->unauthenticated, &session->unauthenticated_link);
-        clients->unauthenticated_count++;
+        login_detach(session);
+    } else if (list_empty(&session->login.unauthenticated_link) && !session->closed) {
+        list_push_back(&logins->unauthenticated, &session->login.unauthenticated_link);
+        logins->unauthenticated_count++;
     }
-    session->authenticated = authenticated;
+    session->login.authenticated = authenticated;
 }
 
-/* The subcommands connect from an address of their own, and have extra slots. */
+void login_reset(struct session *session)
+{
+    session->user = acl_default(session->clients->acl);
+    login_set(session, acl_is_open(session->clients->acl));
+}
+
+/* ---- Connection slots ---- */
+
 static uint32_t slots_for(const struct clients *clients, const char *address)
 {
     static const char V4[] = CLIENTS_OWN_ADDRESS ":", V6[] = "[::ffff:" CLIENTS_OWN_ADDRESS "]:";
-    bool is_own =
+    bool is_cli =
         strncmp(address, V4, sizeof(V4) - 1) == 0 || strncmp(address, V6, sizeof(V6) - 1) == 0;
 
-    return clients->options->max_clients + (is_own ? CLIENTS_OWN_MORE : 0);
+    return clients->options->max_clients + (is_cli ? CLIENTS_OWN_MORE : 0);
 }
 
 bool login_has_slot(const struct clients *clients, const char *address)
 {
-    uint32_t others = acl_is_open(clients->acl) ? 0 : clients->unauthenticated_count;
+    uint32_t uncounted = acl_is_open(clients->acl) ? 0 : clients->logins->unauthenticated_count;
 
-    ASSERT(others <= clients->sessions_count);
-    return clients->sessions_count - others < slots_for(clients, address);
+    ASSERT(uncounted <= sessions_count(clients));
+    return sessions_count(clients) - uncounted < slots_for(clients, address);
 }
 
-bool login_admit(struct clients *clients, const char *address)
+struct session *login_displaced(const struct clients *clients, const char *address)
 {
-    if (!login_has_slot(clients, address)) {
-        return false;
+    const struct logins *logins = clients->logins;
+
+    if (sessions_count(clients) < slots_for(clients, address) + EXTRA_SLOTS) {
+        return NULL;
     }
-    if (clients->sessions_count >= slots_for(clients, address) + LOGINS_MORE) {
-        ASSERT(clients->unauthenticated_count > 0);
-        struct session *oldest =
-            CONTAINER_OF(clients->unauthenticated.next, struct session, unauthenticated_link);
-        clients->stats.connections_rejected++;
-        output_push(oldest, BYTES_LITERAL("-" CLIENTS_FULL_ERROR "\r\n"));
-        lifecycle_close(oldest);
-    }
-    return true;
+    ASSERT(logins->unauthenticated_count > 0);
+    return CONTAINER_OF(logins->unauthenticated.next, struct session, login.unauthenticated_link);
 }
 
-/* ---- Guessing ---- */
+const struct list *login_unauthenticated(const struct clients *clients)
+{
+    return &clients->logins->unauthenticated;
+}
+
+/* ---- Password guessing ---- */
 
 static struct login_source *source_of(struct session *session)
 {
-    if (session->source == NULL) {
+    if (session->login.source == NULL) {
         const char *port = strrchr(session->address, ':');
         struct bytes host = bytes_of(session->address);
         host.size = port == NULL ? host.size : (size_t)(port - session->address);
         uint64_t hash = hash_seeded(host, session->clients->seed);
-        session->source = &session->clients->sources[hash % LOGIN_SOURCES_COUNT];
+        session->login.source = &session->clients->logins->sources[hash % SOURCES_COUNT];
     }
-    return session->source;
+    return session->login.source;
 }
 
 bool login_may_try(struct session *session)
 {
-    return session->has_waited ||
+    return session->login.delay_over ||
            source_of(session)->empty_ns < session->clients->now.ns + FAILURES_FREE * FAILURE_NS;
 }
 
-void login_on_tried(struct session *session, bool is_right)
+bool login_must_wait(struct session *session)
+{
+    struct logins *logins = session->clients->logins;
+    struct session_login *login = &session->login;
+
+    if (login_may_try(session)) {
+        list_remove(&login->delayed_link);
+        return false;
+    }
+    if (list_empty(&login->delayed_link)) {
+        login->retry_ns = session->clients->now.ns + (DELAY_NS << login->failures);
+        list_push_back(&logins->delayed, &login->delayed_link);
+        logins->deadline_ns = MIN(logins->deadline_ns, login->retry_ns);
+    }
+    return true;
+}
+
+void login_on_tried(struct session *session, bool succeeded)
 {
     const struct clients *clients = session->clients;
     const struct list *users = acl_users(clients->acl);
     struct login_source *source = source_of(session);
     bool has_passwords = !acl_is_open(clients->acl) || users->next != users->prev;
 
-    session->has_waited = false;
-    if (!is_right && has_passwords) {
+    session->login.delay_over = false;
+    if (!succeeded && has_passwords) {
         source->empty_ns = MIN(MAX(source->empty_ns, clients->now.ns) + FAILURE_NS,
                                clients->now.ns + FAILURES_MAX * FAILURE_NS);
-        session->failures += session->failures < DOUBLINGS_MAX;
+        session->login.failures += session->login.failures < DOUBLINGS_MAX;
     }
 }
 
-bool login_waits(struct session *session)
+uint64_t login_deadline_ns(const struct clients *clients)
 {
-    struct clients *clients = session->clients;
-
-    if (login_may_try(session)) {
-        list_remove(&session->delayed_link);
-        return false;
-    }
-    if (list_empty(&session->delayed_link)) {
-        session->try_at_ns = clients->now.ns + (DELAY_NS << session->failures);
-        list_push_back(&clients->delayed, &session->delayed_link);
-        clients->delayed_at_ns = MIN(clients->delayed_at_ns, session->try_at_ns);
-    }
-    return true;
+    return clients->logins->deadline_ns;
 }
 
-void logins_on_timer(struct clients *clients)
+void login_on_timer(struct clients *clients)
 {
+    struct logins *logins = clients->logins;
     uint64_t now_ns = clients->now.ns;
 
-    if (clients->delayed_at_ns > now_ns) {
+    if (logins->deadline_ns > now_ns) {
         return;
     }
-    clients->delayed_at_ns = list_empty(&clients->delayed) ? UINT64_MAX : now_ns + SPACING_NS;
-    LIST_FOR_SAFE (item, after, &clients->delayed) {
-        struct session *session = CONTAINER_OF(item, struct session, delayed_link);
-        if (session->try_at_ns <= now_ns && session->source->next_ns <= now_ns) {
-            session->source->next_ns = now_ns + SPACING_NS;
-            session->has_waited = true;
+    logins->deadline_ns = list_empty(&logins->delayed) ? UINT64_MAX : now_ns + SPACING_NS;
+    LIST_FOR_SAFE (item, after, &logins->delayed) {
+        struct session *session = CONTAINER_OF(item, struct session, login.delayed_link);
+        struct session_login *login = &session->login;
+        if (login->retry_ns <= now_ns && login->source->next_ns <= now_ns) {
+            login->source->next_ns = now_ns + SPACING_NS;
+            login->delay_over = true;
             list_remove(item);
-            session_ready(session);
+            session_enqueue(session, SESSIONS_READY);
         }
     }
 }

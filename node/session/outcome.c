@@ -1,76 +1,8 @@
-#include "node/command/dispatch.h"
+#include "node/session/outcome.h"
 
 #include "base/mutant.h"
-
-/* Helpers of handlers: arguments, operations, and the words for outcomes. */
-
-enum run invocation_syntax_error(struct invocation *in)
-{
-    reply_error(&in->reply, "ERR syntax error");
-    return RUN_REPLIED;
-}
-
-bool invocation_parse_i64(struct invocation *in, struct bytes text, int64_t *out)
-{
-    if (!bytes_to_i64(text, out)) {
-        reply_error(&in->reply, "ERR value is not an integer or out of range");
-        return false;
-    }
-    return true;
-}
-
-bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t *ms)
-{
-    if (!bytes_to_i64(text, ms)) {
-        reply_error(&in->reply, "ERR timeout is not an integer or out of range");
-        return false;
-    }
-    if (*ms < 0) {
-        reply_error(&in->reply, "ERR timeout is negative");
-        return false;
-    }
-    return true;
-}
-
-struct bytes invocation_arg(const struct invocation *in, uint32_t index)
-{
-    return index < in->argc ? in->argv[index] : (struct bytes){NULL, 0};
-}
-
-const struct view *clients_view(struct clients *clients)
-{
-    return clients->io.view(clients->io.context);
-}
-
-struct op operation_for_key(const struct call *call, enum op_kind kind, struct bytes key)
-{
-    return (struct op){
-        .kind = kind,
-        .one_round = call->terms.one_round,
-        .sloppy = call->terms.sloppy,
-        .r = call->terms.r,
-        .w = call->terms.w,
-        .timeout_ms = call->terms.timeout_ms,
-        .waited_ms = call->terms.waited_ms,
-        .key = key,
-    };
-}
-
-struct op operation_for_request(struct invocation *in, enum op_kind kind)
-{
-    ASSERT(in->keyed);
-    return operation_for_key(in->call, kind, in->key);
-}
-
-enum run operation_read_key(struct invocation *in,
-                            void (*on_op)(struct call *, uint32_t, const struct op_result *))
-{
-    struct op op = operation_for_request(in, OP_GET);
-
-    in->call->on_op = on_op;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
-}
+#include "node/session/call.h"
+#include "node/session/session.h"
 
 static void reply_siblings_error(struct reply *reply)
 {
@@ -179,16 +111,17 @@ void outcome_record_write(struct call *call, const struct op_result *result)
     const struct view *view = clients_view(call->clients);
     /* While there are fewer members than n, w follows them and not the request. */
     bool shrunk = view->n < call->clients->options->n;
-    unsigned acks = shrunk || call->terms.w == 0 ? view->w : MIN((unsigned)call->terms.w, view->n);
+    unsigned acks =
+        shrunk || call->consistency.w == 0 ? view->w : MIN((unsigned)call->consistency.w, view->n);
     bool done = result->outcome == OUTCOME_DONE;
     if (done && result->fallbacks > call->fallbacks) {
         call->fallbacks = result->fallbacks;
     }
     unsigned others = acks > call->fallbacks ? acks - 1U - call->fallbacks : 0; /* Owners. */
-    session->wrote = true;
-    session->wrote_done = done;
-    session->acked_others = done ? (uint8_t)others : 0;
-    session->fallbacks = call->fallbacks;
+    session->last_write.exists = true;
+    session->last_write.succeeded = done;
+    session->last_write.other_replicas = done ? (uint8_t)others : 0;
+    session->last_write.fallbacks = call->fallbacks;
 }
 
 void outcome_on_written(struct call *call, uint32_t part, const struct op_result *result)

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "node/resp/glob.h"
+#include "node/session/output.h"
 #include "node/session/session.h"
 
 #include <string.h>
@@ -18,9 +19,12 @@ enum {
     VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
 };
 
-void pubsub_init(struct pubsub *pubsub, uint64_t seed)
+void pubsub_init(struct clients *clients)
 {
-    *pubsub = (struct pubsub){.seed = seed};
+    struct pubsub *pubsub = mem_alloc_zero(1, sizeof(*pubsub));
+
+    clients->pubsub = pubsub;
+    pubsub->seed = hash_seeded(BYTES_LITERAL("pubsub"), clients->seed);
     map_init(&pubsub->topics);
     map_init(&pubsub->subscriptions);
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
@@ -28,12 +32,22 @@ void pubsub_init(struct pubsub *pubsub, uint64_t seed)
     }
 }
 
-void pubsub_release(struct pubsub *pubsub)
+void pubsub_release(struct clients *clients)
 {
+    struct pubsub *pubsub = clients->pubsub;
+
     ASSERT(pubsub->bytes == 0);
     ASSERT(pubsub->subscriptions.count == 0);
     map_release(&pubsub->topics);
     map_release(&pubsub->subscriptions);
+    mem_free(pubsub);
+}
+
+void pubsub_attach(struct session *session)
+{
+    for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
+        list_init(&session->subscriptions.lists[i]);
+    }
 }
 
 /* ---- Finding ---- */
@@ -65,7 +79,7 @@ static struct subscription *subscription_find(const struct session *session,
                                               const struct topic *topic)
 {
     struct subscription *it =
-        map_get(&session->clients->pubsub.subscriptions, hash_subscription(session, topic));
+        map_get(&session->clients->pubsub->subscriptions, hash_subscription(session, topic));
 
     while (it != NULL && (it->topic != topic || it->session != session)) {
         it = it->next;
@@ -80,12 +94,17 @@ uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struc
     return topic == NULL ? 0 : topic->count;
 }
 
+bool pubsub_is_subscriber(const struct session *session)
+{
+    return session->subscriptions.bytes > 0;
+}
+
 const struct topic *pubsub_first(const struct session *session, enum channel_kind kind)
 {
-    const struct list *head = &session->subscriptions[kind];
+    const struct list *head = &session->subscriptions.lists[kind];
 
     return list_empty(head) ? NULL
-                            : CONTAINER_OF(head->next, struct subscription, of_session)->topic;
+                            : CONTAINER_OF(head->next, struct subscription, session_link)->topic;
 }
 
 /* ---- Coming and going ---- */
@@ -137,7 +156,7 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic)
 
 void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
-    struct pubsub *pubsub = &session->clients->pubsub;
+    struct pubsub *pubsub = session->clients->pubsub;
     struct topic *topic = topic_find(pubsub, kind, name);
 
     if (topic != NULL && subscription_find(session, topic) != NULL) {
@@ -151,17 +170,17 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
     it->session = session;
     it->hash = hash_subscription(session, topic);
     it->next = map_set(&pubsub->subscriptions, it->hash, it);
-    list_push_back(&topic->subscriptions, &it->of_topic);
-    list_push_back(&session->subscriptions[kind], &it->of_session);
+    list_push_back(&topic->subscriptions, &it->topic_link);
+    list_push_back(&session->subscriptions.lists[kind], &it->session_link);
     topic->count++;
-    session->subscriptions_count[kind]++;
-    session->subscriptions_bytes += pubsub_cost(name);
+    session->subscriptions.counts[kind]++;
+    session->subscriptions.bytes += pubsub_cost(name);
     pubsub->bytes += sizeof(*it);
 }
 
 static void subscription_free(struct subscription *it)
 {
-    struct pubsub *pubsub = &it->session->clients->pubsub;
+    struct pubsub *pubsub = it->session->clients->pubsub;
     struct subscription *first = map_get(&pubsub->subscriptions, it->hash);
     struct topic *topic = it->topic;
 
@@ -175,10 +194,10 @@ static void subscription_free(struct subscription *it)
     } else {
         map_remove(&pubsub->subscriptions, it->hash);
     }
-    list_remove(&it->of_topic);
-    list_remove(&it->of_session);
-    it->session->subscriptions_count[topic->kind]--;
-    it->session->subscriptions_bytes -= pubsub_cost((struct bytes){topic->name, topic->size});
+    list_remove(&it->topic_link);
+    list_remove(&it->session_link);
+    it->session->subscriptions.counts[topic->kind]--;
+    it->session->subscriptions.bytes -= pubsub_cost((struct bytes){topic->name, topic->size});
     pubsub->bytes -= sizeof(*it);
     mem_free(it);
     if (--topic->count == 0) {
@@ -188,7 +207,7 @@ static void subscription_free(struct subscription *it)
 
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
-    struct topic *topic = topic_find(&session->clients->pubsub, kind, name);
+    struct topic *topic = topic_find(session->clients->pubsub, kind, name);
     struct subscription *it = topic == NULL ? NULL : subscription_find(session, topic);
 
     if (it != NULL) {
@@ -199,8 +218,8 @@ void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct 
 void pubsub_unsubscribe_all(struct session *session)
 {
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
-        LIST_FOR_SAFE (item, after, &session->subscriptions[i]) {
-            subscription_free(CONTAINER_OF(item, struct subscription, of_session));
+        LIST_FOR_SAFE (item, after, &session->subscriptions.lists[i]) {
+            subscription_free(CONTAINER_OF(item, struct subscription, session_link));
         }
     }
 }
@@ -250,13 +269,13 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
         buf_printf(&parcel.buf, "$%zu\r\n", size);
     }
     LIST_FOR (item, &topic->subscriptions) {
-        struct session *session = CONTAINER_OF(item, struct subscription, of_topic)->session;
+        struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
         if (output_reserve_message(session, parcel.buf.size + size)) {
             output_push_message(session, parcel_for(&parcel, session), publication);
         }
     }
     buf_release(&parcel.buf);
-    clients->pubsub.delivered += topic->count;
+    clients->pubsub->delivered += topic->count;
     return topic->count;
 }
 
@@ -264,7 +283,7 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
  * reserve, so that an expensive pattern does not starve the cheap ones after it. */
 static uint32_t deliver_to_patterns(struct clients *clients, const struct publication *publication)
 {
-    struct pubsub *pubsub = &clients->pubsub;
+    struct pubsub *pubsub = clients->pubsub;
     uint32_t receivers = 0;
 
     uint64_t leaked = (clients->now.ns - pubsub->spent_at_ns) / LEAK_NS_PER_STEP;
@@ -289,7 +308,8 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct public
             receivers += deliver_to(clients, topic, publication);
         } else if (result != GLOB_MISMATCH) {
             LIST_FOR (link, &topic->subscriptions) {
-                output_evict_subscriber(CONTAINER_OF(link, struct subscription, of_topic)->session);
+                output_evict_subscriber(
+                    CONTAINER_OF(link, struct subscription, topic_link)->session);
             }
         }
         pubsub->spent_steps += granted - budget;
@@ -299,7 +319,7 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct public
 
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
 {
-    struct pubsub *pubsub = &clients->pubsub;
+    struct pubsub *pubsub = clients->pubsub;
     const struct topic *topic = topic_find(pubsub, publication->kind, publication->channel);
     uint32_t receivers = 0;
 
@@ -316,10 +336,17 @@ uint32_t pubsub_deliver(struct clients *clients, const struct publication *publi
 uint32_t pubsub_publish(struct clients *clients, struct session *session,
                         const struct publication *publication)
 {
-    clients->pubsub.published++;
+    clients->pubsub->published++;
     uint64_t large = clients->io.publish(clients->io.context, publication);
     if (session != NULL && large != 0) {
-        session->published = large;
+        session->subscriptions.last_large_message = large;
     }
     return pubsub_deliver(clients, publication);
+}
+
+bool pubsub_may_publish(const struct session *session, size_t size)
+{
+    const struct clients_io *io = &session->clients->io;
+
+    return io->may_publish(io->context, size, session->subscriptions.last_large_message);
 }

@@ -1,6 +1,16 @@
+#include "node/command/admin/acl.h"
+
+#include "node/acl/acl.h"
+#include "node/acl/describe.h"
 #include "node/acl/selector.h"
-#include "node/command/dispatch.h"
+#include "node/command/admin/acl_log.h"
+#include "node/info/audit.h"
 #include "node/resp/glob.h"
+#include "node/session/consistency.h"
+#include "node/session/invocation.h"
+#include "node/session/lifecycle.h"
+#include "node/session/login.h"
+#include "node/session/pubsub.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -155,8 +165,9 @@ enum run run_acl_getuser(struct invocation *in)
 static bool has_forbidden_subscription(const struct session *session, uint64_t *budget)
 {
     for (unsigned kind = 0; kind < CHANNEL_KINDS_COUNT; kind++) {
-        LIST_FOR (item, &session->subscriptions[kind]) {
-            const struct topic *topic = CONTAINER_OF(item, struct subscription, of_session)->topic;
+        LIST_FOR (item, &session->subscriptions.lists[kind]) {
+            const struct topic *topic =
+                CONTAINER_OF(item, struct subscription, session_link)->topic;
             struct bytes name = {topic->name, topic->size};
             if (!acl_may_subscribe(session->user, name, kind == CHANNEL_PATTERN, budget)) {
                 return true;
@@ -193,7 +204,7 @@ enum run run_acl_setuser(struct invocation *in)
     const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
     uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
     reply_ok(&in->reply);
-    LIST_FOR_SAFE (item, after, &clients->all) {
+    LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (session->user == user && has_forbidden_subscription(session, &budget)) {
             disconnect(in, session);
@@ -220,7 +231,7 @@ enum run run_acl_deluser(struct invocation *in)
         if (user == NULL) {
             continue;
         }
-        LIST_FOR_SAFE (item, after, &clients->all) {
+        LIST_FOR_SAFE (item, after, sessions_all(clients)) {
             struct session *session = CONTAINER_OF(item, struct session, link);
             if (session->user == user) {
                 login_reset(session);
@@ -301,13 +312,13 @@ enum run run_acl_cat(struct invocation *in)
         reply_error_with_argument(&in->reply, "ERR Unknown category '", shown, "'");
         return RUN_REPLIED;
     }
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += is_listed(COMMANDS + i, category);
+    for (unsigned i = 0; i < in->clients->commands->count; i++) {
+        count += is_listed(in->clients->commands->rows + i, category);
     }
     reply_array(&in->reply, count);
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_listed(COMMANDS + i, category)) {
-            reply_bulk_text(&in->reply, COMMANDS[i].name);
+    for (unsigned i = 0; i < in->clients->commands->count; i++) {
+        if (is_listed(in->clients->commands->rows + i, category)) {
+            reply_bulk_text(&in->reply, in->clients->commands->rows[i].name);
         }
     }
     return RUN_REPLIED;
@@ -334,7 +345,7 @@ static bool check_permissions(struct invocation *in, const struct acl_user *user
 {
     uint32_t at;
 
-    *command = command_find_called(in->clients, argv, argc);
+    *command = command_find_called(&in->clients->index, argv, argc);
     if (*command == NULL) {
         reply_error_with_argument(&in->reply, "ERR Command '", argv[0], "' not found");
         return false;
@@ -371,7 +382,7 @@ enum run run_acl_dryrun(struct invocation *in)
     const struct acl_user *user = acl_find(in->clients->acl, in->argv[2]);
     const struct command *command;
     struct invocation inner = *in;
-    struct wish wish = {.r = 0};
+    struct consistency_request wish = {.r = 0};
     uint32_t at = 1;
 
     if (user == NULL) {

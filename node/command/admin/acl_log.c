@@ -1,4 +1,7 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/acl_log.h"
+
+#include "node/command/admin/client.h"
+#include "node/session/invocation.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -117,4 +120,9 @@ enum run run_acl_log(struct invocation *in)
         reply_entry(&in->reply, log->entries + i, in->clients->now.wall_ms);
     }
     return RUN_REPLIED;
+}
+
+void acl_log_release(struct clients *clients)
+{
+    mem_free(clients->acl_log);
 }

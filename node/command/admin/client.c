@@ -1,5 +1,11 @@
-#include "node/command/dispatch.h"
-#include "node/session/guarantees.h"
+#include "node/command/admin/client.h"
+
+#include "node/acl/acl.h"
+#include "node/session/invocation.h"
+#include "node/session/limits.h"
+#include "node/session/pubsub.h"
+#include "node/session/routing.h"
+#include "node/session/transaction.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -74,7 +80,7 @@ static void apply_library_workarounds(struct session *session)
     static const char REDIS_PY[] = "redis-py";
 
     if (strncmp(session->lib_name, REDIS_PY, sizeof(REDIS_PY) - 1) == 0) {
-        session->maint = false;
+        routing_set_pushes(session, false);
     }
 }
 
@@ -107,9 +113,9 @@ enum run run_client_flag(struct invocation *in)
         return invocation_syntax_error(in);
     }
     if (in->command->variant == 0) {
-        in->session->no_evict = on;
+        in->session->mode.no_evict = on;
     } else {
-        in->session->no_touch = on;
+        in->session->mode.no_touch = on;
     }
     reply_ok(&in->reply);
     return RUN_REPLIED;
@@ -130,18 +136,8 @@ void client_local(const struct session *session, char *out, size_t size)
 
 bool client_is_of_type(const struct session *session, struct bytes type)
 {
-    MAYBE(session->monitor); /* A monitor counts as a normal client, as in Redis. */
+    MAYBE(session->mode.monitor); /* A monitor counts as a normal client, as in Redis. */
     return bytes_match_option(type, pubsub_is_subscriber(session) ? "pubsub" : "normal");
-}
-
-size_t session_memory(const struct session *session)
-{
-    return sizeof(*session) + session->in.capacity + session->waiting_bytes +
-           (size_t)session->held_bytes + (size_t)session->unread_bytes +
-           session->calls_count * sizeof(struct call) + large_value_session_memory(session) +
-           transaction_memory(session) + (size_t)session->subscriptions_bytes +
-           (session->seen != NULL ? sizeof(*session->seen) : 0) +
-           (session->intake != NULL ? (size_t)BLOB_PIECE_MAX : 0);
 }
 
 void client_describe(struct buf *out, struct session *session)
@@ -149,8 +145,8 @@ void client_describe(struct buf *out, struct session *session)
     uint64_t now_ns = session->clients->now.ns;
     bool blocked = session->block == BLOCK_PAUSE;
     bool listens = pubsub_is_subscriber(session);
-    bool no_flags = !session->no_evict && !session->no_touch && !session->monitor && !blocked &&
-                    !listens && session->transaction == NULL && !session->readonly;
+    bool no_flags = !session->mode.no_evict && !session->mode.no_touch && !session->mode.monitor &&
+                    !blocked && !listens && session->transaction == NULL && !session->mode.readonly;
     char local[160];
 
     client_local(session, local, sizeof(local));
@@ -160,21 +156,23 @@ void client_describe(struct buf *out, struct session *session)
         (unsigned long long)session->number, session->address, local, session->name,
         (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
         (unsigned long long)((now_ns - session->active_ns) / 1000000000),
-        session->monitor ? "O" : "", listens ? "P" : "", session->transaction != NULL ? "x" : "",
-        blocked ? "b" : "", session->readonly ? "r" : "", session->no_evict ? "e" : "",
-        session->no_touch ? "T" : "", no_flags ? "N" : "", session->database);
-    buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions_count[CHANNEL_NAME],
-               session->subscriptions_count[CHANNEL_PATTERN],
-               session->subscriptions_count[CHANNEL_SHARD], transaction_count(session));
+        session->mode.monitor ? "O" : "", listens ? "P" : "",
+        session->transaction != NULL ? "x" : "", blocked ? "b" : "",
+        session->mode.readonly ? "r" : "", session->mode.no_evict ? "e" : "",
+        session->mode.no_touch ? "T" : "", no_flags ? "N" : "", session->database);
+    buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions.counts[CHANNEL_NAME],
+               session->subscriptions.counts[CHANNEL_PATTERN],
+               session->subscriptions.counts[CHANNEL_SHARD],
+               transaction_count(session->transaction));
     buf_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=0",
-               MAX(session->in.size, session->request_size),
-               session->in.capacity - session->in.size);
+               MAX(session->input.buf.size, session->input.request_size),
+               session->input.buf.capacity - session->input.buf.size);
     buf_printf(out, " rbs=0 rbp=0 obl=0 oll=%u omem=%llu tot-mem=%zu events=%s cmd=%s",
-               session->calls_count -
-                   (session->request_size > 0 && session->calls_count > 0), /* Exclude this call. */
-               (unsigned long long)(session->held_bytes + session->unread_bytes),
-               session_memory(session), session->paused ? "" : "r",
-               session->last == NULL ? "NULL" : session->last->name);
+               session->calls.count - (session->input.request_size > 0 &&
+                                       session->calls.count > 0), /* Exclude this call. */
+               (unsigned long long)(session->calls.held_bytes + session->output.unread_bytes),
+               limits_session_memory(session), session->input.paused ? "" : "r",
+               session->last_command == NULL ? "NULL" : session->last_command->name);
     buf_printf(out, " user=%.*s redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
                (int)session->user->name.size, (const char *)session->user->name.data, session->resp,
                session->lib_name, session->lib_version);
@@ -199,10 +197,10 @@ static void describe_listed(struct invocation *in, struct buf *out)
     struct clients *clients = in->clients;
     uint32_t count = 0;
     struct session **sessions =
-        ARENA_ARRAY(&clients->arena, struct session *, clients->sessions_count + 1);
+        ARENA_ARRAY(&clients->arena, struct session *, sessions_count(clients) + 1);
 
-    LIST_FOR (item, &clients->all) {
-        ASSERT(count < clients->sessions_count);
+    LIST_FOR (item, sessions_all(clients)) {
+        ASSERT(count < sessions_count(clients));
         sessions[count++] = CONTAINER_OF(item, struct session, link);
         ASSERT(count == 1 || sessions[count - 2]->number < sessions[count - 1]->number);
     }
@@ -266,7 +264,7 @@ enum run run_client_list(struct invocation *in)
         return RUN_REPLIED;
     }
     buf_init(&text, DESCRIPTIONS_SIZE_MAX);
-    LIST_FOR (item, &in->clients->all) {
+    LIST_FOR (item, sessions_all(in->clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (!by_id && (type.data == NULL || client_is_of_type(session, type))) {
             client_describe(&text, session);

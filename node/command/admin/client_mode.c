@@ -1,4 +1,11 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/client_mode.h"
+
+#include "node/acl/acl.h"
+#include "node/command/admin/client.h"
+#include "node/session/hold.h"
+#include "node/session/invocation.h"
+#include "node/session/lifecycle.h"
+#include "node/session/routing.h"
 
 #include <string.h>
 
@@ -6,33 +13,6 @@
  * what there is of TRACKING. */
 
 /* ---- CLIENT PAUSE, CLIENT UNPAUSE ---- */
-
-bool pause_holds(const struct invocation *in)
-{
-    const struct clients *clients = in->clients;
-
-    if (clients->pause_until_ns == 0) {
-        return false; /* The usual case. */
-    }
-    if (strcmp(in->command->name, "rf.status") == 0) {
-        return false; /* `ringfort status` has to work when nothing else does. */
-    }
-    return clients->pause_all || (in->command->traits & COMMAND_HELD) != 0 ||
-           strstr(in->command->flags, "write") != NULL;
-}
-
-static void pause_end(struct clients *clients)
-{
-    clients->pause_until_ns = 0;
-    sessions_go_on(clients);
-}
-
-void pause_on_timer(struct clients *clients)
-{
-    if (clients->pause_until_ns != 0 && clients->pause_until_ns <= clients->now.ns) {
-        pause_end(clients);
-    }
-}
 
 /* CLIENT PAUSE ms [WRITE|ALL]. As in Redis, a pause that is under way is not made shorter, nor
  * ALL made WRITE. */
@@ -62,17 +42,14 @@ enum run run_client_pause(struct invocation *in)
     uint64_t until_ns = (uint64_t)ms > (UINT64_MAX - clients->now.ns - 1) / 1000000
                             ? UINT64_MAX
                             : clients->now.ns + (uint64_t)ms * 1000000;
-    clients->pause_all = all || (clients->pause_until_ns != 0 && clients->pause_all);
-    clients->pause_until_ns = MAX(clients->pause_until_ns, until_ns);
+    hold_pause(clients, until_ns, all);
     reply_ok(&in->reply);
     return RUN_REPLIED;
 }
 
 enum run run_client_unpause(struct invocation *in)
 {
-    if (in->clients->pause_until_ns != 0) {
-        pause_end(in->clients);
-    }
+    hold_unpause(in->clients);
     reply_ok(&in->reply);
     return RUN_REPLIED;
 }
@@ -84,14 +61,14 @@ enum run run_client_reply(struct invocation *in)
     struct session *session = in->session;
 
     if (bytes_match_option(in->argv[2], "ON")) {
-        session->reply_off = session->reply_skip = false;
+        session->mode.reply_off = session->mode.reply_skip = false;
         in->call->silent = false;
         in->reply = call_reply(in->call);
         reply_ok(&in->reply);
     } else if (bytes_match_option(in->argv[2], "OFF")) {
-        session->reply_off = true;
+        session->mode.reply_off = true;
     } else if (bytes_match_option(in->argv[2], "SKIP")) {
-        session->reply_skip = !session->reply_off;
+        session->mode.reply_skip = !session->mode.reply_off;
     } else {
         return invocation_syntax_error(in);
     }
@@ -183,7 +160,7 @@ enum run run_client_kill(struct invocation *in)
         }
     }
     bool kills_self = false;
-    LIST_FOR_SAFE (item, after, &in->clients->all) {
+    LIST_FOR_SAFE (item, after, sessions_all(in->clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (!matches_kill_filter(in, &kill, session)) {
             continue;
@@ -232,7 +209,7 @@ enum run run_client_unblock(struct invocation *in)
 
 static bool is_client(struct invocation *in, int64_t number)
 {
-    LIST_FOR (item, &in->clients->all) {
+    LIST_FOR (item, sessions_all(in->clients)) {
         if (CONTAINER_OF(item, struct session, link)->number == (uint64_t)number) {
             return true;
         }
@@ -305,5 +282,31 @@ enum run run_client_caching(struct invocation *in)
 {
     reply_error(&in->reply, "ERR CLIENT CACHING can be called only when the client is in tracking "
                             "mode with OPTIN or OPTOUT mode enabled");
+    return RUN_REPLIED;
+}
+
+/* CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type] */
+enum run run_client_maint_notifications(struct invocation *in)
+{
+    static const char *const TYPES[] = {"none", "internal-ip", "internal-fqdn", "external-ip",
+                                        "external-fqdn"};
+    struct session *session = in->session;
+    bool on = bytes_match_option(in->argv[2], "ON");
+    bool known = in->argc == 3;
+
+    for (size_t i = 0; i < ARRAY_COUNT(TYPES) && in->argc == 5; i++) {
+        known = known || (bytes_match_option(in->argv[3], "moving-endpoint-type") &&
+                          bytes_match_option(in->argv[4], TYPES[i]));
+    }
+    if (!known || (!on && !bytes_match_option(in->argv[2], "OFF"))) {
+        return invocation_syntax_error(in);
+    }
+    if (session->listener_mode ==
+        LISTENER_STANDALONE) { /* Where no slots are shown none can move. */
+        reply_ok(&in->reply);
+        return RUN_REPLIED;
+    }
+    routing_set_pushes(session, on);
+    reply_ok(&in->reply);
     return RUN_REPLIED;
 }

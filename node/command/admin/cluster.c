@@ -1,5 +1,8 @@
-#include "node/info/info.h"
+#include "node/command/admin/cluster.h"
 
+#include "node/info/status.h"
+#include "node/resp/slot_map.h"
+#include "node/session/invocation.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -8,71 +11,6 @@
 /* CLUSTER as the cluster face shows it: primaries only, each slot exactly once, every node a
  * master. Preference lists overlap and cannot be told as replicas; any node coordinates any key,
  * so that a client with an old map costs a hop and nothing else. */
-
-static bool can_be_shown(const struct view *view, unsigned index)
-{
-    const struct view_member *member = view->members + index;
-
-    /* Clients could not use an unknown one. */
-    return member->live && !member->stops && !member->rebuilding && member->cluster_port != 0;
-}
-
-unsigned slot_map_primary(const struct view *view, unsigned slot)
-{
-    ASSERT(slot < SLOTS_COUNT);
-    if (view->place == NULL) {
-        return QUORUM_MEMBER_NONE;
-    }
-    const struct place *place = view->place;
-    const uint16_t *owners =
-        place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
-    unsigned known = owners[0];
-    for (unsigned i = place_owners_count(place); i-- > 0;) {
-        known = view->members[owners[i]].cluster_port != 0 ? owners[i] : known;
-    }
-    for (unsigned i = 0; i < place_owners_count(place); i++) {
-        if (can_be_shown(view, owners[i])) {
-            return owners[i];
-        }
-    }
-    for (unsigned i = 0; i < view->members_count; i++) { /* At a dead one clients would wait. */
-        unsigned other = (owners[0] + i) % view->members_count;
-        if (can_be_shown(view, other)) {
-            return other;
-        }
-    }
-    return known;
-}
-
-int slot_beyond(const struct view *view, unsigned slot)
-{
-    const struct place *place = view->place;
-    unsigned count = 0;
-    int first = -1;
-
-    if (place == NULL || view->lost == 0 ||
-        view->map[slot_partition((uint16_t)slot, place->partitions_count)] != VIEW_LOST) {
-        return -1;
-    }
-    const uint16_t *owners =
-        place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
-    for (unsigned i = place_owners_count(place); i-- > 0;) {
-        const struct view_member *member = view->members + owners[i];
-        bool away = !member->live && !member->ended && !member->stops && !member->rebuilding;
-        if (away && member->cluster_port != 0) {
-            first = owners[i];
-            count++;
-        }
-    }
-    return count >= MAX(view->r, view->w) ? first : -1;
-}
-
-unsigned slot_map_advertised(const struct view *view, unsigned slot)
-{
-    int beyond = slot_beyond(view, slot);
-
-    return beyond >= 0 ? (unsigned)beyond : slot_map_primary(view, slot);
-}
 
 /* Return the last slot of the range that starts at `first` and is advertised at one node. */
 static unsigned range_end(const struct view *view, unsigned first)
@@ -87,16 +25,6 @@ static unsigned range_end(const struct view *view, unsigned first)
         partition++;
     }
     return slot_partition_first(partition, partitions_count) - 1U;
-}
-
-/* Reply with an error and return true on the standalone listener. */
-static bool refuse_if_standalone(struct invocation *in)
-{
-    if (in->session->listener_mode == LISTENER_STANDALONE) {
-        reply_error(&in->reply, "ERR This instance has cluster support disabled");
-        return true;
-    }
-    return false;
 }
 
 /* The Ringfort alternative to each CLUSTER subcommand that changes slots or members. */
@@ -119,7 +47,7 @@ enum run run_cluster_refused(struct invocation *in)
     const char *name = in->command->name;
     const char *alternative = "use RF.REBALANCE to change node weights";
 
-    if (refuse_if_standalone(in)) {
+    if (!invocation_require_cluster_mode(in)) {
         return RUN_REPLIED;
     }
     for (size_t i = 0; i < ARRAY_COUNT(REFUSED); i++) {
@@ -137,9 +65,10 @@ enum run run_cluster_refused(struct invocation *in)
 /* READONLY, READWRITE, ASKING: every node reads and writes anyway. */
 enum run run_cluster_ok(struct invocation *in)
 {
-    if (!refuse_if_standalone(in)) {
-        in->session->readonly = strcmp(in->command->name, "readonly") == 0 ||
-                                (in->session->readonly && strcmp(in->command->name, "asking") == 0);
+    if (invocation_require_cluster_mode(in)) {
+        in->session->mode.readonly =
+            strcmp(in->command->name, "readonly") == 0 ||
+            (in->session->mode.readonly && strcmp(in->command->name, "asking") == 0);
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;
@@ -153,7 +82,7 @@ static const char *self_id(const struct view *view)
 
 enum run run_cluster_myid(struct invocation *in)
 {
-    if (!refuse_if_standalone(in)) {
+    if (invocation_require_cluster_mode(in)) {
         reply_bulk_text(&in->reply, self_id(clients_view(in->clients)));
     }
     return RUN_REPLIED;
@@ -161,7 +90,7 @@ enum run run_cluster_myid(struct invocation *in)
 
 enum run run_cluster_keyslot(struct invocation *in)
 {
-    if (!refuse_if_standalone(in)) {
+    if (invocation_require_cluster_mode(in)) {
         reply_integer(&in->reply, slot_of(in->argv[2]));
     }
     return RUN_REPLIED;
@@ -173,7 +102,7 @@ enum run run_cluster_info(struct invocation *in)
     unsigned size = info_count_live(view);
     struct buf text;
 
-    if (refuse_if_standalone(in)) {
+    if (!invocation_require_cluster_mode(in)) {
         return RUN_REPLIED;
     }
     buf_init(&text, 4096);
@@ -198,27 +127,12 @@ enum run run_cluster_info(struct invocation *in)
 
 /* ---- CLUSTER SLOTS, CLUSTER SHARDS, CLUSTER NODES ---- */
 
-bool command_knows_nobody(struct invocation *in, const struct view *view)
-{
-    bool nobody = view->place != NULL && view->lost == view->place->partitions_count;
-
-    for (unsigned i = 0; i < view->members_count && nobody; i++) {
-        nobody = view->members[i].self || view->members[i].cluster_port == 0;
-    }
-    if (nobody) {
-        /* redis-py 4 looks for the word itself, without the prefix. */
-        reply_error(&in->reply, "CLUSTERDOWN this node has not reached enough peers since it "
-                                "started (CLUSTERDOWN); try another node");
-    }
-    return nobody;
-}
-
 enum run run_cluster_slots(struct invocation *in)
 {
     const struct view *view = clients_view(in->clients);
     size_t count = 0;
 
-    if (refuse_if_standalone(in) || command_knows_nobody(in, view)) {
+    if (!invocation_require_cluster_mode(in) || slot_map_reply_if_down(&in->reply, view)) {
         return RUN_REPLIED;
     }
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
@@ -273,7 +187,7 @@ enum run run_cluster_shards(struct invocation *in)
     const struct view *view = clients_view(in->clients);
     struct reply *reply = &in->reply;
 
-    if (refuse_if_standalone(in) || command_knows_nobody(in, view)) {
+    if (!invocation_require_cluster_mode(in) || slot_map_reply_if_down(&in->reply, view)) {
         return RUN_REPLIED;
     }
     reply_array(reply, view->present_count);
@@ -349,7 +263,7 @@ enum run run_cluster_nodes(struct invocation *in)
     const struct view *view = clients_view(in->clients);
     struct buf text;
 
-    if (refuse_if_standalone(in)) {
+    if (!invocation_require_cluster_mode(in)) {
         return RUN_REPLIED;
     }
     buf_init(&text, 64 * 1024 * 1024);

@@ -1,5 +1,8 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/command.h"
+
 #include "node/resp/glob.h"
+#include "node/session/consistency.h"
+#include "node/session/invocation.h"
 
 #include <string.h>
 #include <strings.h>
@@ -18,34 +21,28 @@
  *           | [TOKEN "="] name "<" a "|" b ">"  (one of several)
  *           | [TOKEN "="] name "(" a " " b ")"  (several in a row) */
 
-bool command_is_sub_of(const struct command *command, const struct command *container)
-{
-    size_t size = strlen(container->name);
-
-    return strncmp(command->name, container->name, size) == 0 && command->name[size] == '|';
-}
-
 static bool is_top_level(const struct command *command)
 {
     return strchr(command->name, '|') == NULL;
 }
 
-static unsigned count_subcommands(const struct command *container)
+static unsigned count_subcommands(const struct command_table *commands,
+                                  const struct command *container)
 {
     unsigned count = 0;
 
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += command_is_sub_of(COMMANDS + i, container);
+    for (unsigned i = 0; i < commands->count; i++) {
+        count += command_is_sub_of(commands->rows + i, container);
     }
     return count;
 }
 
-static unsigned count_top_level(void)
+static unsigned count_top_level(const struct command_table *commands)
 {
     unsigned count = 0;
 
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += is_top_level(COMMANDS + i);
+    for (unsigned i = 0; i < commands->count; i++) {
+        count += is_top_level(commands->rows + i);
     }
     return count;
 }
@@ -115,7 +112,8 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
     reply_integer(reply, 0);
 }
 
-static void reply_command(struct reply *reply, const struct command *command)
+static void reply_command(const struct command_table *commands, struct reply *reply,
+                          const struct command *command)
 {
     reply_array(reply, 10);
     reply_bulk_text(reply, command->name);
@@ -130,48 +128,49 @@ static void reply_command(struct reply *reply, const struct command *command)
     reply_set(reply, count_words(command->tips));
     reply_words(reply, command->tips, "", true);
     reply_key_spec(reply, command);
-    unsigned subs = count_subcommands(command);
+    unsigned subs = count_subcommands(commands, command);
     if (subs == 0) {
         reply_set(reply, 0); /* Redis sends an empty set here, and an array otherwise. */
         return;
     }
     reply_array(reply, subs);
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (command_is_sub_of(COMMANDS + i, command)) {
-            reply_command(reply, COMMANDS + i); /* The recursion is one level deep. */
+    for (unsigned i = 0; i < commands->count; i++) {
+        if (command_is_sub_of(commands->rows + i, command)) {
+            reply_command(commands, reply,
+                          commands->rows + i); /* The recursion is one level deep. */
         }
     }
 }
 
-static void reply_all_commands(struct reply *reply)
+static void reply_all_commands(const struct command_table *commands, struct reply *reply)
 {
-    reply_array(reply, count_top_level());
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_top_level(COMMANDS + i)) {
-            reply_command(reply, COMMANDS + i);
+    reply_array(reply, count_top_level(commands));
+    for (unsigned i = 0; i < commands->count; i++) {
+        if (is_top_level(commands->rows + i)) {
+            reply_command(commands, reply, commands->rows + i);
         }
     }
 }
 
 enum run run_command_all(struct invocation *in)
 {
-    reply_all_commands(&in->reply);
+    reply_all_commands(in->clients->commands, &in->reply);
     return RUN_REPLIED;
 }
 
 enum run run_command_info(struct invocation *in)
 {
     if (in->argc == 2) {
-        reply_all_commands(&in->reply);
+        reply_all_commands(in->clients->commands, &in->reply);
         return RUN_REPLIED;
     }
     reply_array(&in->reply, in->argc - 2);
     for (uint32_t i = 2; i < in->argc; i++) {
-        const struct command *command = command_find_full(in->clients, in->argv[i]);
+        const struct command *command = command_find_full(&in->clients->index, in->argv[i]);
         if (command == NULL) {
             reply_null(&in->reply);
         } else {
-            reply_command(&in->reply, command);
+            reply_command(in->clients->commands, &in->reply, command);
         }
     }
     return RUN_REPLIED;
@@ -179,24 +178,11 @@ enum run run_command_info(struct invocation *in)
 
 enum run run_command_count(struct invocation *in)
 {
-    reply_integer(&in->reply, count_top_level());
+    reply_integer(&in->reply, count_top_level(in->clients->commands));
     return RUN_REPLIED;
 }
 
 /* ---- COMMAND LIST ---- */
-
-bool command_has_word(const char *words, struct bytes word)
-{
-    while (*words != '\0') {
-        size_t size = strcspn(words, " ");
-        if (size == word.size && strncasecmp(words, (const char *)word.data, size) == 0) {
-            return true;
-        }
-        words += size;
-        words += *words == ' ';
-    }
-    return false;
-}
 
 enum list_filter { FILTER_NONE, FILTER_MODULE, FILTER_ACL, FILTER_PATTERN };
 
@@ -236,13 +222,13 @@ enum run run_command_list(struct invocation *in)
         reply_error(&in->reply, ERROR_PATTERN_COST);
         return RUN_REPLIED;
     }
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        count += matches_filter(COMMANDS + i, filter, value);
+    for (unsigned i = 0; i < in->clients->commands->count; i++) {
+        count += matches_filter(in->clients->commands->rows + i, filter, value);
     }
     reply_array(&in->reply, count);
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (matches_filter(COMMANDS + i, filter, value)) {
-            reply_bulk_text(&in->reply, COMMANDS[i].name);
+    for (unsigned i = 0; i < in->clients->commands->count; i++) {
+        if (matches_filter(in->clients->commands->rows + i, filter, value)) {
+            reply_bulk_text(&in->reply, in->clients->commands->rows[i].name);
         }
     }
     return RUN_REPLIED;
@@ -254,7 +240,7 @@ enum run run_command_list(struct invocation *in)
  * replying with an error. */
 static bool skip_with(struct invocation *inner, const struct command **command)
 {
-    struct wish wish = {.r = 0};
+    struct consistency_request wish = {.r = 0};
     uint32_t at = 1;
 
     if (!consistency_parse(inner, &at, false, &wish)) {
@@ -262,23 +248,10 @@ static bool skip_with(struct invocation *inner, const struct command **command)
     }
     inner->argv += at;
     inner->argc -= at;
-    *command =
-        inner->argc == 0 ? NULL : command_find_called(inner->clients, inner->argv, inner->argc);
+    *command = inner->argc == 0
+                   ? NULL
+                   : command_find_called(&inner->clients->index, inner->argv, inner->argc);
     return true;
-}
-
-const char *command_key_flags(const struct command *command, const struct bytes *argv,
-                              uint32_t argc)
-{
-    if (strstr(command->key_flags, "variable_flags") == NULL) {
-        return command->key_flags;
-    }
-    for (uint32_t i = 3; i < argc; i++) {
-        if (bytes_match_option(argv[i], "GET")) {
-            return "RW access update";
-        }
-    }
-    return "OW update";
 }
 
 /* COMMAND GETKEYS, COMMAND GETKEYSANDFLAGS */
@@ -291,7 +264,8 @@ enum run run_command_getkeys(struct invocation *in)
 
     inner.argv += 2;
     inner.argc -= 2;
-    const struct command *command = command_find_called(in->clients, inner.argv, inner.argc);
+    const struct command *command =
+        command_find_called(&in->clients->index, inner.argv, inner.argc);
     if (command != NULL && (command->traits & COMMAND_WITH) != 0 && !skip_with(&inner, &command)) {
         in->reply = inner.reply;
         return RUN_REPLIED;

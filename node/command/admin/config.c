@@ -1,5 +1,13 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/config.h"
+
+#include "node/acl/acl.h"
+#include "node/command/admin/config_output.h"
+#include "node/config/redis_settings.h"
+#include "node/info/audit.h"
+#include "node/info/command_stats.h"
 #include "node/resp/glob.h"
+#include "node/session/invocation.h"
+#include "node/session/limits.h"
 
 #include <string.h>
 
@@ -35,6 +43,27 @@ static const char *const CHANGEABLE[] = {
     "latency-tracking-info-percentiles",
     "timeout",
 };
+
+struct config_state {
+    struct redis_settings redis_settings;
+    uint32_t max_clients_start; /* max-clients at startup. */
+    uint64_t max_value_start;   /* max-value-bytes at startup. */
+};
+
+void config_state_init(struct clients *clients)
+{
+    struct config_state *config = mem_alloc_zero(1, sizeof(*config));
+
+    redis_settings_init(&config->redis_settings, clients->options);
+    config->max_clients_start = clients->options->max_clients;
+    config->max_value_start = clients->options->max_value_bytes;
+    clients->config = config;
+}
+
+void config_state_release(struct clients *clients)
+{
+    mem_free(clients->config);
+}
 
 /* ---- CONFIG GET ---- */
 
@@ -133,7 +162,8 @@ static void show_redis_settings(struct shown *shown)
 {
     for (unsigned i = 0; redis_setting_at(i) != NULL; i++) {
         const struct redis_setting *setting = redis_setting_at(i);
-        const char *value = redis_settings_get(&shown->in->clients->redis_settings, setting);
+        const char *value =
+            redis_settings_get(&shown->in->clients->config->redis_settings, setting);
         bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name);
         if (visible && is_wanted(shown, setting->name)) {
             show(shown, setting->name, value);
@@ -264,17 +294,17 @@ static bool refuse_above_startup_value(struct invocation *in, const struct optio
     const char *error = NULL;
 
     if (strcmp(key_of_name(name), "max-clients") == 0 &&
-        changed->max_clients > clients->max_clients_start) {
+        changed->max_clients > clients->config->max_clients_start) {
         error = arena_printf(&in->clients->arena,
                              "the maximum is %u, because file descriptors are reserved at startup; "
                              "restart the node to raise it",
-                             clients->max_clients_start);
+                             clients->config->max_clients_start);
     } else if (strcmp(name, "max-value-bytes") == 0 &&
-               changed->max_value_bytes > clients->max_value_start) {
+               changed->max_value_bytes > clients->config->max_value_start) {
         error = arena_printf(&in->clients->arena,
                              "the maximum is %llu, because peer messages are sized at startup; "
                              "restart every node to raise it",
-                             (unsigned long long)clients->max_value_start);
+                             (unsigned long long)clients->config->max_value_start);
     }
     if (error != NULL) {
         refuse_set(in, name, error);
@@ -430,7 +460,7 @@ enum run run_config_set(struct invocation *in)
     }
     struct changed *changed = mem_alloc(sizeof(*changed));
     changed->options = *in->clients->options;
-    changed->redis_settings = in->clients->redis_settings;
+    changed->redis_settings = in->clients->config->redis_settings;
     bool ok = check_names(in);
     for (uint32_t i = 2; ok && i < in->argc; i += 2) {
         ok = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
@@ -453,8 +483,8 @@ enum run run_config_set(struct invocation *in)
                              password); /* An unchanged value keeps ACL SETUSER's rules. */
         }
         *in->clients->options = changed->options;
-        in->clients->idle_at_ns = 0; /* `timeout` may have been lowered. */
-        in->clients->redis_settings = changed->redis_settings;
+        limits_on_options_changed(in->clients); /* `timeout` may have been lowered. */
+        in->clients->config->redis_settings = changed->redis_settings;
         reply_ok(&in->reply);
     }
     buf_release(&error);
@@ -477,13 +507,12 @@ enum run run_config_resetstat(struct invocation *in)
     struct quorum_stats quorum;
 
     clients->io.quorum_stats(clients->io.context, &quorum);
-    memset(clients->command_stats, 0, sizeof(*clients->command_stats) * COMMANDS_COUNT);
+    command_stats_reset(clients);
     clients->errors = (struct reply_errors){.count = 0};
-    latency_reset(clients);
     *stats = (struct clients_stats){
         .sample_ns = stats->sample_ns,
         .expired_before = quorum.versions_expired,
-        .clients_peak = clients->sessions_count,
+        .clients_peak = sessions_count(clients),
         .memory_peak = mem_used(),
     };
     reply_ok(&in->reply);

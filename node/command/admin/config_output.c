@@ -1,4 +1,6 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/config_output.h"
+
+#include "node/config/redis_settings.h"
 
 #include <string.h>
 

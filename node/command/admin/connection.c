@@ -1,4 +1,12 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/connection.h"
+
+#include "node/acl/acl.h"
+#include "node/command/admin/acl_log.h"
+#include "node/command/admin/client.h"
+#include "node/session/invocation.h"
+#include "node/session/lifecycle.h"
+#include "node/session/login.h"
+#include "node/session/pubsub.h"
 
 #include <string.h>
 
@@ -34,28 +42,10 @@ enum run run_quit(struct invocation *in)
     return RUN_REPLIED;
 }
 
-void lifecycle_reset(struct session *session)
-{
-    session->resp = 2;
-    session->database = 0;
-    transaction_end(session);
-    session->watch_refused = false;
-    login_reset(session);
-    session->no_evict = session->no_touch = session->readonly = false;
-    session->name[0] = '\0';
-    session->wish = (struct wish){.r = 0};
-    session->reply_off = session->reply_skip = false;
-    session_set_monitor(session, false);
-    pubsub_unsubscribe_all(session);
-    mem_free(session->seen);
-    session->seen = NULL;
-    session->maint = false;
-}
-
 enum run run_reset(struct invocation *in)
 {
     /* RESET ends CLIENT REPLY OFF, but a preceding SKIP still suppresses its reply. */
-    in->call->silent = in->call->silent && !in->session->reply_off;
+    in->call->silent = in->call->silent && !in->session->mode.reply_off;
     lifecycle_reset(in->session);
     in->reply = call_reply(in->call);
     reply_simple(&in->reply, "RESET");
@@ -225,7 +215,8 @@ enum run run_wait(struct invocation *in)
     }
     const struct view *view = clients_view(in->clients);
     unsigned others = view->w > 0 ? view->w - 1 : 0;
-    reply_integer(&in->reply, in->session->wrote ? in->session->acked_others : others);
+    reply_integer(&in->reply,
+                  in->session->last_write.exists ? in->session->last_write.other_replicas : others);
     return RUN_REPLIED;
 }
 
@@ -255,9 +246,11 @@ enum run run_waitaof(struct invocation *in)
     }
     const struct view *view = clients_view(in->clients);
     const struct session *session = in->session;
-    unsigned acked = session->wrote ? session->acked_others : view->w > 0 ? view->w - 1 : 0;
+    unsigned acked = session->last_write.exists ? session->last_write.other_replicas
+                     : view->w > 0              ? view->w - 1
+                                                : 0;
     reply_array(&in->reply, 2);
-    reply_integer(&in->reply, !session->wrote || session->wrote_done);
+    reply_integer(&in->reply, !session->last_write.exists || session->last_write.succeeded);
     reply_integer(&in->reply, acked);
     return RUN_REPLIED;
 }
@@ -266,7 +259,7 @@ enum run run_waitaof(struct invocation *in)
  * that are no owners and keep it for one that is down; 0 outside a sloppy quorum. */
 enum run run_rf_fallbacks(struct invocation *in)
 {
-    reply_integer(&in->reply, in->session->fallbacks);
+    reply_integer(&in->reply, in->session->last_write.fallbacks);
     return RUN_REPLIED;
 }
 

@@ -1,4 +1,12 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/debug.h"
+
+#include "node/command/admin/debug_digest.h"
+#include "node/command/admin/help.h"
+#include "node/command/data/object.h"
+#include "node/session/consistency.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,6 +63,14 @@ static bool is_allowed(const struct invocation *in)
     return options_address(in->session->address, host, &port) && options_is_loopback(host);
 }
 
+static void on_wake(struct call *call)
+{
+    struct reply reply = call_reply(call);
+
+    reply_ok(&reply);
+    call_finish(call);
+}
+
 /* DEBUG SLEEP delays one connection. Redis blocks the whole server. */
 static enum run debug_sleep(struct invocation *in)
 {
@@ -69,7 +85,7 @@ static enum run debug_sleep(struct invocation *in)
         return RUN_REPLIED;
     }
     seconds = MIN(seconds, (double)SECONDS_MAX);
-    call_sleep(in->call, in->clients->now.ns + (uint64_t)(seconds * 1e9));
+    call_sleep(in->call, in->clients->now.ns + (uint64_t)(seconds * 1e9), on_wake);
     return RUN_STARTED;
 }
 
@@ -140,7 +156,7 @@ bool debug_may_read(struct invocation *in)
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
-    return consistency_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
+    return consistency_resolve(in->session, &in->consistency, &in->call->consistency, &in->reply);
 }
 
 static void on_object(struct call *call, uint32_t part, const struct op_result *result)
@@ -168,7 +184,7 @@ static enum run debug_object(struct invocation *in)
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
     struct op op = operation_for_key(in->call, OP_GET, key);
     in->call->on_op = on_object;
-    in->call->position = key_position(key); /* For the idle time. */
+    in->call->key.position = key_position(key); /* For the idle time. */
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

@@ -1,6 +1,12 @@
-#include "node/command/data/fanout.h"
+#include "node/command/admin/debug_digest.h"
 
 #include "base/hash.h"
+#include "node/command/admin/debug.h"
+#include "node/command/data/fanout.h"
+#include "node/command/data/scan.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,7 +68,7 @@ static void add_key(struct walk *walk, struct bytes user, const struct op_result
     state_add(walk->digest, (struct bytes){digest, DIGEST_SIZE});
 }
 
-void digest_reply(struct reply *reply, const uint8_t digest[20])
+static void digest_reply(struct reply *reply, const uint8_t digest[20])
 {
     char text[2 * DIGEST_SIZE + 1];
 
@@ -136,7 +142,7 @@ static void on_value(struct call *call, uint32_t index, const struct op_result *
     read_next_values(call);
 }
 
-void digest_page(struct call *call, const struct list_result *page)
+static void digest_page(struct call *call, const struct list_result *page)
 {
     struct multi *multi = call->multi;
     struct walk *walk = &multi->walk;
@@ -166,6 +172,8 @@ enum run debug_digest(struct invocation *in)
     if (bytes_match_option(in->argv[1], "DIGEST")) {
         struct walk *walk = walk_new(in, WALK_DIGEST);
         walk->database = 0;
+        walk->on_page = digest_page;
+        walk->put_reply = digest_reply;
         call->on_op = on_value;
         walk_pump(call);
         return RUN_STARTED;

@@ -4,10 +4,13 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "node/resp/spec.h"
 
 /* Append the usage and summary of every command to `out`, by group, as a Markdown page or as plain
  * text. The output is under 64 KB. */
-void command_reference(struct buf *out, bool markdown);
+void command_reference(const struct command_table *commands, struct buf *out, bool markdown);
 /* Append a Markdown page with every option and every ignored or read-only Redis setting to `out`.
  * The page does not depend on the host or on a running node, and is under 64 KB. */
 void config_reference(struct buf *out);
+
+enum run run_help(struct invocation *in);

@@ -1,6 +1,11 @@
-#include "node/info/info.h"
+#include "node/command/admin/info.h"
 
+#include "node/info/info.h"
 #include "node/info/ring.h"
+#include "node/info/ring_svg.h"
+#include "node/info/status.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
 
 /* INFO, RF.STATUS and RF.RING as commands. INFO with its keyspace asks for the counts of keys
  * first. */
@@ -14,7 +19,7 @@ static void reply_info(struct call *call, enum listener_mode listener_mode,
     struct buf text;
 
     buf_init(&text, INFO_TEXT_MAX);
-    info_put(call->clients, listener_mode, call->sections, counts, &text);
+    info_put(call->clients, listener_mode, (unsigned)call->numbers[0], counts, &text);
     reply_verbatim(&reply, buf_bytes(&text));
     buf_release(&text);
 }
@@ -31,10 +36,9 @@ enum run run_info(struct invocation *in)
 {
     struct call *call = in->call;
 
-    call->sections = info_sections(in->argv + 1, in->argc - 1);
-    if ((call->sections & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
-        call->on_counted = on_counted;
-        call_count(call, in->clients->options->request_timeout_ms);
+    call->numbers[0] = info_sections(in->argv + 1, in->argc - 1);
+    if (((unsigned)call->numbers[0] & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
+        operation_count(call, in->clients->options->request_timeout_ms, on_counted);
         return RUN_STARTED;
     }
     reply_info(call, in->session->listener_mode, NULL);

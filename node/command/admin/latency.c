@@ -1,4 +1,7 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/latency.h"
+
+#include "node/info/command_stats.h"
+#include "node/session/invocation.h"
 
 #include <string.h>
 
@@ -7,80 +10,6 @@
  * One histogram per command that was called: below 16 us one bucket per microsecond, above 16 per
  * power of two, so that a time is known to a sixteenth. LATENCY's other half, the monitor of slow
  * calls, is node/command/admin/latency_monitor.c. */
-
-enum { LINEAR = 16, OCTAVES = 36, BUCKETS = LINEAR + OCTAVES * LINEAR };
-
-struct latency {
-    uint64_t calls;
-    uint64_t counts[BUCKETS];
-};
-
-static unsigned bucket_of(uint64_t us)
-{
-    unsigned octave = 0;
-
-    while (us >> octave >= 2 * LINEAR && octave < OCTAVES - 1) {
-        octave++;
-    }
-    if (us < LINEAR) {
-        return (unsigned)us;
-    }
-    uint64_t within = MIN(us >> octave, (uint64_t)2 * LINEAR - 1) - LINEAR;
-    unsigned bucket = LINEAR + octave * LINEAR + (unsigned)within;
-    ASSERT(bucket < BUCKETS);
-    return bucket;
-}
-
-/* The longest time that falls into the bucket. */
-static uint64_t bucket_us(unsigned bucket)
-{
-    if (bucket < LINEAR) {
-        return bucket;
-    }
-    unsigned octave = (bucket - LINEAR) / LINEAR;
-    uint64_t within = (bucket - LINEAR) % LINEAR;
-    return ((LINEAR + within + 1) << octave) - 1;
-}
-
-void latency_add(struct clients *clients, const struct command *command, uint64_t us)
-{
-    struct latency **latency = clients->latencies + command_number(command);
-
-    if (!clients->options->latency_tracking) {
-        return;
-    }
-    if (*latency == NULL) {
-        *latency = mem_alloc_zero(1, sizeof(**latency));
-    }
-    (*latency)->calls++;
-    (*latency)->counts[bucket_of(us)]++;
-}
-
-void latency_reset(struct clients *clients)
-{
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        mem_free(clients->latencies[i]);
-        clients->latencies[i] = NULL;
-    }
-}
-
-double latency_percentile_us(const struct clients *clients, const struct command *command,
-                             double part)
-{
-    const struct latency *latency = clients->latencies[command_number(command)];
-    uint64_t seen = 0;
-
-    if (latency == NULL) {
-        return 0;
-    }
-    for (unsigned i = 0; i < BUCKETS; i++) {
-        seen += latency->counts[i];
-        if ((double)seen >= part * (double)latency->calls) {
-            return (double)bucket_us(i);
-        }
-    }
-    return (double)bucket_us(BUCKETS - 1);
-}
 
 /* ---- LATENCY HISTOGRAM ---- */
 
@@ -101,7 +30,7 @@ static void reply_latency(struct reply *reply, const struct command *command,
     unsigned bucket = 0;
 
     for (unsigned power = 0; power < 40 && before < latency->calls; power++) {
-        while (bucket < BUCKETS && bucket_us(bucket) <= bound_us(power)) {
+        while (bucket < LATENCY_BUCKETS && command_stats_bucket_us(bucket) <= bound_us(power)) {
             seen += latency->counts[bucket++];
         }
         if (seen > before) {
@@ -127,13 +56,13 @@ static size_t reply_named(struct clients *clients, const struct command *named, 
 {
     size_t count = 0;
 
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        const struct command *command = COMMANDS + i;
+    for (unsigned i = 0; i < clients->commands->count; i++) {
+        const struct command *command = clients->commands->rows + i;
         bool wanted = named == NULL || command == named || command_is_sub_of(command, named);
-        if (wanted && clients->latencies[i] != NULL) {
+        if (wanted && clients->command_stats[i].latency != NULL) {
             count++;
             if (reply != NULL) {
-                reply_latency(reply, command, clients->latencies[i]);
+                reply_latency(reply, command, clients->command_stats[i].latency);
             }
         }
     }
@@ -152,7 +81,7 @@ enum run run_latency_histogram(struct invocation *in)
     }
     for (int pass = 0; pass < 2; pass++) {
         for (uint32_t i = 2; i < in->argc; i++) {
-            const struct command *named = command_find_full(in->clients, in->argv[i]);
+            const struct command *named = command_find_full(&in->clients->index, in->argv[i]);
             if (named != NULL) {
                 count += reply_named(in->clients, named, pass == 0 ? NULL : &in->reply);
             }

@@ -1,4 +1,6 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/latency_monitor.h"
+
+#include "node/session/invocation.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -253,4 +255,9 @@ enum run run_latency_doctor(struct invocation *in)
     reply_verbatim(&in->reply, buf_bytes(&out));
     buf_release(&out);
     return RUN_REPLIED;
+}
+
+void latency_monitor_release(struct clients *clients)
+{
+    mem_free(clients->latency_events);
 }

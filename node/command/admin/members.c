@@ -1,5 +1,8 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/members.h"
+
 #include "node/config/secret.h"
+#include "node/info/audit.h"
+#include "node/session/invocation.h"
 
 #include <string.h>
 

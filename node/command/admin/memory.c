@@ -1,4 +1,9 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/memory.h"
+
+#include "node/session/invocation.h"
+#include "node/session/limits.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <string.h>
 
@@ -56,8 +61,8 @@ enum run run_memory_doctor(struct invocation *in)
     uint64_t connections_bytes = 0;
 
     clients->io.quorum_stats(clients->io.context, &quorum);
-    LIST_FOR (item, &clients->all) {
-        connections_bytes += session_memory(CONTAINER_OF(item, struct session, link));
+    LIST_FOR (item, sessions_all(clients)) {
+        connections_bytes += limits_session_memory(CONTAINER_OF(item, struct session, link));
     }
     const char *report = arena_printf(
         &clients->arena,
@@ -113,8 +118,8 @@ enum run run_memory_stats(struct invocation *in)
     struct quorum_stats quorum;
 
     clients->io.quorum_stats(clients->io.context, &quorum);
-    LIST_FOR (item, &clients->all) {
-        normal += session_memory(CONTAINER_OF(item, struct session, link));
+    LIST_FOR (item, sessions_all(clients)) {
+        normal += limits_session_memory(CONTAINER_OF(item, struct session, link));
     }
     uint64_t dataset = MIN(quorum.cache_bytes, used);
     reply_map(reply, 27);

@@ -1,4 +1,7 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/monitor.h"
+
+#include "node/session/invocation.h"
+#include "node/session/output.h"
 
 #include <string.h>
 
@@ -92,26 +95,20 @@ void monitors_feed(struct invocation *in)
         left -= word.size + 1;
     }
     buf_put(&line, "\r\n", 2);
-    LIST_FOR (item, &clients->all) {
+    LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         bool resets = session == from && strcmp(in->command->name, "reset") == 0;
-        if (session->monitor && !resets && !session->reply_off) {
+        if (session->mode.monitor && !resets && !session->mode.reply_off) {
             output_push(session, buf_bytes(&line));
         }
     }
     buf_release(&line);
 }
 
-void session_set_monitor(struct session *session, bool on)
-{
-    session->clients->monitors_count += (uint32_t)on - session->monitor;
-    session->monitor = on;
-}
-
 /* A second MONITOR is not even answered, as in Redis. */
 enum run run_monitor(struct invocation *in)
 {
-    if (!in->session->monitor) {
+    if (!in->session->mode.monitor) {
         session_set_monitor(in->session, true);
         reply_ok(&in->reply);
     }

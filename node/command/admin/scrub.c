@@ -1,5 +1,6 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/scrub.h"
 
+#include "node/session/invocation.h"
 #include "ring/slot.h"
 
 /* RF.VERIFY, RF.SCRUB and RF.REPAIR: are the copies of a range of slots the same, read this node's

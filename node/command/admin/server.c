@@ -1,4 +1,6 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/server.h"
+
+#include "node/session/invocation.h"
 
 #include <stdio.h>
 #include <string.h>

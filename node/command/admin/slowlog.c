@@ -1,4 +1,7 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/slowlog.h"
+
+#include "node/command/admin/monitor.h"
+#include "node/session/invocation.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -51,7 +54,7 @@ static void put_word(struct buf *words, struct bytes word)
 void slowlog_note(struct invocation *in)
 {
     const struct options *options = in->clients->options;
-    struct buf *words = &in->call->words;
+    struct buf *words = &in->call->slowlog_args;
 
     if (options->slowlog_slower_than_us == SLOW_NEVER || options->slowlog_max_len == 0) {
         return;
@@ -78,7 +81,7 @@ static void drop_oldest(struct slowlog *log)
     mem_free(entry);
 }
 
-void slowlog_reset(struct clients *clients)
+static void slowlog_reset(struct clients *clients)
 {
     while (clients->slowlog != NULL && clients->slowlog->count > 0) {
         drop_oldest(clients->slowlog);
@@ -117,7 +120,7 @@ void slowlog_add(struct call *call, uint64_t us)
 {
     struct clients *clients = call->clients;
 
-    if (call->words.size == 0 || us < clients->options->slowlog_slower_than_us) {
+    if (call->slowlog_args.size == 0 || us < clients->options->slowlog_slower_than_us) {
         return;
     }
     struct slowlog *log = log_of(clients);
@@ -125,7 +128,7 @@ void slowlog_add(struct call *call, uint64_t us)
     entry->id = log->id_next++;
     entry->us = us;
     entry->unix_s = clients->now.wall_ms / 1000;
-    buf_put_bytes(&entry->words, buf_bytes(&call->words));
+    buf_put_bytes(&entry->words, buf_bytes(&call->slowlog_args));
     for (struct reader r = reader_of(buf_bytes(&entry->words)); reader_left(&r) > 0;) {
         (void)reader_bytes(&r, reader_be32(&r));
         entry->words_count++;
@@ -191,4 +194,10 @@ enum run run_slowlog_reset(struct invocation *in)
     slowlog_reset(in->clients);
     reply_ok(&in->reply);
     return RUN_REPLIED;
+}
+
+void slowlog_release(struct clients *clients)
+{
+    slowlog_reset(clients);
+    mem_free(clients->slowlog);
 }

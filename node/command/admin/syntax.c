@@ -1,4 +1,6 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/syntax.h"
+
+#include "node/session/invocation.h"
 
 #include <string.h>
 
@@ -240,13 +242,14 @@ void command_put_arguments(struct buf *out, const struct command *command)
     }
 }
 
-static void reply_docs(struct reply *reply, const struct command *command)
+static void reply_docs(const struct command_table *commands, struct reply *reply,
+                       const struct command *command)
 {
     size_t subs = 0;
     bool arguments = command->syntax[0] != '\0';
 
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        subs += command_is_sub_of(COMMANDS + i, command);
+    for (unsigned i = 0; i < commands->count; i++) {
+        subs += command_is_sub_of(commands->rows + i, command);
     }
     reply_bulk_text(reply, command->name);
     reply_map(reply, 3U + arguments + (subs > 0));
@@ -263,9 +266,9 @@ static void reply_docs(struct reply *reply, const struct command *command)
     if (subs > 0) {
         reply_bulk_text(reply, "subcommands");
         reply_map(reply, subs);
-        for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-            if (command_is_sub_of(COMMANDS + i, command)) {
-                reply_docs(reply, COMMANDS + i);
+        for (unsigned i = 0; i < commands->count; i++) {
+            if (command_is_sub_of(commands->rows + i, command)) {
+                reply_docs(commands, reply, commands->rows + i);
             }
         }
     }
@@ -277,21 +280,21 @@ enum run run_command_docs(struct invocation *in)
     size_t count = 0;
 
     for (uint32_t i = 2; i < in->argc; i++) {
-        count += command_find_full(in->clients, in->argv[i]) != NULL;
+        count += command_find_full(&in->clients->index, in->argv[i]) != NULL;
     }
-    for (unsigned i = 0; in->argc == 2 && i < COMMANDS_COUNT; i++) {
-        count += strchr(COMMANDS[i].name, '|') == NULL;
+    for (unsigned i = 0; in->argc == 2 && i < in->clients->commands->count; i++) {
+        count += strchr(in->clients->commands->rows[i].name, '|') == NULL;
     }
     reply_map(&in->reply, count);
     for (uint32_t i = 2; i < in->argc; i++) {
-        const struct command *command = command_find_full(in->clients, in->argv[i]);
+        const struct command *command = command_find_full(&in->clients->index, in->argv[i]);
         if (command != NULL) {
-            reply_docs(&in->reply, command);
+            reply_docs(in->clients->commands, &in->reply, command);
         }
     }
-    for (unsigned i = 0; in->argc == 2 && i < COMMANDS_COUNT; i++) {
-        if (strchr(COMMANDS[i].name, '|') == NULL) {
-            reply_docs(&in->reply, COMMANDS + i);
+    for (unsigned i = 0; in->argc == 2 && i < in->clients->commands->count; i++) {
+        if (strchr(in->clients->commands->rows[i].name, '|') == NULL) {
+            reply_docs(in->clients->commands, &in->reply, in->clients->commands->rows + i);
         }
     }
     return RUN_REPLIED;

@@ -1,4 +1,8 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/bitmap.h"
+
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 /* Parts of a string, in bytes and in bits: GETRANGE, SUBSTR, GETBIT, BITCOUNT, BITPOS.
  *
@@ -17,18 +21,6 @@ enum range {
 };
 
 /* ---- Ranges ---- */
-
-bool invocation_clamp_range(int64_t *first, int64_t *last, int64_t size)
-{
-    if (*first < 0) {
-        *first = MAX(*first + size, (int64_t)0);
-    }
-    if (*last < 0) {
-        *last = MAX(*last + size, (int64_t)0);
-    }
-    *last = MIN(*last, size - 1);
-    return *first <= *last;
-}
 
 /* Return true for a range such as -1 -2, which every command but BITPOS treats as empty. */
 static bool is_backwards(int64_t first, int64_t last)
@@ -63,7 +55,7 @@ enum run run_getrange(struct invocation *in)
         !invocation_parse_i64(in, in->argv[3], &in->call->numbers[1])) {
         return RUN_REPLIED;
     }
-    in->call->cuts = true;
+    in->call->value_use = VALUE_RANGE;
     return operation_read_key(in, on_getrange);
 }
 
@@ -95,7 +87,7 @@ enum run run_getbit(struct invocation *in)
         reply_error(&in->reply, "ERR bit offset is not an integer or out of range");
         return RUN_REPLIED;
     }
-    in->call->cuts = true;
+    in->call->value_use = VALUE_RANGE;
     in->call->numbers[0] = in->call->numbers[1] = index / 8;
     in->call->numbers[2] = index % 8;
     return operation_read_key(in, on_getbit);

@@ -1,25 +1,16 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/causal.h"
+
+#include "node/command/data/string.h"
 #include "node/resp/causal_token.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <string.h>
 
 /* RF.GET, RF.SET, RF.DEL, RF.EXPLAIN: siblings and contexts as they are. */
 
 enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
-
-struct causal_token_binding clients_token_binding(struct clients *clients, struct bytes key)
-{
-    const struct view *view = clients_view(clients);
-    const struct clients_io *io = &clients->io;
-    uint64_t hlc = io->quorum != NULL ? quorum_hlc(io->quorum(io->context)) : 0;
-
-    return (struct causal_token_binding){
-        .cluster_id = view->cluster_id,
-        .context_key = view->context_key,
-        .key = key,
-        .timestamp_max = causal_token_timestamp_max(hlc, clients->now.wall_ms),
-    };
-}
 
 /* ---- Formatting versions ---- */
 
@@ -235,11 +226,11 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
         reply_bulk_text(&reply, "n");
         reply_integer(&reply, view->n);
         reply_bulk_text(&reply, "r");
-        reply_integer(&reply, call->terms.r);
+        reply_integer(&reply, call->consistency.r);
         reply_bulk_text(&reply, "w");
-        reply_integer(&reply, call->terms.w);
+        reply_integer(&reply, call->consistency.w);
         reply_bulk_text(&reply, "consistency");
-        reply_bulk_text(&reply, call->terms.one_round ? "quorum" : "linearizable");
+        reply_bulk_text(&reply, call->consistency.one_round ? "quorum" : "linearizable");
         reply_bulk_text(&reply, "replicas");
         reply_array(&reply, result->owners_count);
         for (uint32_t i = 0; i < result->owners_count; i++) {

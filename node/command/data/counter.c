@@ -1,10 +1,17 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/counter.h"
+
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 /* INCR, DECR, INCRBY, DECRBY, INCRBYFLOAT: counters that lose nothing. What they mean where nodes
  * count at the same time is in quorum/record/counter.h and docs/clients/redis-compatibility.md. */
+
+/* Variants of run_count. */
+enum { COUNT_INCR, COUNT_DECR, COUNT_INCRBY, COUNT_DECRBY, COUNT_INCRBYFLOAT };
 
 static void on_count(struct call *call, uint32_t part, const struct op_result *result)
 {

@@ -1,5 +1,9 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/dump.h"
+
 #include "node/resp/rdb.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 /* DUMP and RESTORE: values between Ringfort and Redis, and between clusters. */
 

@@ -1,4 +1,9 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/expire.h"
+
+#include "node/command/data/string.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 /* EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT, PERSIST, GETEX: another expiry for the value there is. */
 

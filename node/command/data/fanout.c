@@ -1,5 +1,12 @@
 #include "node/command/data/fanout.h"
 
+#include "node/command/data/object.h"
+#include "node/session/admission.h"
+#include "node/session/call.h"
+#include "node/session/consistency.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
+#include "node/session/session.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -10,6 +17,17 @@ enum {
 };
 
 static void on_part(struct call *call, uint32_t part, const struct op_result *result);
+
+static void multi_free(struct call *call)
+{
+    struct multi *multi = call->multi;
+
+    arena_release(&multi->arena);
+    buf_release(&multi->walk.found);
+    buf_release(&multi->walk.after);
+    mem_free((void *)(uintptr_t)multi->walk.pattern.data);
+    mem_free(multi);
+}
 
 struct multi *multi_new(struct call *call, uint32_t parts_count)
 {
@@ -22,19 +40,9 @@ struct multi *multi_new(struct call *call, uint32_t parts_count)
     multi->parts = arena_alloc_zero(&multi->arena, sizeof(*multi->parts) * parts_count);
     multi->parts_count = parts_count;
     call->multi = multi;
+    call->on_free = multi_free;
     call->on_op = on_part;
     return multi;
-}
-
-void multi_free(struct clients *clients, struct multi *multi)
-{
-    ASSERT(clients->multi_bytes >= multi->value_bytes);
-    clients->multi_bytes -= multi->value_bytes;
-    arena_release(&multi->arena);
-    buf_release(&multi->walk.found);
-    buf_release(&multi->walk.after);
-    mem_free((void *)(uintptr_t)multi->walk.pattern.data);
-    mem_free(multi);
 }
 
 void multi_set_key(struct call *call, struct multi_part *part, struct bytes user)
@@ -43,7 +51,7 @@ void multi_set_key(struct call *call, struct multi_part *part, struct bytes user
 
     part->key = key_encode(&multi->arena, call->database, user);
     part->user = arena_copy_bytes(&multi->arena, user);
-    if ((call->command->traits & COMMAND_RESETS_IDLE) != 0 && !call->session->no_touch) {
+    if ((call->command->traits & COMMAND_RESETS_IDLE) != 0 && !call->session->mode.no_touch) {
         use_note(call->clients, call->database, key_position(part->key));
     }
 }
@@ -68,7 +76,7 @@ static void start_part(struct call *call, uint32_t index)
         op.stamp = multi->stamp;
     }
     multi->in_flight++;
-    call->skims = !multi->keep_values;
+    call->value_use = multi->keep_values ? VALUE_WHOLE : VALUE_UNUSED;
     operation_start(call, index, &op);
 }
 
@@ -79,7 +87,7 @@ static void request_timestamp(struct call *call);
 static bool retry_with_new_timestamp(struct call *call)
 {
     struct multi *multi = call->multi;
-    uint64_t until_ns = call->started_ns + (uint64_t)call->terms.timeout_ms * 1000000;
+    uint64_t until_ns = call->started_ns + (uint64_t)call->consistency.timeout_ms * 1000000;
 
     if (!multi->stale || multi->stamps == MULTI_STAMPS_MAX || call->session == NULL ||
         call->clients->now.ns >= until_ns) {
@@ -125,7 +133,7 @@ void multi_pump(struct call *call)
         if (multi->next == yield_at) {
             multi->pumping = false;
             if (multi->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
-                call_sleep(call, call->clients->now.ns + 1);
+                call_sleep(call, call->clients->now.ns + 1, multi_pump);
             }
             return;
         }
@@ -211,18 +219,19 @@ static void request_timestamp(struct call *call)
         keys[i] = multi->parts[i].key;
     }
     const struct view *view = clients_view(call->clients);
-    const struct terms *terms = &call->terms;
+    const struct consistency_options *terms = &call->consistency;
     unsigned w = terms->w != 0 ? terms->w : view->w;
     multi->stamps++;
-    call->on_stamped = on_stamped;
-    call_stamp(call, &(struct stamp_query){
-                         .keys = keys,
-                         .count = multi->parts_count,
-                         .timeout_ms = call->terms.timeout_ms,
-                         .waited_ms = call->terms.waited_ms,
-                         .one_round = terms->one_round,
-                         .few = terms->sloppy || w < view->r,
-                     });
+    operation_stamp(call,
+                    &(struct stamp_query){
+                        .keys = keys,
+                        .count = multi->parts_count,
+                        .timeout_ms = call->consistency.timeout_ms,
+                        .waited_ms = call->consistency.waited_ms,
+                        .one_round = terms->one_round,
+                        .few = terms->sloppy || w < view->r,
+                    },
+                    on_stamped);
 }
 
 void multi_pump_stamped(struct call *call)
@@ -244,20 +253,19 @@ static void keep_value(struct call *call, struct multi_part *part, const struct 
     struct multi *multi = call->multi;
     struct clients *clients = call->clients;
     uint64_t budget = clients->options->clients_max_bytes / MULTI_MEMORY_PART;
-    uint64_t call_bytes = multi->value_bytes + result->value.size;
+    uint64_t call_bytes = call->kept_bytes + result->value.size;
 
     if (call_bytes > clients->options->client_output_max_bytes) {
-        multi->too_large = "client-output-max-bytes";
+        call->exceeded_limit = "client-output-max-bytes";
     } else if (budget != 0 && call_bytes > budget) {
-        multi->too_large = "half of maxmemory-clients";
+        call->exceeded_limit = "half of maxmemory-clients";
     }
-    if (multi->too_large != NULL ||
-        (budget != 0 && clients->multi_bytes + result->value.size > budget)) {
+    if (call->exceeded_limit != NULL ||
+        (budget != 0 && calls_kept_bytes(clients) + result->value.size > budget)) {
         part->outcome = OUTCOME_BUSY;
         return;
     }
-    multi->value_bytes = call_bytes;
-    clients->multi_bytes += result->value.size;
+    call_keep_bytes(call, result->value.size);
     part->value = arena_copy_bytes(&multi->arena, result->value);
 }
 
@@ -268,7 +276,8 @@ static void count_timeout(struct call *call, const struct op_result *result)
     struct multi *multi = call->multi;
 
     if (multi->try_all || result->outcome == OUTCOME_DONE ||
-        result->waited_ms < call->terms.timeout_ms / 2 || ++multi->timeouts < MULTI_TIMEOUTS_MAX) {
+        result->waited_ms < call->consistency.timeout_ms / 2 ||
+        ++multi->timeouts < MULTI_TIMEOUTS_MAX) {
         return;
     }
     while (multi->next < multi->parts_count) {
@@ -302,9 +311,9 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
 
 bool multi_read_failed(struct call *call, struct reply *reply)
 {
-    if (call->multi->too_large != NULL) {
+    if (call->exceeded_limit != NULL) {
         reply_error_printf(reply, "ERR the reply is larger than %s; ask for fewer keys at a time",
-                           call->multi->too_large);
+                           call->exceeded_limit);
         return true;
     }
     return call->multi->failed && !outcome_check(reply, &call->multi->first_bad, false);

@@ -7,7 +7,7 @@
  * cannot have that is not written. */
 #pragma once
 
-#include "node/command/dispatch.h"
+#include "node/session/env.h"
 
 enum {
     MULTI_CONCURRENCY = 64,
@@ -51,9 +51,12 @@ struct walk {
     uint64_t begin;         /* RANDOMKEY's start position; 0 after wrapping around. */
     uint32_t wanted, pages; /* The number of keys to examine, and of pages requested. */
     uint64_t seen, matched;
-    struct buf found;     /* Matching keys, as bulk strings. */
-    uint8_t digest[20];   /* DEBUG DIGEST's running checksum. */
-    bool digest_begun;    /* The checksum includes the number of `database`. */
+    struct buf found;   /* Matching keys, as bulk strings. */
+    uint8_t digest[20]; /* DEBUG DIGEST's running checksum. */
+    bool digest_begun;  /* The checksum includes the number of `database`. */
+    /* WALK_DIGEST: processes each page, and writes the reply. */
+    void (*on_page)(struct call *, const struct list_result *page);
+    void (*put_reply)(struct reply *, const uint8_t digest[20]);
     struct op_result bad; /* The failure that ended the scan, unless OUTCOME_DONE. */
 };
 
@@ -67,29 +70,15 @@ struct multi {
     uint32_t timeouts; /* The number of parts that timed out. */
     enum op_kind kind;
     bool pumping, failed;
-    bool try_all;          /* Start every part, regardless of timeouts. */
-    bool keep_values;      /* Keep the values read, for the reply. */
-    const char *too_large; /* The name of the limit that the values exceeded, or NULL. */
-    uint64_t value_bytes;
+    bool try_all;                  /* Start every part, regardless of timeouts. */
+    bool keep_values;              /* Keep the values read, for the reply. */
     struct op_result first_bad;    /* The first failure. Holds no borrowed pointers. */
     void (*on_end)(struct call *); /* Replies and finishes the call after the last part. */
     struct walk walk;
 };
 
-/* Begin a walk through the call's database, and go on until something is in flight or it is over
- * and the call is answered and finished (node/command/data/scan.c). */
-struct walk *walk_new(struct invocation *in, enum walk_kind kind);
-void walk_pump(struct call *call);
-/* Why a walk ended early; nothing lent is kept. */
-void walk_fail(struct walk *walk, const struct op_result *result);
-/* DEBUG DIGEST (node/command/admin/debug_digest.c): read the values of a page of keys, then go on.
- */
-void digest_page(struct call *call, const struct list_result *page);
-void digest_reply(struct reply *reply, const uint8_t digest[20]);
-
 /* A call's multi with room for `parts_count` parts, all fields zero. */
 struct multi *multi_new(struct call *call, uint32_t parts_count);
-void multi_free(struct clients *clients, struct multi *multi);
 /* Copy a key into a part. */
 void multi_set_key(struct call *call, struct multi_part *part, struct bytes user);
 /* Start parts until enough are in flight; calls on_end when nothing is left. */

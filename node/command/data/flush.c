@@ -1,5 +1,12 @@
-#include "node/command/data/fanout.h"
+#include "node/command/data/flush.h"
 
+#include "node/command/data/fanout.h"
+#include "node/info/audit.h"
+#include "node/resp/slot_map.h"
+#include "node/session/consistency.h"
+#include "node/session/invocation.h"
+#include "node/session/outcome.h"
+#include "node/session/routing.h"
 #include "ring/slot.h"
 
 /* FLUSHALL, FLUSHDB [ASYNC | SYNC]: one write per partition, which deletes whatever keys there are
@@ -56,7 +63,7 @@ enum run run_flush(struct invocation *in)
     }
     /* Use at least majority quorums, whatever the database's options are, so that the flush covers
      * every write that a majority holds. */
-    struct terms *terms = &in->call->terms;
+    struct consistency_options *terms = &in->call->consistency;
     unsigned majority = view->n / 2 + 1;
     terms->one_round = terms->sloppy = false;
     terms->r = (uint8_t)MAX(terms->r == 0 ? view->r : terms->r, majority);

@@ -1,8 +1,13 @@
-#include "node/command/data/fanout.h"
+#include "node/command/data/keyspace.h"
 
 #include "base/hash.h"
 #include "base/map.h"
 #include "base/mutant.h"
+#include "node/command/data/fanout.h"
+#include "node/command/data/string.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 /* DEL, EXISTS, TOUCH, TTL, TYPE, and with several keys DEL, EXISTS, MGET, MSET. */
 
@@ -72,7 +77,7 @@ static enum run start_one(struct invocation *in, enum op_kind kind,
     struct op op = operation_for_request(in, kind);
 
     in->call->on_op = on_op;
-    in->call->skims = true;
+    in->call->value_use = VALUE_UNUSED;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }

@@ -1,4 +1,7 @@
+#include "node/command/data/lcs.h"
+
 #include "node/command/data/fanout.h"
+#include "node/session/invocation.h"
 
 #include <string.h>
 

@@ -1,7 +1,10 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/object.h"
 
 #include "base/hash.h"
 #include "node/resp/rdb.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 
@@ -36,6 +39,23 @@ static int64_t value_references(struct bytes value)
  *
  * Reads write nothing to disk. Each node keeps recent access times in a direct-mapped table. */
 
+enum { USES_COUNT = 32768 };
+
+/* When a key was last read through this node. */
+struct use {
+    uint32_t tag, at_s;
+};
+
+void use_init(struct clients *clients)
+{
+    clients->uses = mem_alloc_zero(USES_COUNT, sizeof(*clients->uses));
+}
+
+void use_release(struct clients *clients)
+{
+    mem_free(clients->uses);
+}
+
 static struct use *use_at(const struct clients *clients, uint8_t database, uint64_t position,
                           uint32_t *tag)
 {
@@ -52,7 +72,7 @@ void use_note(struct clients *clients, uint8_t database, uint64_t position)
     *use = (struct use){tag, (uint32_t)(clients->now.wall_ms / 1000)};
 }
 
-uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t position)
+static uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t position)
 {
     uint32_t tag;
     const struct use *use = use_at(clients, database, position, &tag);
@@ -62,7 +82,7 @@ uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t posi
 
 static int64_t idle_s(const struct call *call, int64_t written_ms)
 {
-    int64_t used_ms = use_find(call->clients, call->database, call->position) * (int64_t)1000;
+    int64_t used_ms = use_find(call->clients, call->database, call->key.position) * (int64_t)1000;
 
     return MAX(call->clients->now.wall_ms - MAX(written_ms, used_ms), (int64_t)0) / 1000;
 }

@@ -1,7 +1,11 @@
-#include "node/command/dispatch.h"
-#include "node/resp/glob.h"
+#include "node/command/data/pubsub.h"
 
 #include "base/refbuf.h"
+#include "node/resp/glob.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/pipeline.h"
+#include "node/session/pubsub.h"
 
 /* SUBSCRIBE, PUBLISH, PUBSUB and their kin. What a connection has subscribed to lies in
  * node/session/pubsub.c. */
@@ -31,7 +35,7 @@ static void reply_confirmation(struct reply *reply, const char *word, const stru
  * own. */
 static uint32_t count_of(const struct session *session, enum channel_kind kind)
 {
-    const uint32_t *counts = session->subscriptions_count;
+    const uint32_t *counts = session->subscriptions.counts;
 
     return kind == CHANNEL_SHARD ? counts[kind] : counts[CHANNEL_NAME] + counts[CHANNEL_PATTERN];
 }
@@ -59,12 +63,12 @@ static bool check_subscription_limits(struct invocation *in)
         }
     }
     if (in->command->variant == CHANNEL_PATTERN &&
-        clients->pubsub.counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
+        clients->pubsub->counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
         reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns",
                            PUBSUB_PATTERNS_MAX);
         return false;
     }
-    if (clients->pubsub.bytes + cost > clients->options->pubsub_max_bytes) {
+    if (clients->pubsub->bytes + cost > clients->options->pubsub_max_bytes) {
         reply_error(&in->reply, "ERR the subscriptions of this node would need more than "
                                 "pubsub-max-bytes of memory");
         return false;
@@ -132,15 +136,6 @@ enum run run_unsubscribe(struct invocation *in)
     return RUN_REPLIED;
 }
 
-bool publish_waits(const struct invocation *in)
-{
-    const struct clients_io *io = &in->clients->io;
-
-    return in->command->run == run_publish &&
-           !io->may_publish(io->context, in->argv[1].size + in->argv[2].size,
-                            in->session->published);
-}
-
 /* The reply counts the receivers of this node, as a node of a Redis Cluster does. */
 enum run run_publish(struct invocation *in)
 {
@@ -166,7 +161,7 @@ enum run run_publish(struct invocation *in)
 
 enum run run_pubsub_channels(struct invocation *in)
 {
-    const struct list *topics = &in->clients->pubsub.kinds[in->command->variant];
+    const struct list *topics = &in->clients->pubsub->kinds[in->command->variant];
     uint64_t budget = GLOB_STEPS;
     size_t count = 0;
 
@@ -174,7 +169,7 @@ enum run run_pubsub_channels(struct invocation *in)
         return invocation_subcommand_error(in);
     }
     struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes,
-                                      in->clients->pubsub.counts[in->command->variant]);
+                                      in->clients->pubsub->counts[in->command->variant]);
     LIST_FOR (item, topics) {
         const struct topic *topic = CONTAINER_OF(item, struct topic, link);
         struct bytes name = {topic->name, topic->size};
@@ -200,7 +195,8 @@ static void on_listeners(struct call *call, const uint64_t *others)
     struct clients *clients = call->clients;
     struct reply reply = call_reply(call);
     uint32_t count;
-    const struct bytes *names = command_words(clients, buf_bytes(&call->request), &count);
+    const struct bytes *names =
+        command_args_unpack(&clients->arena, buf_bytes(&call->args), &count);
 
     if (others == NULL) {
         reply_error(&reply, "BUSY too many operations in flight");
@@ -209,7 +205,7 @@ static void on_listeners(struct call *call, const uint64_t *others)
     }
     reply_array(&reply, 2 * (size_t)count);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t local = pubsub_count(&clients->pubsub, call->variant, names[i]);
+        uint64_t local = pubsub_count(clients->pubsub, call->variant, names[i]);
         reply_bulk(&reply, names[i]);
         reply_integer(&reply, (int64_t)(local + others[i]));
     }
@@ -224,28 +220,25 @@ enum run run_pubsub_numsub(struct invocation *in)
         .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
 
     call->variant = in->command->variant;
-    for (uint32_t i = 0; i < query.names_count; i++) {
-        buf_put_be32(&call->request, (uint32_t)query.names[i].size);
-        buf_put_bytes(&call->request, query.names[i]);
-    }
-    if (call->request.size > NUMSUB_SIZE_MAX) {
+    command_args_pack(&call->args, query.names, query.names_count);
+    if (call->args.size > NUMSUB_SIZE_MAX) {
         reply_error(&in->reply,
                     "ERR the channel names are too long in total; send fewer at a time");
         return RUN_REPLIED;
     }
-    call->on_listeners = on_listeners;
+
     if (query.names_count == 0 || in->session->listener_mode == LISTENER_CLUSTER ||
         clients_view(in->clients)->members_count < 2) {
         on_listeners(call, arena_alloc_zero(&in->clients->arena,
                                             (query.names_count + 1) * sizeof(uint64_t)));
     } else {
-        call_ask_listeners(call, &query);
+        operation_count_subscribers(call, &query, on_listeners);
     }
     return RUN_STARTED;
 }
 
 enum run run_pubsub_numpat(struct invocation *in)
 {
-    reply_integer(&in->reply, in->clients->pubsub.counts[CHANNEL_PATTERN]);
+    reply_integer(&in->reply, in->clients->pubsub->counts[CHANNEL_PATTERN]);
     return RUN_REPLIED;
 }

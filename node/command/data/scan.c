@@ -1,7 +1,13 @@
-#include "node/command/data/fanout.h"
-#include "node/resp/glob.h"
+#include "node/command/data/scan.h"
 
 #include "base/hash.h"
+#include "node/command/data/fanout.h"
+#include "node/resp/glob.h"
+#include "node/resp/slot_map.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
+#include "node/session/routing.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -33,12 +39,6 @@ enum {
 static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
 
 /* ---- Ranges ---- */
-
-bool slot_map_is_local(const struct view *view, uint32_t partition)
-{
-    return slot_map_primary(view, slot_partition_first(partition, view->place->partitions_count)) ==
-           view->self;
-}
 
 static uint64_t slot_position(const struct place *place, uint32_t partition)
 {
@@ -148,7 +148,7 @@ static void take_keys(struct call *call, const struct list_result *result)
 
     walk->seen += result->keys_count;
     if (walk->kind == WALK_DIGEST) {
-        digest_page(call, result);
+        walk->on_page(call, result);
         return;
     }
     if (walk->kind == WALK_COUNT || walk->no_type || result->keys_count == 0) {
@@ -275,17 +275,17 @@ static bool next_page(struct call *call)
     uint64_t wanted = all ? PAGE_KEYS : walk->wanted - walk->seen;
     struct list_query query = {
         .database = walk->database,
-        .r = call->terms.r,
+        .r = call->consistency.r,
         .position = walk->position,
         .position_end = walk->end,
         .after = buf_bytes(&walk->after),
         .count_max = (uint32_t)MIN(wanted, (uint64_t)PAGE_KEYS),
-        .timeout_ms = call->terms.timeout_ms,
+        .timeout_ms = call->consistency.timeout_ms,
         .enough_ms = walk->kind == WALK_SCAN ? scan_left_ms(call) : 0,
     };
     walk->listing = true;
     walk->pages++;
-    call_list(call, &query);
+    operation_list(call, &query, on_listed);
     return true;
 }
 
@@ -316,7 +316,7 @@ static void walk_reply(struct call *call)
     } else if (walk->found.size > call->clients->options->client_output_max_bytes) {
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
     } else if (walk->kind == WALK_DIGEST) {
-        digest_reply(&reply, walk->digest);
+        walk->put_reply(&reply, walk->digest);
     } else if (walk->kind == WALK_SCAN) {
         reply_scan(&reply, walk);
     } else if (walk->kind == WALK_RANDOM && walk->found.size == 0) {
@@ -362,7 +362,7 @@ struct walk *walk_new(struct invocation *in, enum walk_kind kind)
     walk->database = call->database;
     walk->limit = POSITION_END;
     walk->bucket_end = BUCKETS_COUNT;
-    call->on_listed = on_listed;
+
     return walk;
 }
 
@@ -488,8 +488,7 @@ enum run run_dbsize(struct invocation *in)
         walk_pump(in->call);
         return RUN_STARTED;
     }
-    in->call->on_counted = on_counted;
-    call_count(in->call, in->call->terms.timeout_ms);
+    operation_count(in->call, in->call->consistency.timeout_ms, on_counted);
     return RUN_STARTED;
 }
 
@@ -497,8 +496,7 @@ enum run run_dbsize(struct invocation *in)
  * out of range. */
 static bool slot_parse(struct invocation *in, int64_t *slot, const char *error)
 {
-    if (in->session->listener_mode == LISTENER_STANDALONE) {
-        (void)run_cluster_refused(in);
+    if (!invocation_require_cluster_mode(in)) {
         return false;
     }
     int64_t count;

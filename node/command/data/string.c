@@ -1,4 +1,9 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/string.h"
+
+#include "node/session/invocation.h"
+#include "node/session/large_argument.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 
@@ -26,7 +31,7 @@ enum run run_get(struct invocation *in)
     struct op op = operation_for_request(in, OP_GET);
 
     in->call->on_op = on_get;
-    in->call->streams = true;
+    in->call->value_use = VALUE_STREAMED;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
@@ -50,7 +55,7 @@ enum run run_strlen(struct invocation *in)
     struct op op = operation_for_request(in, OP_GET);
 
     in->call->on_op = on_strlen;
-    in->call->skims = true;
+    in->call->value_use = VALUE_UNUSED;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
@@ -158,7 +163,7 @@ static void on_set(struct call *call, uint32_t part, const struct op_result *res
     ASSERT(part == 0);
     outcome_record_write(call, result);
     if (outcome_check(&reply, result, true)) {
-        if (call->variant != SET_WANTS_OLD && call->terms.reports_fallbacks) {
+        if (call->variant != SET_WANTS_OLD && call->consistency.reports_fallbacks) {
             char text[64];
             snprintf(text, sizeof(text), "OK %u of %u durable, %u on fallbacks", result->got,
                      result->needed, result->fallbacks);
@@ -210,7 +215,7 @@ enum run run_set(struct invocation *in)
         op.want_old = options.get;
         in->call->variant = options.get ? SET_WANTS_OLD : 0;
     }
-    in->call->skims = in->call->variant != SET_WANTS_OLD;
+    in->call->value_use = in->call->variant == SET_WANTS_OLD ? VALUE_WHOLE : VALUE_UNUSED;
     if (!value_fits(in, op.value)) {
         return RUN_REPLIED;
     }

@@ -1,8 +1,9 @@
 /* Users and their rules. What clients see of them is compared with redis-server (e2e_as_redis). */
-#include "node/acl/selector.h"
-
 #include "base/prng.h"
-#include "node/command/dispatch.h"
+#include "node/acl/acl.h"
+#include "node/acl/selector.h"
+#include "node/command/table.h"
+#include "node/resp/spec.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -38,9 +39,9 @@ static const char *described(const struct acl *acl, const char *name)
 
 static const struct command *command_of(const char *name)
 {
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (strcmp(COMMANDS[i].name, name) == 0) {
-            return COMMANDS + i;
+    for (unsigned i = 0; i < COMMAND_TABLE.count; i++) {
+        if (strcmp(COMMAND_TABLE.rows[i].name, name) == 0) {
+            return COMMAND_TABLE.rows + i;
         }
     }
     ck_abort_msg("no command %s", name);
@@ -65,7 +66,7 @@ static enum acl_denial denial(const struct acl *acl, const char *user, const cha
 
 TEST(a_user_may_do_what_one_of_its_sets_of_rules_allows)
 {
-    struct acl *acl = acl_new("");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
 
     ck_assert(set(acl, "x", "+@read +set +select|0 %R~r* %W~w* &news* (+incr ~c)"));
     ck_assert_int_eq(denial(acl, "x", "get", "get r1"), ACL_ALLOWED);
@@ -93,7 +94,7 @@ TEST(a_user_may_do_what_one_of_its_sets_of_rules_allows)
 
 TEST(who_is_known_logs_in_with_one_of_its_passwords)
 {
-    struct acl *acl = acl_new("secret");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "secret");
     struct bytes x = BYTES_LITERAL("x");
 
     ck_assert(!acl_is_open(acl));
@@ -122,7 +123,7 @@ TEST(a_wrong_rule_changes_nothing)
         "+get +nosuch", "+get foo",       "+get +@nosuch", "+get <nosuch",  "+get #12",
         "allkeys ~a",   "+get (+set",     "%X~a",          "+config|get|x", "+config|",
         "+get -get|x",  "allchannels &a", "+get %~a"};
-    struct acl *acl = acl_new("");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
 
     ck_assert(set(acl, "x", "+ping ~k"));
     for (size_t i = 0; i < ARRAY_COUNT(WRONG); i++) {
@@ -142,8 +143,8 @@ static bool is_same(const struct acl_user *a, const struct acl_user *b)
     LIST_FOR (item, &a->selectors) {
         const struct acl_selector *one = CONTAINER_OF(item, struct acl_selector, link);
         const struct acl_selector *other = CONTAINER_OF(at, struct acl_selector, link);
-        for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-            if (acl_command_name(i) != NULL &&
+        for (unsigned i = 0; i < acl_command_ids_count(&COMMAND_TABLE); i++) {
+            if (acl_command_name(&COMMAND_TABLE, i) != NULL &&
                 acl_selector_has_command(one, i) != acl_selector_has_command(other, i)) {
                 return false;
             }
@@ -168,8 +169,8 @@ TEST(who_is_made_by_its_description_is_the_same)
 
     prng_init(&prng, 1);
     for (unsigned round = 0; round < 100; round++) {
-        struct acl *acl = acl_new("");
-        struct acl *again = acl_new("");
+        struct acl *acl = acl_new(&COMMAND_TABLE, "");
+        struct acl *again = acl_new(&COMMAND_TABLE, "");
         ck_assert(set(acl, "x", ""));
         for (uint64_t i = 1 + prng_below(&prng, 12); i > 0; i--) {
             (void)set(acl, "x", RULES[prng_below(&prng, ARRAY_COUNT(RULES))]);
@@ -190,7 +191,7 @@ TEST(who_is_made_by_its_description_is_the_same)
 
 TEST(a_file_has_one_line_for_each_user)
 {
-    struct acl *acl = acl_new("");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
 
     buf_clear(&words);
     ck_assert(!acl_load(acl, BYTES_LITERAL("user x on\n\nuser x off"), &words));

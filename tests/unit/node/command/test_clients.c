@@ -1,5 +1,6 @@
 /* Order, waiting, limits and memory of client connections; their commands are in test_dispatch.c.
  */
+#include "node/session/login.h"
 #include "tests/lib/clients_fake.h"
 
 #include <malloc.h>

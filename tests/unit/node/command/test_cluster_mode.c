@@ -1,6 +1,6 @@
 /* The two faces, starts and stops, passwords, INFO and CONFIG. */
-#include "node/command/dispatch.h"
 #include "node/resp/causal_token.h"
+#include "node/resp/spec.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 

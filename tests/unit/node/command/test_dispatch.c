@@ -1,6 +1,9 @@
 /* The table of commands, SET, and the words for every outcome. */
-#include "node/command/dispatch.h"
+#include "node/command/table.h"
 #include "node/resp/causal_token.h"
+#include "node/resp/redis_names.h"
+#include "node/resp/spec.h"
+#include "node/session/env.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
@@ -9,11 +12,11 @@
 TEST(each_group_of_the_table_is_sorted_and_whole)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        const struct command *command = COMMANDS + i;
+    for (unsigned i = 0; i < COMMAND_TABLE.count; i++) {
+        const struct command *command = COMMAND_TABLE.rows + i;
         bool parent = (command->traits & (COMMAND_CONTAINER | COMMAND_WITH)) != 0;
-        bool same_group = i > 0 && strcmp(COMMANDS[i - 1].group, command->group) == 0;
-        ck_assert(!same_group || strcmp(COMMANDS[i - 1].name, command->name) < 0);
+        bool same_group = i > 0 && strcmp(COMMAND_TABLE.rows[i - 1].group, command->group) == 0;
+        ck_assert(!same_group || strcmp(COMMAND_TABLE.rows[i - 1].name, command->name) < 0);
         ck_assert(command->arity != 0);
         ck_assert(command->run != NULL || parent);
         ck_assert((command->first == 0) == (command->step == 0));
@@ -21,12 +24,13 @@ TEST(each_group_of_the_table_is_sorted_and_whole)
         ck_assert(command->summary[0] != '\0');
         ck_assert(command->since[0] != '\0');
         ck_assert(command->group[0] != '\0');
-        ck_assert_ptr_eq(command_find_full(fake->clients, bytes_of(command->name)), command);
-        ck_assert_uint_eq(command_number(command), i);
+        ck_assert_ptr_eq(command_find_full(&fake->clients->index, bytes_of(command->name)),
+                         command);
+        ck_assert_uint_eq(command_number(&COMMAND_TABLE, command), i);
         if (strchr(command->name, '|') != NULL) {
             size_t size = strcspn(command->name, "|");
             const struct command *container = command_find_full(
-                fake->clients, (struct bytes){(const uint8_t *)command->name, size});
+                &fake->clients->index, (struct bytes){(const uint8_t *)command->name, size});
             ck_assert((container->traits & COMMAND_CONTAINER) != 0);
         }
     }
@@ -41,7 +45,7 @@ TEST(every_command_with_any_few_words_is_answered)
     struct prng prng;
     prng_init(&prng, 5);
     for (unsigned round = 0; round < 4000; round++) {
-        const struct command *command = COMMANDS + prng_below(&prng, COMMANDS_COUNT);
+        const struct command *command = COMMAND_TABLE.rows + prng_below(&prng, COMMAND_TABLE.count);
         struct fake *fake = fake_new(round);
         struct buf in;
         fake_start(fake);
@@ -92,7 +96,7 @@ TEST(a_command_of_redis_that_is_missing_says_why)
         snprintf(container, sizeof(container), "%.*s", (int)size, name);
         snprintf(line, sizeof(line), "%s %s", container, name[size] == '|' ? name + size + 1 : "");
         struct bytes sub = bytes_of(name[size] == '|' ? name + size + 1 : "");
-        if (command_find(fake->clients, bytes_of(container), sub) == NULL) {
+        if (command_find(&fake->clients->index, bytes_of(container), sub) == NULL) {
             const char *reply = fake_ask(fake, 1, line);
             ck_assert_msg(strstr(reply, "': it is not in") == NULL, "no reason: %s", reply);
         }

@@ -1,5 +1,5 @@
 /* MULTI, EXEC and what may stand between them. */
-#include "node/command/dispatch.h"
+#include "node/session/env.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 

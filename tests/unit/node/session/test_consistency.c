@@ -1,6 +1,5 @@
 /* What a read or write is to wait for: R, W and consistency of node, database and request;
  * contexts. */
-#include "node/command/dispatch.h"
 #include "node/resp/causal_token.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"

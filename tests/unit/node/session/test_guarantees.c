@@ -1,11 +1,9 @@
 /* What a session has seen: read your writes, monotonic reads, and their token. */
+#include "node/session/env.h"
 #include "node/session/guarantees.h"
-
-#include "node/command/dispatch.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 #include "tests/lib/clients_fake.h"
-
 #include "tests/lib/unit.h"
 
 static const struct causal_token_binding CLUSTER = {

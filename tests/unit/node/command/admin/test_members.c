@@ -1,5 +1,4 @@
 /* Tests of the membership commands, and of how CLUSTER shows members during a change. */
-#include "node/command/dispatch.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 

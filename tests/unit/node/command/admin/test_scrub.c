@@ -1,5 +1,4 @@
 /* Tests of the slot ranges of RF.REPAIR and RF.SCRUB, and of the state that RF.VERIFY reports. */
-#include "node/command/dispatch.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 

@@ -1,7 +1,8 @@
 /* Tests of administrative commands that involve time or several connections: CLIENT PAUSE, DEBUG
  * SLEEP, MONITOR, SLOWLOG, LATENCY, slot pushes and ACLs. */
 #include "node/command/admin/help.h"
-#include "node/command/dispatch.h"
+#include "node/command/table.h"
+#include "node/info/command_stats.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
@@ -62,7 +63,7 @@ TEST(the_references_are_generated_from_the_tables)
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    command_reference(&text, true /* markdown */);
+    command_reference(&COMMAND_TABLE, &text, true /* markdown */);
     config_reference(&text);
     buf_put_u8(&text, '\0');
     for (size_t i = 0; i < ARRAY_COUNT(EXPECTED); i++) {
@@ -279,21 +280,23 @@ END_TEST
 TEST(percentiles_are_accurate_to_a_sixteenth)
 {
     struct fake *fake = fake_pair(LISTENER_STANDALONE);
-    const struct command *get = command_find_full(fake->clients, bytes_of("get"));
+    const struct command *get = command_find_full(&fake->clients->index, bytes_of("get"));
     for (uint64_t us = 1; us < (uint64_t)1 << 45; us = us * 9 / 8 + 1) {
-        latency_reset(fake->clients);
-        latency_add(fake->clients, get, us);
-        double reported = latency_percentile_us(fake->clients, get, 0.5);
+        command_stats_reset(fake->clients);
+        command_stats_add(fake->clients, get, us, false);
+        double reported = command_stats_percentile_us(
+            fake->clients->command_stats[command_number(&COMMAND_TABLE, get)].latency, 0.5);
         if (us < (uint64_t)1 << 39) {
             ck_assert_msg(reported >= (double)us && reported <= (double)us * 17 / 16, "%f %f",
                           reported, (double)us);
         }
     }
-    latency_reset(fake->clients);
+    command_stats_reset(fake->clients);
     for (uint64_t us = 1; us <= 1000; us++) {
-        latency_add(fake->clients, get, us);
+        command_stats_add(fake->clients, get, us, false);
     }
-    double p99 = latency_percentile_us(fake->clients, get, 0.99);
+    double p99 = command_stats_percentile_us(
+        fake->clients->command_stats[command_number(&COMMAND_TABLE, get)].latency, 0.99);
     ck_assert(p99 >= 990 && p99 <= 1052);
     expect_of(
         fake, 1, "LATENCY HISTOGRAM get",

@@ -1,5 +1,4 @@
 /* Tests of SCAN, KEYS and FLUSHALL in standalone mode and cluster mode. */
-#include "node/command/dispatch.h"
 #include "node/resp/causal_token.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"

@@ -1,4 +1,6 @@
-#include "node/command/dispatch.h"
+#include "node/resp/redis_names.h"
+
+#include "base/base.h"
 
 /* As COMMAND LIST of Redis 7.0.15 tells them: a command that only we lack is refused with words
  * of its own. Many to a line, against clang-format. */

@@ -1,7 +1,9 @@
 /* node/command/admin/audit.c - logs the commands that change users, configuration or members, and
  * flushes. */
+#include "node/info/audit.h"
+
 #include "node/acl/acl.h"
-#include "node/command/dispatch.h"
+#include "node/session/invocation.h"
 
 #include <string.h>
 

@@ -1,0 +1,215 @@
+#include "node/resp/spec.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+enum { COMMAND_NAME_MAX = 64, HASH_START = 2166136261U & 0x7fffffff };
+
+/* ---- Lookup ---- */
+
+static uint8_t lower(uint8_t byte)
+{
+    return byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
+}
+
+/* FNV-1a of the name in lower case. The table is constant, so a client cannot cause collisions. */
+static uint32_t hash_name(uint32_t hash, struct bytes name)
+{
+    for (size_t i = 0; i < name.size; i++) {
+        hash = (hash ^ lower(name.data[i])) * 16777619U;
+    }
+    return hash;
+}
+
+static unsigned first_slot(uint32_t hash)
+{
+    return (hash ^ hash >> 15) % COMMAND_INDEX_SIZE;
+}
+
+void command_index_init(struct command_index *index, const struct command_table *table)
+{
+    ASSERT(table->count * 2 < COMMAND_INDEX_SIZE);
+    *index = (struct command_index){.table = table};
+    for (unsigned i = 0; i < table->count; i++) {
+        unsigned slot = first_slot(hash_name(HASH_START, bytes_of(table->rows[i].name)));
+        while (index->slots[slot] != 0) {
+            slot = (slot + 1) % COMMAND_INDEX_SIZE;
+        }
+        index->slots[slot] = (uint16_t)(i + 1);
+    }
+}
+
+const struct command *command_find(const struct command_index *index, struct bytes name,
+                                   struct bytes sub)
+{
+    if (name.size == 0 || name.size > COMMAND_NAME_MAX || sub.size > COMMAND_NAME_MAX) {
+        return NULL;
+    }
+    uint32_t hash = hash_name(HASH_START, name);
+    if (sub.size > 0) {
+        hash = hash_name(hash_name(hash, BYTES_LITERAL("|")), sub);
+    }
+    unsigned slot = first_slot(hash);
+    while (index->slots[slot] != 0) {
+        const struct command *command = index->table->rows + index->slots[slot] - 1;
+        if (command_is_named(command->name, name, sub)) {
+            return command;
+        }
+        slot = (slot + 1) % COMMAND_INDEX_SIZE;
+    }
+    return NULL;
+}
+
+const struct command *command_find_full(const struct command_index *index, struct bytes name)
+{
+    return command_find(index, name, (struct bytes){NULL, 0});
+}
+
+const struct command *command_find_called(const struct command_index *index,
+                                          const struct bytes *argv, uint32_t argc)
+{
+    const struct command *command = command_find_full(index, argv[0]);
+
+    if (command == NULL || memchr(argv[0].data, '|', argv[0].size) != NULL) {
+        return NULL;
+    }
+    if ((command->traits & COMMAND_CONTAINER) == 0 || argc < 2) {
+        return command;
+    }
+    return argv[1].size == 0 ? NULL : command_find(index, argv[0], argv[1]);
+}
+
+unsigned command_number(const struct command_table *table, const struct command *command)
+{
+    ASSERT(command >= table->rows);
+    ASSERT(command < table->rows + table->count);
+    return (unsigned)(command - table->rows);
+}
+
+/* ---- Names and flags ---- */
+
+bool command_is_named(const char *full, struct bytes name, struct bytes sub)
+{
+    size_t size = strlen(full);
+
+    if (size != name.size + (sub.size > 0 ? 1 + sub.size : 0)) {
+        return false;
+    }
+    for (size_t i = 0; i < name.size; i++) {
+        if (lower(name.data[i]) != (uint8_t)full[i]) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < sub.size; i++) {
+        if (lower(sub.data[i]) != (uint8_t)full[name.size + 1 + i]) {
+            return false;
+        }
+    }
+    return sub.size == 0 || full[name.size] == '|';
+}
+
+bool command_is_sub_of(const struct command *command, const struct command *container)
+{
+    size_t size = strlen(container->name);
+
+    return strncmp(command->name, container->name, size) == 0 && command->name[size] == '|';
+}
+
+bool command_has_word(const char *list, struct bytes word)
+{
+    while (*list != '\0') {
+        size_t size = strcspn(list, " ");
+        if (size == word.size && strncasecmp(list, (const char *)word.data, size) == 0) {
+            return true;
+        }
+        list += size;
+        list += *list == ' ';
+    }
+    return false;
+}
+
+bool command_accesses_data(const struct command *command)
+{
+    return (command->traits & (COMMAND_READ | COMMAND_WRITE)) != 0;
+}
+
+/* ---- Arguments ---- */
+
+static uint32_t required_args(const struct command *command)
+{
+    return (uint32_t)abs(command->arity);
+}
+
+bool command_arity_fits(const struct command *command, uint32_t argc)
+{
+    return command->arity >= 0 ? argc == required_args(command) : argc >= required_args(command);
+}
+
+uint32_t command_keys(const struct command *command, uint32_t argc, uint32_t *first, uint32_t *step)
+{
+    if (command->first == 0 || (uint32_t)command->first >= argc) {
+        return 0;
+    }
+    uint32_t last = command->last >= 0 ? (uint32_t)command->last : argc - (uint32_t)-command->last;
+    *first = (uint32_t)command->first;
+    *step = (uint32_t)command->step;
+    return last < *first ? 0 : (last - *first) / *step + 1;
+}
+
+const char *command_key_flags(const struct command *command, const struct bytes *argv,
+                              uint32_t argc)
+{
+    if (strstr(command->key_flags, "variable_flags") == NULL) {
+        return command->key_flags;
+    }
+    for (uint32_t i = 3; i < argc; i++) {
+        if (bytes_match_option(argv[i], "GET")) {
+            return "RW access update";
+        }
+    }
+    return "OW update";
+}
+
+uint32_t command_large_value_index(const struct command *command)
+{
+    return (command->traits & COMMAND_LARGE_VALUE) != 0 ? required_args(command) - 1 : 0;
+}
+
+enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t argc)
+{
+    if (argc != required_args(command)) {
+        return COALESCE_NONE; /* An option, such as GET of SET, may depend on the previous value. */
+    }
+    return (command->traits & COMMAND_COALESCE_GET) != 0    ? COALESCE_GET
+           : (command->traits & COMMAND_COALESCE_SET) != 0  ? COALESCE_SET
+           : (command->traits & COMMAND_COALESCE_INCR) != 0 ? COALESCE_INCR
+                                                            : COALESCE_NONE;
+}
+
+void command_args_pack(struct buf *out, const struct bytes *argv, uint32_t argc)
+{
+    for (uint32_t i = 0; i < argc; i++) {
+        buf_put_be32(out, (uint32_t)argv[i].size);
+        buf_put_bytes(out, argv[i]);
+    }
+}
+
+const struct bytes *command_args_unpack(struct arena *arena, struct bytes packed, uint32_t *argc)
+{
+    struct reader reader = reader_of(packed);
+    uint32_t count = 0;
+
+    while (reader_left(&reader) > 0) {
+        (void)reader_bytes(&reader, reader_be32(&reader));
+        count++;
+    }
+    struct bytes *argv = arena_alloc(arena, count * sizeof(*argv));
+    reader = reader_of(packed);
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t size = reader_be32(&reader);
+        argv[i] = reader_bytes(&reader, size);
+    }
+    *argc = count;
+    return argv;
+}

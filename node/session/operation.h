@@ -1,0 +1,51 @@
+/* node/session/operation.h - sends a call's operations to the replication layer and routes results
+ * back.
+ *
+ *     operation_start -> [large value: store the chunks] -> operation_submit -> clients_io.start
+ *     operation_on_result -> operation_complete -> [large value: read the chunks] -> call->on_op
+ *
+ * Session guarantees, keyspace events and coalescing attach here, so handlers need not know them.
+ * Each callback runs exactly once, possibly before the starting function returns, and the call may
+ * be gone by then. If the table of operations is full, the result is OUTCOME_BUSY. Pure. */
+#pragma once
+
+#include "node/session/env.h"
+
+struct invocation;
+
+/* Return an operation on the encoded key `key`, which is borrowed, with the call's consistency
+ * options. */
+struct op operation_for_key(const struct call *call, enum op_kind kind, struct bytes key);
+/* Return an operation on the request's only key, with the call's consistency options. */
+struct op operation_for_request(const struct invocation *in, enum op_kind kind);
+/* Start a read of the request's only key, with `on_op` as its callback, and return RUN_STARTED. */
+enum run operation_read_key(struct invocation *in,
+                            void (*on_op)(struct call *, uint32_t, const struct op_result *));
+/* Start an operation. call->on_op receives `part` and the result. `op` is borrowed for this call.
+ */
+void operation_start(struct call *call, uint32_t part, const struct op *op);
+/* Start an operation like operation_start, but never split its value into chunks. */
+void operation_submit(struct call *call, uint32_t part, const struct op *op);
+/* Handle the result of clients_io.start. `token` must be in flight. */
+void operation_on_result(struct clients *clients, uint64_t token, const struct op_result *result);
+/* Deliver a result to the one call that `token` belongs to. `token` must be in flight. */
+void operation_complete(struct clients *clients, uint64_t token, const struct op_result *result);
+
+/* Request one page of a key scan. */
+void operation_list(struct call *call, const struct list_query *query,
+                    void (*on_listed)(struct call *, const struct list_result *));
+/* Request the number of keys in each database of the cluster. */
+void operation_count(struct call *call, uint32_t timeout_ms,
+                     void (*on_counted)(struct call *, const struct count_result *));
+/* Request one timestamp for several writes. The result is NULL if the table is full. */
+void operation_stamp(struct call *call, const struct stamp_query *query,
+                     void (*on_stamped)(struct call *, const struct stamp_result *));
+/* Request the number of subscribers of each channel on the other nodes. The result is NULL if the
+ * table is full. */
+void operation_count_subscribers(struct call *call, const struct subscribers_query *query,
+                                 void (*on_subscribers)(struct call *, const uint64_t *counts));
+
+/* Free clients->inflight and the calls whose operations will never end. All sessions must be
+ * closed.
+ */
+void operation_abandon_all(struct clients *clients);

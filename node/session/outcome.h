@@ -1,0 +1,19 @@
+/* node/session/outcome.h - turns the result of an operation into a reply.
+ *
+ * The prefix of an error tells a client what it may do. After -TRYAGAIN, -BUSY or -MISCONF nothing
+ * was applied and a retry is safe. After -UNCERTAIN the write may or may not take effect. Pure. */
+#pragma once
+
+#include "node/session/env.h"
+
+/* Return true if the operation succeeded. Otherwise write the error to `reply` and return false.
+ * `is_write` tells whether the operation may have changed data. */
+bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write);
+/* Record the result of a write in the call's session, for WAIT and RF.FALLBACKS. */
+void outcome_record_write(struct call *call, const struct op_result *result);
+/* A call->on_op for a write of one key: reply with +OK or the error, and finish the call. */
+void outcome_on_written(struct call *call, uint32_t part, const struct op_result *result);
+/* A call->on_op for a write of one key: reply with result->removed or the error, and finish the
+ * call.
+ */
+void outcome_on_removed(struct call *call, uint32_t part, const struct op_result *result);
