@@ -221,7 +221,7 @@ static int print_reference(int count, char **arguments)
     return 0;
 }
 
-static int run_help(int count, char **arguments)
+static int help_main(int count, char **arguments)
 {
     if (count == 0) {
         print_help();
@@ -304,7 +304,7 @@ int main(int count, char **arguments)
         return 0;
     }
     if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0 || strcmp(name, "help") == 0) {
-        return run_help(count - 2, arguments + 2);
+        return help_main(count - 2, arguments + 2);
     }
     const struct verb *verb = verb_find(name);
     if (verb == NULL) {

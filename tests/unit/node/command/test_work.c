@@ -1,6 +1,7 @@
 /* tests/unit/node/command/test_work.c - every command does bounded work on the loop, or yields. */
 #include "node/command/data/fanout.h"
 #include "node/resp/glob.h"
+#include "node/session/pubsub.h"
 #include "tests/lib/clients_fake.h"
 
 /* Send `head`, `count` copies of `part`, and `tail` as one inline command. Return the reply. */
@@ -37,7 +38,7 @@ TEST(an_expensive_pattern_disconnects_only_its_subscriber)
     ck_assert_str_eq(ask_repeated(fake, 1, "PUBLISH ", "a", 40000, "z hello"), ":1\r\n");
     ck_assert(fake->of[2].closed);
     ck_assert(!fake->of[3].closed);
-    ck_assert_uint_le(fake->clients->pubsub.spent_steps, GLOB_STEPS);
+    ck_assert_uint_le(fake->clients->pubsub->spent_steps, GLOB_STEPS);
     fake_free(fake);
 }
 END_TEST
@@ -58,7 +59,7 @@ TEST(many_patterns_share_the_budget_of_a_message)
     fake->now.ns++;
     ask_repeated(fake, 1, "PUBLISH ", "a", 40000, " hello");
     ck_assert(fake->of[2].closed);
-    ck_assert_uint_le(fake->clients->pubsub.spent_steps, GLOB_STEPS);
+    ck_assert_uint_le(fake->clients->pubsub->spent_steps, GLOB_STEPS);
     fake_free(fake);
 }
 END_TEST
