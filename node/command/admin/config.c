@@ -2,6 +2,7 @@
 
 #include "node/acl/acl.h"
 #include "node/command/admin/config_output.h"
+#include "node/config/address.h"
 #include "node/config/redis_settings.h"
 #include "node/info/audit.h"
 #include "node/info/command_stats.h"
@@ -139,7 +140,7 @@ static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
     const char *colon = strrchr(listen, ':');
     const struct view *view = clients_view(in->clients);
     const char *host = view->members_count > 0 ? view->members[view->self].cluster_host : "";
-    bool named = options_is_hostname(host);
+    bool named = address_is_hostname(host);
     const struct pair computed[COMPUTED_COUNT] = {
         {"bind", colon == NULL ? "" : arena_printf(arena, "%.*s", (int)(colon - listen), listen)},
         {"client-output-buffer-limit", output_limits_text(options, arena)},

@@ -3,6 +3,7 @@
 #include "node/command/admin/debug_digest.h"
 #include "node/command/admin/help.h"
 #include "node/command/data/object.h"
+#include "node/config/address.h"
 #include "node/session/consistency.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
@@ -60,7 +61,7 @@ static bool is_allowed(const struct invocation *in)
     case DEBUG_COMMAND_LOCAL:
         break;
     }
-    return options_address(in->session->address, host, &port) && options_is_loopback(host);
+    return address_parse(in->session->address, host, &port) && address_is_loopback(host);
 }
 
 static void on_wake(struct call *call)
