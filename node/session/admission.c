@@ -28,7 +28,7 @@ void admission_init(struct clients *clients)
     for (size_t i = 0; i < QUEUES_COUNT; i++) {
         list_init(&admission->queues[i]);
     }
-    admission->window = MIN(clients->options->running_max, (uint32_t)WINDOW_INITIAL);
+    admission->window = MIN(clients->options->admitted_requests_max, (uint32_t)WINDOW_INITIAL);
     clients->admission = admission;
 }
 
@@ -123,7 +123,7 @@ struct session *admission_next(struct clients *clients)
 void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
 {
     struct admission *admission = clients->admission;
-    uint32_t window_max = clients->options->running_max;
+    uint32_t window_max = clients->options->admitted_requests_max;
     uint32_t timeout_ms = clients->options->request_timeout_ms;
 
     if (elapsed_ms >= timeout_ms) {
