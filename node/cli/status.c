@@ -4,7 +4,6 @@
 #include "node/config/parse.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
-#include "node/session/login.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>

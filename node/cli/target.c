@@ -1,8 +1,8 @@
 #include "node/cli/target.h"
 
-#include "node/command/clients.h"
 #include "node/config/parse.h"
 #include "node/io/redis_client.h"
+#include "node/session/login.h"
 
 #include <arpa/inet.h>
 #include <hiredis/hiredis.h>

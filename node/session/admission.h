@@ -10,9 +10,9 @@
  * are admitted by weight (inflight.h) instead of by number.
  *
  * The window adapts like TCP's congestion window (RFC 5681). It halves when an operation times out,
- * and grows up to running-max while sessions wait and operations take less than half the timeout.
- * Latency alone is not a signal, because replicas may be far away. An unused window decays (RFC
- * 7661). Pure. */
+ * and grows up to admitted-requests-max while sessions wait and operations take less than half the
+ * timeout. Latency alone is not a signal, because replicas may be far away. An unused window decays
+ * (RFC 7661). Pure. */
 #pragma once
 
 #include "base/base.h"
