@@ -70,8 +70,8 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         request_on_answer(&quorum->coordinator, from, message);
         return;
     case MESSAGE_ACKS:
-        for (size_t i = 0; i + 8 <= message->acks.size; i += 8) {
-            uint64_t id = be64_at(message->acks.data + i);
+        for (size_t i = 0; i + 8 <= message->acks.ids.size; i += 8) {
+            uint64_t id = be64_at(message->acks.ids.data + i);
             if (id >> 63 != 0) {
                 hint_on_ack(&quorum->hints, from, id);
             } else {
@@ -152,11 +152,11 @@ static bool message_is_sound(const struct quorum *quorum, const struct message *
     case MESSAGE_FORWARD:
         return partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_DELTA:
-        return message->versions_count >= 1 &&
+        return message->write.versions_count >= 1 &&
                partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_HINT:
-        return message->versions_count == 1 &&
-               message->target < quorum->env.options.members_count &&
+        return message->hint.versions_count == 1 &&
+               message->hint.target < quorum->env.options.members_count &&
                partition_of_key(&quorum->env, message->key) == message->partition;
     default:
         return true;

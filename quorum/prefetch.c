@@ -122,7 +122,7 @@ void quorum_ahead(const struct quorum *quorum, const struct message *messages, s
     for (size_t i = 0; i < count; i++) {
         pass_request_entries(quorum, &ahead[i]);
         if (messages[i].type == MESSAGE_ACKS) {
-            acks_ahead(quorum, messages[i].acks);
+            acks_ahead(quorum, messages[i].acks.ids);
         }
     }
 }

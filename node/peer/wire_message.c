@@ -4,6 +4,9 @@
 #include "node/peer/wire_parts.h"
 #include "quorum/record/key.h"
 
+#include <stddef.h>
+#include <string.h>
+
 /* Keys of a body's map. Never reused for anything else. */
 enum field {
     FIELD_KEY = 1,
@@ -38,203 +41,283 @@ enum field {
     FIELD_STAMP = 30,
 };
 
+/* Where one field of a body is stored in struct message. The field determines the C type. */
+struct binding {
+    uint8_t field;         /* enum field; 0 ends a list of bindings. */
+    uint16_t offset;       /* Of the value, or of the pointer to an array. */
+    uint16_t count_offset; /* Of the length of an array; 0 for any other value. */
+};
+
+enum { FIELDS_MAX = 6 };
+
+/* clang-format off */
+#define VALUE(field, member) {field, offsetof(struct message, member), 0}
+#define ARRAY(field, member) \
+    {field, offsetof(struct message, member), offsetof(struct message, member##_count)}
+
+/* The fields of each message type, in ascending order. */
+static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
+    [MESSAGE_ASK] = {VALUE(FIELD_KEY, key),
+                     ARRAY(FIELD_DOTS, read.dots),
+                     VALUE(FIELD_PAYLOADS, read.want_payloads),
+                     VALUE(FIELD_COMPLETE, read.want_clock),
+                     VALUE(FIELD_POSITION, read.wall_ms)},
+    [MESSAGE_ANSWER] = {VALUE(FIELD_STATUSES, read_response.statuses),
+                        ARRAY(FIELD_VERSIONS, read_response.versions),
+                        VALUE(FIELD_CLOCKS, read_response.clock),
+                        VALUE(FIELD_COMPLETE, read_response.nothing_to_flush),
+                        VALUE(FIELD_TRUNCATED, read_response.may_lack),
+                        VALUE(FIELD_POSITION, read_response.wall_ms)},
+    [MESSAGE_DELTA] = {VALUE(FIELD_KEY, key),
+                       ARRAY(FIELD_DOTS, write.replaced),
+                       ARRAY(FIELD_VERSIONS, write.versions),
+                       VALUE(FIELD_COMPLETE, write.beside_lasting),
+                       ARRAY(FIELD_JOINED, write.joined),
+                       ARRAY(FIELD_BESIDE, write.beside)},
+    [MESSAGE_REPAIR] = {VALUE(FIELD_KEY, key),
+                        ARRAY(FIELD_DOTS, repair.obsolete),
+                        ARRAY(FIELD_VERSIONS, repair.versions),
+                        VALUE(FIELD_COMPLETE, repair.loss_detected)},
+    [MESSAGE_ACKS] = {VALUE(FIELD_ACKS, acks.ids)},
+    [MESSAGE_REFUSE] = {VALUE(FIELD_REASON, refusal.reason)},
+    [MESSAGE_CLOCKS] = {ARRAY(FIELD_CLOCKS, report.clocks),
+                        VALUE(FIELD_PARTITIONS, report.syncing),
+                        VALUE(FIELD_DIGESTS, report.digests)},
+    [MESSAGE_MISSING] = {VALUE(FIELD_CLOCKS, pull.clock)},
+    [MESSAGE_STATE] = {VALUE(FIELD_PAYLOADS, pull_response.may_lack),
+                       VALUE(FIELD_CLOCKS, pull_response.clock),
+                       ARRAY(FIELD_LOGGED, pull_response.logged),
+                       ARRAY(FIELD_KEYS, pull_response.keys),
+                       VALUE(FIELD_COMPLETE, pull_response.complete),
+                       VALUE(FIELD_TRUNCATED, pull_response.log_truncated)},
+    [MESSAGE_FORWARD] = {VALUE(FIELD_KEY, key),
+                         VALUE(FIELD_OP, forward.op),
+                         VALUE(FIELD_POSITION, forward.sent_ms),
+                         VALUE(FIELD_STAMP, forward.op.stamp)},
+    [MESSAGE_RESULT] = {VALUE(FIELD_KEY, key),
+                        VALUE(FIELD_RESULT, result)},
+    [MESSAGE_LIST] = {VALUE(FIELD_KEY, scan.after),
+                      VALUE(FIELD_POSITION, scan.position),
+                      VALUE(FIELD_POSITION_END, scan.position_end),
+                      VALUE(FIELD_COUNT_MAX, scan.count_max),
+                      VALUE(FIELD_DATABASE, scan.database)},
+    [MESSAGE_LISTED] = {VALUE(FIELD_KEY, scan_page.last),
+                        VALUE(FIELD_REASON, scan_page.reason),
+                        VALUE(FIELD_POSITION_END, scan_page.position_end),
+                        ARRAY(FIELD_LISTED, scan_page.listed)},
+    [MESSAGE_COUNT] = {VALUE(FIELD_PARTITIONS, count.partitions)},
+    [MESSAGE_COUNTED] = {VALUE(FIELD_REASON, count_response.reason),
+                         VALUE(FIELD_COUNTS, count_response.counts)},
+    [MESSAGE_EPOCHS] = {VALUE(FIELD_EPOCHS, store_epochs.entries)},
+    [MESSAGE_SYNC_ASK] = {VALUE(FIELD_KEY, chunk_request.after),
+                          VALUE(FIELD_COMPLETE, chunk_request.drained),
+                          VALUE(FIELD_TRUNCATED, chunk_request.rebuilding),
+                          VALUE(FIELD_STORE_EPOCH, chunk_request.store_epoch)},
+    [MESSAGE_SYNC_CHUNK] = {VALUE(FIELD_KEY, chunk.last),
+                            VALUE(FIELD_CLOCKS, chunk.clock),
+                            ARRAY(FIELD_KEYS, chunk.keys),
+                            VALUE(FIELD_COMPLETE, chunk.complete)},
+    [MESSAGE_HINT] = {VALUE(FIELD_KEY, key),
+                      ARRAY(FIELD_DOTS, hint.replaced),
+                      ARRAY(FIELD_VERSIONS, hint.versions),
+                      VALUE(FIELD_TARGET, hint.target),
+                      ARRAY(FIELD_BESIDE, hint.beside)},
+    [MESSAGE_SCRUB] = {VALUE(FIELD_COMPLETE, scrub.wants_rebuild),
+                       VALUE(FIELD_TRUNCATED, scrub.no_majority),
+                       VALUE(FIELD_POSITION_END, scrub.wall_ms)},
+    [MESSAGE_SCRUBBED] = {VALUE(FIELD_REASON, scrub_response.reason),
+                          VALUE(FIELD_CLOCKS, scrub_response.clock),
+                          VALUE(FIELD_POSITION, scrub_response.digest),
+                          VALUE(FIELD_POSITION_END, scrub_response.wall_ms),
+                          VALUE(FIELD_COUNTS, scrub_response.checksums)},
+    [MESSAGE_BLOB_ASK] = {VALUE(FIELD_REASON, blob_request.reason),
+                          VALUE(FIELD_POSITION, blob_request.index),
+                          VALUE(FIELD_BLOB, blob_request.ref)},
+    [MESSAGE_BLOB] = {VALUE(FIELD_POSITION, blob_chunk.index),
+                      VALUE(FIELD_BLOB, blob_chunk.ref),
+                      VALUE(FIELD_PIECE, blob_chunk.stored)},
+    [MESSAGE_BLOB_OFFER] = {VALUE(FIELD_BLOB, blob_offer.ref)},
+    [MESSAGE_BLOB_HAVE] = {VALUE(FIELD_REASON, blob_offer_response.reason),
+                           VALUE(FIELD_BLOB, blob_offer_response.ref)},
+    [MESSAGE_STAMPED] = {VALUE(FIELD_REASON, timestamp_response.reason),
+                         VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
+};
+/* clang-format on */
+
 /* -- Writing. */
 
-static void put_clocks(struct buf *out, const struct message *message)
+static void put_clocks(struct buf *out, const struct message_clock *clocks, uint32_t count)
 {
     struct buf encoded;
 
     buf_init(&encoded, SIZE_MAX);
-    pack_array(out, message->clocks_count * 2);
-    for (uint32_t i = 0; i < message->clocks_count; i++) {
+    pack_array(out, count * 2);
+    for (uint32_t i = 0; i < count; i++) {
         buf_clear(&encoded);
-        clock_encode(&message->clocks[i].clock, &encoded);
-        pack_u64(out, message->clocks[i].partition);
+        clock_encode(&clocks[i].clock, &encoded);
+        pack_u64(out, clocks[i].partition);
         pack_bin(out, buf_bytes(&encoded));
     }
     buf_release(&encoded);
 }
 
-static void put_logged(struct buf *out, const struct message *message)
+static void put_logged(struct buf *out, const struct message_logged *logged, uint32_t count)
 {
-    pack_array(out, message->logged_count * 3);
-    for (uint32_t i = 0; i < message->logged_count; i++) {
-        pack_u64(out, message->logged[i].dot.actor);
-        pack_u64(out, message->logged[i].dot.counter);
-        pack_bin(out, message->logged[i].key);
+    pack_array(out, count * 3);
+    for (uint32_t i = 0; i < count; i++) {
+        pack_u64(out, logged[i].dot.actor);
+        pack_u64(out, logged[i].dot.counter);
+        pack_bin(out, logged[i].key);
     }
 }
 
-static void put_keys(struct buf *out, const struct message *message)
+static void put_keys(struct buf *out, const struct message_key *keys, uint32_t count)
 {
-    pack_array(out, message->keys_count * 3);
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        const struct message_key *key = &message->keys[i];
+    pack_array(out, count * 3);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct message_key *key = &keys[i];
         pack_bin(out, key->key);
         wire_put_versions(out, key->versions, key->versions_count);
         wire_put_dots(out, key->residual, key->residual_count);
     }
 }
 
-static void put_listed(struct buf *out, const struct message *message)
+static void put_listed(struct buf *out, const struct message_listed *listed, uint32_t count)
 {
-    pack_array(out, message->listed_count * 3);
-    for (uint32_t i = 0; i < message->listed_count; i++) {
-        pack_bin(out, message->listed[i].user);
-        pack_u64(out, message->listed[i].position);
-        pack_bool(out, message->listed[i].live);
+    pack_array(out, count * 3);
+    for (uint32_t i = 0; i < count; i++) {
+        pack_bin(out, listed[i].user);
+        pack_u64(out, listed[i].position);
+        pack_bool(out, listed[i].live);
     }
 }
 
-/* Bit i: field i is written. What is empty or zero is left out and means just that. */
-static uint32_t fields_of(const struct message *message)
+static const void *value_of(const struct message *message, const struct binding *binding)
 {
-    uint32_t fields = 0;
-
-    fields |= (uint32_t)(message->key.size > 0) << FIELD_KEY;
-    fields |= (uint32_t)(message->dots_count > 0) << FIELD_DOTS;
-    fields |= (uint32_t)message->payloads << FIELD_PAYLOADS;
-    fields |= (uint32_t)(message->statuses.size > 0) << FIELD_STATUSES;
-    fields |= (uint32_t)(message->versions_count > 0) << FIELD_VERSIONS;
-    fields |= (uint32_t)(message->acks.size > 0) << FIELD_ACKS;
-    fields |= (uint32_t)(message->reason != 0) << FIELD_REASON;
-    fields |= (uint32_t)(message->clocks_count > 0) << FIELD_CLOCKS;
-    fields |= (uint32_t)(message->logged_count > 0) << FIELD_LOGGED;
-    fields |= (uint32_t)(message->keys_count > 0) << FIELD_KEYS;
-    fields |= (uint32_t)message->complete << FIELD_COMPLETE;
-    fields |= (uint32_t)message->truncated << FIELD_TRUNCATED;
-    fields |= (uint32_t)(message->type == MESSAGE_FORWARD) << FIELD_OP;
-    fields |= (uint32_t)(message->type == MESSAGE_RESULT) << FIELD_RESULT;
-    fields |= (uint32_t)(message->position > 0) << FIELD_POSITION;
-    fields |= (uint32_t)(message->position_end > 0) << FIELD_POSITION_END;
-    fields |= (uint32_t)(message->count_max > 0) << FIELD_COUNT_MAX;
-    fields |= (uint32_t)(message->database > 0) << FIELD_DATABASE;
-    fields |= (uint32_t)(message->listed_count > 0) << FIELD_LISTED;
-    fields |= (uint32_t)(message->partitions.size > 0) << FIELD_PARTITIONS;
-    fields |= (uint32_t)(message->counts.size > 0) << FIELD_COUNTS;
-    fields |= (uint32_t)(message->epochs.size > 0) << FIELD_EPOCHS;
-    fields |= (uint32_t)(message->digests.size > 0) << FIELD_DIGESTS;
-    fields |= (uint32_t)(message->store_epoch > 0) << FIELD_STORE_EPOCH;
-    fields |= (uint32_t)(message->target > 0) << FIELD_TARGET;
-    fields |= (uint32_t)(message->joined_count > 0) << FIELD_JOINED;
-    fields |= (uint32_t)(message->blob.size > 0) << FIELD_BLOB;
-    fields |= (uint32_t)(message->piece.size > 0) << FIELD_PIECE;
-    fields |= (uint32_t)(message->beside_count > 0) << FIELD_BESIDE;
-    fields |= (uint32_t)(message->type == MESSAGE_FORWARD && message->op.stamp > 0) << FIELD_STAMP;
-    return fields;
+    return (const char *)message + binding->offset;
 }
 
-/* Lists, counts and full sync. */
-static void put_range_field(struct buf *out, const struct message *message, enum field field)
+/* Return the length of an array. A single dot set counts as an array of one, or none if NULL. */
+static uint32_t count_of(const struct message *message, const struct binding *binding)
+{
+    if (binding->count_offset == 0) {
+        return *(const struct message_clock *const *)value_of(message, binding) != NULL;
+    }
+    return *(const uint32_t *)(const void *)((const char *)message + binding->count_offset);
+}
+
+/* Return the value of an integer or boolean field. */
+static uint64_t number_of_field(const void *value, enum field field)
 {
     switch (field) {
-    case FIELD_POSITION:
-        pack_u64(out, message->position);
-        return;
-    case FIELD_POSITION_END:
-        pack_u64(out, message->position_end);
-        return;
-    case FIELD_COUNT_MAX:
-        pack_u64(out, message->count_max);
-        return;
+    case FIELD_PAYLOADS:
+    case FIELD_COMPLETE:
+    case FIELD_TRUNCATED:
+        return *(const bool *)value;
+    case FIELD_REASON:
+        return *(const enum refuse_reason *)value;
     case FIELD_DATABASE:
-        pack_u64(out, message->database);
-        return;
-    case FIELD_LISTED:
-        put_listed(out, message);
-        return;
-    case FIELD_PARTITIONS:
-        pack_bin(out, message->partitions);
-        return;
-    case FIELD_COUNTS:
-        pack_bin(out, message->counts);
-        return;
-    case FIELD_EPOCHS:
-        pack_bin(out, message->epochs);
-        return;
-    case FIELD_DIGESTS:
-        pack_bin(out, message->digests);
-        return;
-    case FIELD_STORE_EPOCH:
-        pack_u64(out, message->store_epoch);
-        return;
+        return *(const uint8_t *)value;
     case FIELD_TARGET:
-        pack_u64(out, message->target);
-        return;
-    case FIELD_JOINED:
-        wire_put_dots(out, message->joined, message->joined_count);
-        return;
-    case FIELD_BLOB:
-        pack_bin(out, message->blob);
-        return;
-    case FIELD_PIECE:
-        pack_bin(out, message->piece);
-        return;
-    case FIELD_BESIDE:
-        wire_put_dots(out, message->beside, message->beside_count);
-        return;
-    case FIELD_STAMP:
-        pack_u64(out, message->op.stamp);
-        return;
+        return *(const uint16_t *)value;
+    case FIELD_COUNT_MAX:
+    case FIELD_STORE_EPOCH:
+        return *(const uint32_t *)value;
     default:
-        ASSERT(false);
+        return *(const uint64_t *)value;
     }
 }
 
-static void put_field(struct buf *out, const struct message *message, enum field field)
+/* A field that is empty, zero or false is omitted. */
+static bool is_present(const struct message *message, const struct binding *binding)
 {
-    switch (field) {
+    const void *value = value_of(message, binding);
+
+    switch (binding->field) {
+    case FIELD_OP:
+    case FIELD_RESULT:
+        return true;
     case FIELD_KEY:
-        pack_bin(out, message->key);
-        return;
+    case FIELD_EPOCHS:
+    case FIELD_STATUSES:
+    case FIELD_ACKS:
+    case FIELD_PARTITIONS:
+    case FIELD_COUNTS:
+    case FIELD_DIGESTS:
+    case FIELD_BLOB:
+    case FIELD_PIECE:
+        return ((const struct bytes *)value)->size > 0;
     case FIELD_DOTS:
-        wire_put_dots(out, message->dots, message->dots_count);
+    case FIELD_JOINED:
+    case FIELD_BESIDE:
+    case FIELD_VERSIONS:
+    case FIELD_CLOCKS:
+    case FIELD_LOGGED:
+    case FIELD_KEYS:
+    case FIELD_LISTED:
+        return count_of(message, binding) > 0;
+    default:
+        return number_of_field(value, binding->field) != 0;
+    }
+}
+
+static void put_field(struct buf *out, const struct message *message, const struct binding *binding)
+{
+    const void *value = value_of(message, binding);
+
+    switch (binding->field) {
+    case FIELD_KEY:
+    case FIELD_EPOCHS:
+    case FIELD_STATUSES:
+    case FIELD_ACKS:
+    case FIELD_PARTITIONS:
+    case FIELD_COUNTS:
+    case FIELD_DIGESTS:
+    case FIELD_BLOB:
+    case FIELD_PIECE:
+        pack_bin(out, *(const struct bytes *)value);
         return;
     case FIELD_PAYLOADS:
-        pack_bool(out, message->payloads);
+    case FIELD_COMPLETE:
+    case FIELD_TRUNCATED:
+        pack_bool(out, *(const bool *)value);
         return;
-    case FIELD_STATUSES:
-        pack_bin(out, message->statuses);
+    case FIELD_DOTS:
+    case FIELD_JOINED:
+    case FIELD_BESIDE:
+        wire_put_dots(out, *(const struct dot *const *)value, count_of(message, binding));
         return;
     case FIELD_VERSIONS:
-        wire_put_versions(out, message->versions, message->versions_count);
-        return;
-    case FIELD_ACKS:
-        pack_bin(out, message->acks);
-        return;
-    case FIELD_REASON:
-        pack_u64(out, message->reason);
+        wire_put_versions(out, *(const struct version *const *)value, count_of(message, binding));
         return;
     case FIELD_CLOCKS:
-        put_clocks(out, message);
+        put_clocks(out, *(const struct message_clock *const *)value, count_of(message, binding));
         return;
     case FIELD_LOGGED:
-        put_logged(out, message);
+        put_logged(out, *(const struct message_logged *const *)value, count_of(message, binding));
         return;
     case FIELD_KEYS:
-        put_keys(out, message);
+        put_keys(out, *(const struct message_key *const *)value, count_of(message, binding));
         return;
-    case FIELD_COMPLETE:
-        pack_bool(out, message->complete);
-        return;
-    case FIELD_TRUNCATED:
-        pack_bool(out, message->truncated);
+    case FIELD_LISTED:
+        put_listed(out, *(const struct message_listed *const *)value, count_of(message, binding));
         return;
     case FIELD_OP:
-        wire_put_op(out, &message->op);
+        wire_put_op(out, value);
         return;
     case FIELD_RESULT:
-        wire_put_result(out, &message->result);
+        wire_put_result(out, value);
         return;
     default:
-        put_range_field(out, message, field);
+        pack_u64(out, number_of_field(value, binding->field));
         return;
     }
 }
 
 void wire_put_message(struct buf *out, const struct message *message)
 {
-    uint32_t fields = fields_of(message);
+    const struct binding *bindings = LAYOUTS[message->type];
+    uint32_t present = 0; /* Bit i: binding i is written. */
     struct frame frame = {
         .type = (uint8_t)message->type,
         .flags = message->question,
@@ -244,20 +327,23 @@ void wire_put_message(struct buf *out, const struct message *message)
         .hlc = message->hlc,
     };
 
+    for (unsigned i = 0; i < FIELDS_MAX && bindings[i].field != 0; i++) {
+        present |= (uint32_t)is_present(message, &bindings[i]) << i;
+    }
     size_t start = wire_begin(out, &frame);
-    pack_map(out, (uint32_t)__builtin_popcount(fields));
-    while (fields != 0) {
-        enum field field = (enum field)__builtin_ctz(fields);
-        fields &= fields - 1;
-        pack_u64(out, field);
-        put_field(out, message, field);
+    pack_map(out, (uint32_t)__builtin_popcount(present));
+    for (; present != 0; present &= present - 1) {
+        const struct binding *binding = &bindings[__builtin_ctz(present)];
+        pack_u64(out, binding->field);
+        put_field(out, message, binding);
     }
     wire_end(out, start);
 }
 
-/* -- Reading. Every array is checked for its shape; a wrong one fails the whole message. */
+/* -- Reading. An array of the wrong shape makes the whole message malformed. */
 
-static void get_clocks(struct unpack *in, struct arena *arena, struct message *message)
+static const struct message_clock *get_clocks(struct unpack *in, struct arena *arena,
+                                              uint32_t *count_out)
 {
     uint32_t count = wire_get_groups(in, 2);
     struct message_clock *clocks = ARENA_ARRAY(arena, struct message_clock, count);
@@ -280,11 +366,11 @@ static void get_clocks(struct unpack *in, struct arena *arena, struct message *m
         clock_release(&clock);
         in->failed = in->failed || bad;
     }
-    message->clocks = clocks;
-    message->clocks_count = count;
+    *count_out = count;
+    return clocks;
 }
 
-/* A stored key that its slot and hash fit. */
+/* Read a stored key. Its slot and hash must match its name. */
 static struct bytes get_key(struct unpack *in)
 {
     struct bytes key = unpack_bin(in);
@@ -294,7 +380,8 @@ static struct bytes get_key(struct unpack *in)
     return key;
 }
 
-static void get_logged(struct unpack *in, struct arena *arena, struct message *message)
+static const struct message_logged *get_logged(struct unpack *in, struct arena *arena,
+                                               uint32_t *count_out)
 {
     uint32_t count = wire_get_groups(in, 3);
     struct message_logged *logged = ARENA_ARRAY(arena, struct message_logged, count);
@@ -303,11 +390,12 @@ static void get_logged(struct unpack *in, struct arena *arena, struct message *m
         logged[i].dot = wire_get_dot(in);
         logged[i].key = get_key(in);
     }
-    message->logged = logged;
-    message->logged_count = count;
+    *count_out = count;
+    return logged;
 }
 
-static void get_keys(struct unpack *in, struct arena *arena, struct message *message)
+static const struct message_key *get_keys(struct unpack *in, struct arena *arena,
+                                          uint32_t *count_out)
 {
     uint32_t count = wire_get_groups(in, 3);
     struct message_key *keys = ARENA_ARRAY(arena, struct message_key, count);
@@ -317,11 +405,12 @@ static void get_keys(struct unpack *in, struct arena *arena, struct message *mes
         keys[i].versions = wire_get_versions(in, arena, &keys[i].versions_count);
         keys[i].residual = wire_get_dots(in, arena, &keys[i].residual_count);
     }
-    message->keys = keys;
-    message->keys_count = count;
+    *count_out = count;
+    return keys;
 }
 
-static void get_listed(struct unpack *in, struct arena *arena, struct message *message)
+static const struct message_listed *get_listed(struct unpack *in, struct arena *arena,
+                                               uint32_t *count_out)
 {
     uint32_t count = wire_get_groups(in, 3);
     struct message_listed *listed = ARENA_ARRAY(arena, struct message_listed, count);
@@ -332,120 +421,121 @@ static void get_listed(struct unpack *in, struct arena *arena, struct message *m
         listed[i].live = unpack_bool(in);
         in->failed = in->failed || listed[i].user.size > KEY_USER_MAX;
     }
-    message->listed = listed;
-    message->listed_count = count;
+    *count_out = count;
+    return listed;
 }
 
-/* Lists, counts and full sync. */
-static void get_range_field(struct unpack *in, struct arena *arena, struct message *message,
-                            uint64_t field)
+static void get_array(struct unpack *in, struct arena *arena, enum field field, void *value,
+                      uint32_t *count)
 {
     switch (field) {
-    case FIELD_POSITION:
-        message->position = unpack_u64(in);
+    case FIELD_VERSIONS:
+        *(const struct version **)value = wire_get_versions(in, arena, count);
         return;
-    case FIELD_POSITION_END:
-        message->position_end = unpack_u64(in);
+    case FIELD_CLOCKS:
+        *(const struct message_clock **)value = get_clocks(in, arena, count);
         return;
-    case FIELD_COUNT_MAX:
-        message->count_max = (uint32_t)(unpack_u64(in) & 0xffffff);
+    case FIELD_LOGGED:
+        *(const struct message_logged **)value = get_logged(in, arena, count);
         return;
-    case FIELD_DATABASE:
-        message->database = (uint8_t)(unpack_u64(in) & 0xf);
+    case FIELD_KEYS:
+        *(const struct message_key **)value = get_keys(in, arena, count);
         return;
     case FIELD_LISTED:
-        get_listed(in, arena, message);
-        return;
-    case FIELD_PARTITIONS:
-        message->partitions = unpack_bin(in);
-        return;
-    case FIELD_COUNTS:
-        message->counts = unpack_bin(in);
-        return;
-    case FIELD_EPOCHS:
-        message->epochs = unpack_bin(in);
-        in->failed = in->failed || message->epochs.size % 6 != 0;
-        return;
-    case FIELD_DIGESTS:
-        message->digests = unpack_bin(in);
-        return;
-    case FIELD_STORE_EPOCH:
-        message->store_epoch = (uint32_t)(unpack_u64(in) & UINT32_MAX);
-        return;
-    case FIELD_TARGET:
-        message->target = (uint16_t)(unpack_u64(in) & UINT16_MAX);
-        return;
-    case FIELD_JOINED:
-        message->joined = wire_get_dots(in, arena, &message->joined_count);
-        return;
-    case FIELD_BLOB:
-        message->blob = unpack_bin(in);
-        return;
-    case FIELD_PIECE:
-        message->piece = unpack_bin(in);
-        return;
-    case FIELD_BESIDE:
-        message->beside = wire_get_dots(in, arena, &message->beside_count);
-        return;
-    case FIELD_STAMP:
-        message->op.stamp = unpack_u64(in);
+        *(const struct message_listed **)value = get_listed(in, arena, count);
         return;
     default:
-        unpack_skip(in);
-        return; /* A newer version's field. */
+        *(const struct dot **)value = wire_get_dots(in, arena, count);
+        return;
+    }
+}
+
+/* Read an integer field. Bits beyond the field's range are ignored. */
+static void get_number(struct unpack *in, enum field field, void *value)
+{
+    uint64_t number = unpack_u64(in);
+
+    switch (field) {
+    case FIELD_REASON:
+        *(enum refuse_reason *)value = (enum refuse_reason)(number & 0xff);
+        return;
+    case FIELD_DATABASE:
+        *(uint8_t *)value = (uint8_t)(number & 0xf);
+        return;
+    case FIELD_TARGET:
+        *(uint16_t *)value = (uint16_t)number;
+        return;
+    case FIELD_COUNT_MAX:
+        *(uint32_t *)value = (uint32_t)(number & 0xffffff);
+        return;
+    case FIELD_STORE_EPOCH:
+        *(uint32_t *)value = (uint32_t)number;
+        return;
+    default:
+        *(uint64_t *)value = number;
+        return;
     }
 }
 
 static void get_field(struct unpack *in, struct arena *arena, struct message *message,
-                      uint64_t field)
+                      const struct binding *binding)
 {
-    switch (field) {
-    case FIELD_KEY:
-        message->key = get_key(in);
-        return;
-    case FIELD_DOTS:
-        message->dots = wire_get_dots(in, arena, &message->dots_count);
-        return;
-    case FIELD_PAYLOADS:
-        message->payloads = unpack_bool(in);
-        return;
-    case FIELD_STATUSES:
-        message->statuses = unpack_bin(in);
-        return;
-    case FIELD_VERSIONS:
-        message->versions = wire_get_versions(in, arena, &message->versions_count);
-        return;
-    case FIELD_ACKS:
-        message->acks = unpack_bin(in);
-        return;
-    case FIELD_REASON:
-        message->reason = (enum refuse_reason)(unpack_u64(in) & 0xff);
-        return;
-    case FIELD_CLOCKS:
-        get_clocks(in, arena, message);
-        return;
-    case FIELD_LOGGED:
-        get_logged(in, arena, message);
-        return;
-    case FIELD_KEYS:
-        get_keys(in, arena, message);
-        return;
-    case FIELD_COMPLETE:
-        message->complete = unpack_bool(in);
-        return;
-    case FIELD_TRUNCATED:
-        message->truncated = unpack_bool(in);
-        return;
-    case FIELD_OP:
-        wire_get_op(in, arena, &message->op);
-        return;
-    case FIELD_RESULT:
-        wire_get_result(in, arena, &message->result);
-        return;
-    default:
-        get_range_field(in, arena, message, field);
+    void *value = (char *)message + binding->offset;
+
+    if (binding->count_offset != 0) {
+        get_array(in, arena, binding->field, value,
+                  (void *)((char *)message + binding->count_offset));
         return;
     }
+    switch (binding->field) {
+    case FIELD_KEY:
+        *(struct bytes *)value = get_key(in);
+        return;
+    case FIELD_STATUSES:
+    case FIELD_ACKS:
+    case FIELD_PARTITIONS:
+    case FIELD_COUNTS:
+    case FIELD_DIGESTS:
+    case FIELD_BLOB:
+    case FIELD_PIECE:
+        *(struct bytes *)value = unpack_bin(in);
+        return;
+    case FIELD_EPOCHS:
+        *(struct bytes *)value = unpack_bin(in);
+        in->failed = in->failed || ((struct bytes *)value)->size % 6 != 0;
+        return;
+    case FIELD_PAYLOADS:
+    case FIELD_COMPLETE:
+    case FIELD_TRUNCATED:
+        *(bool *)value = unpack_bool(in);
+        return;
+    case FIELD_CLOCKS: {
+        uint32_t count;
+        const struct message_clock *clocks = get_clocks(in, arena, &count);
+        *(const struct message_clock **)value = count == 1 ? clocks : NULL;
+        return;
+    }
+    case FIELD_OP:
+        wire_get_op(in, arena, value);
+        return;
+    case FIELD_RESULT:
+        wire_get_result(in, arena, value);
+        return;
+    default:
+        get_number(in, binding->field, value);
+        return;
+    }
+}
+
+/* Return NULL if messages of this type have no such field. */
+static const struct binding *find_binding(enum message_type type, uint64_t field)
+{
+    for (unsigned i = 0; i < FIELDS_MAX && LAYOUTS[type][i].field != 0; i++) {
+        if (LAYOUTS[type][i].field == field) {
+            return &LAYOUTS[type][i];
+        }
+    }
+    return NULL;
 }
 
 enum err wire_get_message(const struct frame *frame, struct arena *arena, struct message *message)
@@ -453,19 +543,23 @@ enum err wire_get_message(const struct frame *frame, struct arena *arena, struct
     if (frame->type < MESSAGE_ASK || frame->type >= MESSAGE_END) {
         return ERR_UNSUPPORTED;
     }
-    *message = (struct message){
-        .type = (enum message_type)frame->type,
-        .partition = frame->partition,
-        .request = frame->request,
-        .epoch = frame->epoch,
-        .hlc = frame->hlc,
-        .question = frame->flags,
-    };
+    memset(message, 0, sizeof(*message)); /* An initializer need not clear the whole union. */
+    message->type = (enum message_type)frame->type;
+    message->partition = frame->partition;
+    message->request = frame->request;
+    message->epoch = frame->epoch;
+    message->hlc = frame->hlc;
+    message->question = frame->flags;
+
     struct unpack in = unpack_of(frame->body, arena);
     uint32_t fields = unpack_map(&in);
     for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        get_field(&in, arena, message, field);
+        const struct binding *binding = find_binding(message->type, unpack_u64(&in));
+        if (binding != NULL) {
+            get_field(&in, arena, message, binding);
+        } else {
+            unpack_skip(&in); /* A newer version may have added the field. */
+        }
     }
     if (!unpack_done(&in) || !message_is_whole(message)) {
         return ERR_MALFORMED;

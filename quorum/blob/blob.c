@@ -297,9 +297,9 @@ static void tell(struct blobs *blobs, const struct blob_reading *reading, struct
     blob_ref_encode(&reading->ref, ref);
     struct message message = {.type = MESSAGE_BLOB,
                               .request = reading->reader.request,
-                              .position = reading->index,
-                              .blob = {ref, sizeof(ref)},
-                              .piece = good ? stored : piece};
+                              .blob_chunk.index = reading->index,
+                              .blob_chunk.ref = {ref, sizeof(ref)},
+                              .blob_chunk.stored = good ? stored : piece};
     send_message(blobs->env, reading->reader.member, &message);
 }
 

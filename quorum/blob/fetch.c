@@ -36,18 +36,45 @@ struct refs {
     unsigned lost;    /* or nobody has them. */
 };
 
-static void send_about(struct blobs *blobs, uint16_t member, enum message_type type,
-                       const struct blob *blob, uint32_t index, enum refuse_reason reason)
+static void send_offer(struct blobs *blobs, uint16_t member, const struct blob *blob)
 {
     uint8_t ref[BLOB_REF_SIZE];
-
-    blob_ref_encode(&blob->ref, ref);
-    struct message message = {.type = type,
+    struct message message = {.type = MESSAGE_BLOB_OFFER,
                               .partition = blob->partition,
                               .request = blob->asked,
-                              .position = index,
-                              .reason = reason,
-                              .blob = {ref, sizeof(ref)}};
+                              .blob_offer.ref = {ref, sizeof(ref)}};
+
+    blob_ref_encode(&blob->ref, ref);
+    send_message(blobs->env, member, &message);
+}
+
+/* `reason` is 0 if the value is durable here. */
+static void send_offer_response(struct blobs *blobs, uint16_t member, const struct blob *blob,
+                                enum refuse_reason reason)
+{
+    uint8_t ref[BLOB_REF_SIZE];
+    struct message message = {.type = MESSAGE_BLOB_HAVE,
+                              .partition = blob->partition,
+                              .request = blob->asked,
+                              .blob_offer_response.ref = {ref, sizeof(ref)},
+                              .blob_offer_response.reason = reason};
+
+    blob_ref_encode(&blob->ref, ref);
+    send_message(blobs->env, member, &message);
+}
+
+static void send_request(struct blobs *blobs, uint16_t member, const struct blob *blob,
+                         uint32_t index)
+{
+    uint8_t ref[BLOB_REF_SIZE];
+    struct message message = {.type = MESSAGE_BLOB_ASK,
+                              .partition = blob->partition,
+                              .request = blob->asked,
+                              .blob_request.ref = {ref, sizeof(ref)},
+                              .blob_request.index = index,
+                              .blob_request.reason = blob->whole ? REFUSE_UNREADABLE : 0};
+
+    blob_ref_encode(&blob->ref, ref);
     send_message(blobs->env, member, &message);
 }
 
@@ -137,8 +164,7 @@ static void ask(struct blobs *blobs, struct blob *blob)
     while (blob->asked_end < end && blob->ask_at_ns <= env->now.ns && has_room(blobs, member)) {
         uint32_t index = blob->asked_end++;
         if (blob->whole || (blob->ahead >> (index - blob->have) & 1) == 0) {
-            send_about(blobs, member, MESSAGE_BLOB_ASK, blob, index,
-                       blob->whole ? REFUSE_UNREADABLE : 0);
+            send_request(blobs, member, blob, index);
             blob->ask_at_ns = blob_throttle(blobs, blob->ref.piece_size);
             if (blob->open++ == 0) {
                 blob->asked_ns = blob->heard_ns = env->now.ns;
@@ -243,7 +269,7 @@ static void go_on(struct blobs *blobs, struct blob *blob)
 static void on_piece(struct blobs *blobs, struct blob *blob, const struct message *message)
 {
     struct bytes piece;
-    uint64_t index = message->position;
+    uint64_t index = message->blob_chunk.index;
     bool awaited = blob->whole ? index == blob->mend_index
                                : index >= blob->have && index < blob->asked_end &&
                                      (blob->ahead >> (index - blob->have) & 1) == 0;
@@ -251,7 +277,7 @@ static void on_piece(struct blobs *blobs, struct blob *blob, const struct messag
     if (blob->asked != message->request || blob->asked == 0 || !awaited) {
         return; /* Of a question that was given up. */
     }
-    if (!blob_piece_check(&blob->ref, (uint32_t)index, message->piece, &piece)) {
+    if (!blob_piece_check(&blob->ref, (uint32_t)index, message->blob_chunk.stored, &piece)) {
         blob->tries++;
         unask(blobs, blob);
         blob_wake(blobs, blob, blobs->env->now.ns);
@@ -260,13 +286,13 @@ static void on_piece(struct blobs *blobs, struct blob *blob, const struct messag
     blobs->env->stats.blob_pieces_fetched++;
     note_piece(blobs, blob);
     if (blob->whole) {
-        blob_put_at(blobs, blob, blob->mend_index, message->piece);
+        blob_put_at(blobs, blob, blob->mend_index, message->blob_chunk.stored);
         blob->wanted = false;
         unask(blobs, blob);
         return;
     }
     /* With the checksum that it came with. */
-    blob_put(blobs, blob, (uint32_t)index, message->piece);
+    blob_put(blobs, blob, (uint32_t)index, message->blob_chunk.stored);
     blob->asked_end = MAX(blob->asked_end, blob->have); /* Those behind it were here. */
     go_on(blobs, blob);
 }
@@ -299,7 +325,7 @@ static void offer(struct blobs *blobs, struct blob *blob)
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] != env->options.self && env->members[owners[i]].live) {
             blob->offered[blob->offered_count++] = owners[i];
-            send_about(blobs, owners[i], MESSAGE_BLOB_OFFER, blob, 0, 0);
+            send_offer(blobs, owners[i], blob);
         }
     }
     spread_end_if_done(blobs, blob);
@@ -314,7 +340,7 @@ void blobs_on_member(struct blobs *blobs, uint16_t member, bool fresh)
         }
         for (unsigned i = 0; blob->spread_token != 0 && i < blob->offered_count; i++) {
             if (blob->offered[i] == member) {
-                send_about(blobs, member, MESSAGE_BLOB_OFFER, blob, 0, 0);
+                send_offer(blobs, member, blob);
             }
         }
     }
@@ -371,7 +397,7 @@ static void on_offer(struct blobs *blobs, struct blob *blob, uint16_t from)
         known = known || blob->askers[i] == from;
     }
     if (blob->whole || (!known && blob->askers_count == ARRAY_COUNT(blob->askers))) {
-        send_about(blobs, from, MESSAGE_BLOB_HAVE, blob, 0, blob->whole ? 0 : REFUSE_BUSY);
+        send_offer_response(blobs, from, blob, blob->whole ? 0 : REFUSE_BUSY);
         return;
     }
     if (!known) {
@@ -390,16 +416,17 @@ static void on_ask(struct blobs *blobs, uint16_t from, const struct message *mes
         /* It may have been replaced since its record was read. */
         blob->keep_until_ns = MAX(blob->keep_until_ns, env->now.ns + BLOB_GRACE_S * SECOND);
     }
-    if (blob != NULL && blob->whole && message->position < blob->pieces &&
+    if (blob != NULL && blob->whole && message->blob_request.index < blob->pieces &&
         blobs->reads.count < READS_MAX) {
-        const struct blob_reader reader = {from, message->reason != 0, message->request};
-        blob_read(blobs, blob, (uint32_t)message->position, &reader);
+        const struct blob_reader reader = {from, message->blob_request.reason != 0,
+                                           message->request};
+        blob_read(blobs, blob, (uint32_t)message->blob_request.index, &reader);
         return;
     }
     struct message none = {.type = MESSAGE_BLOB,
                            .request = message->request,
-                           .position = message->position,
-                           .blob = message->blob};
+                           .blob_chunk.index = message->blob_request.index,
+                           .blob_chunk.ref = message->blob_request.ref};
     send_message(env, from, &none);
 }
 
@@ -407,7 +434,7 @@ void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *m
 {
     struct blob_ref ref;
 
-    if (!blob_ref_decode(message->blob, &ref)) {
+    if (!blob_ref_decode(message_blob_ref(message), &ref)) {
         return;
     }
     struct blob *blob = blob_find(blobs, &ref);
@@ -420,12 +447,12 @@ void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *m
             on_offer(blobs, blob, from);
         } else {
             struct blob nothing = {.ref = ref, .partition = message->partition};
-            send_about(blobs, from, MESSAGE_BLOB_HAVE, &nothing, 0, REFUSE_NO_ROOM);
+            send_offer_response(blobs, from, &nothing, REFUSE_NO_ROOM);
         }
     } else if (blob != NULL && message->type == MESSAGE_BLOB) {
         on_piece(blobs, blob, message);
     } else if (blob != NULL) {
-        on_have(blobs, blob, from, message->reason == 0);
+        on_have(blobs, blob, from, message->blob_offer_response.reason == 0);
     }
 }
 
@@ -502,15 +529,17 @@ static struct refs refs_of(struct blobs *blobs, uint16_t from, const struct mess
 {
     struct refs refs = {0};
     struct blob_ref ref;
+    uint32_t versions_count, keys_count;
+    const struct version *versions = message_versions(message, &versions_count);
+    const struct message_key *keys = message_keys(message, &keys_count);
 
-    look_at_versions(blobs, from, message, message->versions, message->versions_count, fetch,
-                     &refs);
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        look_at_versions(blobs, from, message, message->keys[i].versions,
-                         message->keys[i].versions_count, fetch, &refs);
+    look_at_versions(blobs, from, message, versions, versions_count, fetch, &refs);
+    for (uint32_t i = 0; i < keys_count; i++) {
+        look_at_versions(blobs, from, message, keys[i].versions, keys[i].versions_count, fetch,
+                         &refs);
     }
-    if (message->type == MESSAGE_FORWARD && message->op.large &&
-        blob_ref_decode(message->op.value, &ref)) {
+    if (message->type == MESSAGE_FORWARD && message->forward.op.large &&
+        blob_ref_decode(message->forward.op.value, &ref)) {
         look_at(blobs, from, message, &ref, fetch, &refs);
     }
     if (message->type == MESSAGE_RESULT) {
@@ -549,7 +578,7 @@ void blob_settled(struct blobs *blobs, struct blob *blob, bool whole)
     blob->wanted = false;
     unask(blobs, blob);
     for (unsigned i = 0; i < blob->askers_count; i++) {
-        send_about(blobs, blob->askers[i], MESSAGE_BLOB_HAVE, blob, 0, whole ? 0 : REFUSE_BUSY);
+        send_offer_response(blobs, blob->askers[i], blob, whole ? 0 : REFUSE_BUSY);
     }
     blob->askers_count = 0;
     if (whole && blob->spread_token != 0) {

@@ -61,14 +61,14 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
         .partition = request->partition,
         .request = request->id,
         .key = request->op.key,
-        .op = request->op,
-        .position = env->now.ns / 1000000,
+        .forward.op = request->op,
+        .forward.sent_ms = env->now.ns / 1000000,
     };
 
     request->state = REQUEST_FORWARDED;
     request->forward.to = request->owners[owner];
     request->epoch = env->replicas[request->partition].epoch;
-    message.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
+    message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
     env->stats.forwarded++;
     latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT], request->id,
                  env->now.ns);
@@ -181,11 +181,12 @@ uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
     const struct lag *lag = &env->members[from].lag;
     uint64_t now_ns = env->now.ns;
     uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
-    uint64_t waits_ns = (uint64_t)message->op.timeout_ms * 1000000;
-    int64_t clock = (int64_t)(MIN(message->position, (uint64_t)INT64_MAX / 4000000) * 1000000);
-    bool known = lag->known && message->position != 0 && !MUTANT(forward_lag_ignored);
+    uint64_t waits_ns = (uint64_t)message->forward.op.timeout_ms * 1000000;
+    int64_t clock =
+        (int64_t)(MIN(message->forward.sent_ms, (uint64_t)INT64_MAX / 4000000) * 1000000);
+    bool known = lag->known && message->forward.sent_ms != 0 && !MUTANT(forward_lag_ignored);
 
-    if (!op_is_write(message->op.kind) || MUTANT(forward_age_ignored)) {
+    if (!op_is_write(message->forward.op.kind) || MUTANT(forward_age_ignored)) {
         return 0;
     }
     if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + WOKE_NS) {
@@ -194,7 +195,7 @@ uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
     if (known && clock + lag->least_ns > (int64_t)(now_ns + WOKE_NS)) {
         return now_ns - 1; /* Sent later than now: our clock has stood still with its machine. */
     }
-    if (message->op.large) {
+    if (message->forward.op.large) {
         return 0;
     }
     if (!known) {
@@ -225,7 +226,7 @@ void request_leave(struct coordinator *coordinator, struct request *request,
         .type = MESSAGE_REFUSE,
         .partition = request->partition,
         .request = request->origin.id,
-        .reason = reason,
+        .refusal.reason = reason,
     };
     send_message(coordinator->env, request->origin.member, &message);
     request_unlink(coordinator, request);

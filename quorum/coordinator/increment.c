@@ -113,8 +113,8 @@ static bool is_lost_counter(const struct request *request, const struct object *
 {
     const struct version *version = object_find(own, dot);
 
-    for (uint32_t i = 0; i < message->dots_count; i++) {
-        if (dot_equal(message->dots[i], dot)) {
+    for (uint32_t i = 0; i < message->write.replaced_count; i++) {
+        if (dot_equal(message->write.replaced[i], dot)) {
             return false;
         }
     }
@@ -132,19 +132,20 @@ static bool is_lost_counter(const struct request *request, const struct object *
 static uint32_t replace_lost(struct request *request, const struct merged *merged,
                              const struct object *own, struct message *message)
 {
-    uint32_t room = message->dots_count + merged->lost_count, count = message->dots_count;
+    uint32_t room = message->write.replaced_count + merged->lost_count,
+             count = message->write.replaced_count;
     struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, room + 1);
 
     if (count > 0) {
-        memcpy(dots, message->dots, count * sizeof(dots[0]));
+        memcpy(dots, message->write.replaced, count * sizeof(dots[0]));
     }
     for (uint32_t i = 0; i < merged->lost_count; i++) {
         dots[count] = merged->lost[i];
         count += is_lost_counter(request, own, message, merged->lost[i]);
     }
-    uint32_t lost = count - message->dots_count;
-    message->dots = dots;
-    message->dots_count = count;
+    uint32_t lost = count - message->write.replaced_count;
+    message->write.replaced = dots;
+    message->write.replaced_count = count;
     return lost;
 }
 
@@ -162,23 +163,23 @@ void write_take_along(struct coordinator *coordinator, struct request *request,
         return;
     }
     struct version *versions = ARENA_ARRAY(&request->arena, struct version, count + 1);
-    versions[0] = message->versions[0];
-    message->versions = versions;
+    versions[0] = message->write.versions[0];
+    message->write.versions = versions;
     for (uint32_t i = 0; i < count; i++) {
         const struct version *seen = &merged->object.versions[i];
         bool replaced = false;
-        for (uint32_t j = 0; j < message->dots_count; j++) {
-            replaced = replaced || dot_equal(message->dots[j], seen->dot);
+        for (uint32_t j = 0; j < message->write.replaced_count; j++) {
+            replaced = replaced || dot_equal(message->write.replaced[j], seen->dot);
         }
         if (!replaced) {
-            versions[message->versions_count] = *seen;
-            versions[message->versions_count++].payload =
+            versions[message->write.versions_count] = *seen;
+            versions[message->write.versions_count++].payload =
                 arena_copy_bytes(&request->arena, seen->payload);
         }
     }
     uint32_t lost = replace_lost(request, merged, object, message);
     (void)partition_repair(&coordinator->vnodes->partitions[request->partition], object,
-                           versions + 1, message->versions_count - 1,
-                           message->dots + message->dots_count - lost, lost,
+                           versions + 1, message->write.versions_count - 1,
+                           message->write.replaced + message->write.replaced_count - lost, lost,
                            &coordinator->env->step);
 }

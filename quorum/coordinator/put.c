@@ -211,14 +211,15 @@ static void put_beside(struct request *request, const struct object *object,
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_STRING && !dot_equal(version->dot, message->versions->dot) &&
+        if (version->kind == VERSION_STRING &&
+            !dot_equal(version->dot, message->write.versions->dot) &&
             !MUTANT(siblings_not_listed)) {
-            beside[message->beside_count++] = version->dot;
+            beside[message->write.beside_count++] = version->dot;
             lasting = lasting && version->expiry_ms == 0;
         }
     }
-    message->beside = beside;
-    message->complete = message->beside_count > 0 && lasting;
+    message->write.beside = beside;
+    message->write.beside_lasting = message->write.beside_count > 0 && lasting;
 }
 
 void put_write(struct coordinator *coordinator, struct request *request,
@@ -252,10 +253,10 @@ void put_write(struct coordinator *coordinator, struct request *request,
     bool fresh = partition_apply(partition, &object, version, replaced, replaced_count,
                                  &coordinator->env->step);
     ASSERT(fresh);
-    message->versions = version;
-    message->versions_count = 1;
-    message->dots = replaced;
-    message->dots_count = replaced_count;
+    message->write.versions = version;
+    message->write.versions_count = 1;
+    message->write.replaced = replaced;
+    message->write.replaced_count = replaced_count;
     if (counts || touch) {
         write_take_along(coordinator, request, merged, &object, message);
     }
@@ -290,15 +291,15 @@ uint64_t put_back(struct coordinator *coordinator, struct request *request,
     message->partition = request->partition;
     message->request = request->id;
     message->key = request->op.key;
-    message->versions = versions;
-    message->versions_count = count;
-    message->dots =
+    message->repair.versions = versions;
+    message->repair.versions_count = count;
+    message->repair.obsolete =
         arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot));
-    message->dots_count = merged->lost_count;
-    message->complete = merged->vanished;
+    message->repair.obsolete_count = merged->lost_count;
+    message->repair.loss_detected = merged->vanished;
     request->write.round = message;
-    bool changed = partition_repair(partition, &object, versions, count, message->dots,
-                                    message->dots_count, &env->step);
+    bool changed = partition_repair(partition, &object, versions, count, message->repair.obsolete,
+                                    message->repair.obsolete_count, &env->step);
     if (changed) {
         hlc_observe(env, merged->timestamp_max);
         store_save(coordinator->store, request->op.key, &object, before);

@@ -128,16 +128,18 @@ void request_on_answer(struct coordinator *coordinator, uint16_t from,
     bool payloads = request_wants_payloads(request);
     /* A second copy of an earlier answer would pass for one about other dots. */
     bool fits = message->question == answer->question &&
-                (message->statuses.size == 0 || message->statuses.size == answer->asked_count);
-    for (uint32_t i = 0; i < message->versions_count; i++) {
-        fits = fits && !(payloads && message->versions[i].payload_absent);
+                (message->read_response.statuses.size == 0 ||
+                 message->read_response.statuses.size == answer->asked_count);
+    for (uint32_t i = 0; i < message->read_response.versions_count; i++) {
+        fits = fits && !(payloads && message->read_response.versions[i].payload_absent);
     }
     if ((request->query.asked & bit) == 0 || (request->query.answered & bit) != 0 || !fits) {
         return;
     }
     struct version *versions =
-        arena_copy(&request->arena, message->versions, message->versions_count * sizeof(*versions));
-    for (uint32_t i = 0; i < message->versions_count; i++) {
+        arena_copy(&request->arena, message->read_response.versions,
+                   message->read_response.versions_count * sizeof(*versions));
+    for (uint32_t i = 0; i < message->read_response.versions_count; i++) {
         struct blob_ref ref;
         versions[i].payload = arena_copy_bytes(&request->arena, versions[i].payload);
         hlc_observe(env, versions[i].timestamp);
@@ -146,20 +148,20 @@ void request_on_answer(struct coordinator *coordinator, uint16_t from,
         }
     }
     note_time(coordinator, request, from);
-    request_learn(request, versions, message->versions_count);
+    request_learn(request, versions, message->read_response.versions_count);
     answer->answered = true;
-    answer->doubts = message->truncated;
-    if (message->clocks_count == 1) {
-        const struct clock *clock = &message->clocks[0].clock;
+    answer->doubts = message->read_response.may_lack;
+    if (message->read_response.clock != NULL) {
+        const struct clock *clock = &message->read_response.clock->clock;
         struct clock *copy = arena_copy(&request->arena, clock, sizeof(*clock));
         copy->intervals = arena_copy(&request->arena, clock->intervals,
                                      clock->count * sizeof(clock->intervals[0]));
         answer->clock = copy;
-        answer->empty = message->complete;
+        answer->empty = message->read_response.nothing_to_flush;
     }
-    answer->statuses = arena_copy_bytes(&request->arena, message->statuses);
+    answer->statuses = arena_copy_bytes(&request->arena, message->read_response.statuses);
     answer->versions = versions;
-    answer->versions_count = message->versions_count;
+    answer->versions_count = message->read_response.versions_count;
     request->query.answered |= bit;
     /* While our own record is being read the answer is kept: there is nothing to start. */
     if (request->state == REQUEST_ASKING && request_is_answered(coordinator, request)) {

@@ -20,12 +20,12 @@ void request_ask(struct coordinator *coordinator, struct request *request, unsig
         .partition = request->partition,
         .request = request->id,
         .key = request->op.key,
-        .dots = request->query.mine,
-        .dots_count = request->query.mine_count,
-        .payloads = request_wants_payloads(request),
+        .read.dots = request->query.mine,
+        .read.dots_count = request->query.mine_count,
+        .read.want_payloads = request_wants_payloads(request),
         .question = ++request->query.questions,
-        .position = wall_clock_reported_ms(env),
-        .complete = request->op.kind == OP_SETTLE,
+        .read.wall_ms = wall_clock_reported_ms(env),
+        .read.want_clock = request->op.kind == OP_SETTLE,
     };
 
     ASSERT(owner != request->self);

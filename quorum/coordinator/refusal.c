@@ -21,7 +21,7 @@ static void latencies_refused(struct member *member, const struct message *refus
     for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
         latency_heard(&member->latencies[kind], refuse->request & ~HINT_ID, now_ns);
     }
-    if (refuse->reason == REFUSE_BUSY) {
+    if (refuse->refusal.reason == REFUSE_BUSY) {
         latency_busy(&member->latencies[LATENCY_ANSWER], now_ns);
     }
 }
@@ -66,25 +66,26 @@ void request_on_refuse(struct coordinator *coordinator, uint16_t from,
     int owner = replica_index(env, message->partition, from);
 
     latencies_refused(&env->members[from], message, env->now.ns);
-    if (message->reason == REFUSE_EPOCH) {
+    if (message->refusal.reason == REFUSE_EPOCH) {
         on_newer_epoch(coordinator, request, from, message);
         return;
     }
-    if (message->reason == REFUSE_SYNCING) {
+    if (message->refusal.reason == REFUSE_SYNCING) {
         health_note_peer_syncing(coordinator->health, message->partition, from, true);
     }
     if (request != NULL && request->state == REQUEST_FORWARDED && request->forward.to == from &&
         message->question == 0) { /* For any reason, also one of a newer version. */
         request->failed |= owner >= 0 ? 1U << owner : 0;
-        request->stamped.stale = request->stamped.stale || message->reason == REFUSE_STAMP;
+        request->stamped.stale = request->stamped.stale || message->refusal.reason == REFUSE_STAMP;
         request_forward(coordinator, request); /* Nothing was applied there: another coordinates. */
         return;
     }
-    if (message->reason == REFUSE_NO_ROOM && env->members[from].room == ROOM_ENOUGH) {
+    if (message->refusal.reason == REFUSE_NO_ROOM && env->members[from].room == ROOM_ENOUGH) {
         member_set_disk_space(env, from, ROOM_SHORT); /* Until its next ping says more. */
     }
-    bool round = message->reason == REFUSE_NO_ROOM || message->reason == REFUSE_BUSY;
-    bool lacks = message->reason == REFUSE_VALUE && owner >= 0;
+    bool round =
+        message->refusal.reason == REFUSE_NO_ROOM || message->refusal.reason == REFUSE_BUSY;
+    bool lacks = message->refusal.reason == REFUSE_VALUE && owner >= 0;
     if (request != NULL && request->state == REQUEST_WRITING && lacks) {
         send_message(env, from, request->write.round); /* Whole, this time. */
         return;
@@ -103,7 +104,7 @@ void request_on_refuse(struct coordinator *coordinator, uint16_t from,
         return;
     }
     request_owner_failed(coordinator, request, (unsigned)owner,
-                         message->reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
-                         : message->reason == REFUSE_BUSY     ? OUTCOME_BUSY
-                                                              : OUTCOME_NO_QUORUM);
+                         message->refusal.reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
+                         : message->refusal.reason == REFUSE_BUSY     ? OUTCOME_BUSY
+                                                                      : OUTCOME_NO_QUORUM);
 }

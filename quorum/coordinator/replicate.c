@@ -19,18 +19,18 @@ void request_send_to(struct coordinator *coordinator, struct request *request, u
 
     latency_sent(&env->members[request->owners[owner]].latencies[LATENCY_ACK], request->id,
                  env->now.ns);
-    if (round->type != MESSAGE_DELTA || round->versions_count > 1 ||
-        (round->versions[0].flags & VERSION_TOUCHED) == 0 ||
-        round->versions[0].kind == VERSION_TOMBSTONE) {
+    if (round->type != MESSAGE_DELTA || round->write.versions_count > 1 ||
+        (round->write.versions[0].flags & VERSION_TOUCHED) == 0 ||
+        round->write.versions[0].kind == VERSION_TOMBSTONE) {
         send_message(env, request->owners[owner], round);
         return;
     }
     /* An EXPIRE alone does not carry the value about: see REFUSE_VALUE. */
     struct message message = *round;
-    struct version version = round->versions[0];
+    struct version version = round->write.versions[0];
     version.payload = (struct bytes){NULL, 0};
     version.payload_absent = true;
-    message.versions = &version;
+    message.write.versions = &version;
     send_message(env, request->owners[owner], &message);
 }
 

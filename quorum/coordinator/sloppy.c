@@ -88,14 +88,25 @@ static uint16_t sloppy_next(const struct coordinator *coordinator, const struct 
 
 static void sloppy_send_to(struct coordinator *coordinator, struct request *request, unsigned owner)
 {
-    struct message hint = *request->write.round;
+    const struct message *round = request->write.round;
+    const struct message hint = {
+        .type = MESSAGE_HINT,
+        .partition = round->partition,
+        .request = round->request | HINT_ID,
+        .key = round->key,
+        .hint =
+            {
+                .versions = round->write.versions,
+                .versions_count = 1,
+                .replaced = round->write.replaced,
+                .replaced_count = round->write.replaced_count,
+                .beside = round->write.beside,
+                .beside_count = round->write.beside_count,
+                .target = request->owners[owner],
+            },
+    };
 
-    hint.type = MESSAGE_HINT;
-    hint.complete = false;
-    hint.request |= HINT_ID;
-    hint.versions_count = 1;
-    hint.target = request->owners[owner];
-    if (MUTANT(delete_leaves_no_hint) && hint.versions[0].kind == VERSION_TOMBSTONE) {
+    if (MUTANT(delete_leaves_no_hint) && hint.hint.versions[0].kind == VERSION_TOMBSTONE) {
         request->write.hinted |= 1U << owner;
         return;
     }

@@ -96,7 +96,7 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op,
 void request_on_forward(struct coordinator *coordinator, uint16_t from,
                         const struct message *message)
 {
-    struct op op = message->op;
+    struct op op = message->forward.op;
 
     op.key = message->key;
     if (coordinator->requests.count >= coordinator->env->options.requests_max) {

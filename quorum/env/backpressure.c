@@ -27,7 +27,9 @@ bool disk_space_here(const struct env *env, bool deletes)
 bool disk_space_refuses(const struct env *env, const struct message *message)
 {
     if (message->type == MESSAGE_DELTA || message->type == MESSAGE_HINT) {
-        return !disk_space_here(env, message->versions[0].kind != VERSION_STRING);
+        uint32_t count;
+        const struct version *written = message_versions(message, &count);
+        return !disk_space_here(env, written->kind != VERSION_STRING);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
 }

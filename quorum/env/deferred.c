@@ -35,12 +35,14 @@ void deferred_release(struct deferred_queue *parking)
 
 static size_t size_of(const struct message *message)
 {
-    size_t size = 1024 + message->key.size + message->op.value.size;
+    uint32_t count;
+    const struct version *versions = message_versions(message, &count);
+    size_t size = 1024 + message->key.size + (size_t)message_keys_bytes(message);
 
-    for (uint32_t i = 0; i < message->versions_count; i++) {
-        size += message->versions[i].payload.size;
+    for (uint32_t i = 0; i < count; i++) {
+        size += versions[i].payload.size;
     }
-    return size + (size_t)message_keys_bytes(message);
+    return size + (message->type == MESSAGE_FORWARD ? message->forward.op.value.size : 0);
 }
 
 void deferred_add(struct deferred_queue *parking, uint16_t from, const struct message *message)

@@ -20,7 +20,7 @@ void send_refusal(struct env *env, uint16_t to, const struct message *message,
         .partition = message->partition,
         .request = message->request,
         .question = message->question,
-        .reason = reason,
+        .refusal.reason = reason,
     };
     send_message(env, to, &answer);
 }

@@ -168,7 +168,7 @@ static void count_begin(struct dbsize *dbsize, struct counting *counting)
         if (counting->again_ns == 0) {
             struct message ask = {.type = MESSAGE_COUNT,
                                   .request = turn_request(counting),
-                                  .partitions = buf_bytes(&asks[m])};
+                                  .count.partitions = buf_bytes(&asks[m])};
             counting->asked[m] = true;
             counting->open++;
             send_message(env, m, &ask);
@@ -207,19 +207,20 @@ static void on_count(struct dbsize *dbsize, uint16_t from, const struct message 
     struct env *env = dbsize->env;
     struct share share = {0};
     uint8_t *bytes = arena_alloc(&env->step, QUORUM_DATABASES * 16);
-    struct message counted = {.type = MESSAGE_COUNTED, .request = message->request};
+    struct message counted = {
+        .type = MESSAGE_COUNTED, .request = message->request, .count_response = {0}};
 
-    for (size_t i = 0; i + 2 <= message->partitions.size; i += 2) {
-        uint16_t partition = be16_at(message->partitions.data + i);
+    for (size_t i = 0; i + 2 <= message->count.partitions.size; i += 2) {
+        uint16_t partition = be16_at(message->count.partitions.data + i);
         if (partition >= env->options.partitions_count || !can_count(dbsize, partition)) {
-            counted.reason = REFUSE_NOT_OWNER;
+            counted.count_response.reason = REFUSE_NOT_OWNER;
             send_message(env, from, &counted);
             return;
         }
         share_add(dbsize, &share, partition);
     }
     if (share_is_early(dbsize, &share)) {
-        counted.reason = REFUSE_BUSY;
+        counted.count_response.reason = REFUSE_BUSY;
         send_message(env, from, &counted);
         return;
     }
@@ -228,7 +229,7 @@ static void on_count(struct dbsize *dbsize, uint16_t from, const struct message 
         be64_set(bytes + d * 16, share.counts.keys[d]);
         be64_set(bytes + d * 16 + 8, share.counts.expires[d]);
     }
-    counted.counts = (struct bytes){bytes, QUORUM_DATABASES * 16};
+    counted.count_response.counts = (struct bytes){bytes, QUORUM_DATABASES * 16};
     send_message(env, from, &counted);
 }
 
@@ -251,11 +252,11 @@ static void on_counted(struct dbsize *dbsize, uint16_t from, const struct messag
         return;
     }
     counting->asked[from] = false;
-    if (message->reason != 0) {
+    if (message->count_response.reason != 0) {
         counting->again_ns = dbsize->env->now.ns + (uint64_t)COUNT_AGAIN_MS * 1000000;
         return;
     }
-    counts_add(&counting->result, message->counts);
+    counts_add(&counting->result, message->count_response.counts);
     if (--counting->open == 0) {
         count_done(dbsize, counting, OUTCOME_DONE);
     }

@@ -122,11 +122,12 @@ static void ask_targets(struct key_scans *scans, struct listing *list)
         .type = MESSAGE_LIST,
         .partition = key_scan_newest_partition(scans, list->position, list->position_end),
         .request = page_request(list),
-        .database = list->query.database,
-        .position = list->position,
-        .position_end = list->position_end,
-        .key = list->position == list->query.position ? list->query.after : (struct bytes){0},
-        .count_max = list->query.count_max - MIN(list->keys_count, list->query.count_max - 1),
+        .scan.database = list->query.database,
+        .scan.position = list->position,
+        .scan.position_end = list->position_end,
+        .scan.after =
+            list->position == list->query.position ? list->query.after : (struct bytes){0},
+        .scan.count_max = list->query.count_max - MIN(list->keys_count, list->query.count_max - 1),
     };
 
     for (unsigned i = 0; i < list->targets_count; i++) {
@@ -400,7 +401,7 @@ static void page_refused(struct key_scans *scans, struct listing *list, uint16_t
     if (list->refusers_count < ARRAY_COUNT(list->refusers)) {
         list->refusers[list->refusers_count++] = from;
     }
-    list->unreadable = list->unreadable || listed->reason == REFUSE_UNREADABLE;
+    list->unreadable = list->unreadable || listed->scan_page.reason == REFUSE_UNREADABLE;
     list_step(scans, list);
 }
 
@@ -412,7 +413,7 @@ void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct messa
     if (list == NULL || page_request(list) != listed->request) {
         return;
     }
-    if (listed->reason != 0) {
+    if (listed->scan_page.reason != 0) {
         page_refused(scans, list, from, listed);
         return;
     }
@@ -420,8 +421,9 @@ void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct messa
         struct listed_page *page = &list->pages[i];
         if (list->targets[i] == from && !page->answered) {
             struct message *copy = message_copy(listed, &list->page_arena);
-            *page = (struct listed_page){true, listed->position_end, copy->listed,
-                                         copy->listed_count, copy->key};
+            *page =
+                (struct listed_page){true, listed->scan_page.position_end, copy->scan_page.listed,
+                                     copy->scan_page.listed_count, copy->scan_page.last};
         }
         answered += page->answered;
     }

@@ -45,20 +45,20 @@ static void scan_start(struct key_scans *scans, struct list_scan *scan, uint64_t
 
 static struct list_scan *scan_new(struct key_scans *scans, uint16_t from, const struct message *ask)
 {
-    struct list_scan *scan = mem_alloc_zero(1, sizeof(*scan) + ask->key.size + 1);
+    struct list_scan *scan = mem_alloc_zero(1, sizeof(*scan) + ask->scan.after.size + 1);
 
-    if (ask->key.size > 0 && key_position(ask->key) == ask->position) {
+    if (ask->scan.after.size > 0 && key_position(ask->scan.after) == ask->scan.position) {
         /* With a zero byte appended, it is the next possible key. */
-        memcpy(scan->first, ask->key.data, ask->key.size);
-        scan->first_size = ask->key.size + 1;
+        memcpy(scan->first, ask->scan.after.data, ask->scan.after.size);
+        scan->first_size = ask->scan.after.size + 1;
     }
     /* Bit 40 and above tell a scan from a list in one table. */
     scan->id = (env_next_id(scans->env) & 0xffffffffffU) | 1ULL << 41;
     scan->from = from;
     scan->request = ask->request;
-    scan->database = ask->database;
-    scan->position_end = ask->position_end;
-    scan->count_max = ask->count_max;
+    scan->database = ask->scan.database;
+    scan->position_end = ask->scan.position_end;
+    scan->count_max = ask->scan.count_max;
     (void)map_set(&scans->all, scan->id, scan);
     return scan;
 }
@@ -158,7 +158,7 @@ static void list_on_scan(void *context, uint64_t id, enum err err,
     struct key_scans *scans = context;
     struct env *env = scans->env;
     struct list_scan *scan = map_get(&scans->all, id);
-    struct message listed = {.type = MESSAGE_LISTED};
+    struct message listed = {.type = MESSAGE_LISTED, .scan_page = {0}};
 
     if (scan == NULL) {
         return;
@@ -180,14 +180,14 @@ static void list_on_scan(void *context, uint64_t id, enum err err,
     listed.request = scan->request;
     struct message_listed *items = ARENA_ARRAY(&env->step, struct message_listed, count);
     if (err == OK) {
-        listed.position_end =
+        listed.scan_page.position_end =
             count == 0 ? scan->position_end : scan_reach(scan, entries[count - 1].key, more);
-        listed.key = crowded ? entries[count - 1].key : listed.key;
+        listed.scan_page.last = crowded ? entries[count - 1].key : listed.scan_page.last;
         for (size_t i = 0; i < count; i++) {
             struct object object;
             if (key_decode(entries[i].key, &parts) != OK || parts.database != scan->database ||
                 parts.tag != KEY_TAG_STRING ||
-                key_position(entries[i].key) >= listed.position_end + crowded) {
+                key_position(entries[i].key) >= listed.scan_page.position_end + crowded) {
                 continue;
             }
             /* A damaged record may hold the key: it is listed, and a quorum read decides. */
@@ -196,13 +196,13 @@ static void list_on_scan(void *context, uint64_t id, enum err err,
                 range_tombstone_apply(scans->vnodes, entries[i].key, &object, false);
                 live = object_winner(&object, env->now.wall_ms) != NULL;
             }
-            items[listed.listed_count++] =
+            items[listed.scan_page.listed_count++] =
                 (struct message_listed){parts.user, key_position(entries[i].key), live};
         }
     } else {
-        listed.reason = REFUSE_UNREADABLE;
+        listed.scan_page.reason = REFUSE_UNREADABLE;
     }
-    listed.listed = items;
+    listed.scan_page.listed = items;
     /* What the scan saw may not be durable yet. */
     uint64_t sequence = commit_newest(scans->commit);
     if (scan->from != QUORUM_MEMBER_NONE) {
@@ -263,10 +263,10 @@ static enum refuse_reason range_refuses(struct key_scans *scans, uint16_t from,
 {
     struct env *env = scans->env;
     uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition((uint16_t)(ask->position >> 32), partitions);
-    uint32_t last = slot_partition((uint16_t)((ask->position_end - 1) >> 32), partitions);
+    uint32_t first = slot_partition((uint16_t)(ask->scan.position >> 32), partitions);
+    uint32_t last = slot_partition((uint16_t)((ask->scan.position_end - 1) >> 32), partitions);
 
-    *partition = key_scan_newest_partition(scans, ask->position, ask->position_end);
+    *partition = key_scan_newest_partition(scans, ask->scan.position, ask->scan.position_end);
     uint64_t epoch = env->replicas[*partition].epoch;
     if (ask->epoch != epoch && !MUTANT(no_fence)) {
         if (ask->epoch > epoch && ask->partition >= first && ask->partition <= last) {
@@ -289,19 +289,19 @@ static enum refuse_reason range_refuses(struct key_scans *scans, uint16_t from,
 
 void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *ask)
 {
-    scan_start(scans, scan_new(scans, from, ask), ask->position, page_bytes(scans));
+    scan_start(scans, scan_new(scans, from, ask), ask->scan.position, page_bytes(scans));
 }
 
 void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *ask)
 {
     uint64_t limit = (uint64_t)SLOTS_COUNT << 32;
 
-    if (ask->position >= ask->position_end || ask->position_end > limit) {
+    if (ask->scan.position >= ask->scan.position_end || ask->scan.position_end > limit) {
         return;
     }
-    struct message listed = {.type = MESSAGE_LISTED, .request = ask->request};
-    listed.reason = range_refuses(scans, from, ask, &listed.partition);
-    if (listed.reason != 0) {
+    struct message listed = {.type = MESSAGE_LISTED, .request = ask->request, .scan_page = {0}};
+    listed.scan_page.reason = range_refuses(scans, from, ask, &listed.partition);
+    if (listed.scan_page.reason != 0) {
         send_message(scans->env, from, &listed);
         return;
     }

@@ -336,11 +336,11 @@ static void on_ask(struct timestamps *timestamps, uint16_t from, const struct me
     struct message answer = {
         .type = MESSAGE_STAMPED,
         .request = ask->request,
-        .position = timestamps->env->newest_epoch,
+        .timestamp_response.newest_epoch = timestamps->env->newest_epoch,
     };
 
     if (vnodes_lost_data(timestamps->vnodes)) {
-        answer.reason = REFUSE_SYNCING; /* Its clock may have forgotten, too. */
+        answer.timestamp_response.reason = REFUSE_SYNCING; /* Its clock may have forgotten, too. */
     }
     send_message(timestamps->env, from, &answer);
 }
@@ -350,12 +350,12 @@ static void on_told(struct timestamps *timestamps, uint16_t from, const struct m
     struct env *env = timestamps->env;
     struct stamping *stamping = map_get(&timestamps->all, told->request);
 
-    if (told->position > env->newest_epoch) {
-        report_newer_epoch(env, from, told->partition, told->position);
+    if (told->timestamp_response.newest_epoch > env->newest_epoch) {
+        report_newer_epoch(env, from, told->partition, told->timestamp_response.newest_epoch);
         return; /* Others may own the keys by now: once we know them all are asked again. */
     }
     if (stamping != NULL && stamping->epoch == env->newest_epoch) {
-        stamping->told[from] = told->reason == 0 ? TOLD_CLOCK : TOLD_NO_CLOCK;
+        stamping->told[from] = told->timestamp_response.reason == 0 ? TOLD_CLOCK : TOLD_NO_CLOCK;
         stamp_look(timestamps, stamping);
     }
 }

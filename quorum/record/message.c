@@ -4,6 +4,65 @@
 
 #include <string.h>
 
+const struct version *message_versions(const struct message *message, uint32_t *count)
+{
+    switch (message->type) {
+    case MESSAGE_ANSWER:
+        *count = message->read_response.versions_count;
+        return message->read_response.versions;
+    case MESSAGE_DELTA:
+        *count = message->write.versions_count;
+        return message->write.versions;
+    case MESSAGE_REPAIR:
+        *count = message->repair.versions_count;
+        return message->repair.versions;
+    case MESSAGE_HINT:
+        *count = message->hint.versions_count;
+        return message->hint.versions;
+    default:
+        *count = 0;
+        return NULL;
+    }
+}
+
+const struct message_key *message_keys(const struct message *message, uint32_t *count)
+{
+    switch (message->type) {
+    case MESSAGE_STATE:
+        *count = message->pull_response.keys_count;
+        return message->pull_response.keys;
+    case MESSAGE_SYNC_CHUNK:
+        *count = message->chunk.keys_count;
+        return message->chunk.keys;
+    default:
+        *count = 0;
+        return NULL;
+    }
+}
+
+struct bytes message_blob_ref(const struct message *message)
+{
+    switch (message->type) {
+    case MESSAGE_BLOB_ASK:
+        return message->blob_request.ref;
+    case MESSAGE_BLOB:
+        return message->blob_chunk.ref;
+    case MESSAGE_BLOB_OFFER:
+        return message->blob_offer.ref;
+    case MESSAGE_BLOB_HAVE:
+        return message->blob_offer_response.ref;
+    default:
+        return (struct bytes){NULL, 0};
+    }
+}
+
+/* -- Copies. */
+
+static const struct dot *copy_dots(const struct dot *from, uint32_t count, struct arena *arena)
+{
+    return arena_copy(arena, from, count * sizeof(*from));
+}
+
 static struct version *copy_versions(const struct version *from, uint32_t count,
                                      struct arena *arena)
 {
@@ -15,48 +74,69 @@ static struct version *copy_versions(const struct version *from, uint32_t count,
     return to;
 }
 
-static void copy_keys(struct message *message, struct arena *arena)
+static const struct message_key *copy_keys(const struct message_key *from, uint32_t count,
+                                           struct arena *arena)
 {
-    struct message_key *keys =
-        arena_copy(arena, message->keys, message->keys_count * sizeof(*keys));
-    struct message_logged *logged =
-        arena_copy(arena, message->logged, message->logged_count * sizeof(*logged));
+    struct message_key *to = arena_copy(arena, from, count * sizeof(*from));
 
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        keys[i].key = arena_copy_bytes(arena, keys[i].key);
-        keys[i].versions = copy_versions(keys[i].versions, keys[i].versions_count, arena);
-        keys[i].residual =
-            arena_copy(arena, keys[i].residual, keys[i].residual_count * sizeof(struct dot));
+    for (uint32_t i = 0; i < count; i++) {
+        to[i].key = arena_copy_bytes(arena, from[i].key);
+        to[i].versions = copy_versions(from[i].versions, from[i].versions_count, arena);
+        to[i].residual = copy_dots(from[i].residual, from[i].residual_count, arena);
     }
-    for (uint32_t i = 0; i < message->logged_count; i++) {
-        logged[i].key = arena_copy_bytes(arena, logged[i].key);
-    }
-    message->keys = keys;
-    message->logged = logged;
+    return to;
 }
 
-static void copy_clocks(struct message *message, struct arena *arena)
+static const struct message_logged *copy_logged(const struct message_logged *from, uint32_t count,
+                                                struct arena *arena)
 {
-    struct message_clock *clocks =
-        arena_copy(arena, message->clocks, message->clocks_count * sizeof(*clocks));
+    struct message_logged *to = arena_copy(arena, from, count * sizeof(*from));
 
-    for (uint32_t i = 0; i < message->clocks_count; i++) {
-        struct clock *clock = &clocks[i].clock;
+    for (uint32_t i = 0; i < count; i++) {
+        to[i].key = arena_copy_bytes(arena, from[i].key);
+    }
+    return to;
+}
+
+static const struct message_listed *copy_listed(const struct message_listed *from, uint32_t count,
+                                                struct arena *arena)
+{
+    struct message_listed *to = arena_copy(arena, from, count * sizeof(*from));
+
+    for (uint32_t i = 0; i < count; i++) {
+        to[i].user = arena_copy_bytes(arena, from[i].user);
+    }
+    return to;
+}
+
+static const struct message_clock *copy_clocks(const struct message_clock *from, uint32_t count,
+                                               struct arena *arena)
+{
+    struct message_clock *to = arena_copy(arena, from, count * sizeof(*from));
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct clock *clock = &to[i].clock;
         clock->intervals =
             arena_copy(arena, clock->intervals, clock->count * sizeof(clock->intervals[0]));
         clock->capacity = clock->count;
     }
-    message->clocks = clocks;
+    return to;
 }
 
-static void copy_op(struct message *message, struct arena *arena)
+static const struct message_clock *copy_clock(const struct message_clock *from, struct arena *arena)
 {
-    struct op *op = &message->op;
-    struct op_result *result = &message->result;
+    return from != NULL ? copy_clocks(from, 1, arena) : NULL;
+}
 
+static void copy_op(struct op *op, struct bytes key, struct arena *arena)
+{
+    op->key = key;
     op->value = arena_copy_bytes(arena, op->value);
-    op->key = message->key;
     op->context = arena_copy(arena, op->context, op->context_count * sizeof(struct seen_dot));
+}
+
+static void copy_result(struct op_result *result, struct arena *arena)
+{
     result->value = arena_copy_bytes(arena, result->value);
     result->siblings = copy_versions(result->siblings, result->siblings_count, arena);
     result->context =
@@ -69,15 +149,121 @@ static void copy_op(struct message *message, struct arena *arena)
     result->owners = owners;
 }
 
-static void copy_listed(struct message *message, struct arena *arena)
+static void copy_request_body(struct message *copy, struct arena *arena)
 {
-    struct message_listed *listed =
-        arena_copy(arena, message->listed, message->listed_count * sizeof(*listed));
-
-    for (uint32_t i = 0; i < message->listed_count; i++) {
-        listed[i].user = arena_copy_bytes(arena, listed[i].user);
+    switch (copy->type) {
+    case MESSAGE_ASK:
+        copy->read.dots = copy_dots(copy->read.dots, copy->read.dots_count, arena);
+        return;
+    case MESSAGE_ANSWER:
+        copy->read_response.statuses = arena_copy_bytes(arena, copy->read_response.statuses);
+        copy->read_response.versions =
+            copy_versions(copy->read_response.versions, copy->read_response.versions_count, arena);
+        copy->read_response.clock = copy_clock(copy->read_response.clock, arena);
+        return;
+    case MESSAGE_DELTA:
+        copy->write.replaced = copy_dots(copy->write.replaced, copy->write.replaced_count, arena);
+        copy->write.versions =
+            copy_versions(copy->write.versions, copy->write.versions_count, arena);
+        copy->write.joined = copy_dots(copy->write.joined, copy->write.joined_count, arena);
+        copy->write.beside = copy_dots(copy->write.beside, copy->write.beside_count, arena);
+        return;
+    case MESSAGE_REPAIR:
+        copy->repair.obsolete =
+            copy_dots(copy->repair.obsolete, copy->repair.obsolete_count, arena);
+        copy->repair.versions =
+            copy_versions(copy->repair.versions, copy->repair.versions_count, arena);
+        return;
+    case MESSAGE_ACKS:
+        copy->acks.ids = arena_copy_bytes(arena, copy->acks.ids);
+        return;
+    case MESSAGE_FORWARD:
+        copy_op(&copy->forward.op, copy->key, arena);
+        return;
+    case MESSAGE_RESULT:
+        copy_result(&copy->result, arena);
+        return;
+    case MESSAGE_HINT:
+        copy->hint.replaced = copy_dots(copy->hint.replaced, copy->hint.replaced_count, arena);
+        copy->hint.versions = copy_versions(copy->hint.versions, copy->hint.versions_count, arena);
+        copy->hint.beside = copy_dots(copy->hint.beside, copy->hint.beside_count, arena);
+        return;
+    default:
+        return;
     }
-    message->listed = listed;
+}
+
+static void copy_repair_body(struct message *copy, struct arena *arena)
+{
+    switch (copy->type) {
+    case MESSAGE_CLOCKS:
+        copy->report.clocks = copy_clocks(copy->report.clocks, copy->report.clocks_count, arena);
+        copy->report.syncing = arena_copy_bytes(arena, copy->report.syncing);
+        copy->report.digests = arena_copy_bytes(arena, copy->report.digests);
+        return;
+    case MESSAGE_MISSING:
+        copy->pull.clock = copy_clock(copy->pull.clock, arena);
+        return;
+    case MESSAGE_STATE:
+        copy->pull_response.clock = copy_clock(copy->pull_response.clock, arena);
+        copy->pull_response.logged =
+            copy_logged(copy->pull_response.logged, copy->pull_response.logged_count, arena);
+        copy->pull_response.keys =
+            copy_keys(copy->pull_response.keys, copy->pull_response.keys_count, arena);
+        return;
+    case MESSAGE_EPOCHS:
+        copy->store_epochs.entries = arena_copy_bytes(arena, copy->store_epochs.entries);
+        return;
+    case MESSAGE_SYNC_ASK:
+        copy->chunk_request.after = arena_copy_bytes(arena, copy->chunk_request.after);
+        return;
+    case MESSAGE_SYNC_CHUNK:
+        copy->chunk.last = arena_copy_bytes(arena, copy->chunk.last);
+        copy->chunk.clock = copy_clock(copy->chunk.clock, arena);
+        copy->chunk.keys = copy_keys(copy->chunk.keys, copy->chunk.keys_count, arena);
+        return;
+    case MESSAGE_SCRUBBED:
+        copy->scrub_response.clock = copy_clock(copy->scrub_response.clock, arena);
+        copy->scrub_response.checksums = arena_copy_bytes(arena, copy->scrub_response.checksums);
+        return;
+    default:
+        return;
+    }
+}
+
+static void copy_scan_or_blob_body(struct message *copy, struct arena *arena)
+{
+    switch (copy->type) {
+    case MESSAGE_LIST:
+        copy->scan.after = arena_copy_bytes(arena, copy->scan.after);
+        return;
+    case MESSAGE_LISTED:
+        copy->scan_page.last = arena_copy_bytes(arena, copy->scan_page.last);
+        copy->scan_page.listed =
+            copy_listed(copy->scan_page.listed, copy->scan_page.listed_count, arena);
+        return;
+    case MESSAGE_COUNT:
+        copy->count.partitions = arena_copy_bytes(arena, copy->count.partitions);
+        return;
+    case MESSAGE_COUNTED:
+        copy->count_response.counts = arena_copy_bytes(arena, copy->count_response.counts);
+        return;
+    case MESSAGE_BLOB_ASK:
+        copy->blob_request.ref = arena_copy_bytes(arena, copy->blob_request.ref);
+        return;
+    case MESSAGE_BLOB:
+        copy->blob_chunk.ref = arena_copy_bytes(arena, copy->blob_chunk.ref);
+        copy->blob_chunk.stored = arena_copy_bytes(arena, copy->blob_chunk.stored);
+        return;
+    case MESSAGE_BLOB_OFFER:
+        copy->blob_offer.ref = arena_copy_bytes(arena, copy->blob_offer.ref);
+        return;
+    case MESSAGE_BLOB_HAVE:
+        copy->blob_offer_response.ref = arena_copy_bytes(arena, copy->blob_offer_response.ref);
+        return;
+    default:
+        return;
+    }
 }
 
 struct message *message_copy(const struct message *message, struct arena *arena)
@@ -85,23 +271,27 @@ struct message *message_copy(const struct message *message, struct arena *arena)
     struct message *copy = arena_copy(arena, message, sizeof(*message));
 
     copy->key = arena_copy_bytes(arena, message->key);
-    copy->dots = arena_copy(arena, message->dots, message->dots_count * sizeof(struct dot));
-    copy->joined = arena_copy(arena, message->joined, message->joined_count * sizeof(struct dot));
-    copy->beside = arena_copy(arena, message->beside, message->beside_count * sizeof(struct dot));
-    copy->statuses = arena_copy_bytes(arena, message->statuses);
-    copy->versions = copy_versions(message->versions, message->versions_count, arena);
-    copy->acks = arena_copy_bytes(arena, message->acks);
-    copy->partitions = arena_copy_bytes(arena, message->partitions);
-    copy->counts = arena_copy_bytes(arena, message->counts);
-    copy->digests = arena_copy_bytes(arena, message->digests);
-    copy->epochs = arena_copy_bytes(arena, message->epochs);
-    copy->blob = arena_copy_bytes(arena, message->blob);
-    copy->piece = arena_copy_bytes(arena, message->piece);
-    copy_clocks(copy, arena);
-    copy_keys(copy, arena);
-    copy_op(copy, arena);
-    copy_listed(copy, arena);
+    copy_request_body(copy, arena);
+    copy_repair_body(copy, arena);
+    copy_scan_or_blob_body(copy, arena);
     return copy;
+}
+
+/* -- Sizes and checks. */
+
+uint64_t message_keys_bytes(const struct message *message)
+{
+    uint32_t count;
+    const struct message_key *keys = message_keys(message, &count);
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += keys[i].key.size;
+        for (uint32_t j = 0; j < keys[i].versions_count; j++) {
+            bytes += 40 + keys[i].versions[j].payload.size;
+        }
+    }
+    return bytes;
 }
 
 static uint64_t max_of_versions(uint64_t max, const struct version *versions, uint32_t count)
@@ -120,74 +310,94 @@ static uint64_t max_of_context(uint64_t max, const struct seen_dot *context, uin
     return max;
 }
 
-uint64_t message_timestamp_max(const struct message *message)
+static uint64_t max_of_result(uint64_t max, const struct op_result *result)
 {
-    const struct op_result *result = &message->result;
-    uint64_t max = MAX(message->hlc, MAX(message->op.stamp, result->timestamp));
-
-    max = max_of_versions(max, message->versions, message->versions_count);
-    max = max_of_versions(max, result->siblings, result->siblings_count);
-    max = max_of_context(max, message->op.context, message->op.context_count);
+    max = max_of_versions(MAX(max, result->timestamp), result->siblings, result->siblings_count);
     max = max_of_context(max, result->context, result->context_count);
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        max = max_of_versions(max, message->keys[i].versions, message->keys[i].versions_count);
-    }
     for (uint32_t i = 0; i < result->owners_count; i++) {
         max = max_of_versions(max, result->owners[i].versions, result->owners[i].versions_count);
     }
     return max;
 }
 
-uint64_t message_keys_bytes(const struct message *message)
+uint64_t message_timestamp_max(const struct message *message)
 {
-    uint64_t bytes = 0;
+    uint32_t versions_count, keys_count;
+    const struct version *versions = message_versions(message, &versions_count);
+    const struct message_key *keys = message_keys(message, &keys_count);
+    uint64_t max = max_of_versions(message->hlc, versions, versions_count);
 
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        bytes += message->keys[i].key.size;
-        for (uint32_t j = 0; j < message->keys[i].versions_count; j++) {
-            bytes += 40 + message->keys[i].versions[j].payload.size;
+    for (uint32_t i = 0; i < keys_count; i++) {
+        max = max_of_versions(max, keys[i].versions, keys[i].versions_count);
+    }
+    if (message->type == MESSAGE_FORWARD) {
+        const struct op *op = &message->forward.op;
+        return max_of_context(MAX(max, op->stamp), op->context, op->context_count);
+    }
+    return message->type == MESSAGE_RESULT ? max_of_result(max, &message->result) : max;
+}
+
+static bool have_payloads(const struct version *versions, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (versions[i].payload_absent) {
+            return false;
         }
     }
-    return bytes;
+    return true;
+}
+
+static bool keys_have_payloads(const struct message_key *keys, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (!have_payloads(keys[i].versions, keys[i].versions_count)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A TTL update may omit its payload, because the receiver may hold the value. */
+static bool write_is_whole(const struct message_write *write)
+{
+    bool ttl_updates = true;
+
+    for (uint32_t i = 0; i < write->versions_count; i++) {
+        ttl_updates = ttl_updates && (write->versions[i].flags & VERSION_TOUCHED) != 0;
+    }
+    return write->versions_count >= 1 &&
+           (ttl_updates || have_payloads(write->versions, write->versions_count));
 }
 
 bool message_is_whole(const struct message *message)
 {
     bool keyed = message->key.size > 0;
-    bool payloads = true, recalled = true;
 
-    for (uint32_t i = 0; i < message->versions_count; i++) {
-        const struct version *version = &message->versions[i];
-        payloads = payloads && !version->payload_absent;
-        recalled = recalled && (version->flags & VERSION_TOUCHED) != 0;
-    }
     switch (message->type) {
     case MESSAGE_ASK:
     case MESSAGE_FORWARD:
-        return keyed;
     case MESSAGE_RESULT:
         return keyed;
-    case MESSAGE_DELTA: /* The value of a touched version may be with the receiver. */
-        return keyed && message->versions_count >= 1 && (payloads || recalled);
+    case MESSAGE_DELTA:
+        return keyed && write_is_whole(&message->write);
     case MESSAGE_HINT:
-        return keyed && message->versions_count == 1 && payloads;
+        return keyed && message->hint.versions_count == 1 &&
+               have_payloads(message->hint.versions, 1);
     case MESSAGE_REPAIR:
-        return keyed && payloads;
-    case MESSAGE_STATE:
-    case MESSAGE_SYNC_CHUNK:
-        for (uint32_t i = 0; i < message->keys_count; i++) {
-            for (uint32_t j = 0; j < message->keys[i].versions_count; j++) {
-                payloads = payloads && !message->keys[i].versions[j].payload_absent;
-            }
-        }
-        return payloads && message->clocks_count == 1;
+        return keyed && have_payloads(message->repair.versions, message->repair.versions_count);
     case MESSAGE_MISSING:
-        return message->clocks_count == 1;
+        return message->pull.clock != NULL;
+    case MESSAGE_STATE:
+        return message->pull_response.clock != NULL &&
+               keys_have_payloads(message->pull_response.keys, message->pull_response.keys_count);
+    case MESSAGE_SYNC_CHUNK:
+        return message->chunk.clock != NULL &&
+               keys_have_payloads(message->chunk.keys, message->chunk.keys_count);
     case MESSAGE_BLOB_ASK:
     case MESSAGE_BLOB:
     case MESSAGE_BLOB_OFFER:
     case MESSAGE_BLOB_HAVE:
-        return message->blob.size == BLOB_REF_SIZE;
+        return message_blob_ref(message).size == BLOB_REF_SIZE;
     default:
         return true;
     }

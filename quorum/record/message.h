@@ -8,35 +8,36 @@
 #include "base/arena.h"
 #include "quorum/record/op.h"
 
+/* The numbers are on the wire. struct message names the body of each type. */
 enum message_type {
-    MESSAGE_ASK = 16, /* Round one: what do you hold of this key? */
-    MESSAGE_ANSWER,   /* The difference to what the asker holds. */
-    MESSAGE_DELTA,    /* One write. */
-    MESSAGE_REPAIR,   /* Read repair: versions of unknown ancestry. */
-    MESSAGE_ACKS,     /* These deltas and repairs are durable here. */
-    MESSAGE_REFUSE,   /* This request cannot be served here. */
-    MESSAGE_CLOCKS,   /* Durable clocks of shared partitions. */
-    MESSAGE_MISSING,  /* This is my clock: what do I lack? */
-    MESSAGE_STATE,    /* Keys with a dot that the asker lacks. */
-    MESSAGE_FORWARD,  /* Coordinate this operation for me. */
-    MESSAGE_RESULT,   /* How it ended. */
-    MESSAGE_LIST,     /* Which keys do you hold in this range? */
+    MESSAGE_ASK = 16,
+    MESSAGE_ANSWER,
+    MESSAGE_DELTA,
+    MESSAGE_REPAIR,
+    MESSAGE_ACKS,
+    MESSAGE_REFUSE,
+    MESSAGE_CLOCKS,
+    MESSAGE_MISSING,
+    MESSAGE_STATE,
+    MESSAGE_FORWARD,
+    MESSAGE_RESULT, /* The result of a forwarded operation. */
+    MESSAGE_LIST,
     MESSAGE_LISTED,
-    MESSAGE_COUNT, /* How many keys do you count in these partitions? */
+    MESSAGE_COUNT,
     MESSAGE_COUNTED,
-    MESSAGE_EPOCHS,     /* Store epochs that I have noted. */
-    MESSAGE_SYNC_ASK,   /* Full sync: what do you hold behind this key? */
-    MESSAGE_SYNC_CHUNK, /* The next keys, and the clock that judges them. */
-    MESSAGE_HINT,       /* One write, to be kept for an owner that is down. */
-    MESSAGE_SCRUB,      /* What are your content hashes of this partition? */
-    MESSAGE_SCRUBBED,   /* Clock digest and, per slot, whether it is settled and its hash. */
-    MESSAGE_BLOB_ASK,   /* Large values: send me this piece. */
-    MESSAGE_BLOB,       /* Here it is. */
-    MESSAGE_BLOB_OFFER, /* I have this value: fetch it. */
-    MESSAGE_BLOB_HAVE,  /* All of it is durable here. */
-    MESSAGE_STAMP,      /* A write of several keys begins: what does your hybrid clock say? */
-    MESSAGE_STAMPED,    /* As every message. */
-    MESSAGE_END,        /* One past the last type. */
+    MESSAGE_EPOCHS,
+    MESSAGE_SYNC_ASK,
+    MESSAGE_SYNC_CHUNK,
+    MESSAGE_HINT,
+    MESSAGE_SCRUB,
+    MESSAGE_SCRUBBED,
+    MESSAGE_BLOB_ASK,
+    MESSAGE_BLOB,
+    MESSAGE_BLOB_OFFER,
+    MESSAGE_BLOB_HAVE,
+    MESSAGE_STAMP, /* Asks for the receiver's hybrid clock, for MSET. It has no body. */
+    MESSAGE_STAMPED,
+    MESSAGE_END, /* One past the last type. */
 };
 
 /* What the answering replica says of one dot that the asker holds. */
@@ -83,70 +84,247 @@ struct message_listed {
     bool live;
 };
 
-struct message {
-    enum message_type type;
-    uint16_t partition;
-    uint64_t request;
-    uint64_t epoch;
-    uint64_t hlc;
-    uint64_t sent_after_ns; /* By our clock; 0: nobody knows. Not sent. */
-    uint16_t question;      /* ASK: which question of its request; ANSWER and REFUSE echo it. */
-    struct bytes key;
-
-    uint16_t target; /* HINT: the owner that it is for. */
-    /* DELTA, of a hint: earlier writes of the key that this one replaced and stands for. */
-    const struct dot *joined;
-    uint32_t joined_count;
-    /* DELTA, HINT: what else its coordinator held of the key: quorum/coordinator/notfound.c. */
-    const struct dot *beside;
-    uint32_t beside_count;
-    /* ASK: dots held by the asker; DELTA, HINT: dots replaced; REPAIR: obsolete dots; MISSING:
-     * none. */
-    const struct dot *dots;
+/* The query phase: asks a replica what it holds of `key`. */
+struct message_read {
+    const struct dot *dots; /* The versions that the coordinator holds. */
     uint32_t dots_count;
-    bool payloads; /* ASK: send the payloads of what I lack; STATE: as truncated of an ANSWER. */
-    /* ANSWER: one status per dot asked; empty when all are held and there is nothing else ("same").
-     */
-    struct bytes statuses;
-    /* ANSWER, REPAIR: versions; HINT: exactly one; DELTA: the one written, and what an increment
-     * or a touch has seen beside it, as read repair. The DELTA of a touch alone leaves the payload
-     * out: the receiver has it, or says REFUSE_VALUE and is sent it. */
+    uint64_t wall_ms;   /* The sender's wall clock, in Unix ms. */
+    bool want_payloads; /* Include the values of the other versions. */
+    bool want_clock;    /* Include the dot set even if nothing differs. */
+};
+
+/* The difference between the replica's record and the coordinator's. */
+struct message_read_response {
+    const struct version *versions; /* The versions that the coordinator did not list. */
+    uint32_t versions_count;
+    struct bytes statuses; /* One enum dot_status per requested dot; empty if all are held. */
+    const struct message_clock *clock; /* The replica's dot set, or NULL. */
+    uint64_t wall_ms;                  /* The sender's wall clock, in Unix ms. */
+    bool nothing_to_flush; /* The replica has no key that the range tombstone would delete. */
+    bool may_lack;         /* The replica may have silently lost versions. */
+};
+
+/* A replicated write of `key`. The first version is the new one. Any others are what an increment
+ * or a TTL update has read, and are applied as read repair. A TTL update that travels alone omits
+ * its payload; a replica that lacks the value replies REFUSE_VALUE. */
+struct message_write {
     const struct version *versions;
     uint32_t versions_count;
-    struct bytes acks; /* ACKS: request ids, 8 bytes each, big-endian. */
+    const struct dot *replaced; /* The versions that the write replaces. */
+    uint32_t replaced_count;
+    const struct dot *joined; /* Earlier writes that a hint has absorbed. */
+    uint32_t joined_count;
+    const struct dot *beside; /* The siblings that remain beside a causal write. */
+    uint32_t beside_count;
+    bool beside_lasting; /* No sibling in `beside` has a TTL. */
+};
+
+/* Read repair of `key`. The dots of the versions do not enter the dot set. */
+struct message_repair {
+    const struct version *versions;
+    uint32_t versions_count;
+    const struct dot *obsolete; /* The versions that were replaced. */
+    uint32_t obsolete_count;
+    bool loss_detected; /* A replica that denies one of the versions has silently lost it. */
+};
+
+/* These writes, read repairs and hints are durable at the sender. */
+struct message_acks {
+    struct bytes ids; /* Request ids, be64 each. */
+};
+
+/* The sender cannot serve the request. */
+struct message_refusal {
     enum refuse_reason reason;
-    const struct message_clock *clocks; /* CLOCKS: many; MISSING, STATE, SYNC_CHUNK: one. */
+};
+
+/* Anti-entropy: the durable dot sets of partitions that both members replicate. */
+struct message_report {
+    const struct message_clock *clocks;
     uint32_t clocks_count;
-    const struct message_logged *logged;
+    struct bytes syncing; /* The partitions that the sender is catching up, be16 each. */
+    struct bytes digests; /* The receiver's last reports: partition be16, digest be64 each. */
+};
+
+/* Anti-entropy: asks for the writes that a dot set lacks. */
+struct message_pull {
+    const struct message_clock *clock;
+};
+
+/* Anti-entropy: the current state of the keys whose writes the receiver lacks. */
+struct message_pull_response {
+    const struct message_clock *clock;
+    const struct message_logged *logged; /* Further dots of these keys, from the log. */
     uint32_t logged_count;
     const struct message_key *keys;
     uint32_t keys_count;
-    bool complete;           /* STATE: all that was lacking is listed; SYNC_CHUNK: the last one;
-                                ASK: answer with your clock as well;
-                                DELTA: nothing beside it will expire;
-                                REPAIR: who has denied one of the versions must have it. */
-    bool truncated;          /* STATE: the log no longer reaches back; only a full sync helps;
-                                SYNC_ASK: I have given up my clock, and join all that there is;
-                                ANSWER: what I do not hold may have vanished here. */
-    struct op op;            /* FORWARD; its key is `key`. */
-    struct op_result result; /* RESULT */
-    uint64_t position, position_end; /* LIST, LISTED; SCRUB, SCRUBBED: end: my wall clock, ms;
-                                        STAMPED: the newest epoch that I know. */
-    uint32_t count_max;
-    uint8_t database;
-    const struct message_listed *listed;
-    uint32_t listed_count;
-    /* Numbers, 2 bytes each, big-endian. COUNT: of these; CLOCKS: these are SYNCING at the sender.
-     */
-    struct bytes partitions;
-    struct bytes digests; /* CLOCKS: partition u16, digest u64 each: what I believe of yours. */
-    struct bytes epochs;  /* EPOCHS: member u16 and store epoch u32 each, big-endian. */
-    uint32_t store_epoch; /* SYNC_ASK: of the asker. */
-    struct bytes counts;  /* COUNTED: keys then expires per database, 8 bytes each. */
-    struct bytes blob;    /* BLOB...: the reference. */
-    struct bytes piece;   /* BLOB: as it is stored; empty: it is not here. */
+    bool may_lack;      /* The sender may have silently lost siblings. */
+    bool complete;      /* No further key is lacking. */
+    bool log_truncated; /* The log does not reach back far enough. */
 };
 
+/* Asks a replica to coordinate an operation on `key`. */
+struct message_forward {
+    struct op op;     /* Its own key is not sent. */
+    uint64_t sent_ms; /* The sender's monotonic clock; 0: unknown. */
+};
+
+/* SCAN: asks for the keys in a range. A position is slot << 32 | hash. */
+struct message_scan {
+    struct bytes after; /* If not empty, the keys of `position` up to this one are skipped. */
+    uint64_t position;
+    uint64_t position_end; /* Exclusive. */
+    uint32_t count_max;
+    uint8_t database;
+};
+
+/* SCAN: one page of keys. */
+struct message_scan_page {
+    enum refuse_reason reason; /* Not 0: the request is refused. */
+    struct bytes last; /* If not empty, the page ends with this key, inside its first position. */
+    uint64_t position_end; /* All keys before this position are listed. */
+    const struct message_listed *listed;
+    uint32_t listed_count;
+};
+
+/* DBSIZE: asks for the key counts of some partitions. */
+struct message_count {
+    struct bytes partitions; /* be16 each. */
+};
+
+/* DBSIZE: the sum of the requested counts. */
+struct message_count_response {
+    enum refuse_reason reason; /* Not 0: the request is refused. */
+    struct bytes counts;       /* Per database: all keys be64, keys with a TTL be64. */
+};
+
+/* The store epochs that the sender knows. */
+struct message_store_epochs {
+    struct bytes entries; /* Member be16, epoch be32 each. */
+};
+
+/* Partition transfer: asks for the next chunk. */
+struct message_chunk_request {
+    struct bytes after;   /* The last key received; empty at the beginning. */
+    uint32_t store_epoch; /* The sender's. */
+    bool drained;    /* No chunk is wanted: all of the receiver's data is durable at the sender. */
+    bool rebuilding; /* The sender has discarded its dot set. */
+};
+
+/* Partition transfer: all keys of a range, in order. */
+struct message_chunk {
+    struct bytes last;                 /* The end of the range, unless `complete`. */
+    const struct message_clock *clock; /* A dot in this set that no key holds was replaced. */
+    const struct message_key *keys;
+    uint32_t keys_count;
+    bool complete; /* The range reaches the end of the partition. */
+};
+
+/* A write of `key`, with exactly one version, to be stored for an unreachable replica. */
+struct message_hint {
+    const struct version *versions;
+    uint32_t versions_count;
+    const struct dot *replaced; /* As in struct message_write. */
+    uint32_t replaced_count;
+    uint16_t target;          /* The member for which the hint is stored. */
+    const struct dot *beside; /* As in struct message_write. */
+    uint32_t beside_count;
+};
+
+/* Asks for the slot checksums of a partition, or for permission to rebuild the sender's copy. */
+struct message_scrub {
+    uint64_t wall_ms; /* The latest wall clock that the sender knows, in Unix ms. */
+    bool wants_rebuild;
+    bool no_majority; /* The replicas differ, so the receiver should compare too. */
+};
+
+/* The slot checksums of a partition, or the permission to rebuild. */
+struct message_scrub_response {
+    enum refuse_reason reason;         /* Not 0: the request is refused. */
+    const struct message_clock *clock; /* The sender's dot set, with a permission; else NULL. */
+    uint64_t digest;                   /* Of the sender's dot set. */
+    uint64_t wall_ms;                  /* As in struct message_scrub. */
+    struct bytes checksums;            /* scrub/verdict.h has the format. */
+};
+
+/* Asks for one chunk of a large value. */
+struct message_blob_request {
+    struct bytes ref; /* An encoded struct blob_ref. */
+    enum refuse_reason
+        reason; /* REFUSE_UNREADABLE if the sender's own copy is unreadable; else 0. */
+    uint64_t index;
+};
+
+/* One chunk of a large value. */
+struct message_blob_chunk {
+    struct bytes ref;
+    uint64_t index;
+    struct bytes stored; /* The chunk in its stored form; empty if the sender lacks it. */
+};
+
+/* Asks a replica to fetch a large value, before the write that refers to it. */
+struct message_blob_offer {
+    struct bytes ref;
+};
+
+/* The offered value is durable at the sender. */
+struct message_blob_offer_response {
+    struct bytes ref;
+    enum refuse_reason reason; /* Not 0: the sender does not store the value. */
+};
+
+/* The reply to MESSAGE_STAMP. The hybrid clock itself is in the header. */
+struct message_timestamp_response {
+    enum refuse_reason reason; /* Not 0: the sender has lost data, so its clock may be too low. */
+    uint64_t newest_epoch;     /* The highest epoch of any partition that the sender knows. */
+};
+
+/* Only the member of the union that belongs to `type` is valid. */
+struct message {
+    enum message_type type;
+    uint16_t partition;
+    uint16_t question;      /* Numbers the read requests of one request. A response repeats it. */
+    uint64_t request;       /* The id of the request. A response repeats it. */
+    uint64_t epoch;         /* The sender's epoch of the partition. */
+    uint64_t hlc;           /* The sender's hybrid clock. */
+    uint64_t sent_after_ns; /* Set by the receiver: a lower bound by its own clock; 0: unknown. */
+    struct bytes key;       /* The record that the message is about; empty if there is none. */
+    union {
+        struct message_read read;                               /* MESSAGE_ASK */
+        struct message_read_response read_response;             /* MESSAGE_ANSWER */
+        struct message_write write;                             /* MESSAGE_DELTA */
+        struct message_repair repair;                           /* MESSAGE_REPAIR */
+        struct message_acks acks;                               /* MESSAGE_ACKS */
+        struct message_refusal refusal;                         /* MESSAGE_REFUSE */
+        struct message_report report;                           /* MESSAGE_CLOCKS */
+        struct message_pull pull;                               /* MESSAGE_MISSING */
+        struct message_pull_response pull_response;             /* MESSAGE_STATE */
+        struct message_forward forward;                         /* MESSAGE_FORWARD */
+        struct op_result result;                                /* MESSAGE_RESULT */
+        struct message_scan scan;                               /* MESSAGE_LIST */
+        struct message_scan_page scan_page;                     /* MESSAGE_LISTED */
+        struct message_count count;                             /* MESSAGE_COUNT */
+        struct message_count_response count_response;           /* MESSAGE_COUNTED */
+        struct message_store_epochs store_epochs;               /* MESSAGE_EPOCHS */
+        struct message_chunk_request chunk_request;             /* MESSAGE_SYNC_ASK */
+        struct message_chunk chunk;                             /* MESSAGE_SYNC_CHUNK */
+        struct message_hint hint;                               /* MESSAGE_HINT */
+        struct message_scrub scrub;                             /* MESSAGE_SCRUB */
+        struct message_scrub_response scrub_response;           /* MESSAGE_SCRUBBED */
+        struct message_blob_request blob_request;               /* MESSAGE_BLOB_ASK */
+        struct message_blob_chunk blob_chunk;                   /* MESSAGE_BLOB */
+        struct message_blob_offer blob_offer;                   /* MESSAGE_BLOB_OFFER */
+        struct message_blob_offer_response blob_offer_response; /* MESSAGE_BLOB_HAVE */
+        struct message_timestamp_response timestamp_response;   /* MESSAGE_STAMPED */
+    };
+};
+
+/* Return the versions of `key` that the message carries, and set `count`, which may become 0. */
+const struct version *message_versions(const struct message *message, uint32_t *count);
+/* Return the keys of an anti-entropy response or a chunk, and set `count`: 0 for other types. */
+const struct message_key *message_keys(const struct message *message, uint32_t *count);
+/* Return the encoded reference in a message about a large value; empty for other types. */
+struct bytes message_blob_ref(const struct message *message);
 /* It has what every message of its type must have, so that nothing behind has to look. */
 bool message_is_whole(const struct message *message);
 /* Return the highest hybrid timestamp in the header or the body of a message. */

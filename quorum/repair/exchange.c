@@ -127,7 +127,7 @@ static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
         return; /* The turn of others. */
     }
     uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
-    struct message message = {.type = MESSAGE_CLOCKS, .digests = {bytes, 0}};
+    struct message message = {.type = MESSAGE_CLOCKS, .report.digests = {bytes, 0}};
 
     for (uint32_t p = 0; p < partitions; p++) {
         int theirs = replica_index(env, (uint16_t)p, member);
@@ -139,12 +139,12 @@ static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
         uint64_t digest = partition->seen_valid[theirs]
                               ? digest_of(&partition->seen[theirs], env->replicas[p].epoch, on)
                               : 0; /* We have heard nothing, or may believe it no more. */
-        be16_set(bytes + message.digests.size, (uint16_t)p);
-        be64_set(bytes + message.digests.size + 2, digest);
-        message.digests.size += 10;
+        be16_set(bytes + message.report.digests.size, (uint16_t)p);
+        be64_set(bytes + message.report.digests.size + 2, digest);
+        message.report.digests.size += 10;
         env->stats.digests_sent++;
     }
-    if (message.digests.size > 0) {
+    if (message.report.digests.size > 0) {
         send_message(env, member, &message);
     }
 }
@@ -156,14 +156,14 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
 {
     struct env *env = anti_entropy->env;
 
-    for (size_t i = 0; i + 10 <= message->digests.size; i += 10) {
-        uint16_t p = be16_at(message->digests.data + i);
+    for (size_t i = 0; i + 10 <= message->report.digests.size; i += 10) {
+        uint16_t p = be16_at(message->report.digests.data + i);
         int theirs = p < env->options.partitions_count ? replica_index(env, p, from) : -1;
         if (theirs < 0 || replica_index(env, p, env->options.self) < 0) {
             continue;
         }
         struct partition *partition = &anti_entropy->vnodes->partitions[p];
-        uint64_t said = be64_at(message->digests.data + i + 2);
+        uint64_t said = be64_at(message->report.digests.data + i + 2);
         bool settled = anti_entropy->vnodes->round - partition->told_exchange[theirs] > 1;
         if (settled && partition->told[theirs] == partition->clock_version &&
             digest_of(&partition->clock, env->replicas[p].epoch,
@@ -180,8 +180,8 @@ static void clocks_flush(struct anti_entropy *anti_entropy, uint16_t member,
 {
     send_when_durable(anti_entropy->commit, member, message,
                       MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit));
-    message->clocks_count = 0;
-    message->partitions.size = 0;
+    message->report.clocks_count = 0;
+    message->report.syncing.size = 0;
 }
 
 static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
@@ -189,11 +189,11 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
     struct env *env = anti_entropy->env;
     struct message_clock *clocks =
         ARENA_ARRAY(&env->step, struct message_clock, CLOCKS_PER_MESSAGE);
-    struct message message = {.type = MESSAGE_CLOCKS, .clocks = clocks};
+    struct message message = {.type = MESSAGE_CLOCKS, .report.clocks = clocks};
     uint32_t entries = 0;
     uint8_t *flagged = arena_alloc(&env->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
 
-    message.partitions.data = flagged;
+    message.report.syncing.data = flagged;
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         struct partition *partition = &anti_entropy->vnodes->partitions[p];
@@ -202,28 +202,29 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
         if (theirs < 0 || ours < 0 || partition->told[theirs] == partition->clock_version) {
             continue;
         }
-        bool full = message.clocks_count == CLOCKS_PER_MESSAGE ||
+        bool full = message.report.clocks_count == CLOCKS_PER_MESSAGE ||
                     entries + partition->clock.count > CLOCK_ENTRIES_PER_MESSAGE;
-        if (message.clocks_count > 0 &&
+        if (message.report.clocks_count > 0 &&
             (full || env->replicas[message.partition].epoch != env->replicas[p].epoch)) {
             clocks_flush(anti_entropy, member, &message);
             entries = 0;
         }
         entries += partition->clock.count;
-        message.partition = message.clocks_count == 0 ? (uint16_t)p : message.partition;
+        message.partition = message.report.clocks_count == 0 ? (uint16_t)p : message.partition;
         partition_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
-        clocks[message.clocks_count++] = (struct message_clock){(uint16_t)p, partition->clock};
+        clocks[message.report.clocks_count++] =
+            (struct message_clock){(uint16_t)p, partition->clock};
         if (vnode_is_syncing(anti_entropy->vnodes, (uint16_t)p)) {
             /* Also while it only tells: no other copy may begin to be healed beside it. */
             bool heals = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_DAMAGED;
             uint32_t forgot =
                 heals || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p) ? FORGOT_BIT : 0;
-            be16_set(flagged + message.partitions.size, (uint16_t)(p | forgot));
-            message.partitions.size += 2;
+            be16_set(flagged + message.report.syncing.size, (uint16_t)(p | forgot));
+            message.report.syncing.size += 2;
         }
         env->stats.clocks_sent++;
     }
-    if (message.clocks_count > 0) {
+    if (message.report.clocks_count > 0) {
         clocks_flush(anti_entropy, member, &message);
     }
 }
@@ -231,8 +232,8 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
 static void note_syncing(struct anti_entropy *anti_entropy, uint16_t from,
                          const struct message *message)
 {
-    for (size_t i = 0; i + 2 <= message->partitions.size; i += 2) {
-        uint16_t told = be16_at(message->partitions.data + i);
+    for (size_t i = 0; i + 2 <= message->report.syncing.size; i += 2) {
+        uint16_t told = be16_at(message->report.syncing.data + i);
         uint16_t partition = told & (uint16_t)~FORGOT_BIT;
         if (partition < anti_entropy->env->options.partitions_count) {
             health_note_peer_syncing(anti_entropy->health, partition, from, true);
@@ -248,8 +249,8 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
 {
     struct env *env = anti_entropy->env;
 
-    for (uint32_t i = 0; i < message->clocks_count; i++) {
-        const struct message_clock *told = &message->clocks[i];
+    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+        const struct message_clock *told = &message->report.clocks[i];
         if (told->partition >= env->options.partitions_count) {
             continue;
         }

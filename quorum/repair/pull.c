@@ -90,8 +90,7 @@ static void send_missing(struct anti_entropy *anti_entropy, uint16_t index, uint
 {
     struct message_clock clock = {.partition = index,
                                   .clock = anti_entropy->vnodes->partitions[index].clock};
-    struct message message = {
-        .type = MESSAGE_MISSING, .partition = index, .clocks = &clock, .clocks_count = 1};
+    struct message message = {.type = MESSAGE_MISSING, .partition = index, .pull.clock = &clock};
 
     /* The next part of an answer may be asked for after its question was given up. */
     anti_entropy->pulls_open += anti_entropy->pulls[index].asked_ns == 0;
@@ -201,7 +200,7 @@ static bool may_lack(const struct message *state, const struct message_key *key)
 {
     const struct version *only = key->versions;
 
-    return state->payloads && !MUTANT(suspect_replica_trusted) &&
+    return state->pull_response.may_lack && !MUTANT(suspect_replica_trusted) &&
            (key->versions_count != 1 || only->kind > VERSION_STRING ||
             (only->flags & VERSION_CAUSAL) != 0);
 }
@@ -291,17 +290,18 @@ static bool join_key(struct anti_entropy *anti_entropy, const struct message *st
                             key->versions_count);
     const struct object held =
         held_there(anti_entropy, state, key, before, silent || may_lack(state, key));
-    partition_join_key(partition, &object, &state->clocks[0].clock, held.versions,
+    partition_join_key(partition, &object, &state->pull_response.clock->clock, held.versions,
                        held.versions_count, key->residual, key->residual_count, &env->step);
     for (uint32_t i = 0; i < key->versions_count; i++) {
         /* One whose delta the sender has not applied is of unknown ancestry. */
         bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
-        if (!lacks && !implied && clock_has(&state->clocks[0].clock, key->versions[i].dot)) {
+        if (!lacks && !implied &&
+            clock_has(&state->pull_response.clock->clock, key->versions[i].dot)) {
             note_dot(anti_entropy, state->partition, key->versions[i].dot, key->key);
         }
     }
-    for (uint32_t i = 0; i < state->logged_count; i++) {
-        const struct message_logged *logged = &state->logged[i];
+    for (uint32_t i = 0; i < state->pull_response.logged_count; i++) {
+        const struct message_logged *logged = &state->pull_response.logged[i];
         if (hashes[i] != hash || !bytes_equal(logged->key, key->key)) {
             continue;
         }
@@ -350,7 +350,7 @@ static bool all_have_told(const struct anti_entropy *anti_entropy, uint16_t inde
  * from others by then is beyond doubt. */
 static bool says_more(const struct partition *partition, const struct message *state)
 {
-    return !clock_covers(&partition->clock, &state->clocks[0].clock);
+    return !clock_covers(&partition->clock, &state->pull_response.clock->clock);
 }
 
 /* A key of it cannot be read here: go on with the others. */
@@ -359,11 +359,11 @@ static void skip_unreadable(struct anti_entropy *anti_entropy, uint16_t from,
 {
     struct message rest = *state;
 
-    ASSERT(state->keys_count > 0);
-    rest.keys++;
-    rest.keys_count--;
-    rest.complete = true; /* It would be listed again at once. */
-    rest.truncated = false;
+    ASSERT(state->pull_response.keys_count > 0);
+    rest.pull_response.keys++;
+    rest.pull_response.keys_count--;
+    rest.pull_response.complete = true; /* It would be listed again at once. */
+    rest.pull_response.log_truncated = false;
     pull_on_response(anti_entropy, from, &rest);
 }
 
@@ -387,43 +387,44 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const st
     struct pull_state *pull = &anti_entropy->pulls[state->partition];
 
     int owner = replica_index(env, state->partition, from);
-    if (state->clocks_count != 1 || owner < 0 ||
+    if (state->pull_response.clock == NULL || owner < 0 ||
         vnode_is_untrusted(anti_entropy->vnodes, state->partition) ||
         replica_index(env, state->partition, env->options.self) < 0) {
         return;
     }
-    uint64_t *hashes = ARENA_ARRAY(&env->step, uint64_t, state->logged_count);
-    for (uint32_t i = 0; i < state->logged_count; i++) {
-        hashes[i] = hash_xxh3(state->logged[i].key);
+    uint64_t *hashes = ARENA_ARRAY(&env->step, uint64_t, state->pull_response.logged_count);
+    for (uint32_t i = 0; i < state->pull_response.logged_count; i++) {
+        hashes[i] = hash_xxh3(state->pull_response.logged[i].key);
     }
     bool sure = nobody_knows(anti_entropy, state->partition, owner);
     uint64_t version = partition->clock_version;
-    for (uint32_t i = 0; i < state->keys_count; i++) {
+    for (uint32_t i = 0; i < state->pull_response.keys_count; i++) {
         struct message rest = *state; /* What is left to do should this key have to be read. */
         const struct load_waiter waiter = {
             .on_load = on_load, .context = anti_entropy, .from = from, .message = &rest};
         struct object object;
-        rest.keys = &state->keys[i];
-        rest.keys_count = state->keys_count - i;
-        if (partition_of_key(env, state->keys[i].key) != state->partition) {
+        rest.pull_response.keys = &state->pull_response.keys[i];
+        rest.pull_response.keys_count = state->pull_response.keys_count - i;
+        if (partition_of_key(env, state->pull_response.keys[i].key) != state->partition) {
             return; /* No correct member sends this. */
         }
-        if (store_load_first(anti_entropy->store, rest.keys, rest.keys_count, waiter, &object) ==
-            LOAD_WAITING) {
+        if (store_load_first(anti_entropy->store, rest.pull_response.keys,
+                             rest.pull_response.keys_count, waiter, &object) == LOAD_WAITING) {
             return;
         }
-        if (!join_key(anti_entropy, state, hashes, &state->keys[i], &object, sure) &&
+        if (!join_key(anti_entropy, state, hashes, &state->pull_response.keys[i], &object, sure) &&
             says_more(partition, state)) {
             pull->doubted |= 1U << owner;
         }
-        rest.keys_count = 1;
+        rest.pull_response.keys_count = 1;
         env->stats.missed_bytes += message_keys_bytes(&rest);
     }
     if (MUTANT(partial_state_adds_dots)) {
-        partition_join_clock(partition, &state->clocks[0].clock);
+        partition_join_clock(partition, &state->pull_response.clock->clock);
     }
     env->stats.states_joined++;
-    if (state->truncated && state->complete && says_more(partition, state)) {
+    if (state->pull_response.log_truncated && state->pull_response.complete &&
+        says_more(partition, state)) {
         pull->truncated_by |= 1U << owner;
         note_truncated(anti_entropy, state->partition);
     }
@@ -433,7 +434,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const st
         note_truncated(anti_entropy,
                        state->partition); /* Who is not asked lacks it, or its log does. */
     }
-    if (!state->complete && state->keys_count > 0 && further) {
+    if (!state->pull_response.complete && state->pull_response.keys_count > 0 && further) {
         send_missing(anti_entropy, state->partition, from);
         return;
     }

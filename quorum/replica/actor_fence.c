@@ -33,18 +33,23 @@ static bool brings_unknown(const struct fence *fence, const struct message *mess
     if (!brings || partition->sync != NULL) {
         return false;
     }
-    for (uint32_t i = 0; i < message->versions_count; i++) {
-        unknown = unknown || is_unknown(fence, clock, message->versions[i].dot);
+    uint32_t versions_count, keys_count;
+    const struct version *versions = message_versions(message, &versions_count);
+    const struct message_key *keys = message_keys(message, &keys_count);
+
+    for (uint32_t i = 0; i < versions_count; i++) {
+        unknown = unknown || is_unknown(fence, clock, versions[i].dot);
     }
-    for (uint32_t i = 0; i < message->joined_count; i++) {
-        unknown = unknown || is_unknown(fence, clock, message->joined[i]);
+    for (uint32_t i = 0; message->type == MESSAGE_DELTA && i < message->write.joined_count; i++) {
+        unknown = unknown || is_unknown(fence, clock, message->write.joined[i]);
     }
-    for (uint32_t i = 0; i < message->logged_count; i++) {
-        unknown = unknown || is_unknown(fence, clock, message->logged[i].dot);
+    for (uint32_t i = 0; message->type == MESSAGE_STATE && i < message->pull_response.logged_count;
+         i++) {
+        unknown = unknown || is_unknown(fence, clock, message->pull_response.logged[i].dot);
     }
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        for (uint32_t j = 0; j < message->keys[i].versions_count; j++) {
-            unknown = unknown || is_unknown(fence, clock, message->keys[i].versions[j].dot);
+    for (uint32_t i = 0; i < keys_count; i++) {
+        for (uint32_t j = 0; j < keys[i].versions_count; j++) {
+            unknown = unknown || is_unknown(fence, clock, keys[i].versions[j].dot);
         }
     }
     return unknown;

@@ -107,14 +107,14 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
         .partition = partition_of_key(env, hint->key),
         .request = hints->ids | (uint32_t)hint->sequence,
         .key = hint->key,
-        .versions = &hint->version,
-        .versions_count = 1,
-        .dots = hint->replaced,
-        .dots_count = hint->replaced_count,
-        .joined = hint->joined,
-        .joined_count = hint->joined_count,
-        .beside = hint->beside,
-        .beside_count = hint->beside_count,
+        .write.versions = &hint->version,
+        .write.versions_count = 1,
+        .write.replaced = hint->replaced,
+        .write.replaced_count = hint->replaced_count,
+        .write.joined = hint->joined,
+        .write.joined_count = hint->joined_count,
+        .write.beside = hint->beside,
+        .write.beside_count = hint->beside_count,
     };
 
     if (to == QUORUM_MEMBER_NONE) {

@@ -417,15 +417,15 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
 {
     struct env *env = hints->env;
     struct hint hint = {
-        .target = message->target,
+        .target = message->hint.target,
         .sequence = hints->next,
         .stored_ms = env->now.wall_ms,
         .key = message->key,
-        .version = message->versions[0],
-        .replaced = message->dots,
-        .replaced_count = message->dots_count,
-        .beside = message->beside,
-        .beside_count = message->beside_count,
+        .version = message->hint.versions[0],
+        .replaced = message->hint.replaced,
+        .replaced_count = message->hint.replaced_count,
+        .beside = message->hint.beside,
+        .beside_count = message->hint.beside_count,
     };
 
     if ((hint.version.flags & VERSION_LARGE) != 0) {

@@ -45,14 +45,14 @@ void lost_record_on_write(struct health *health, uint16_t from, const struct mes
     const struct partition *partition = &health->vnodes->partitions[delta->partition];
     /* Who lacks a write may hold what it has replaced, and that write be gone here. Reading the
      * disk tells; but not where something has vanished that this process has never seen. */
-    bool sure = !clock_has(&partition->clock, delta->versions[0].dot) &&
+    bool sure = !clock_has(&partition->clock, delta->write.versions[0].dot) &&
                 partition->clears_count == 0 &&
-                (delta->complete || !disk_tells(health, delta->partition)) &&
+                (delta->write.beside_lasting || !disk_tells(health, delta->partition)) &&
                 (health_is_unverified(health, delta->partition) ||
                  has_all_of_ours(health, delta->partition, from));
 
-    for (uint32_t i = 0; i < delta->beside_count; i++) {
-        if (was_here(health, delta->partition, object, delta->beside[i])) {
+    for (uint32_t i = 0; i < delta->write.beside_count; i++) {
+        if (was_here(health, delta->partition, object, delta->write.beside[i])) {
             health_suspect_loss(health, delta->partition, sure);
         }
     }
@@ -87,8 +87,8 @@ void lost_record_on_repair(struct health *health, const struct message *repair,
 {
     const struct clock *clock = &health->vnodes->partitions[repair->partition].clock;
 
-    for (uint32_t i = 0; i < repair->versions_count && repair->complete; i++) {
-        const struct version *version = &repair->versions[i];
+    for (uint32_t i = 0; i < repair->repair.versions_count && repair->repair.loss_detected; i++) {
+        const struct version *version = &repair->repair.versions[i];
         if (version_lasts(version) && object_find(object, version->dot) == NULL &&
             object_covers(object, clock, version->dot) && !object_explains(object, version)) {
             lost_record_confirm(health, repair->partition);

@@ -141,28 +141,28 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     struct message state = {
         .type = MESSAGE_STATE,
         .partition = missing->partition,
-        .clocks = &clock,
-        .clocks_count = 1,
-        .payloads = health_may_lack_siblings(store->health, missing->partition),
+        .pull_response.clock = &clock,
+        .pull_response.may_lack = health_may_lack_siblings(store->health, missing->partition),
     };
 
-    if (missing->clocks_count != 1 || /* An amnesiac's word is worth nothing. */
+    if (missing->pull.clock == NULL || /* An amnesiac's word is worth nothing. */
         vnode_is_untrusted(store->vnodes, missing->partition) ||
         replica_index(env, missing->partition, env->options.self) < 0 ||
         replica_index(env, missing->partition, from) < 0) {
         return;
     }
-    const struct clock *theirs = &missing->clocks[0].clock;
+    const struct clock *theirs = &missing->pull.clock->clock;
     set->keys = ARENA_ARRAY(&env->step, struct message_key, STATE_KEYS_MAX);
-    uint64_t lacking = choose_keys(store, partition, theirs, set, &state.complete);
+    uint64_t lacking = choose_keys(store, partition, theirs, set, &state.pull_response.complete);
     if (lacking > 0 && set->count == 0) {
         return; /* Nothing of it can be read: an empty answer would be asked for again at once. */
     }
-    state.keys = set->keys;
-    state.keys_count = set->count;
-    state.truncated = lacking < clock_missing_count(&partition->clock, theirs);
+    state.pull_response.keys = set->keys;
+    state.pull_response.keys_count = set->count;
+    state.pull_response.log_truncated = lacking < clock_missing_count(&partition->clock, theirs);
     /* What the log still has is sent all the same: only the dots it names are joined. */
-    if (!fill_keys(store, from, missing, set->keys, &state.keys_count, &state.complete)) {
+    if (!fill_keys(store, from, missing, set->keys, &state.pull_response.keys_count,
+                   &state.pull_response.complete)) {
         return;
     }
     struct message_logged *logged =
@@ -171,14 +171,15 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     size_t at = 0;
     while (dotlog_next(&partition->log, &at, &entry)) {
         uint16_t index = set->table[key_place(store, set, entry.key)];
-        if (index != 0 && index <= state.keys_count && !clock_has(theirs, entry.dot) &&
-            !key_holds(&set->keys[index - 1], entry.dot)) {
-            logged[state.logged_count++] = (struct message_logged){entry.dot, entry.key};
+        if (index != 0 && index <= state.pull_response.keys_count &&
+            !clock_has(theirs, entry.dot) && !key_holds(&set->keys[index - 1], entry.dot)) {
+            logged[state.pull_response.logged_count++] =
+                (struct message_logged){entry.dot, entry.key};
         }
     }
-    state.logged = logged;
+    state.pull_response.logged = logged;
     env->stats.states_sent++;
-    env->stats.state_keys += state.keys_count;
+    env->stats.state_keys += state.pull_response.keys_count;
     env->stats.state_bytes += message_keys_bytes(&state);
     send_when_durable(store->commit, from, &state, commit_newest(store->commit));
 }

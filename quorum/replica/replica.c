@@ -37,20 +37,20 @@ void replica_init(struct replica *replica, struct vnode_layer *layer)
 static struct bytes statuses_of(struct replica *replica, const struct message *ask,
                                 const struct object *object, const struct clock *clock)
 {
-    uint8_t *statuses = arena_alloc(&replica->env->step, ask->dots_count);
+    uint8_t *statuses = arena_alloc(&replica->env->step, ask->read.dots_count);
     bool all_held = true;
 
-    for (uint32_t i = 0; i < ask->dots_count; i++) {
+    for (uint32_t i = 0; i < ask->read.dots_count; i++) {
         enum dot_status status = DOT_UNKNOWN;
-        if (object_find(object, ask->dots[i]) != NULL) {
+        if (object_find(object, ask->read.dots[i]) != NULL) {
             status = DOT_HELD;
-        } else if (object_covers(object, clock, ask->dots[i])) {
+        } else if (object_covers(object, clock, ask->read.dots[i])) {
             status = DOT_OBSOLETE;
         }
         statuses[i] = (uint8_t)status;
         all_held = all_held && status == DOT_HELD;
     }
-    return all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, ask->dots_count};
+    return all_held ? (struct bytes){NULL, 0} : (struct bytes){statuses, ask->read.dots_count};
 }
 
 static void on_ask(struct replica *replica, uint16_t from, const struct message *ask,
@@ -64,9 +64,9 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
         .partition = ask->partition,
         .request = ask->request,
         .question = ask->question,
-        .position = wall_clock_reported_ms(env),
-        .statuses = statuses_of(replica, ask, object, clock),
-        .truncated = health_may_lack(replica->health, ask->partition, object),
+        .read_response.wall_ms = wall_clock_reported_ms(env),
+        .read_response.statuses = statuses_of(replica, ask, object, clock),
+        .read_response.may_lack = health_may_lack(replica->health, ask->partition, object),
     };
     struct version *versions = ARENA_ARRAY(&env->step, struct version, object->versions_count);
     struct message_clock known = {.partition = ask->partition,
@@ -75,34 +75,33 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
     clock_release(&room);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         bool asked = false;
-        for (uint32_t j = 0; j < ask->dots_count && !asked; j++) {
-            asked = dot_equal(object->versions[i].dot, ask->dots[j]);
+        for (uint32_t j = 0; j < ask->read.dots_count && !asked; j++) {
+            asked = dot_equal(object->versions[i].dot, ask->read.dots[j]);
         }
         if (!asked) {
-            struct version *version = &versions[answer.versions_count++];
+            struct version *version = &versions[answer.read_response.versions_count++];
             *version = object->versions[i];
-            if (!ask->payloads) {
+            if (!ask->read.want_payloads) {
                 version->payload_absent = true;
                 version->payload = (struct bytes){NULL, 0};
             }
         }
     }
-    answer.versions = versions;
+    answer.read_response.versions = versions;
     if (key_is_clear(ask->key)) { /* Its coordinator wants to know what there is to delete. */
-        answer.clocks = &known;
-        answer.clocks_count = 1;
-        answer.complete =
+        answer.read_response.clock = &known;
+        answer.read_response.nothing_to_flush =
             summary_is_empty(replica->summary, ask->partition, key_database(ask->key));
         sequence = commit_newest(replica->commit);
-    } else if (ask->complete || answer.truncated || answer.versions_count > 0 ||
-               answer.statuses.size > 0) {
+    } else if (ask->read.want_clock || answer.read_response.may_lack ||
+               answer.read_response.versions_count > 0 || answer.read_response.statuses.size > 0) {
         /* It wants to know whether a dot is in any clock; or who has forgotten what:
          * record/merge.c. */
-        answer.clocks = &known;
-        answer.clocks_count = 1;
+        answer.read_response.clock = &known;
     }
     env->stats.asks++;
-    env->stats.answers_same += answer.statuses.size == 0 && answer.versions_count == 0;
+    env->stats.answers_same +=
+        answer.read_response.statuses.size == 0 && answer.read_response.versions_count == 0;
     send_when_durable(replica->commit, from, &answer, sequence);
 }
 
@@ -118,14 +117,14 @@ static bool apply_joined(struct replica *replica, const struct message *delta,
 
     clock_init(&theirs);
     (void)clock_add(&theirs, version->dot);
-    for (uint32_t i = 0; i < delta->joined_count; i++) {
-        (void)clock_add(&theirs, delta->joined[i]);
+    for (uint32_t i = 0; i < delta->write.joined_count; i++) {
+        (void)clock_add(&theirs, delta->write.joined[i]);
     }
-    partition_join_key(partition, object, &theirs, version, 1, delta->dots, delta->dots_count,
-                       &replica->env->step);
+    partition_join_key(partition, object, &theirs, version, 1, delta->write.replaced,
+                       delta->write.replaced_count, &replica->env->step);
     clock_release(&theirs);
-    for (uint32_t i = 0; i <= delta->joined_count; i++) {
-        struct dot dot = i < delta->joined_count ? delta->joined[i] : version->dot;
+    for (uint32_t i = 0; i <= delta->write.joined_count; i++) {
+        struct dot dot = i < delta->write.joined_count ? delta->write.joined[i] : version->dot;
         fresh = vnode_add_dot(replica->vnodes, delta->partition, dot, delta->key) || fresh;
     }
     object_tidy(object, &partition->clock);
@@ -141,11 +140,11 @@ static bool apply_delta(struct replica *replica, const struct message *delta,
     if (MUTANT(hint_overwrites) && delta->request >> 63 != 0) {
         object->versions_count = 0;
     }
-    if (delta->joined_count > 0) {
+    if (delta->write.joined_count > 0) {
         return apply_joined(replica, delta, version, object);
     }
-    if (!partition_apply(partition, object, version, delta->dots, delta->dots_count,
-                         &replica->env->step)) {
+    if (!partition_apply(partition, object, version, delta->write.replaced,
+                         delta->write.replaced_count, &replica->env->step)) {
         return false;
     }
     vnode_log(replica->vnodes, delta->partition, version->dot, delta->key);
@@ -153,30 +152,36 @@ static bool apply_delta(struct replica *replica, const struct message *delta,
 }
 
 /* Versions of unknown ancestry, which do not bring their dots into the clock. */
-static bool apply_repair(struct replica *replica, const struct message *repair,
-                         const struct version *given, uint32_t given_count, struct object *object)
+static bool apply_repair(struct replica *replica, const struct message *message,
+                         const struct message_repair *repair, struct object *object)
 {
     struct env *env = replica->env;
-    struct version *versions = ARENA_ARRAY(&env->step, struct version, given_count);
+    struct version *versions = ARENA_ARRAY(&env->step, struct version, repair->versions_count);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < given_count; i++) {
-        hlc_observe(env, given[i].timestamp);
-        env->stats.read_repair_bytes += 40 + given[i].payload.size;
-        if (!vnode_transfer_covers(replica->vnodes, repair->partition, repair->key, given[i].dot)) {
-            versions[count++] = given[i];
+    for (uint32_t i = 0; i < repair->versions_count; i++) {
+        hlc_observe(env, repair->versions[i].timestamp);
+        env->stats.read_repair_bytes += 40 + repair->versions[i].payload.size;
+        if (!vnode_transfer_covers(replica->vnodes, message->partition, message->key,
+                                   repair->versions[i].dot)) {
+            versions[count++] = repair->versions[i];
         }
     }
-    return partition_repair(&replica->vnodes->partitions[repair->partition], object, versions,
-                            count, repair->dots, repair->dots_count, &env->step);
+    return partition_repair(&replica->vnodes->partitions[message->partition], object, versions,
+                            count, repair->obsolete, repair->obsolete_count, &env->step);
 }
 
 static void on_delta(struct replica *replica, uint16_t from, const struct message *delta,
                      const struct object *before)
 {
     struct env *env = replica->env;
-    struct version local = delta->versions[0];
+    struct version local = delta->write.versions[0];
     const struct version *version = &local;
+    /* What the coordinator has read beside the new version. */
+    const struct message_repair seen = {.versions = delta->write.versions + 1,
+                                        .versions_count = delta->write.versions_count - 1,
+                                        .obsolete = delta->write.replaced,
+                                        .obsolete_count = delta->write.replaced_count};
     struct object object = object_clone(before, &env->step);
 
     if (local.payload_absent &&
@@ -193,7 +198,7 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
         !apply_delta(replica, delta, version, &object)) {
         env->stats.deltas_duplicate++;
         /* Its dot may have been adopted, which says nothing of what it replaced. */
-        if (apply_repair(replica, delta, delta->versions + 1, delta->versions_count - 1, &object)) {
+        if (apply_repair(replica, delta, &seen, &object)) {
             store_save(replica->store, delta->key, &object, before);
         }
         /* It may have been applied in the batch that is still open. */
@@ -201,9 +206,9 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
         return;
     }
     env->stats.deltas_applied++;
-    if (delta->versions_count >
+    if (delta->write.versions_count >
         1) { /* What its coordinator has seen: quorum/coordinator/increment.c. */
-        (void)apply_repair(replica, delta, delta->versions + 1, delta->versions_count - 1, &object);
+        (void)apply_repair(replica, delta, &seen, &object);
     }
     store_save(replica->store, delta->key, &object, before);
     replica_ack(replica->vnodes, from, delta, replica->commit->sequence);
@@ -217,12 +222,12 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
     bool changed = false;
 
     lost_record_on_repair(replica->health, repair, before);
-    lost_record_on_versions(replica->health, repair->partition, before, repair->versions,
-                            repair->versions_count);
-    if (apply_repair(replica, repair, repair->versions, repair->versions_count, &object)) {
+    lost_record_on_versions(replica->health, repair->partition, before, repair->repair.versions,
+                            repair->repair.versions_count);
+    if (apply_repair(replica, repair, &repair->repair, &object)) {
         if (MUTANT(read_repair_adds_dots)) {
-            for (uint32_t i = 0; i < repair->versions_count; i++) {
-                (void)clock_add(&partition->clock, repair->versions[i].dot);
+            for (uint32_t i = 0; i < repair->repair.versions_count; i++) {
+                (void)clock_add(&partition->clock, repair->repair.versions[i].dot);
             }
         }
         replica->env->stats.repairs_applied++;

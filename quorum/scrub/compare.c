@@ -223,8 +223,8 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
             struct message ask = {.type = MESSAGE_SCRUB,
                                   .partition = partition,
                                   .request = scrub->request,
-                                  .position_end = wall_told(scrub),
-                                  .truncated = scrub->comparisons[partition].torn};
+                                  .scrub.wall_ms = wall_told(scrub),
+                                  .scrub.no_majority = scrub->comparisons[partition].torn};
             send_message(env, owners[i], &ask);
         }
     }
@@ -251,24 +251,28 @@ void scrub_soon(struct scrub *scrub, uint32_t partition, uint32_t count)
 void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask)
 {
     struct env *env = scrub->env;
-    struct message answer = {
-        .type = MESSAGE_SCRUBBED, .partition = ask->partition, .request = ask->request};
+    struct message answer = {.type = MESSAGE_SCRUBBED,
+                             .partition = ask->partition,
+                             .request = ask->request,
+                             .scrub_response = {0}};
 
-    if (ask->complete) {
+    if (ask->scrub.wants_rebuild) {
         rebuild_turn_on_request(scrub, from, ask);
         return;
     }
     if (replica_index(env, ask->partition, env->options.self) < 0) {
-        answer.reason = REFUSE_NOT_OWNER;
+        answer.scrub_response.reason = REFUSE_NOT_OWNER;
     } else if (scrub->vnodes->partitions[ask->partition].sync != NULL) {
-        answer.reason = REFUSE_SYNCING;
+        answer.scrub_response.reason = REFUSE_SYNCING;
     } else {
-        if (ask->truncated && !scrub->comparisons[ask->partition].torn) {
+        if (ask->scrub.no_majority && !scrub->comparisons[ask->partition].torn) {
             look_soon(scrub, ask->partition, 1); /* Who is damaged must know before one heals. */
         }
-        answer.position = clock_digest(&scrub->vnodes->partitions[ask->partition].clock);
-        answer.position_end = wall_told(scrub);
-        answer.counts = sums_of(scrub, ask->partition, wall_latest(scrub, ask->position_end));
+        answer.scrub_response.digest =
+            clock_digest(&scrub->vnodes->partitions[ask->partition].clock);
+        answer.scrub_response.wall_ms = wall_told(scrub);
+        answer.scrub_response.checksums =
+            sums_of(scrub, ask->partition, wall_latest(scrub, ask->scrub.wall_ms));
     }
     send_message(env, from, &answer);
 }
@@ -391,15 +395,16 @@ void scrub_on_told(struct scrub *scrub, uint16_t from, const struct message *tol
     (void)replicas_of(env, told->partition, &count);
     int owner = replica_index(env, told->partition, from);
     int self = replica_index(env, told->partition, env->options.self);
-    if (owner < 0 || owner == self || self < 0 || told->reason != 0 ||
-        told->position != scrub->digest || told->counts.size != sums_size(scrub) ||
+    if (owner < 0 || owner == self || self < 0 || told->scrub_response.reason != 0 ||
+        told->scrub_response.digest != scrub->digest ||
+        told->scrub_response.checksums.size != sums_size(scrub) ||
         scrub->vnodes->partitions[told->partition].sync != NULL) {
         scrub->request = 0; /* Not comparable now: another time. */
         return;
     }
-    note_told(scrub, (unsigned)owner, told->counts);
+    note_told(scrub, (unsigned)owner, told->scrub_response.checksums);
     scrub->told_mask |= 1U << self;
-    scrub->latest_ms = MAX(scrub->latest_ms, wall_latest(scrub, told->position_end));
+    scrub->latest_ms = MAX(scrub->latest_ms, wall_latest(scrub, told->scrub_response.wall_ms));
     if (scrub->told_mask == scrub->asked_mask) {
         scrub->request = 0;
         /* What was written meanwhile makes it another time. */

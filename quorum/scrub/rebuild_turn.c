@@ -58,7 +58,8 @@ static bool may_heal(const struct scrub *scrub, uint16_t partition)
 static void ask_others(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
-    struct message ask = {.type = MESSAGE_SCRUB, .partition = partition, .complete = true};
+    struct message ask = {
+        .type = MESSAGE_SCRUB, .partition = partition, .scrub.wants_rebuild = true};
     unsigned count;
     const uint16_t *owners = replicas_of(env, partition, &count);
 
@@ -99,19 +100,20 @@ void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct me
 {
     struct turn *turn = &scrub->turn;
     bool asking = turn->request != 0 && turn->partition == ask->partition;
-    struct message answer = {
-        .type = MESSAGE_SCRUBBED, .partition = ask->partition, .request = ask->request};
+    struct message answer = {.type = MESSAGE_SCRUBBED,
+                             .partition = ask->partition,
+                             .request = ask->request,
+                             .scrub_response = {0}};
     struct message_clock clock = {.partition = ask->partition,
                                   .clock = scrub->vnodes->partitions[ask->partition].clock};
 
     if ((is_healed(scrub, ask->partition) || (asking && scrub->env->options.self < from)) &&
         !MUTANT(rebuild_concurrent)) {
-        answer.reason = REFUSE_SYNCING;
+        answer.scrub_response.reason = REFUSE_SYNCING;
     } else if (asking) {
         turn->request = 0;
     }
-    answer.clocks = &clock;
-    answer.clocks_count = answer.reason == 0;
+    answer.scrub_response.clock = answer.scrub_response.reason == 0 ? &clock : NULL;
     send_when_durable(scrub->commit, from, &answer, commit_newest(scrub->commit));
 }
 
@@ -125,13 +127,14 @@ bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct m
     if (turn->request == 0 || answer->request != turn->request) {
         return false;
     }
-    if (owner < 0 || answer->reason != 0) {
+    if (owner < 0 || answer->scrub_response.reason != 0) {
         turn->request = 0;
         return true;
     }
-    if (answer->clocks_count == 1) { /* It may have all that we have: then it is told already. */
+    if (answer->scrub_response.clock !=
+        NULL) { /* It may have all that we have: then it is told already. */
         partition_seen(&scrub->vnodes->partitions[turn->partition], (unsigned)owner,
-                       &answer->clocks[0].clock);
+                       &answer->scrub_response.clock->clock);
     }
     turn->said_mask |= 1U << owner;
     (void)replicas_of(env, turn->partition, &count);

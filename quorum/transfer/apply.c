@@ -38,13 +38,13 @@ void transfer_on_change(struct transfers *transfers, struct bytes key)
 
     if (transfer != NULL && transfer->chunk != NULL && !transfer->joining &&
         bytes_compare(key, buf_bytes(&transfer->progress.cursor)) > 0 &&
-        (transfer->chunk->complete || bytes_compare(key, transfer->chunk->key) <= 0)) {
+        (transfer->chunk->complete || bytes_compare(key, transfer->chunk->last) <= 0)) {
         keys_add(transfer, key);
     }
 }
 
 /* What the chunk says of a key; an empty entry where it does not list it. */
-static struct message_key listed(const struct message *chunk, struct bytes key)
+static struct message_key listed(const struct message_chunk *chunk, struct bytes key)
 {
     uint32_t low = 0, high = chunk->keys_count;
 
@@ -61,15 +61,15 @@ static struct message_key listed(const struct message *chunk, struct bytes key)
 }
 
 /* For a mutant: without the versions that the sender's clock does not have. */
-static struct message_key covered_only(struct transfers *transfers, const struct message *chunk,
-                                       struct message_key key)
+static struct message_key covered_only(struct transfers *transfers,
+                                       const struct message_chunk *chunk, struct message_key key)
 {
     struct version *versions =
         ARENA_ARRAY(&transfers->env->step, struct version, key.versions_count);
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < key.versions_count; i++) {
-        if (clock_has(&chunk->clocks[0].clock, key.versions[i].dot)) {
+        if (clock_has(&chunk->clock->clock, key.versions[i].dot)) {
             versions[count++] = key.versions[i];
         }
     }
@@ -100,9 +100,9 @@ bool transfer_may_lose(const struct transfers *transfers, const struct transfer 
 static void tell_lost(struct transfers *transfers, const struct transfer *transfer,
                       struct bytes key, const struct object *object)
 {
-    const struct message *chunk = transfer->chunk;
+    const struct message_chunk *chunk = transfer->chunk;
 
-    if (!object_is_empty(object) || chunk->clocks[0].clock.count > 0 ||
+    if (!object_is_empty(object) || chunk->clock->clock.count > 0 ||
         listed(chunk, key).versions_count > 0) {
         return;
     }
@@ -172,16 +172,16 @@ static void join_key(struct transfers *transfers, struct transfer *transfer, str
     lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
                             theirs.versions_count);
     partition_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
-                       &transfer->chunk->clocks[0].clock, theirs.versions, theirs.versions_count,
+                       &transfer->chunk->clock->clock, theirs.versions, theirs.versions_count,
                        theirs.residual, theirs.residual_count, &env->step);
     env->stats.sync_keys++;
     bool last = transfer->joined_count + 1U >= transfer_joins_needed(transfers, transfer);
     bool adopted =
         (transfer->progress.reason == SYNC_AMNESIAC || transfer->progress.reason == SYNC_DAMAGED) &&
         last &&
-        vnode_adopt_key(transfers->vnodes, transfer->partition, &transfer->chunk->clocks[0].clock,
-                        key, &object);
-    orphan_set_note(transfers->orphans, key, &object, &transfer->chunk->clocks[0].clock);
+        vnode_adopt_key(transfers->vnodes, transfer->partition, &transfer->chunk->clock->clock, key,
+                        &object);
+    orphan_set_note(transfers->orphans, key, &object, &transfer->chunk->clock->clock);
     if (last) {
         tell_lost(transfers, transfer, key, &object);
     }
@@ -201,7 +201,7 @@ static bool join_lost(struct transfers *transfers, struct transfer *transfer, st
     struct object none, object;
 
     if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
-                           &transfer->chunk->clocks[0].clock, &object)) {
+                           &transfer->chunk->clock->clock, &object)) {
         return false;
     }
     if (object_is_empty(&object)) {
@@ -269,7 +269,7 @@ static void transfer_on_durable(void *context, const struct durable_waiter *wait
 
 static void chunk_joined(struct transfers *transfers, struct transfer *transfer)
 {
-    const struct clock *clock = &transfer->chunk->clocks[0].clock;
+    const struct clock *clock = &transfer->chunk->clock->clock;
     bool ended = transfer->chunk->complete && transfer->cut.size == 0;
 
     if (transfer->progress.cursor.size == 0) {
@@ -402,7 +402,7 @@ static void cache_scanned(struct transfers *transfers, const struct transfer *tr
 void transfer_join(struct transfers *transfers, struct transfer *transfer,
                    const struct quorum_scanned *own, size_t count)
 {
-    const struct message *chunk = transfer->chunk;
+    const struct message_chunk *chunk = transfer->chunk;
     uint32_t changed = transfer->keys_count, i = 0;
     size_t j = 0;
 

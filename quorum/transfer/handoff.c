@@ -42,7 +42,8 @@ void handoff_on_transfer_done(struct transfers *transfers, const struct transfer
 
 static void tell_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
 {
-    struct message message = {.type = MESSAGE_SYNC_ASK, .partition = partition, .complete = true};
+    struct message message = {
+        .type = MESSAGE_SYNC_ASK, .partition = partition, .chunk_request.drained = true};
 
     send_when_durable(transfers->commit, leaver, &message, commit_newest(transfers->commit));
 }

@@ -122,8 +122,7 @@ static bool tell(struct transfers *transfers, struct transfer *transfer, int own
     struct message missing = {.type = MESSAGE_MISSING,
                               .partition = transfer->partition,
                               .epoch = transfers->env->replicas[transfer->partition].epoch,
-                              .clocks = &clock,
-                              .clocks_count = 1};
+                              .pull.clock = &clock};
     uint64_t digest = clock_digest(&clock.clock) | 1; /* 0: it was sent nothing. */
 
     if (transfer->told[owner] == digest) {

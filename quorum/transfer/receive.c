@@ -116,9 +116,9 @@ static void ask(struct transfers *transfers, struct transfer *transfer)
         .type = MESSAGE_SYNC_ASK,
         .partition = transfer->partition,
         .request = transfer->ask,
-        .key = buf_bytes(&transfer->progress.cursor),
-        .store_epoch = transfers->epochs->noted[env->options.self],
-        .truncated = vnode_is_untrusted(transfers->vnodes, transfer->partition),
+        .chunk_request.after = buf_bytes(&transfer->progress.cursor),
+        .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
+        .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, transfer->partition),
     };
     send_message(env, transfer->sender, &message);
 }
@@ -171,9 +171,9 @@ static void scan_own(struct transfers *transfers, struct transfer *transfer)
         from = (struct bytes){next, transfer->progress.cursor.size + 1};
     }
     if (!transfer->chunk->complete) {
-        uint8_t *behind = arena_alloc_zero(&env->step, transfer->chunk->key.size + 1);
-        memcpy(behind, transfer->chunk->key.data, transfer->chunk->key.size);
-        to = (struct bytes){behind, transfer->chunk->key.size + 1};
+        uint8_t *behind = arena_alloc_zero(&env->step, transfer->chunk->last.size + 1);
+        memcpy(behind, transfer->chunk->last.data, transfer->chunk->last.size);
+        to = (struct bytes){behind, transfer->chunk->last.size + 1};
     } else if (end < SLOTS_COUNT) {
         to = key_at_slot(&env->step, end);
     }
@@ -373,7 +373,7 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
     for (unsigned i = 0; i < count; i++) {
         transfer->refused |= (uint32_t)(sources[i] == from) << i;
     }
-    if (refuse->reason != REFUSE_BUSY) {
+    if (refuse->refusal.reason != REFUSE_BUSY) {
         transfer_drop_sender(transfer); /* Else two amnesiacs would wait for each other for ever. */
     }
 }
@@ -387,14 +387,15 @@ static bool chunk_is_sound(const struct transfers *transfers, const struct trans
 {
     struct bytes before = buf_bytes(&transfer->progress.cursor);
 
-    for (uint32_t i = 0; i < chunk->keys_count; i++) {
-        if (bytes_compare(chunk->keys[i].key, before) <= 0 ||
-            partition_of_key(transfers->env, chunk->keys[i].key) != transfer->partition) {
+    for (uint32_t i = 0; i < chunk->chunk.keys_count; i++) {
+        if (bytes_compare(chunk->chunk.keys[i].key, before) <= 0 ||
+            partition_of_key(transfers->env, chunk->chunk.keys[i].key) != transfer->partition) {
             return false;
         }
-        before = chunk->keys[i].key;
+        before = chunk->chunk.keys[i].key;
     }
-    return chunk->complete || (chunk->keys_count > 0 && bytes_equal(chunk->key, before));
+    return chunk->chunk.complete ||
+           (chunk->chunk.keys_count > 0 && bytes_equal(chunk->chunk.last, before));
 }
 
 void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct message *chunk)
@@ -408,11 +409,11 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
     }
     transfer->asking = false;
     arena_init(&transfer->arena, 16 * 1024);
-    transfer->chunk = message_copy(chunk, &transfer->arena);
-    transfer->cut = transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->key;
+    transfer->chunk = &message_copy(chunk, &transfer->arena)->chunk;
+    transfer->cut = transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->last;
     env->stats.sync_chunks++;
     uint64_t bytes = message_keys_bytes(chunk);
-    transfers->joins.work = chunk->keys_count + bytes / 1024;
+    transfers->joins.work = chunk->chunk.keys_count + bytes / 1024;
     env->stats.sync_bytes += bytes;
     env->stats.sync_bytes_of[transfer->progress.reason] += bytes;
     if (MUTANT(transfer_cursor_early)) {

@@ -75,8 +75,10 @@ void transfer_send_release(struct transfers *transfers)
 static void refuse(struct transfers *transfers, uint16_t to, uint16_t partition, uint64_t request,
                    enum refuse_reason reason)
 {
-    struct message answer = {
-        .type = MESSAGE_REFUSE, .partition = partition, .request = request, .reason = reason};
+    struct message answer = {.type = MESSAGE_REFUSE,
+                             .partition = partition,
+                             .request = request,
+                             .refusal.reason = reason};
 
     send_message(transfers->env, to, &answer);
 }
@@ -97,7 +99,7 @@ void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct me
     struct env *env = transfers->env;
     uint16_t partition = ask->partition;
 
-    if (ask->complete) {
+    if (ask->chunk_request.drained) {
         handoff_on_confirmation(transfers, from, partition);
         return;
     }
@@ -116,11 +118,12 @@ void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct me
         refuse(transfers, from, partition, ask->request, REFUSE_BUSY);
         return;
     }
-    if (ask->key.size > 0 && partition_of_key(env, ask->key) != partition) {
+    if (ask->chunk_request.after.size > 0 &&
+        partition_of_key(env, ask->chunk_request.after) != partition) {
         return; /* No correct member sends this. */
     }
     /* Durable before the first chunk: that waits for all that was put before it. */
-    store_epoch_note(transfers->epochs, from, ask->store_epoch);
+    store_epoch_note(transfers->epochs, from, ask->chunk_request.store_epoch);
     if (transfers->sender.jobs_count == transfers->sender.jobs_capacity) {
         transfers->sender.jobs_capacity = MAX((size_t)8, transfers->sender.jobs_capacity * 2);
         transfers->sender.jobs =
@@ -131,11 +134,11 @@ void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct me
     *job = (struct sync_job){.member = from,
                              .partition = partition,
                              .request = ask->request,
-                             .anew = ask->truncated,
+                             .anew = ask->chunk_request.rebuilding,
                              .held = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
     clock_init(&job->clock);
-    buf_put_bytes(&job->from, ask->key);
+    buf_put_bytes(&job->from, ask->chunk_request.after);
     transfer_send_step(transfers);
 }
 
@@ -211,15 +214,15 @@ static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanne
         if (object_decode(entries[i].value, entries[i].key, &env->step, &object) != OK &&
             !store_peek(transfers->store, entries[i].key, &object, &(uint64_t){0})) {
             env->stats.corrupt_records++;
-            if (chunk->clocks[0].clock.count == 0) {
-                keys[chunk->keys_count++] = (struct message_key){.key = entries[i].key};
+            if (chunk->chunk.clock->clock.count == 0) {
+                keys[chunk->chunk.keys_count++] = (struct message_key){.key = entries[i].key};
                 continue;
             }
             return 0;
         }
         range_tombstone_apply(transfers->vnodes, entries[i].key, &object, false);
         bytes += entries[i].key.size + entries[i].value.size;
-        keys[chunk->keys_count++] = (struct message_key){
+        keys[chunk->chunk.keys_count++] = (struct message_key){
             .key = entries[i].key,
             .versions = object.versions,
             .versions_count = object.versions_count,
@@ -227,7 +230,7 @@ static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanne
             .residual_count = object.residual_count,
         };
     }
-    chunk->keys = keys;
+    chunk->chunk.keys = keys;
     return bytes;
 }
 
@@ -296,8 +299,7 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
     struct message chunk = {.type = MESSAGE_SYNC_CHUNK,
                             .partition = job->partition,
                             .request = job->request,
-                            .clocks = &clock,
-                            .clocks_count = 1};
+                            .chunk.clock = &clock};
 
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
     if (clock.clock.count == 0 || transfer_is_whole(transfers, job, entries, end, count, more)) {
@@ -307,7 +309,7 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
     }
     if (bytes == 0 && has_to_do(transfers, job, entries, end)) {
         clock.clock.count = 0;
-        chunk.keys_count = 0;
+        chunk.chunk.keys_count = 0;
         bytes = chunk_keys(transfers, entries, end, &chunk);
     }
     if (bytes == 0) {
@@ -321,13 +323,13 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
     if (MUTANT(chunk_live_vector)) {
         clock.clock = transfers->vnodes->partitions[job->partition].clock;
     }
-    chunk.complete = !more && end == count;
-    if (!chunk.complete) {
-        ASSERT(chunk.keys_count > 0);
-        chunk.key = chunk.keys[chunk.keys_count - 1].key;
+    chunk.chunk.complete = !more && end == count;
+    if (!chunk.chunk.complete) {
+        ASSERT(chunk.chunk.keys_count > 0);
+        chunk.chunk.last = chunk.chunk.keys[chunk.chunk.keys_count - 1].key;
     }
     transfers->sender.tokens -= (int64_t)bytes;
-    transfers->sends.work = chunk.keys_count + bytes / 1024;
+    transfers->sends.work = chunk.chunk.keys_count + bytes / 1024;
     transfers->env->stats.sync_chunks_sent++;
     transfers->env->stats.sync_bytes_sent += bytes;
     /* What the scan saw may not be durable yet. */

@@ -60,7 +60,7 @@ void store_epochs_send(struct store_epochs *epochs, uint16_t member)
         }
     }
     if (size > 0) {
-        struct message message = {.type = MESSAGE_EPOCHS, .epochs = {bytes, size}};
+        struct message message = {.type = MESSAGE_EPOCHS, .store_epochs.entries = {bytes, size}};
         send_message(env, member, &message);
     }
 }
@@ -105,9 +105,9 @@ void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epo
 void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
                              const struct message *message)
 {
-    for (size_t i = 0; i + 6 <= message->epochs.size; i += 6) {
-        uint16_t member = be16_at(message->epochs.data + i);
-        uint32_t epoch = be32_at(message->epochs.data + i + 2);
+    for (size_t i = 0; i + 6 <= message->store_epochs.entries.size; i += 6) {
+        uint16_t member = be16_at(message->store_epochs.entries.data + i);
+        uint32_t epoch = be32_at(message->store_epochs.entries.data + i + 2);
         if (member >= epochs->env->options.members_count || member == epochs->env->options.self) {
             continue; /* Nobody knows better than we which epoch is ours. */
         }

@@ -22,7 +22,7 @@ struct coordinator;
 struct env;
 struct fence;
 struct health;
-struct message;
+struct message_chunk;
 struct orphan_set;
 struct quarantine;
 struct readiness;
@@ -61,13 +61,13 @@ struct transfer {
     bool asking;                      /* No chunk has come yet. */
     bool again;                       /* The next question repeats one, or an earlier run's. */
     uint64_t asked_ns;
-    uint64_t gone_ns;          /* Since when the sender has not been there; 0: it is. */
-    uint32_t refused;          /* Bit i: source i would not send; asked again after a while. */
-    struct message *chunk;     /* Being joined; NULL: none. */
-    struct arena arena;        /* Of the chunk and of `keys`. */
-    bool unsettled;            /* DRAINING: another who leaves has to be heard first. */
-    bool scanning, scan_waits; /* Our own keys of the same range. */
-    bool joining, rests;       /* Now; with keys left, until the next turn. */
+    uint64_t gone_ns; /* Since when the sender has not been there; 0: it is. */
+    uint32_t refused; /* Bit i: source i would not send; asked again after a while. */
+    const struct message_chunk *chunk; /* Being joined; NULL: none. */
+    struct arena arena;                /* Of the chunk and of `keys`. */
+    bool unsettled;                    /* DRAINING: another who leaves has to be heard first. */
+    bool scanning, scan_waits;         /* Our own keys of the same range. */
+    bool joining, rests;               /* Now; with keys left, until the next turn. */
     struct bytes cut; /* The last key of the chunk that is joined; empty: the range's end. */
     struct bytes *keys;
     uint32_t keys_count, keys_capacity, at;

@@ -101,7 +101,7 @@ static void acks_flush(struct commit *commit, struct ack_list *acks)
 {
     for (uint16_t i = 0; i < commit->env->options.members_count; i++) {
         if (acks[i].ids.size > 0) {
-            struct message message = {.type = MESSAGE_ACKS, .acks = buf_bytes(&acks[i].ids)};
+            struct message message = {.type = MESSAGE_ACKS, .acks.ids = buf_bytes(&acks[i].ids)};
             send_message(commit->env, i, &message);
         }
         buf_release(&acks[i].ids);

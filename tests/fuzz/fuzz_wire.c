@@ -203,14 +203,18 @@ static void check_key(struct bytes key)
 
 static void check_keys(const struct message *message)
 {
+    uint32_t keys_count;
+    const struct message_key *keys = message_keys(message, &keys_count);
+
     if (message->key.size > 0) {
         check_key(message->key);
     }
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        check_key(message->keys[i].key);
+    for (uint32_t i = 0; i < keys_count; i++) {
+        check_key(keys[i].key);
     }
-    for (uint32_t i = 0; i < message->logged_count; i++) {
-        check_key(message->logged[i].key);
+    for (uint32_t i = 0; message->type == MESSAGE_STATE && i < message->pull_response.logged_count;
+         i++) {
+        check_key(message->pull_response.logged[i].key);
     }
 }
 

@@ -97,43 +97,44 @@ static void format_read_response(struct world *world, struct buf *out,
 {
     static const char *const text[] = {" unknown", " held", " gone"};
 
-    if (message->statuses.size == 0 && message->versions_count == 0) {
+    if (message->read_response.statuses.size == 0 && message->read_response.versions_count == 0) {
         buf_printf(out, "the same");
         return;
     }
     buf_printf(out, "of these:");
-    for (size_t i = 0; i < message->statuses.size; i++) {
-        unsigned status = message->statuses.data[i];
+    for (size_t i = 0; i < message->read_response.statuses.size; i++) {
+        unsigned status = message->read_response.statuses.data[i];
         buf_printf(out, "%s", status < ARRAY_COUNT(text) ? text[status] : " ?");
     }
-    if (message->statuses.size == 0) {
+    if (message->read_response.statuses.size == 0) {
         buf_printf(out, " all held");
     }
-    if (message->versions_count > 0) {
+    if (message->read_response.versions_count > 0) {
         buf_printf(out, "; besides");
-        format_versions(world, out, message->versions, message->versions_count);
+        format_versions(world, out, message->read_response.versions,
+                        message->read_response.versions_count);
     }
 }
 
 static void format_repair(struct world *world, struct buf *out, const struct message *message)
 {
     buf_printf(out, "repair %s:", format_key(world, message->key));
-    format_versions(world, out, message->versions, message->versions_count);
-    if (message->dots_count > 0) {
-        buf_printf(out, "%s gone", message->versions_count > 0 ? ";" : "");
-        format_dots(world, out, message->dots, message->dots_count);
+    format_versions(world, out, message->repair.versions, message->repair.versions_count);
+    if (message->repair.obsolete_count > 0) {
+        buf_printf(out, "%s gone", message->repair.versions_count > 0 ? ";" : "");
+        format_dots(world, out, message->repair.obsolete, message->repair.obsolete_count);
     }
 }
 
 static void format_state(struct world *world, struct buf *out, const struct message *message)
 {
-    if (message->truncated) {
+    if (message->pull_response.log_truncated) {
         buf_printf(out, "my log no longer reaches that far back");
         return;
     }
     buf_printf(out, "you lack");
-    for (uint32_t i = 0; i < message->keys_count; i++) {
-        const struct message_key *key = &message->keys[i];
+    for (uint32_t i = 0; i < message->pull_response.keys_count; i++) {
+        const struct message_key *key = &message->pull_response.keys[i];
         buf_printf(out, "%s %s:", i > 0 ? " |" : "", format_key(world, key->key));
         format_versions(world, out, key->versions, key->versions_count);
         if (key->residual_count > 0) {
@@ -145,11 +146,11 @@ static void format_state(struct world *world, struct buf *out, const struct mess
         }
     }
     /* The dots that these versions replaced. */
-    buf_printf(out, message->logged_count > 0 ? ", after" : "");
-    for (uint32_t i = 0; i < message->logged_count; i++) {
-        format_dots(world, out, &message->logged[i].dot, 1);
+    buf_printf(out, message->pull_response.logged_count > 0 ? ", after" : "");
+    for (uint32_t i = 0; i < message->pull_response.logged_count; i++) {
+        format_dots(world, out, &message->pull_response.logged[i].dot, 1);
     }
-    buf_printf(out, message->complete ? "; that is all" : "; there is more");
+    buf_printf(out, message->pull_response.complete ? "; that is all" : "; there is more");
 }
 
 static const char *format_op(enum op_kind kind)
@@ -222,38 +223,40 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
         buf_printf(out, "which keys do you hold?");
         return;
     case MESSAGE_LISTED:
-        if (message->reason != 0) {
+        if (message->scan_page.reason != 0) {
             buf_printf(out, "%s",
-                       message->reason == REFUSE_EPOCH ? "I know other owners of them"
-                                                       : format_refusal(message->reason));
+                       message->scan_page.reason == REFUSE_EPOCH
+                           ? "I know other owners of them"
+                           : format_refusal(message->scan_page.reason));
             return;
         }
         buf_printf(out, "these:");
-        for (uint32_t i = 0; i < message->listed_count; i++) {
-            buf_printf(out, " %.*s%s", (int)message->listed[i].user.size,
-                       (char *)message->listed[i].user.data,
-                       message->listed[i].live ? "" : " (gone)");
+        for (uint32_t i = 0; i < message->scan_page.listed_count; i++) {
+            buf_printf(out, " %.*s%s", (int)message->scan_page.listed[i].user.size,
+                       (char *)message->scan_page.listed[i].user.data,
+                       message->scan_page.listed[i].live ? "" : " (gone)");
         }
         return;
     case MESSAGE_COUNT:
-        buf_printf(out, "how many keys are in %zu partitions?", message->partitions.size / 2);
+        buf_printf(out, "how many keys are in %zu partitions?", message->count.partitions.size / 2);
         return;
     case MESSAGE_SCRUB:
         buf_printf(out,
-                   message->complete ? "may I heal my copy of p%u?"
-                                     : "what are your contents of p%u?",
+                   message->scrub.wants_rebuild ? "may I heal my copy of p%u?"
+                                                : "what are your contents of p%u?",
                    message->partition);
         return;
     case MESSAGE_SCRUBBED:
-        buf_printf(out, message->reason != 0         ? "not now"
-                        : message->clocks_count == 1 ? "yes, nobody else does"
-                                                     : "hashes of my contents");
+        buf_printf(out, message->scrub_response.reason != 0     ? "not now"
+                        : message->scrub_response.clock != NULL ? "yes, nobody else does"
+                                                                : "hashes of my contents");
         return;
     default:
         MAYBE(world != NULL);
-        buf_printf(
-            out, "so many: %llu",
-            (unsigned long long)(message->counts.size >= 8 ? be64_at(message->counts.data) : 0));
+        buf_printf(out, "so many: %llu",
+                   (unsigned long long)(message->count_response.counts.size >= 8
+                                            ? be64_at(message->count_response.counts.data)
+                                            : 0));
     }
 }
 
@@ -265,14 +268,15 @@ static void format_blob(struct buf *out, const struct message *message)
         buf_printf(out, "I have a large value: fetch it");
         return;
     case MESSAGE_BLOB_HAVE:
-        buf_printf(out, message->reason == 0 ? "all of the large value is durable here"
-                                             : "I do not take the large value");
+        buf_printf(out, message->blob_offer_response.reason == 0
+                            ? "all of the large value is durable here"
+                            : "I do not take the large value");
         return;
     case MESSAGE_BLOB_ASK:
-        buf_printf(out, "send me piece %llu", (unsigned long long)message->position);
+        buf_printf(out, "send me piece %llu", (unsigned long long)message->blob_request.index);
         return;
     default:
-        buf_printf(out, "piece %llu", (unsigned long long)message->position);
+        buf_printf(out, "piece %llu", (unsigned long long)message->blob_chunk.index);
     }
 }
 
@@ -281,19 +285,22 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
 {
     if (message->type == MESSAGE_EPOCHS) {
         buf_printf(out, "store epochs:");
-        for (size_t i = 0; i + 6 <= message->epochs.size; i += 6) {
-            buf_printf(out, " n%u=%u", be16_at(message->epochs.data + i) + 1U,
-                       be32_at(message->epochs.data + i + 2));
+        for (size_t i = 0; i + 6 <= message->store_epochs.entries.size; i += 6) {
+            buf_printf(out, " n%u=%u", be16_at(message->store_epochs.entries.data + i) + 1U,
+                       be32_at(message->store_epochs.entries.data + i + 2));
         }
-    } else if (message->type == MESSAGE_SYNC_ASK && message->complete) {
+    } else if (message->type == MESSAGE_SYNC_ASK && message->chunk_request.drained) {
         buf_printf(out, "all that you had is durable here");
     } else if (message->type == MESSAGE_SYNC_ASK) {
-        buf_printf(out, "full sync: what do you hold%s%s?", message->key.size > 0 ? " behind " : "",
-                   message->key.size > 0 ? format_key(world, message->key) : "");
+        buf_printf(out, "full sync: what do you hold%s%s?",
+                   message->chunk_request.after.size > 0 ? " behind " : "",
+                   message->chunk_request.after.size > 0
+                       ? format_key(world, message->chunk_request.after)
+                       : "");
     } else {
-        buf_printf(out, "%u keys%s, as of", message->keys_count,
-                   message->complete ? ", the last" : "");
-        format_clock(world, out, &message->clocks[0].clock);
+        buf_printf(out, "%u keys%s, as of", message->chunk.keys_count,
+                   message->chunk.complete ? ", the last" : "");
+        format_clock(world, out, &message->chunk.clock->clock);
     }
 }
 
@@ -302,50 +309,50 @@ static void format_message(struct world *world, struct buf *out, const struct me
     switch (message->type) {
     case MESSAGE_ASK:
         buf_printf(out, "what do you hold of %s%s? I hold", format_key(world, message->key),
-                   message->payloads ? "" : " (no values)");
-        format_dots(world, out, message->dots, message->dots_count);
-        buf_printf(out, message->dots_count == 0 ? " nothing" : "");
+                   message->read.want_payloads ? "" : " (no values)");
+        format_dots(world, out, message->read.dots, message->read.dots_count);
+        buf_printf(out, message->read.dots_count == 0 ? " nothing" : "");
         return;
     case MESSAGE_ANSWER:
         format_read_response(world, out, message);
         return;
     case MESSAGE_HINT:
-        buf_printf(out, "keep for %s:", world->nodes[message->target].name);
-        format_versions(world, out, message->versions, message->versions_count);
+        buf_printf(out, "keep for %s:", world->nodes[message->hint.target].name);
+        format_versions(world, out, message->hint.versions, message->hint.versions_count);
         return;
     case MESSAGE_DELTA:
         buf_printf(out, "write %s:", format_key(world, message->key));
-        format_versions(world, out, message->versions, message->versions_count);
-        if (message->dots_count > 0) {
+        format_versions(world, out, message->write.versions, message->write.versions_count);
+        if (message->write.replaced_count > 0) {
             buf_printf(out, ", replacing");
-            format_dots(world, out, message->dots, message->dots_count);
+            format_dots(world, out, message->write.replaced, message->write.replaced_count);
         }
         return;
     case MESSAGE_REPAIR:
         format_repair(world, out, message);
         return;
     case MESSAGE_ACKS:
-        buf_printf(out, message->acks.size > 8 ? "%zu are durable here" : "it is durable here",
-                   message->acks.size / 8);
+        buf_printf(out, message->acks.ids.size > 8 ? "%zu are durable here" : "it is durable here",
+                   message->acks.ids.size / 8);
         return;
     case MESSAGE_REFUSE:
-        buf_printf(out, "%s", format_refusal(message->reason));
+        buf_printf(out, "%s", format_refusal(message->refusal.reason));
         return;
     case MESSAGE_CLOCKS:
         buf_printf(out, "durable here:");
-        for (uint32_t i = 0; i < message->clocks_count; i++) {
-            format_clock(world, out, &message->clocks[i].clock);
+        for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+            format_clock(world, out, &message->report.clocks[i].clock);
         }
         return;
     case MESSAGE_MISSING:
         buf_printf(out, "what do I lack? I have");
-        format_clock(world, out, &message->clocks[0].clock);
+        format_clock(world, out, &message->pull.clock->clock);
         return;
     case MESSAGE_STATE:
         format_state(world, out, message);
         return;
     case MESSAGE_FORWARD:
-        buf_printf(out, "coordinate %s %s", format_op(message->op.kind),
+        buf_printf(out, "coordinate %s %s", format_op(message->forward.op.kind),
                    format_key(world, message->key));
         return;
     case MESSAGE_RESULT:
@@ -359,7 +366,7 @@ static void format_message(struct world *world, struct buf *out, const struct me
         buf_printf(out, "what does your clock say?");
         return;
     case MESSAGE_STAMPED:
-        buf_printf(out, message->reason == 0 ? "this" : "it may have forgotten");
+        buf_printf(out, message->timestamp_response.reason == 0 ? "this" : "it may have forgotten");
         return;
     case MESSAGE_EPOCHS:
     case MESSAGE_SYNC_ASK:
@@ -414,7 +421,7 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
             buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
                    (message.type != MESSAGE_CLOCKS ||
-                    (world->show_clocks && message.clocks_count > 0))) {
+                    (world->show_clocks && message.report.clocks_count > 0))) {
             format_message(world, &text, &message);
         }
         if (text.size > 0) {

@@ -103,8 +103,8 @@ static struct bytes as_older(struct world *world, struct bytes bytes)
             wire_end(&out, start);
         } else if (frame.type == MESSAGE_REFUSE &&
                    wire_get_message(&frame, &world->step, &message) == OK &&
-                   message.reason == REFUSE_STAMP) {
-            message.reason = (enum refuse_reason)UNKNOWN;
+                   message.refusal.reason == REFUSE_STAMP) {
+            message.refusal.reason = (enum refuse_reason)UNKNOWN;
             wire_put_message(&out, &message);
         } else {
             buf_put(&out, bytes.data, used);

@@ -7,6 +7,8 @@
 #include "quorum/record/message.h"
 #include "quorum/record/replicas.h"
 
+#include <string.h>
+
 struct maker {
     struct prng prng;
     struct arena *arena;
@@ -180,85 +182,215 @@ static inline struct op_result some_result(struct maker *maker)
     return result;
 }
 
-static inline void fill_state(struct maker *maker, struct message *message)
+static inline struct message_clock *some_clocks(struct maker *maker, uint32_t count)
 {
-    bool one = message->type == MESSAGE_MISSING || message->type == MESSAGE_STATE ||
-               message->type == MESSAGE_SYNC_CHUNK;
-    uint32_t count = one ? 1 : some(maker);
     struct message_clock *clocks = ARENA_ARRAY(maker->arena, struct message_clock, count);
+
     for (uint32_t i = 0; i < count; i++) {
         clocks[i] = (struct message_clock){(uint16_t)number(maker), some_clock(maker)};
     }
-    message->clocks = clocks;
-    message->clocks_count = count;
+    return clocks;
+}
 
-    message->logged_count = some(maker);
-    struct message_logged *logged =
-        ARENA_ARRAY(maker->arena, struct message_logged, message->logged_count);
-    for (uint32_t i = 0; i < message->logged_count; i++) {
+static inline struct message_logged *some_logged(struct maker *maker, uint32_t *count)
+{
+    *count = some(maker);
+    struct message_logged *logged = ARENA_ARRAY(maker->arena, struct message_logged, *count);
+
+    for (uint32_t i = 0; i < *count; i++) {
         logged[i] = (struct message_logged){some_dot(maker), some_key(maker)};
     }
-    message->logged = logged;
+    return logged;
+}
 
-    message->keys_count = some(maker);
-    struct message_key *keys = ARENA_ARRAY(maker->arena, struct message_key, message->keys_count);
-    for (uint32_t i = 0; i < message->keys_count; i++) {
+static inline struct message_key *some_keys(struct maker *maker, uint32_t *count)
+{
+    *count = some(maker);
+    struct message_key *keys = ARENA_ARRAY(maker->arena, struct message_key, *count);
+
+    for (uint32_t i = 0; i < *count; i++) {
         keys[i] = (struct message_key){.key = some_key(maker), .versions_count = some(maker)};
         keys[i].versions = some_versions(maker, keys[i].versions_count, false);
         keys[i].residual = some_dots(maker, &keys[i].residual_count);
     }
-    message->keys = keys;
+    return keys;
+}
+
+static inline struct message_listed *some_listed(struct maker *maker, uint32_t *count)
+{
+    *count = some(maker);
+    struct message_listed *listed = ARENA_ARRAY(maker->arena, struct message_listed, *count);
+
+    for (uint32_t i = 0; i < *count; i++) {
+        listed[i] = (struct message_listed){some_bytes(maker, prng_below(&maker->prng, 50)),
+                                            number(maker), prng_chance(&maker->prng, 2)};
+    }
+    return listed;
+}
+
+static inline void fill_body(struct maker *maker, struct message *message)
+{
+    switch (message->type) {
+    case MESSAGE_ASK:
+        message->key = some_key(maker);
+        message->read.dots = some_dots(maker, &message->read.dots_count);
+        message->read.want_payloads = prng_chance(&maker->prng, 2);
+        message->read.want_clock = prng_chance(&maker->prng, 2);
+        message->read.wall_ms = number(maker);
+        return;
+    case MESSAGE_ANSWER:
+        message->read_response.statuses = some_bytes(maker, some(maker));
+        message->read_response.versions_count = some(maker);
+        message->read_response.versions =
+            some_versions(maker, message->read_response.versions_count, true);
+        message->read_response.clock = prng_chance(&maker->prng, 2) ? some_clocks(maker, 1) : NULL;
+        message->read_response.nothing_to_flush = prng_chance(&maker->prng, 2);
+        message->read_response.may_lack = prng_chance(&maker->prng, 2);
+        message->read_response.wall_ms = number(maker);
+        return;
+    case MESSAGE_DELTA:
+        message->key = some_key(maker);
+        message->write.replaced = some_dots(maker, &message->write.replaced_count);
+        message->write.versions_count = 1;
+        message->write.versions = some_versions(maker, message->write.versions_count, false);
+        message->write.beside_lasting = prng_chance(&maker->prng, 2);
+        message->write.joined = some_dots(maker, &message->write.joined_count);
+        message->write.beside = some_dots(maker, &message->write.beside_count);
+        return;
+    case MESSAGE_REPAIR:
+        message->key = some_key(maker);
+        message->repair.obsolete = some_dots(maker, &message->repair.obsolete_count);
+        message->repair.versions_count = some(maker);
+        message->repair.versions = some_versions(maker, message->repair.versions_count, false);
+        message->repair.loss_detected = prng_chance(&maker->prng, 2);
+        return;
+    case MESSAGE_ACKS:
+        message->acks.ids = some_bytes(maker, 8 * some(maker));
+        return;
+    case MESSAGE_REFUSE:
+        message->refusal.reason = (enum refuse_reason)some(maker);
+        return;
+    case MESSAGE_CLOCKS:
+        message->report.clocks_count = some(maker);
+        message->report.clocks = some_clocks(maker, message->report.clocks_count);
+        message->report.syncing = some_bytes(maker, 2 * some(maker));
+        message->report.digests = some_bytes(maker, 10 * some(maker));
+        return;
+    case MESSAGE_MISSING:
+        message->pull.clock = some_clocks(maker, 1);
+        return;
+    case MESSAGE_STATE:
+        message->pull_response.may_lack = prng_chance(&maker->prng, 2);
+        message->pull_response.clock = some_clocks(maker, 1);
+        message->pull_response.logged = some_logged(maker, &message->pull_response.logged_count);
+        message->pull_response.keys = some_keys(maker, &message->pull_response.keys_count);
+        message->pull_response.complete = prng_chance(&maker->prng, 2);
+        message->pull_response.log_truncated = prng_chance(&maker->prng, 2);
+        return;
+    case MESSAGE_FORWARD:
+        message->key = some_key(maker);
+        message->forward.op = some_op(maker);
+        message->forward.sent_ms = number(maker);
+        message->forward.op.stamp = number(maker);
+        return;
+    case MESSAGE_RESULT:
+        message->key = some_key(maker);
+        message->result = some_result(maker);
+        return;
+    case MESSAGE_LIST:
+        message->scan.after = some_key(maker);
+        message->scan.position = number(maker);
+        message->scan.position_end = number(maker);
+        message->scan.count_max = (uint32_t)prng_below(&maker->prng, 1 << 24);
+        message->scan.database = (uint8_t)prng_below(&maker->prng, 16);
+        return;
+    case MESSAGE_LISTED:
+        message->scan_page.last = some_key(maker);
+        message->scan_page.reason = (enum refuse_reason)some(maker);
+        message->scan_page.position_end = number(maker);
+        message->scan_page.listed = some_listed(maker, &message->scan_page.listed_count);
+        return;
+    case MESSAGE_COUNT:
+        message->count.partitions = some_bytes(maker, 2 * some(maker));
+        return;
+    case MESSAGE_COUNTED:
+        message->count_response.reason = (enum refuse_reason)some(maker);
+        message->count_response.counts = some_bytes(maker, 16 * some(maker));
+        return;
+    case MESSAGE_EPOCHS:
+        message->store_epochs.entries = some_bytes(maker, 6 * some(maker));
+        return;
+    case MESSAGE_SYNC_ASK:
+        message->chunk_request.after = some_key(maker);
+        message->chunk_request.drained = prng_chance(&maker->prng, 2);
+        message->chunk_request.rebuilding = prng_chance(&maker->prng, 2);
+        message->chunk_request.store_epoch = (uint32_t)number(maker);
+        return;
+    case MESSAGE_SYNC_CHUNK:
+        message->chunk.last = some_key(maker);
+        message->chunk.clock = some_clocks(maker, 1);
+        message->chunk.keys = some_keys(maker, &message->chunk.keys_count);
+        message->chunk.complete = prng_chance(&maker->prng, 2);
+        return;
+    case MESSAGE_HINT:
+        message->key = some_key(maker);
+        message->hint.replaced = some_dots(maker, &message->hint.replaced_count);
+        message->hint.versions_count = 1;
+        message->hint.versions = some_versions(maker, message->hint.versions_count, false);
+        message->hint.target = (uint16_t)number(maker);
+        message->hint.beside = some_dots(maker, &message->hint.beside_count);
+        return;
+    case MESSAGE_SCRUB:
+        message->scrub.wants_rebuild = prng_chance(&maker->prng, 2);
+        message->scrub.no_majority = prng_chance(&maker->prng, 2);
+        message->scrub.wall_ms = number(maker);
+        return;
+    case MESSAGE_SCRUBBED:
+        message->scrub_response.reason = (enum refuse_reason)some(maker);
+        message->scrub_response.clock = prng_chance(&maker->prng, 2) ? some_clocks(maker, 1) : NULL;
+        message->scrub_response.digest = number(maker);
+        message->scrub_response.wall_ms = number(maker);
+        message->scrub_response.checksums = some_bytes(maker, 16 * some(maker));
+        return;
+    case MESSAGE_BLOB_ASK:
+        message->blob_request.reason = (enum refuse_reason)some(maker);
+        message->blob_request.index = number(maker);
+        message->blob_request.ref = some_ref(maker);
+        return;
+    case MESSAGE_BLOB:
+        message->blob_chunk.index = number(maker);
+        message->blob_chunk.ref = some_ref(maker);
+        message->blob_chunk.stored = some_bytes(maker, prng_below(&maker->prng, 300));
+        return;
+    case MESSAGE_BLOB_OFFER:
+        message->blob_offer.ref = some_ref(maker);
+        return;
+    case MESSAGE_BLOB_HAVE:
+        message->blob_offer_response.reason = (enum refuse_reason)some(maker);
+        message->blob_offer_response.ref = some_ref(maker);
+        return;
+    case MESSAGE_STAMP:
+        return;
+    case MESSAGE_STAMPED:
+        message->timestamp_response.reason = (enum refuse_reason)some(maker);
+        message->timestamp_response.newest_epoch = number(maker);
+        return;
+    case MESSAGE_END:
+        return;
+    }
 }
 
 static inline struct message some_message(struct maker *maker, enum message_type type)
 {
-    bool absent = type == MESSAGE_ANSWER;
-    struct message message = {
-        .type = type,
-        .partition = (uint16_t)number(maker),
-        .request = number(maker),
-        .epoch = number(maker),
-        .question = (uint16_t)prng_below(&maker->prng, 65536),
-        .hlc = number(maker),
-        .key = some_key(maker),
-        .payloads = prng_chance(&maker->prng, 2),
-        .statuses = some_bytes(maker, some(maker)),
-        .versions_count = type == MESSAGE_DELTA || type == MESSAGE_HINT ? 1 : some(maker),
-        .acks = some_bytes(maker, 8 * some(maker)),
-        .reason = (enum refuse_reason)some(maker),
-        .complete = prng_chance(&maker->prng, 2),
-        .truncated = prng_chance(&maker->prng, 2),
-        .position = number(maker),
-        .position_end = number(maker),
-        .count_max = (uint32_t)prng_below(&maker->prng, 1 << 24),
-        .database = (uint8_t)prng_below(&maker->prng, 16),
-        .listed_count = some(maker),
-        .partitions = some_bytes(maker, 2 * some(maker)),
-        .counts = some_bytes(maker, 16 * some(maker)),
-        .digests = some_bytes(maker, 10 * some(maker)),
-        .epochs = some_bytes(maker, 6 * some(maker)),
-        .store_epoch = (uint32_t)number(maker),
-        .target = (uint16_t)number(maker),
-        .blob = some_ref(maker),
-        .piece = some_bytes(maker, prng_below(&maker->prng, 300)),
-    };
+    struct message message;
 
-    message.dots = some_dots(maker, &message.dots_count);
-    message.joined = some_dots(maker, &message.joined_count);
-    message.beside = some_dots(maker, &message.beside_count);
-    message.versions = some_versions(maker, message.versions_count, absent);
-    fill_state(maker, &message);
-    if (type == MESSAGE_FORWARD) {
-        message.op = some_op(maker);
-    } else if (type == MESSAGE_RESULT) {
-        message.result = some_result(maker);
-    }
-    struct message_listed *listed =
-        ARENA_ARRAY(maker->arena, struct message_listed, message.listed_count);
-    for (uint32_t i = 0; i < message.listed_count; i++) {
-        listed[i] = (struct message_listed){some_bytes(maker, prng_below(&maker->prng, 50)),
-                                            number(maker), prng_chance(&maker->prng, 2)};
-    }
-    message.listed = listed;
+    memset(&message, 0, sizeof(message));
+    message.type = type;
+    message.partition = (uint16_t)number(maker);
+    message.request = number(maker);
+    message.epoch = number(maker);
+    message.question = (uint16_t)prng_below(&maker->prng, 65536);
+    message.hlc = number(maker);
+    fill_body(maker, &message);
     return message;
 }

@@ -82,8 +82,8 @@ static void check_acks(struct sim *sim, unsigned node, unsigned asker, const str
     if (wire_get_message(frame, &sim->invariants.scratch, &message) != OK) {
         return;
     }
-    for (size_t i = 0; i + 8 <= message.acks.size; i += 8) {
-        check(sim, node, asker, be64_at(message.acks.data + i), 0);
+    for (size_t i = 0; i + 8 <= message.acks.ids.size; i += 8) {
+        check(sim, node, asker, be64_at(message.acks.ids.data + i), 0);
     }
 }
 

@@ -154,9 +154,30 @@ static void put_item(struct buf *out, long item, long argument, struct arena *ar
     }
 }
 
-/* `items`: ARRAY is followed by its count. */
-static enum err decode_field(enum message_type type, unsigned field, const long *items)
+/* Return a message type that has the field. */
+static enum message_type type_with(unsigned field)
 {
+    switch (field) {
+    case DOTS:
+        return MESSAGE_ASK;
+    case VERSIONS:
+        return MESSAGE_ANSWER;
+    case CLOCKS:
+        return MESSAGE_CLOCKS;
+    case LOGGED:
+    case KEYS:
+        return MESSAGE_STATE;
+    case LISTED:
+        return MESSAGE_LISTED;
+    default:
+        return MESSAGE_FORWARD;
+    }
+}
+
+/* `items`: ARRAY is followed by its count. */
+static enum err decode_field(unsigned field, const long *items)
+{
+    enum message_type type = type_with(field);
     struct frame frame = {.type = (uint8_t)type};
     struct message message;
     struct arena arena;
@@ -165,8 +186,15 @@ static enum err decode_field(enum message_type type, unsigned field, const long 
     arena_init(&arena, 4096);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 2);
-    pack_u64(&body, KEY);
-    put_item(&body, GOOD_KEY, 0, &arena);
+    if (type == MESSAGE_STATE) { /* It needs one dot set: of partition 0, without actors. */
+        pack_u64(&body, CLOCKS);
+        pack_array(&body, 2);
+        pack_u64(&body, 0);
+        pack_bin(&body, (struct bytes){(const uint8_t[]){0}, 1});
+    } else {
+        pack_u64(&body, KEY);
+        put_item(&body, GOOD_KEY, 0, &arena);
+    }
     pack_u64(&body, field);
     for (size_t i = 0; items[i] != END; i++) {
         put_item(&body, items[i], items[i + 1], &arena);
@@ -267,12 +295,48 @@ static const struct shape shapes[] = {
 TEST(a_field_of_the_wrong_shape_fails_the_whole_message)
 {
     for (size_t i = 0; i < ARRAY_COUNT(shapes); i++) {
-        enum err err = decode_field(MESSAGE_FORWARD, shapes[i].field, shapes[i].items);
+        enum err err = decode_field(shapes[i].field, shapes[i].items);
         if (err != (shapes[i].good ? OK : ERR_MALFORMED)) {
             ck_abort_msg("%s: %s", shapes[i].what, err_text(err));
         }
     }
     printf("COUNT wire_shapes %zu\n", ARRAY_COUNT(shapes));
+}
+
+/* Put the versions of `state` and the dot set into a message, as far as its type has them. */
+static void set_parts(struct message *message, const struct message_key *state,
+                      const struct message_clock *clock)
+{
+    switch (message->type) {
+    case MESSAGE_ANSWER:
+        message->read_response.versions = state->versions;
+        message->read_response.versions_count = state->versions_count;
+        return;
+    case MESSAGE_DELTA:
+        message->write.versions = state->versions;
+        message->write.versions_count = state->versions_count;
+        return;
+    case MESSAGE_REPAIR:
+        message->repair.versions = state->versions;
+        message->repair.versions_count = state->versions_count;
+        return;
+    case MESSAGE_HINT:
+        message->hint.versions = state->versions;
+        message->hint.versions_count = state->versions_count;
+        return;
+    case MESSAGE_MISSING:
+        message->pull.clock = clock;
+        return;
+    case MESSAGE_STATE:
+        message->pull_response =
+            (struct message_pull_response){.clock = clock, .keys = state, .keys_count = 1};
+        return;
+    case MESSAGE_SYNC_CHUNK:
+        message->chunk = (struct message_chunk){.clock = clock, .keys = state, .keys_count = 1};
+        return;
+    default:
+        return;
+    }
 }
 
 /* A message without what its type needs would make everyone behind look for it. */
@@ -289,16 +353,17 @@ TEST(a_message_without_what_its_type_needs_is_refused)
     for (int type = MESSAGE_ASK; type < MESSAGE_END; type++) {
         for (unsigned parts = 0; parts < 16; parts++) {
             bool key = parts & 1, one_clock = parts & 2, version = parts & 4, payload = parts & 8;
-            struct message sent = {.type = (enum message_type)type,
-                                   .versions = payload ? &value : &no_payload,
-                                   .versions_count = version,
-                                   .clocks = &told,
-                                   .clocks_count = one_clock},
-                           got;
+            struct message sent, got;
             struct frame frame;
             struct buf bytes;
             size_t used = 0;
+            memset(&sent, 0, sizeof(sent));
+            sent.type = (enum message_type)type;
             sent.key = key ? key_encode(&arena, 0, BYTES_LITERAL("k")) : sent.key;
+            const struct message_key state = {.key = key_encode(&arena, 0, BYTES_LITERAL("k")),
+                                              .versions = payload ? &value : &no_payload,
+                                              .versions_count = version};
+            set_parts(&sent, &state, one_clock ? &told : NULL);
             buf_init(&bytes, SIZE_MAX);
             wire_put_message(&bytes, &sent);
             ck_assert_int_eq(wire_next(buf_bytes(&bytes), 1000, &frame, &used), OK);

@@ -52,7 +52,7 @@ static bool op_equal(const struct op *a, const struct op *b)
     return a->kind == b->kind && a->one_round == b->one_round && a->sloppy == b->sloppy &&
            a->keep_expiry == b->keep_expiry && a->want_old == b->want_old && a->r == b->r &&
            a->w == b->w && a->timeout_ms == b->timeout_ms && a->waited_ms == b->waited_ms &&
-           a->expiry_ms == b->expiry_ms && a->large == b->large &&
+           a->expiry_ms == b->expiry_ms && a->stamp == b->stamp && a->large == b->large &&
            bytes_equal(a->value, b->value) &&
            context_equal(a->context, b->context, a->context_count, b->context_count);
 }
@@ -77,51 +77,187 @@ static bool result_equal(const struct op_result *a, const struct op_result *b)
     return same;
 }
 
-static bool state_equal(const struct message *a, const struct message *b)
+static bool clocks_equal(const struct message_clock *a, const struct message_clock *b,
+                         uint32_t a_count, uint32_t b_count)
 {
-    bool same = a->clocks_count == b->clocks_count && a->logged_count == b->logged_count &&
-                a->keys_count == b->keys_count && a->listed_count == b->listed_count;
+    bool same = a_count == b_count;
 
-    for (uint32_t i = 0; same && i < a->clocks_count; i++) {
-        same = a->clocks[i].partition == b->clocks[i].partition &&
-               clock_equal(&a->clocks[i].clock, &b->clocks[i].clock);
-    }
-    for (uint32_t i = 0; same && i < a->logged_count; i++) {
-        same = dot_equal(a->logged[i].dot, b->logged[i].dot) &&
-               bytes_equal(a->logged[i].key, b->logged[i].key);
-    }
-    for (uint32_t i = 0; same && i < a->keys_count; i++) {
-        const struct message_key *x = &a->keys[i], *y = &b->keys[i];
-        same = bytes_equal(x->key, y->key) &&
-               versions_equal(x->versions, y->versions, x->versions_count, y->versions_count) &&
-               dots_equal(x->residual, y->residual, x->residual_count, y->residual_count);
-    }
-    for (uint32_t i = 0; same && i < a->listed_count; i++) {
-        const struct message_listed *x = &a->listed[i], *y = &b->listed[i];
-        same = bytes_equal(x->user, y->user) && x->position == y->position && x->live == y->live;
+    for (uint32_t i = 0; same && i < a_count; i++) {
+        same = a[i].partition == b[i].partition && clock_equal(&a[i].clock, &b[i].clock);
     }
     return same;
+}
+
+static bool logged_equal(const struct message_logged *a, const struct message_logged *b,
+                         uint32_t a_count, uint32_t b_count)
+{
+    bool same = a_count == b_count;
+
+    for (uint32_t i = 0; same && i < a_count; i++) {
+        same = dot_equal(a[i].dot, b[i].dot) && bytes_equal(a[i].key, b[i].key);
+    }
+    return same;
+}
+
+static bool keys_equal(const struct message_key *a, const struct message_key *b, uint32_t a_count,
+                       uint32_t b_count)
+{
+    bool same = a_count == b_count;
+
+    for (uint32_t i = 0; same && i < a_count; i++) {
+        same = bytes_equal(a[i].key, b[i].key) &&
+               versions_equal(a[i].versions, b[i].versions, a[i].versions_count,
+                              b[i].versions_count) &&
+               dots_equal(a[i].residual, b[i].residual, a[i].residual_count, b[i].residual_count);
+    }
+    return same;
+}
+
+static bool listed_equal(const struct message_listed *a, const struct message_listed *b,
+                         uint32_t a_count, uint32_t b_count)
+{
+    bool same = a_count == b_count;
+
+    for (uint32_t i = 0; same && i < a_count; i++) {
+        same = bytes_equal(a[i].user, b[i].user) && a[i].position == b[i].position &&
+               a[i].live == b[i].live;
+    }
+    return same;
+}
+
+static bool body_equal(const struct message *a, const struct message *b)
+{
+    switch (a->type) {
+    case MESSAGE_ASK:
+        return dots_equal(a->read.dots, b->read.dots, a->read.dots_count, b->read.dots_count) &&
+               a->read.want_payloads == b->read.want_payloads &&
+               a->read.want_clock == b->read.want_clock && a->read.wall_ms == b->read.wall_ms;
+    case MESSAGE_ANSWER:
+        return bytes_equal(a->read_response.statuses, b->read_response.statuses) &&
+               versions_equal(a->read_response.versions, b->read_response.versions,
+                              a->read_response.versions_count, b->read_response.versions_count) &&
+               clocks_equal(a->read_response.clock, b->read_response.clock,
+                            a->read_response.clock != NULL, b->read_response.clock != NULL) &&
+               a->read_response.nothing_to_flush == b->read_response.nothing_to_flush &&
+               a->read_response.may_lack == b->read_response.may_lack &&
+               a->read_response.wall_ms == b->read_response.wall_ms;
+    case MESSAGE_DELTA:
+        return dots_equal(a->write.replaced, b->write.replaced, a->write.replaced_count,
+                          b->write.replaced_count) &&
+               versions_equal(a->write.versions, b->write.versions, a->write.versions_count,
+                              b->write.versions_count) &&
+               a->write.beside_lasting == b->write.beside_lasting &&
+               dots_equal(a->write.joined, b->write.joined, a->write.joined_count,
+                          b->write.joined_count) &&
+               dots_equal(a->write.beside, b->write.beside, a->write.beside_count,
+                          b->write.beside_count);
+    case MESSAGE_REPAIR:
+        return dots_equal(a->repair.obsolete, b->repair.obsolete, a->repair.obsolete_count,
+                          b->repair.obsolete_count) &&
+               versions_equal(a->repair.versions, b->repair.versions, a->repair.versions_count,
+                              b->repair.versions_count) &&
+               a->repair.loss_detected == b->repair.loss_detected;
+    case MESSAGE_ACKS:
+        return bytes_equal(a->acks.ids, b->acks.ids);
+    case MESSAGE_REFUSE:
+        return a->refusal.reason == b->refusal.reason;
+    case MESSAGE_CLOCKS:
+        return clocks_equal(a->report.clocks, b->report.clocks, a->report.clocks_count,
+                            b->report.clocks_count) &&
+               bytes_equal(a->report.syncing, b->report.syncing) &&
+               bytes_equal(a->report.digests, b->report.digests);
+    case MESSAGE_MISSING:
+        return clocks_equal(a->pull.clock, b->pull.clock, a->pull.clock != NULL,
+                            b->pull.clock != NULL);
+    case MESSAGE_STATE:
+        return a->pull_response.may_lack == b->pull_response.may_lack &&
+               clocks_equal(a->pull_response.clock, b->pull_response.clock,
+                            a->pull_response.clock != NULL, b->pull_response.clock != NULL) &&
+               logged_equal(a->pull_response.logged, b->pull_response.logged,
+                            a->pull_response.logged_count, b->pull_response.logged_count) &&
+               keys_equal(a->pull_response.keys, b->pull_response.keys, a->pull_response.keys_count,
+                          b->pull_response.keys_count) &&
+               a->pull_response.complete == b->pull_response.complete &&
+               a->pull_response.log_truncated == b->pull_response.log_truncated;
+    case MESSAGE_FORWARD:
+        return op_equal(&a->forward.op, &b->forward.op) && a->forward.sent_ms == b->forward.sent_ms;
+    case MESSAGE_RESULT:
+        return result_equal(&a->result, &b->result);
+    case MESSAGE_LIST:
+        return bytes_equal(a->scan.after, b->scan.after) && a->scan.position == b->scan.position &&
+               a->scan.position_end == b->scan.position_end &&
+               a->scan.count_max == b->scan.count_max && a->scan.database == b->scan.database;
+    case MESSAGE_LISTED:
+        return bytes_equal(a->scan_page.last, b->scan_page.last) &&
+               a->scan_page.reason == b->scan_page.reason &&
+               a->scan_page.position_end == b->scan_page.position_end &&
+               listed_equal(a->scan_page.listed, b->scan_page.listed, a->scan_page.listed_count,
+                            b->scan_page.listed_count);
+    case MESSAGE_COUNT:
+        return bytes_equal(a->count.partitions, b->count.partitions);
+    case MESSAGE_COUNTED:
+        return a->count_response.reason == b->count_response.reason &&
+               bytes_equal(a->count_response.counts, b->count_response.counts);
+    case MESSAGE_EPOCHS:
+        return bytes_equal(a->store_epochs.entries, b->store_epochs.entries);
+    case MESSAGE_SYNC_ASK:
+        return bytes_equal(a->chunk_request.after, b->chunk_request.after) &&
+               a->chunk_request.drained == b->chunk_request.drained &&
+               a->chunk_request.rebuilding == b->chunk_request.rebuilding &&
+               a->chunk_request.store_epoch == b->chunk_request.store_epoch;
+    case MESSAGE_SYNC_CHUNK:
+        return bytes_equal(a->chunk.last, b->chunk.last) &&
+               clocks_equal(a->chunk.clock, b->chunk.clock, a->chunk.clock != NULL,
+                            b->chunk.clock != NULL) &&
+               keys_equal(a->chunk.keys, b->chunk.keys, a->chunk.keys_count, b->chunk.keys_count) &&
+               a->chunk.complete == b->chunk.complete;
+    case MESSAGE_HINT:
+        return dots_equal(a->hint.replaced, b->hint.replaced, a->hint.replaced_count,
+                          b->hint.replaced_count) &&
+               versions_equal(a->hint.versions, b->hint.versions, a->hint.versions_count,
+                              b->hint.versions_count) &&
+               a->hint.target == b->hint.target &&
+               dots_equal(a->hint.beside, b->hint.beside, a->hint.beside_count,
+                          b->hint.beside_count);
+    case MESSAGE_SCRUB:
+        return a->scrub.wants_rebuild == b->scrub.wants_rebuild &&
+               a->scrub.no_majority == b->scrub.no_majority && a->scrub.wall_ms == b->scrub.wall_ms;
+    case MESSAGE_SCRUBBED:
+        return a->scrub_response.reason == b->scrub_response.reason &&
+               clocks_equal(a->scrub_response.clock, b->scrub_response.clock,
+                            a->scrub_response.clock != NULL, b->scrub_response.clock != NULL) &&
+               a->scrub_response.digest == b->scrub_response.digest &&
+               a->scrub_response.wall_ms == b->scrub_response.wall_ms &&
+               bytes_equal(a->scrub_response.checksums, b->scrub_response.checksums);
+    case MESSAGE_BLOB_ASK:
+        return a->blob_request.reason == b->blob_request.reason &&
+               a->blob_request.index == b->blob_request.index &&
+               bytes_equal(a->blob_request.ref, b->blob_request.ref);
+    case MESSAGE_BLOB:
+        return a->blob_chunk.index == b->blob_chunk.index &&
+               bytes_equal(a->blob_chunk.ref, b->blob_chunk.ref) &&
+               bytes_equal(a->blob_chunk.stored, b->blob_chunk.stored);
+    case MESSAGE_BLOB_OFFER:
+        return bytes_equal(a->blob_offer.ref, b->blob_offer.ref);
+    case MESSAGE_BLOB_HAVE:
+        return a->blob_offer_response.reason == b->blob_offer_response.reason &&
+               bytes_equal(a->blob_offer_response.ref, b->blob_offer_response.ref);
+    case MESSAGE_STAMP:
+        return true;
+    case MESSAGE_STAMPED:
+        return a->timestamp_response.reason == b->timestamp_response.reason &&
+               a->timestamp_response.newest_epoch == b->timestamp_response.newest_epoch;
+    case MESSAGE_END:
+        break;
+    }
+    return false;
 }
 
 static bool message_equal(const struct message *a, const struct message *b)
 {
     return a->type == b->type && a->partition == b->partition && a->request == b->request &&
            a->epoch == b->epoch && a->hlc == b->hlc && a->question == b->question &&
-           bytes_equal(a->key, b->key) &&
-           dots_equal(a->dots, b->dots, a->dots_count, b->dots_count) &&
-           a->payloads == b->payloads && bytes_equal(a->statuses, b->statuses) &&
-           versions_equal(a->versions, b->versions, a->versions_count, b->versions_count) &&
-           bytes_equal(a->acks, b->acks) && a->reason == b->reason && state_equal(a, b) &&
-           a->complete == b->complete && a->truncated == b->truncated && op_equal(&a->op, &b->op) &&
-           result_equal(&a->result, &b->result) && a->position == b->position &&
-           a->position_end == b->position_end && a->count_max == b->count_max &&
-           a->database == b->database && bytes_equal(a->partitions, b->partitions) &&
-           bytes_equal(a->counts, b->counts) && bytes_equal(a->epochs, b->epochs) &&
-           bytes_equal(a->digests, b->digests) && a->store_epoch == b->store_epoch &&
-           a->target == b->target && bytes_equal(a->blob, b->blob) &&
-           bytes_equal(a->piece, b->piece) &&
-           dots_equal(a->joined, b->joined, a->joined_count, b->joined_count) &&
-           dots_equal(a->beside, b->beside, a->beside_count, b->beside_count);
+           bytes_equal(a->key, b->key) && body_equal(a, b);
 }
 
 /* -- The claims. */

@@ -96,7 +96,8 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     (void)context;
     ck_assert_uint_eq(member, SOURCE);
     ck_assert_int_eq(message->type, MESSAGE_BLOB_ASK);
-    asked.request[message->blob.data[13]][message->position] = message->request;
+    asked.request[message->blob_request.ref.data[13]][message->blob_request.index] =
+        message->request;
     asked.open++;
 }
 
@@ -162,9 +163,9 @@ static void answer_from(unsigned value, unsigned first, unsigned end)
         blob_ref_encode(&refs[value], ref);
         struct message piece = {.type = MESSAGE_BLOB,
                                 .request = asked.request[value][i],
-                                .position = i,
-                                .blob = {ref, sizeof(ref)},
-                                .piece = {stored, sizeof(stored)}};
+                                .blob_chunk.index = i,
+                                .blob_chunk.ref = {ref, sizeof(ref)},
+                                .blob_chunk.stored = {stored, sizeof(stored)}};
         blob_on_message(&blobs, SOURCE, &piece);
     }
 }
@@ -265,7 +266,8 @@ TEST(a_value_that_a_record_names_is_whole_once_it_was_fetched)
 TEST(what_nothing_names_any_more_stays_while_it_is_fetched)
 {
     uint8_t ref[BLOB_REF_SIZE];
-    struct message ask = {.type = MESSAGE_BLOB_ASK, .request = 1, .blob = {ref, sizeof(ref)}};
+    struct message ask = {
+        .type = MESSAGE_BLOB_ASK, .request = 1, .blob_request.ref = {ref, sizeof(ref)}};
 
     begin_fetching();
     fetch_first();

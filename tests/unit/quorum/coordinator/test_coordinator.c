@@ -125,6 +125,7 @@ static void answer_not_found(struct fixture *fixture)
         .partition = fixture->sent->partition,
         .request = fixture->sent->request,
         .question = fixture->sent->question,
+        .read_response = {0},
     };
 
     request_on_answer(&fixture->coordinator, PEER, &answer);

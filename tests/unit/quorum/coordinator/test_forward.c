@@ -34,8 +34,9 @@ static void hear(uint64_t now_ns, uint64_t clock_ns)
 static bool begins(uint64_t now_ns, uint64_t clock_ns, uint64_t after_ns)
 {
     const struct message message = {
-        .op = {.kind = OP_SET, .timeout_ms = TIMEOUT_MS},
-        .position = clock_ns / 1000000,
+        .type = MESSAGE_FORWARD,
+        .forward.op = {.kind = OP_SET, .timeout_ms = TIMEOUT_MS},
+        .forward.sent_ms = clock_ns / 1000000,
         .sent_after_ns = after_ns,
     };
 

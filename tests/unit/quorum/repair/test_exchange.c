@@ -30,9 +30,9 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     wire_put_message(&body, message);
     largest = MAX(largest, body.size);
     buf_release(&body);
-    for (uint32_t i = 0; i < message->clocks_count; i++) {
-        ck_assert_uint_eq(message->clocks[i].clock.count, ENTRIES);
-        told[message->clocks[i].partition] = true;
+    for (uint32_t i = 0; i < message->report.clocks_count; i++) {
+        ck_assert_uint_eq(message->report.clocks[i].clock.count, ENTRIES);
+        told[message->report.clocks[i].partition] = true;
     }
 }
 
