@@ -250,7 +250,7 @@ static void tell_unsent(struct transfers *transfers, uint16_t partition)
         env_log(env, 3,
                 "partition %u cannot be copied: a record of it cannot be read, and there is no "
                 "other copy. It waits until that key is written or deleted, or `ringfort repair "
-                "--anew --slots %u-%u` gives up what cannot be read",
+                "--rebuild --slots %u-%u` gives up what cannot be read",
                 partition, first, first + slots - 1);
     }
 }
@@ -330,8 +330,8 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
     }
     transfers->sender.tokens -= (int64_t)bytes;
     transfers->sends.work = chunk.chunk.keys_count + bytes / 1024;
-    transfers->env->stats.sync_chunks_sent++;
-    transfers->env->stats.sync_bytes_sent += bytes;
+    transfers->env->stats.transfer_batches_sent++;
+    transfers->env->stats.transfer_bytes_sent += bytes;
     /* What the scan saw may not be durable yet. */
     job_send_when_durable(transfers, job, &chunk);
 }

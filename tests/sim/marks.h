@@ -73,9 +73,9 @@
     X(REPLY_USAGE, "invalid command rejected")                                                     \
     X(CONTEXT_STALE, "causal write with an old context")                                           \
     X(CONTEXT_BLIND, "causal write without a context")                                             \
-    X(CONTEXT_FORGED, "forged context rejected")                                                   \
-    X(CONTEXT_DAMAGED, "corrupt context rejected")                                                 \
-    X(CONTEXT_FOREIGN, "context of another key rejected")                                          \
+    X(CAUSAL_TOKEN_FORGED, "forged context rejected")                                              \
+    X(CAUSAL_TOKEN_MALFORMED, "corrupt context rejected")                                          \
+    X(CAUSAL_TOKEN_OTHER_CLUSTER, "context of another key rejected")                               \
     X(CONTEXT_FULL, "more siblings than a context can name")                                       \
     X(SIBLINGS, "causal read returned siblings")                                                   \
     X(EXPIRED, "a value was read as expired")                                                      \

@@ -1,4 +1,5 @@
 #include "node/command/dispatch.h"
+#include "node/config/address.h"
 #include "node/resp/glob.h"
 
 #include <string.h>
@@ -110,7 +111,7 @@ static void compute(struct invocation *in, struct pair out[COMPUTED_COUNT])
     const char *colon = strrchr(listen, ':');
     const struct view *view = clients_view(in->clients);
     const char *host = view->members_count > 0 ? view->members[view->self].cluster_host : "";
-    bool named = options_is_hostname(host);
+    bool named = address_is_hostname(host);
     const struct pair computed[COMPUTED_COUNT] = {
         {"bind", colon == NULL ? "" : arena_printf(arena, "%.*s", (int)(colon - listen), listen)},
         {"client-output-buffer-limit", output_limits_text(options, arena)},
@@ -402,9 +403,9 @@ static bool check_names(struct invocation *in)
     for (uint32_t i = 2; i < in->argc; i += 2) {
         const char *name = lower_text(arena, in->argv[i]);
         if (!is_known(in, in->argv[i], name)) {
-            reply_error_word(&in->reply,
-                             "ERR Unknown option or number of arguments for CONFIG SET - '",
-                             in->argv[i], "'");
+            reply_error_with_argument(
+                &in->reply, "ERR Unknown option or number of arguments for CONFIG SET - '",
+                in->argv[i], "'");
             return false;
         }
         for (uint32_t j = 2; j < i; j += 2) {

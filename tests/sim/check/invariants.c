@@ -277,46 +277,46 @@ void invariants_on_end(struct sim *sim, unsigned node)
         uint64_t count;
         enum mark mark;
     } REACHED[] = {
-        {stats.forwarded, MARK_FORWARDED},
-        {stats.write_backs, MARK_WRITE_BACK},
-        {stats.hedges, MARK_HEDGE},
-        {stats.busy_refusals, MARK_BUSY_REFUSAL},
-        {stats.no_quorum, MARK_NO_QUORUM},
-        {stats.uncertain, MARK_UNCERTAIN},
-        {stats.deltas_duplicate, MARK_WRITE_DUPLICATE},
-        {stats.repairs_applied, MARK_REPAIR},
-        {stats.asks, MARK_REQUERY},
-        {stats.states_joined, MARK_STATE_MERGED},
+        {stats.ops_forwarded, MARK_FORWARDED},
+        {stats.read_repair_started, MARK_WRITE_BACK},
+        {stats.hedges_sent, MARK_HEDGE},
+        {stats.replica_rejected_busy, MARK_BUSY_REFUSAL},
+        {stats.outcome_no_quorum, MARK_NO_QUORUM},
+        {stats.outcome_uncertain, MARK_UNCERTAIN},
+        {stats.replica_writes_duplicate, MARK_WRITE_DUPLICATE},
+        {stats.read_repair_applied, MARK_REPAIR},
+        {stats.replica_reads, MARK_REQUERY},
+        {stats.anti_entropy_responses_applied, MARK_STATE_MERGED},
         {stats.log_truncated, MARK_LOG_TRUNCATED},
         {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
         {stats.versions_expired, MARK_VERSION_EXPIRED},
         {stats.cache_misses, MARK_CACHE_MISS},
         {stats.corrupt_records, MARK_CORRUPT_RECORD},
-        {stats.unreadable, MARK_UNREADABLE},
-        {stats.syncs_begun, MARK_TRANSFER_BEGUN},
-        {stats.syncs_ended, MARK_TRANSFER_ENDED},
-        {stats.scrub_healed, MARK_CORRUPTION_REBUILT},
-        {stats.sync_chunks, MARK_TRANSFER_CHUNK},
-        {stats.sync_chunks_again, MARK_TRANSFER_CHUNK_RETRY},
-        {stats.sync_refusals, MARK_CATCH_UP_REFUSED},
-        {stats.adopted, MARK_ORPHAN_RESOLVED},
-        {stats.folded, MARK_COUNTER_COMPACTED},
-        {stats.clocks_closed, MARK_ACTORS_COLLECTED},
-        {stats.drops_keys, MARK_MOVE_DROPPED},
-        {stats.epochs_refused, MARK_EPOCH_REFUSED},
-        {stats.epochs_behind, MARK_EPOCH_BEHIND},
-        {stats.blob_pieces_fetched, MARK_CHUNK_FETCHED},
+        {stats.outcome_corrupt, MARK_UNREADABLE},
+        {stats.transfers_started, MARK_TRANSFER_BEGUN},
+        {stats.transfers_completed, MARK_TRANSFER_ENDED},
+        {stats.scrub_rebuilds_completed, MARK_CORRUPTION_REBUILT},
+        {stats.transfer_batches_received, MARK_TRANSFER_CHUNK},
+        {stats.transfer_batches_retried, MARK_TRANSFER_CHUNK_RETRY},
+        {stats.replica_rejected_syncing, MARK_CATCH_UP_REFUSED},
+        {stats.orphan_writes_resolved, MARK_ORPHAN_RESOLVED},
+        {stats.counters_compacted, MARK_COUNTER_COMPACTED},
+        {stats.actors_closed, MARK_ACTORS_COLLECTED},
+        {stats.cleanup_keys_deleted, MARK_MOVE_DROPPED},
+        {stats.older_epoch_requests, MARK_EPOCH_REFUSED},
+        {stats.newer_epoch_messages, MARK_EPOCH_BEHIND},
+        {stats.large_chunks_fetched, MARK_CHUNK_FETCHED},
         {stats.stamps_read, MARK_STAMP_READ},
         {stats.stamps_refused, MARK_STAMP_REFUSED},
     };
     for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
         sim->marks.counts[REACHED[i].mark] += REACHED[i].count;
     }
-    if (stats.hedges * 100 > stats.asking * 5 + 1000) {
+    if (stats.hedges_sent * 100 > stats.hedgeable_requests * 5 + 1000) {
         sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
-                 stats.hedges, stats.asking);
+                 stats.hedges_sent, stats.hedgeable_requests);
     }
-    if (stats.doubts > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
+    if (stats.startup_check_failures > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
         !sim->swarm.faults[FAULT_SILENT_LOSS]) {
         sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
                  node + 1);
@@ -331,7 +331,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
                       !sim->swarm.faults[FAULT_CORRUPTION] &&
                       !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
                       !members_replicas_change(sim);
-    if (stats.syncs_begun > 0 && logs_whole) {
+    if (stats.transfers_started > 0 && logs_whole) {
         sim_fail(sim, CHECK_CONVERGENCE,
                  "n%u needed a partition transfer although no log was truncated", node + 1);
     }

@@ -6,7 +6,7 @@
 
 #include "base/mutant.h"
 #include "quorum/quorum.h"
-#include "tests/lib/owners_step.h"
+#include "tests/lib/replicas_step.h"
 #include "tests/sim/check/catch_up.h"
 #include "tests/sim/sim.h"
 
@@ -90,9 +90,9 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->r = swarm->shape.r;
     options->w = swarm->shape.w;
     options->request_timeout_ms = swarm->request_timeout_ms;
-    options->clock_exchange_ms = swarm->clock_exchange_ms;
+    options->anti_entropy_interval_ms = swarm->clock_exchange_ms;
     options->hedge_ms = swarm->hedge_ms;
-    options->retire_actors = swarm->retire_actors;
+    options->actor_gc_threshold = swarm->actor_gc_threshold;
     options->peer_alive_ms = swarm->peer_alive_ms;
     options->requests_max = swarm->requests_max;
     options->siblings_max = swarm->siblings_max;
@@ -359,7 +359,7 @@ void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
     struct event event = {.type = EVENT_STATS, .now_ns = node_mono_ns(sim, node)};
     struct now now = {event.now_ns, node_wall_ms(sim, index)};
     struct effects effects;
-    owners_step(node->core, now, (uint16_t)partition, owners, &effects);
+    replicas_step(node->core, now, (uint16_t)partition, owners, &effects);
     after_step(sim, index, &event, &effects);
 }
 
