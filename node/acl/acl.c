@@ -1,8 +1,10 @@
 #include "node/acl/acl.h"
 
 #include "base/hash.h"
+#include "node/acl/describe.h"
 #include "node/acl/selector.h"
 #include "node/resp/glob.h"
+#include "node/resp/spec.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -24,7 +26,7 @@ static struct acl_selector *root_selector(const struct acl_user *user)
     return CONTAINER_OF(user->selectors.next, struct acl_selector, link);
 }
 
-static struct acl_user *user_new(struct bytes name)
+static struct acl_user *user_new(const struct command_table *table, struct bytes name)
 {
     struct acl_user *user = mem_alloc_zero(1, sizeof(*user));
     uint8_t *copy = mem_alloc(name.size + 1);
@@ -32,10 +34,11 @@ static struct acl_user *user_new(struct bytes name)
     memcpy(copy, name.data, name.size);
     user->name = (struct bytes){copy, name.size};
     user->sanitize = "";
+    user->table = table;
     buf_init(&user->passwords, ACL_LIST_SIZE_MAX);
     buf_init(&user->text, SIZE_MAX);
     list_init(&user->selectors);
-    list_push_back(&user->selectors, &acl_selector_new()->link);
+    list_push_back(&user->selectors, &acl_selector_new(user->table)->link);
     return user;
 }
 
@@ -61,7 +64,7 @@ static void user_free(struct acl_user *user)
 
 static struct acl_user *user_copy(const struct acl_user *from)
 {
-    struct acl_user *to = user_new(from->name);
+    struct acl_user *to = user_new(from->table, from->name);
 
     to->on = from->on;
     to->nopass = from->nopass;
@@ -93,7 +96,7 @@ static void user_replace(struct acl_user *to, struct acl_user *from)
     }
     const struct acl_selector *root = root_selector(to);
     to->unrestricted = root->any_command && root->any_key && root->any_channel;
-    list_push_back(&from->selectors, &acl_selector_new()->link);
+    list_push_back(&from->selectors, &acl_selector_new(from->table)->link);
     user_free(from);
     acl_describe(to); /* This takes a millisecond, so ACL LIST must not do it for all users. */
 }
@@ -175,7 +178,7 @@ static enum acl_error add_selector(struct acl_user *user, struct bytes rules)
     if (count > ACL_SELECTORS_MAX) {
         return ACL_ERROR_LIMIT;
     }
-    selector = acl_selector_new();
+    selector = acl_selector_new(user->table);
     list_push_back(&user->selectors, &selector->link);
     while (result == ACL_OK && at < rules.size) {
         size_t end = at;
@@ -214,7 +217,7 @@ static enum acl_error user_apply(struct acl_user *user, struct bytes rule)
         clear_selectors(user, false);
     } else if (bytes_equal_nocase(keyword, "reset")) {
         clear_selectors(user, true);
-        list_push_back(&user->selectors, &acl_selector_new()->link);
+        list_push_back(&user->selectors, &acl_selector_new(user->table)->link);
         buf_clear(&user->passwords);
         user->on = user->nopass = false;
         user->sanitize = "sanitize-payload";
@@ -226,10 +229,10 @@ static enum acl_error user_apply(struct acl_user *user, struct bytes rule)
 
 /* ---- All users ---- */
 
-struct acl *acl_new(const char *password)
+struct acl *acl_new(const struct command_table *table, const char *password)
 {
     struct acl *acl = mem_alloc_zero(1, sizeof(*acl));
-    struct acl_user *default_user = user_new(BYTES_LITERAL("default"));
+    struct acl_user *default_user = user_new(table, BYTES_LITERAL("default"));
     struct acl_selector *root = root_selector(default_user);
 
     list_init(&acl->users);
@@ -396,7 +399,8 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         buf_release(&joined);
         return false;
     }
-    struct acl_user *changed = user == NULL ? user_new(name) : user_copy(user);
+    struct acl_user *changed =
+        user == NULL ? user_new(acl->everybody->table, name) : user_copy(user);
     struct reader reader = reader_of(buf_bytes(&joined));
     while (result == ACL_OK && reader_left(&reader) > 0) {
         struct bytes rule = reader_bytes(&reader, reader_be32(&reader));
@@ -413,7 +417,7 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         return false;
     }
     if (user == NULL) {
-        user = user_new(name);
+        user = user_new(acl->everybody->table, name);
         insert(acl, user);
     }
     user_replace(user, changed);

@@ -13,6 +13,7 @@
 
 struct acl;
 struct command;
+struct command_table;
 
 enum {
     ACL_USERS_MAX = 1000,
@@ -25,7 +26,8 @@ enum {
 
 struct acl_user {
     struct list link;
-    struct bytes name; /* Owned. */
+    const struct command_table *table; /* Borrowed. */
+    struct bytes name;                 /* Owned. */
     bool on, nopass;
     bool unrestricted;     /* The root selector allows every request. */
     bool loaded_from_file; /* The user was defined by acl_load. */
@@ -47,7 +49,7 @@ enum acl_denial {
 
 /* Return a table with the user "default", which has all permissions and requires `password`
  * unless that is "". The caller frees the table with acl_free. */
-struct acl *acl_new(const char *password);
+struct acl *acl_new(const struct command_table *table, const char *password);
 /* Free the table and all of its users. */
 void acl_free(struct acl *acl);
 /* Return the list of struct acl_user, sorted by name. */
@@ -82,6 +84,3 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
  * runs out. */
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget);
-
-/* Regenerate user->text from the user's current rules. */
-void acl_describe(struct acl_user *user);

@@ -1,4 +1,4 @@
-#include "node/acl/selector.h"
+#include "node/acl/categories.h"
 
 /* The ACL categories that Redis 7.0.15 reports for its commands, including commands that
  * Ringfort lacks, so that a rule such as `-@dangerous` has the same meaning. Bit i stands for

@@ -1,6 +1,8 @@
-#include "node/acl/selector.h"
+#include "node/acl/describe.h"
 
-#include "node/command/dispatch.h"
+#include "node/acl/acl.h"
+#include "node/acl/selector.h"
+#include "node/resp/redis_names.h"
 
 #include <limits.h>
 
@@ -16,7 +18,7 @@ static void count_category(const struct acl_selector *selector, unsigned categor
 {
     *on = *off = 0;
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
-        if (acl_command_in_category(i, category)) {
+        if (acl_command_in_category(selector->table, i, category)) {
             *on += acl_selector_has_command(selector, i);
             *off += !acl_selector_has_command(selector, i);
         }
@@ -53,8 +55,8 @@ static void put_first_args(const struct acl_selector *selector, unsigned id, str
     while (!acl_selector_has_command(selector, id) &&
            acl_next_entry(&selector->first_args, &entry)) {
         if (entry.tag == id) {
-            buf_printf(out, " +%s|%.*s", acl_command_name(id), (int)entry.text.size,
-                       (const char *)entry.text.data);
+            buf_printf(out, " +%s|%.*s", acl_command_name(selector->table, id),
+                       (int)entry.text.size, (const char *)entry.text.data);
         }
     }
 }
@@ -65,7 +67,8 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
         buf_printf(out, "+@all");
         return;
     }
-    struct acl_selector *described = acl_selector_new(); /* The effect of the rules so far. */
+    struct acl_selector *described =
+        acl_selector_new(selector->table); /* The effect of the rules so far. */
     struct acl_selector *left = acl_selector_copy(selector);
     bool adds = !selector->allows_future;
     uint32_t categories = 0;
@@ -79,13 +82,13 @@ void acl_describe_commands(const struct acl_selector *selector, struct buf *out)
         acl_selector_set_category(left, (unsigned)best, !adds);
         categories |= (uint32_t)1 << best;
     }
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_name(i) == NULL) {
+    for (unsigned i = 0; i < acl_command_ids_count(selector->table); i++) {
+        if (acl_command_name(selector->table, i) == NULL) {
             continue;
         }
         if (acl_selector_has_command(described, i) != acl_selector_has_command(selector, i)) {
             buf_printf(out, " %c%s", acl_selector_has_command(selector, i) ? '+' : '-',
-                       acl_command_name(i));
+                       acl_command_name(selector->table, i));
             acl_selector_set_command(described, i, acl_selector_has_command(selector, i));
         }
         put_first_args(selector, i, out);

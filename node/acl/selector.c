@@ -1,7 +1,10 @@
 #include "node/acl/selector.h"
 
-#include "node/command/dispatch.h"
+#include "node/acl/acl.h"
+#include "node/acl/categories.h"
 #include "node/resp/glob.h"
+#include "node/resp/redis_names.h"
+#include "node/resp/spec.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -28,34 +31,34 @@ static int redis_id(const char *name)
     return found == NULL ? -1 : (int)(found - REDIS_COMMANDS);
 }
 
-unsigned acl_command_id(const struct command *command)
+unsigned acl_command_id(const struct command_table *table, const struct command *command)
 {
     int id = redis_id(command->name);
 
-    return id >= 0 ? (unsigned)id : REDIS_COMMANDS_COUNT + command_number(command);
+    return id >= 0 ? (unsigned)id : REDIS_COMMANDS_COUNT + command_number(table, command);
 }
 
-unsigned acl_command_ids_count(void)
+unsigned acl_command_ids_count(const struct command_table *table)
 {
-    unsigned count = REDIS_COMMANDS_COUNT + COMMANDS_COUNT;
+    unsigned count = REDIS_COMMANDS_COUNT + table->count;
 
     ASSERT(count <= ACL_COMMAND_IDS_MAX);
     return count;
 }
 
-const char *acl_command_name(unsigned id)
+const char *acl_command_name(const struct command_table *table, unsigned id)
 {
     if (id < REDIS_COMMANDS_COUNT) {
         return REDIS_COMMANDS[id];
     }
-    const char *name = COMMANDS[id - REDIS_COMMANDS_COUNT].name;
+    const char *name = table->rows[id - REDIS_COMMANDS_COUNT].name;
     return redis_id(name) >= 0 ? NULL : name;
 }
 
-bool acl_command_in_category(unsigned id, unsigned category)
+bool acl_command_in_category(const struct command_table *table, unsigned id, unsigned category)
 {
     return id < REDIS_COMMANDS_COUNT ? (ACL_REDIS_CATEGORIES[id] >> category & 1) != 0
-                                     : command_has_word(COMMANDS[id - REDIS_COMMANDS_COUNT].acl,
+                                     : command_has_word(table->rows[id - REDIS_COMMANDS_COUNT].acl,
                                                         bytes_of(ACL_CATEGORY_NAMES[category]));
 }
 
@@ -67,21 +70,22 @@ static bool is_subcommand_of(const char *name, const char *container)
 }
 
 /* Return the id of a command such as "config|get", ignoring case, or -1. */
-static int find_id(struct bytes name)
+static int find_id(const struct command_table *table, struct bytes name)
 {
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_name(i) != NULL && bytes_equal_nocase(name, acl_command_name(i))) {
+    for (unsigned i = 0; i < acl_command_ids_count(table); i++) {
+        if (acl_command_name(table, i) != NULL &&
+            bytes_equal_nocase(name, acl_command_name(table, i))) {
             return (int)i;
         }
     }
     return -1;
 }
 
-static bool is_container(unsigned id)
+static bool is_container(const struct command_table *table, unsigned id)
 {
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_name(i) != NULL &&
-            is_subcommand_of(acl_command_name(i), acl_command_name(id))) {
+    for (unsigned i = 0; i < acl_command_ids_count(table); i++) {
+        if (acl_command_name(table, i) != NULL &&
+            is_subcommand_of(acl_command_name(table, i), acl_command_name(table, id))) {
             return true;
         }
     }
@@ -115,10 +119,11 @@ static bool add_entry(struct buf *list, uint32_t tag, struct bytes text)
 
 /* ---- Selectors ---- */
 
-struct acl_selector *acl_selector_new(void)
+struct acl_selector *acl_selector_new(const struct command_table *table)
 {
     struct acl_selector *selector = mem_alloc_zero(1, sizeof(*selector));
 
+    selector->table = table;
     list_init(&selector->link);
     buf_init(&selector->keys, ACL_LIST_SIZE_MAX);
     buf_init(&selector->channels, ACL_LIST_SIZE_MAX);
@@ -137,7 +142,7 @@ void acl_selector_free(struct acl_selector *selector)
 
 struct acl_selector *acl_selector_copy(const struct acl_selector *from)
 {
-    struct acl_selector *to = acl_selector_new();
+    struct acl_selector *to = acl_selector_new(from->table);
     struct acl_selector empty = *to;
 
     *to = *from;
@@ -164,18 +169,20 @@ static void set_bit(struct acl_selector *selector, unsigned id, bool allow)
  * and Ringfort may add its own. */
 static void set_subcommands(struct acl_selector *selector, unsigned id, bool allow)
 {
-    const char *name = acl_command_name(id);
+    const char *name = acl_command_name(selector->table, id);
     unsigned next = id + 1;
 
-    for (; next < REDIS_COMMANDS_COUNT && is_subcommand_of(acl_command_name(next), name); next++) {
+    for (; next < REDIS_COMMANDS_COUNT &&
+           is_subcommand_of(acl_command_name(selector->table, next), name);
+         next++) {
         set_bit(selector, next, allow);
     }
     if (id < REDIS_COMMANDS_COUNT && next == id + 1) {
         return; /* The command has no subcommands. */
     }
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (is_subcommand_of(COMMANDS[i].name, name)) {
-            set_bit(selector, acl_command_id(COMMANDS + i), allow);
+    for (unsigned i = 0; i < selector->table->count; i++) {
+        if (is_subcommand_of(selector->table->rows[i].name, name)) {
+            set_bit(selector, acl_command_id(selector->table, selector->table->rows + i), allow);
         }
     }
 }
@@ -195,8 +202,9 @@ void acl_selector_set_command(struct acl_selector *selector, unsigned id, bool a
 
 void acl_selector_set_category(struct acl_selector *selector, unsigned category, bool allow)
 {
-    for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-        if (acl_command_in_category(i, category) && acl_command_name(i) != NULL) {
+    for (unsigned i = 0; i < acl_command_ids_count(selector->table); i++) {
+        if (acl_command_in_category(selector->table, i, category) &&
+            acl_command_name(selector->table, i) != NULL) {
             acl_selector_set_command(selector, i, allow);
         }
     }
@@ -324,11 +332,11 @@ static enum acl_error add_first_arg(struct acl_selector *selector, unsigned id, 
 static enum acl_error apply_command(struct acl_selector *selector, struct bytes name, bool allow)
 {
     const uint8_t *bar = name.size == 0 ? NULL : memrchr(name.data, '|', name.size);
-    int id = find_id(name);
+    int id = find_id(selector->table, name);
 
     if (bar != NULL && allow) {
         struct bytes head = {name.data, (size_t)(bar - name.data)};
-        int container = find_id(head);
+        int container = find_id(selector->table, head);
         if (container < 0) {
             return ACL_ERROR_UNKNOWN_NAME;
         }
@@ -338,7 +346,7 @@ static enum acl_error apply_command(struct acl_selector *selector, struct bytes 
         if (head.size + 1 == name.size) {
             return ACL_ERROR_SYNTAX;
         }
-        if (!is_container((unsigned)container)) {
+        if (!is_container(selector->table, (unsigned)container)) {
             return add_first_arg(selector, (unsigned)container, acl_skip(name, head.size + 1));
         }
     }
@@ -484,7 +492,7 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
     uint32_t last;
 
     if (!selector->any_command && !always) {
-        unsigned id = acl_command_id(command);
+        unsigned id = acl_command_id(selector->table, command);
         if (!acl_selector_has_command(selector, id) &&
             !allows_first_arg(selector, id, command, argv, argc)) {
             return ACL_DENIED_COMMAND;

@@ -15,6 +15,7 @@ enum acl_access { ACL_READ = 1, ACL_WRITE = 2 };
 
 struct acl_selector {
     struct list link;
+    const struct command_table *table; /* Borrowed. */
     bool any_command, any_key, any_channel;
     bool allows_future; /* The rules start from +@all, so future commands are allowed too. */
     uint64_t commands[ACL_COMMAND_IDS_MAX / 64];
@@ -38,7 +39,7 @@ enum acl_error {
 extern const char *const ACL_ERROR_TEXTS[];
 
 /* Return a selector that allows nothing. The caller frees it with acl_selector_free. */
-struct acl_selector *acl_selector_new(void);
+struct acl_selector *acl_selector_new(const struct command_table *table);
 /* Unlink the selector from its list and free it. */
 void acl_selector_free(struct acl_selector *selector);
 /* Return an unlinked deep copy. The caller frees it with acl_selector_free. */
@@ -57,17 +58,15 @@ bool acl_selector_allows_channel(const struct acl_selector *selector, struct byt
 /* ---- Command ids ---- */
 
 extern const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES];
-/* A bitmap of categories for each entry of REDIS_COMMANDS. */
-extern const uint32_t ACL_REDIS_CATEGORIES[];
 
 /* Return the upper bound of command ids. Some ids below the bound are unused. */
-unsigned acl_command_ids_count(void);
+unsigned acl_command_ids_count(const struct command_table *table);
 /* Return the id of a command. */
-unsigned acl_command_id(const struct command *command);
+unsigned acl_command_id(const struct command_table *table, const struct command *command);
 /* Return the full name of a command, such as "config|get", or NULL if the id is unused. */
-const char *acl_command_name(unsigned id);
+const char *acl_command_name(const struct command_table *table, unsigned id);
 /* Return whether a command belongs to a category, which is an index into ACL_CATEGORY_NAMES. */
-bool acl_command_in_category(unsigned id, unsigned category);
+bool acl_command_in_category(const struct command_table *table, unsigned id, unsigned category);
 /* Return whether the selector allows a command with any first argument. */
 static inline bool acl_selector_has_command(const struct acl_selector *selector, unsigned id)
 {
@@ -96,10 +95,3 @@ bool acl_has_spaces(struct bytes text);
 struct bytes acl_until_nul(struct bytes text);
 /* Return the text without its first `size` bytes, which must exist. */
 struct bytes acl_skip(struct bytes text, size_t size);
-
-/* Append the selector's command rules, such as `-@all +get`. */
-void acl_describe_commands(const struct acl_selector *selector, struct buf *out);
-/* Append the selector's key rules, such as `~a* %R~b*`. */
-void acl_describe_keys(const struct acl_selector *selector, struct buf *out);
-/* Append the selector's channel rules, such as `&news`. */
-void acl_describe_channels(const struct acl_selector *selector, struct buf *out);

@@ -1,8 +1,6 @@
 /* node/info/anti_entropy.c - the repair section of INFO: anti-entropy, partition transfer and
  * scrub. */
-#include "node/info/info.h"
-
-#include "node/command/clients.h"
+#include "node/info/anti_entropy.h"
 
 typedef unsigned long long ull;
 

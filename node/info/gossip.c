@@ -1,5 +1,7 @@
 /* node/info/gossip.c - the gossip state of each member, for INFO and RF.STATUS. */
-#include "node/info/info.h"
+#include "node/info/gossip.h"
+
+#include "node/info/status.h"
 
 #include <stdio.h>
 #include <string.h>

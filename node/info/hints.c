@@ -1,5 +1,5 @@
 /* node/info/hints.c - the hints section of INFO: sloppy quorums and hinted handoff. */
-#include "node/info/info.h"
+#include "node/info/hints.h"
 
 void info_put_hints(struct clients *clients, enum listener_mode listener_mode, struct buf *out)
 {

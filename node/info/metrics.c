@@ -1,9 +1,12 @@
 /* node/info/metrics.c - the HTTP endpoints for health checks, metrics and the dashboard. Their
  * data comes from the same functions as INFO and RF.STATUS. Pure. */
-#include "node/command/dispatch.h"
+#include "node/info/metrics.h"
+
 #include "node/info/alerts.h"
+#include "node/info/command_stats.h"
 #include "node/info/info.h"
-#include "node/info/ring.h"
+#include "node/info/ring_svg.h"
+#include "node/info/status.h"
 
 #include <string.h>
 
@@ -57,12 +60,12 @@ static void put_commands(struct clients *clients, struct buf *out)
 
     for (unsigned field = 0; field < ARRAY_COUNT(NAMES); field++) {
         buf_printf(out, "# TYPE ringfort_command_%s_total counter\n", NAMES[field]);
-        for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        for (unsigned i = 0; i < clients->commands->count; i++) {
             const struct command_stats *stats = &clients->command_stats[i];
             const uint64_t values[] = {stats->calls, stats->us, stats->rejected, stats->failed};
             if (stats->calls + stats->rejected > 0) {
                 buf_printf(out, "ringfort_command_%s_total{command=\"%s\"} %llu\n", NAMES[field],
-                           COMMANDS[i].name, (ull)values[field]);
+                           clients->commands->rows[i].name, (ull)values[field]);
             }
         }
     }
@@ -115,11 +118,8 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
     }
 }
 
-unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
+unsigned metrics_page(struct clients *clients, struct bytes path, struct buf *out)
 {
-    ASSERT(clients->depth == 0);
-    arena_reset(&clients->arena); /* Frees the previous response's alerts. */
-    clients->now = now;
     if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
         buf_printf(out, "ok\n"); /* Liveness only; /readyz reports readiness. */
         return 200;

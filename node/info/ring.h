@@ -5,7 +5,7 @@
  * shown with its old replicas, which serve it until the new ones have caught up. Pure. */
 #pragma once
 
-#include "node/command/clients.h"
+#include "node/env/view.h"
 
 struct ring_load {
     uint32_t partitions, primaries; /* Partitions stored, and those for which the member is first in
@@ -24,5 +24,3 @@ const struct configured_set *info_ring_owners(const struct view *view, uint32_t 
 void info_ring_loads(const struct view *view, struct ring_load *loads);
 /* Return whether a member is displayed, that is, has not left the cluster. */
 bool info_ring_shows(const struct view *view, unsigned member);
-/* Append the drawing as an SVG document, with one arc per partition and replica. */
-void info_put_ring_svg(const struct view *view, struct buf *out);

@@ -1,8 +1,9 @@
 /* node/info/ring_svg.c - the ring as an SVG drawing, with each replica as an arc in the color of
  * its member. */
-#include "node/info/ring.h"
+#include "node/info/ring_svg.h"
 
-#include "node/info/info.h"
+#include "node/info/ring.h"
+#include "node/info/status.h"
 
 #include <math.h>
 #include <string.h>

@@ -1,4 +1,13 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/debug.h"
+
+#include "node/command/admin/debug_digest.h"
+#include "node/command/admin/help.h"
+#include "node/command/data/object.h"
+#include "node/config/address.h"
+#include "node/session/consistency.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,7 +61,15 @@ static bool is_allowed(const struct invocation *in)
     case DEBUG_COMMAND_LOCAL:
         break;
     }
-    return options_address(in->session->address, host, &port) && options_is_loopback(host);
+    return address_parse(in->session->address, host, &port) && address_is_loopback(host);
+}
+
+static void on_wake(struct call *call)
+{
+    struct reply reply = call_reply(call);
+
+    reply_ok(&reply);
+    call_finish(call);
 }
 
 /* DEBUG SLEEP delays one connection. Redis blocks the whole server. */
@@ -69,7 +86,7 @@ static enum run debug_sleep(struct invocation *in)
         return RUN_REPLIED;
     }
     seconds = MIN(seconds, (double)SECONDS_MAX);
-    call_sleep(in->call, in->clients->now.ns + (uint64_t)(seconds * 1e9));
+    call_sleep(in->call, in->clients->now.ns + (uint64_t)(seconds * 1e9), on_wake);
     return RUN_STARTED;
 }
 
@@ -140,7 +157,7 @@ bool debug_may_read(struct invocation *in)
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
-    return terms_resolve(in->session, &in->wish, &in->call->terms, &in->reply);
+    return consistency_resolve(in->session, &in->consistency, &in->call->consistency, &in->reply);
 }
 
 static void on_object(struct call *call, uint32_t part, const struct op_result *result)
@@ -148,7 +165,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (!result->found) {
             reply_error(&reply, "ERR no such key");
         } else {
@@ -166,10 +183,10 @@ static enum run debug_object(struct invocation *in)
         return RUN_REPLIED;
     }
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
-    struct op op = command_op_on(in->call, OP_GET, key);
+    struct op op = operation_for_key(in->call, OP_GET, key);
     in->call->on_op = on_object;
-    in->call->position = key_position(key); /* For the idle time. */
-    call_start(in->call, 0, &op);
+    in->call->key.position = key_position(key); /* For the idle time. */
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -215,7 +232,7 @@ enum run run_debug(struct invocation *in)
         in->clients->io.log(in->clients->io.context, LOG_WARNING, text);
         reply_ok(&in->reply);
     } else {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     return RUN_REPLIED;
 }

@@ -1,7 +1,10 @@
-#include "node/command/dispatch.h"
+#include "node/command/data/object.h"
 
 #include "base/hash.h"
 #include "node/resp/rdb.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 
@@ -36,6 +39,23 @@ static int64_t value_references(struct bytes value)
  *
  * Reads write nothing to disk. Each node keeps recent access times in a direct-mapped table. */
 
+enum { USES_COUNT = 32768 };
+
+/* When a key was last read through this node. */
+struct use {
+    uint32_t tag, at_s;
+};
+
+void use_init(struct clients *clients)
+{
+    clients->uses = mem_alloc_zero(USES_COUNT, sizeof(*clients->uses));
+}
+
+void use_release(struct clients *clients)
+{
+    mem_free(clients->uses);
+}
+
 static struct use *use_at(const struct clients *clients, uint8_t database, uint64_t position,
                           uint32_t *tag)
 {
@@ -52,7 +72,7 @@ void use_note(struct clients *clients, uint8_t database, uint64_t position)
     *use = (struct use){tag, (uint32_t)(clients->now.wall_ms / 1000)};
 }
 
-uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t position)
+static uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t position)
 {
     uint32_t tag;
     const struct use *use = use_at(clients, database, position, &tag);
@@ -62,7 +82,7 @@ uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t posi
 
 static int64_t idle_s(const struct call *call, int64_t written_ms)
 {
-    int64_t used_ms = use_find(call->clients, call->database, call->position) * (int64_t)1000;
+    int64_t used_ms = use_find(call->clients, call->database, call->key.position) * (int64_t)1000;
 
     return MAX(call->clients->now.wall_ms - MAX(written_ms, used_ms), (int64_t)0) / 1000;
 }
@@ -94,7 +114,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     int64_t written_ms = (int64_t)(result->timestamp >> 16);
 
     ASSERT(part == 0);
-    if (!command_outcome(&reply, result, false)) {
+    if (!outcome_check(&reply, result, false)) {
         call_finish(call);
         return;
     }
@@ -116,7 +136,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
 
 enum run run_object(struct invocation *in)
 {
-    return command_get(in, on_object);
+    return operation_read_key(in, on_object);
 }
 
 static void on_digest(struct call *call, uint32_t part, const struct op_result *result)
@@ -125,7 +145,7 @@ static void on_digest(struct call *call, uint32_t part, const struct op_result *
     char text[17];
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             snprintf(text, sizeof(text), "%016llx", (unsigned long long)hash_xxh3(result->value));
             reply_bulk_text(&reply, text);
@@ -139,5 +159,5 @@ static void on_digest(struct call *call, uint32_t part, const struct op_result *
 /* DIGEST key: as Redis 8.4. */
 enum run run_digest(struct invocation *in)
 {
-    return command_get(in, on_digest);
+    return operation_read_key(in, on_digest);
 }

@@ -1,9 +1,10 @@
 /* tests/unit/node/acl/test_acl.c - ACL rules, authentication and ACL files. e2e_as_redis
  * compares the ACL commands with redis-server. */
-#include "node/acl/selector.h"
-
 #include "base/prng.h"
-#include "node/command/dispatch.h"
+#include "node/acl/acl.h"
+#include "node/acl/selector.h"
+#include "node/command/table.h"
+#include "node/resp/spec.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -39,9 +40,9 @@ static const char *described(const struct acl *acl, const char *name)
 
 static const struct command *command_of(const char *name)
 {
-    for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
-        if (strcmp(COMMANDS[i].name, name) == 0) {
-            return COMMANDS + i;
+    for (unsigned i = 0; i < COMMAND_TABLE.count; i++) {
+        if (strcmp(COMMAND_TABLE.rows[i].name, name) == 0) {
+            return COMMAND_TABLE.rows + i;
         }
     }
     ck_abort_msg("no command %s", name);
@@ -66,7 +67,7 @@ static enum acl_denial denial(const struct acl *acl, const char *user, const cha
 
 TEST(a_request_is_allowed_if_one_selector_allows_it)
 {
-    struct acl *acl = acl_new("");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
 
     ck_assert(set(acl, "x", "+@read +set +select|0 %R~r* %W~w* &news* (+incr ~c)"));
     ck_assert_int_eq(denial(acl, "x", "get", "get r1"), ACL_ALLOWED);
@@ -94,7 +95,7 @@ TEST(a_request_is_allowed_if_one_selector_allows_it)
 
 TEST(an_enabled_user_authenticates_with_any_of_its_passwords)
 {
-    struct acl *acl = acl_new("secret");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "secret");
     struct bytes x = BYTES_LITERAL("x");
 
     ck_assert(!acl_is_open(acl));
@@ -123,7 +124,7 @@ TEST(an_invalid_rule_changes_nothing)
         "+get +nosuch", "+get foo",       "+get +@nosuch", "+get <nosuch",  "+get #12",
         "allkeys ~a",   "+get (+set",     "%X~a",          "+config|get|x", "+config|",
         "+get -get|x",  "allchannels &a", "+get %~a"};
-    struct acl *acl = acl_new("");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
 
     ck_assert(set(acl, "x", "+ping ~k"));
     for (size_t i = 0; i < ARRAY_COUNT(WRONG); i++) {
@@ -143,8 +144,8 @@ static bool is_same(const struct acl_user *a, const struct acl_user *b)
     LIST_FOR (item, &a->selectors) {
         const struct acl_selector *one = CONTAINER_OF(item, struct acl_selector, link);
         const struct acl_selector *other = CONTAINER_OF(at, struct acl_selector, link);
-        for (unsigned i = 0; i < acl_command_ids_count(); i++) {
-            if (acl_command_name(i) != NULL &&
+        for (unsigned i = 0; i < acl_command_ids_count(&COMMAND_TABLE); i++) {
+            if (acl_command_name(&COMMAND_TABLE, i) != NULL &&
                 acl_selector_has_command(one, i) != acl_selector_has_command(other, i)) {
                 return false;
             }
@@ -169,8 +170,8 @@ TEST(a_description_recreates_the_user)
 
     prng_init(&prng, 1);
     for (unsigned round = 0; round < 100; round++) {
-        struct acl *acl = acl_new("");
-        struct acl *again = acl_new("");
+        struct acl *acl = acl_new(&COMMAND_TABLE, "");
+        struct acl *again = acl_new(&COMMAND_TABLE, "");
         ck_assert(set(acl, "x", ""));
         for (uint64_t i = 1 + prng_below(&prng, 12); i > 0; i--) {
             (void)set(acl, "x", RULES[prng_below(&prng, ARRAY_COUNT(RULES))]);
@@ -191,11 +192,11 @@ TEST(a_description_recreates_the_user)
 
 TEST(a_file_has_one_line_for_each_user)
 {
-    struct acl *acl = acl_new("");
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
 
     buf_clear(&message);
     ck_assert(!acl_load(acl, BYTES_LITERAL("user x on\n\nuser x off"), &message));
-    ck_assert_mem_eq(message.data, "line 3: there is another", 24);
+    ck_assert_mem_eq(message.data, "line 3: the user is already defined", 35);
     buf_clear(&message);
     ck_assert(!acl_load(acl, BYTES_LITERAL("usr y on"), &message));
     buf_clear(&message);
