@@ -400,7 +400,7 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         return false;
     }
     struct acl_user *changed =
-        user == NULL ? user_new(acl->everybody->table, name) : user_copy(user);
+        user == NULL ? user_new(acl->default_user->table, name) : user_copy(user);
     struct reader reader = reader_of(buf_bytes(&joined));
     while (result == ACL_OK && reader_left(&reader) > 0) {
         struct bytes rule = reader_bytes(&reader, reader_be32(&reader));
@@ -417,7 +417,7 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         return false;
     }
     if (user == NULL) {
-        user = user_new(acl->everybody->table, name);
+        user = user_new(acl->default_user->table, name);
         insert(acl, user);
     }
     user_replace(user, changed);
