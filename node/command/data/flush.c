@@ -1,5 +1,12 @@
-#include "node/command/data/fanout.h"
+#include "node/command/data/flush.h"
 
+#include "node/command/data/fanout.h"
+#include "node/info/audit.h"
+#include "node/resp/slot_map.h"
+#include "node/session/consistency.h"
+#include "node/session/invocation.h"
+#include "node/session/outcome.h"
+#include "node/session/routing.h"
 #include "ring/slot.h"
 
 /* FLUSHALL, FLUSHDB [ASYNC | SYNC]: one write per partition, which deletes whatever keys there are
@@ -22,7 +29,7 @@ static void on_end_flush(struct call *call)
     if (done == multi->parts_count) {
         reply_ok(&reply);
     } else if (done + unknown == 0) {
-        command_outcome(&reply, &multi->first_bad, true);
+        outcome_check(&reply, &multi->first_bad, true);
     } else {
         reply_error_printf(&reply,
                            "UNCERTAIN %s: done in %u of %u partitions, unknown in %u, nothing "
@@ -41,22 +48,22 @@ enum run run_flush(struct invocation *in)
     uint8_t database = in->command->variant == 1 ? KEY_DATABASE_ALL : in->session->database;
 
     if (in->argc > 2 || !known) {
-        return command_syntax_error(in);
+        return invocation_syntax_error(in);
     }
     command_audit(in);
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct multi *multi = multi_new(in->call, partitions);
     uint32_t count = 0;
     for (uint32_t i = 0; i < partitions; i++) {
-        if (in->session->listener_mode == LISTENER_STANDALONE || partition_is_ours(view, i) ||
-            partition_was_ours(in->session, i)) {
+        if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
+            routing_was_local(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
             multi->parts[count++].key = key_encode_clear(&multi->arena, database, slot);
         }
     }
     /* Use at least majority quorums, whatever the database's options are, so that the flush covers
      * every write that a majority holds. */
-    struct terms *terms = &in->call->terms;
+    struct consistency_options *terms = &in->call->consistency;
     unsigned majority = view->n / 2 + 1;
     terms->one_round = terms->sloppy = false;
     terms->r = (uint8_t)MAX(terms->r == 0 ? view->r : terms->r, majority);

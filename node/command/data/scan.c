@@ -1,7 +1,13 @@
-#include "node/command/data/fanout.h"
-#include "node/resp/glob.h"
+#include "node/command/data/scan.h"
 
 #include "base/hash.h"
+#include "node/command/data/fanout.h"
+#include "node/resp/glob.h"
+#include "node/resp/slot_map.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
+#include "node/session/routing.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -34,12 +40,6 @@ static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
 
 /* ---- Ranges ---- */
 
-bool partition_is_ours(const struct view *view, uint32_t partition)
-{
-    return slot_primary(view, slot_partition_first(partition, view->place->partitions_count)) ==
-           view->self;
-}
-
 static uint64_t slot_position(const struct place *place, uint32_t partition)
 {
     return (uint64_t)slot_partition_first(partition, place->partitions_count) << 32;
@@ -49,8 +49,8 @@ static uint64_t slot_position(const struct place *place, uint32_t partition)
  * just moved away, because it may return a key twice but must not miss one. */
 static bool covers_partition(const struct call *call, uint32_t partition)
 {
-    return partition_is_ours(clients_view(call->clients), partition) ||
-           (call->multi->walk.kind == WALK_SCAN && partition_was_ours(call->session, partition));
+    return slot_map_is_local(clients_view(call->clients), partition) ||
+           (call->multi->walk.kind == WALK_SCAN && routing_was_local(call->session, partition));
 }
 
 /* Set `position` and `end` to the next range to read. Return false if none is left. */
@@ -148,7 +148,7 @@ static void take_keys(struct call *call, const struct list_result *result)
 
     walk->seen += result->keys_count;
     if (walk->kind == WALK_DIGEST) {
-        digest_page(call, result);
+        walk->on_page(call, result);
         return;
     }
     if (walk->kind == WALK_COUNT || walk->no_type || result->keys_count == 0) {
@@ -275,17 +275,17 @@ static bool next_page(struct call *call)
     uint64_t wanted = all ? PAGE_KEYS : walk->wanted - walk->seen;
     struct list_query query = {
         .database = walk->database,
-        .r = call->terms.r,
+        .r = call->consistency.r,
         .position = walk->position,
         .position_end = walk->end,
         .after = buf_bytes(&walk->after),
         .count_max = (uint32_t)MIN(wanted, (uint64_t)PAGE_KEYS),
-        .timeout_ms = call->terms.timeout_ms,
+        .timeout_ms = call->consistency.timeout_ms,
         .enough_ms = walk->kind == WALK_SCAN ? scan_left_ms(call) : 0,
     };
     walk->listing = true;
     walk->pages++;
-    call_list(call, &query);
+    operation_list(call, &query, on_listed);
     return true;
 }
 
@@ -310,13 +310,13 @@ static void walk_reply(struct call *call)
     struct reply reply = call_reply(call);
 
     if (walk->bad.outcome != OUTCOME_DONE) {
-        command_outcome(&reply, &walk->bad, false);
+        outcome_check(&reply, &walk->bad, false);
     } else if (walk->over_budget) {
         reply_error(&reply, ERROR_PATTERN_COST);
     } else if (walk->found.size > call->clients->options->client_output_max_bytes) {
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
     } else if (walk->kind == WALK_DIGEST) {
-        digest_reply(&reply, walk->digest);
+        walk->put_reply(&reply, walk->digest);
     } else if (walk->kind == WALK_SCAN) {
         reply_scan(&reply, walk);
     } else if (walk->kind == WALK_RANDOM && walk->found.size == 0) {
@@ -362,7 +362,7 @@ struct walk *walk_new(struct invocation *in, enum walk_kind kind)
     walk->database = call->database;
     walk->limit = POSITION_END;
     walk->bucket_end = BUCKETS_COUNT;
-    call->on_listed = on_listed;
+
     return walk;
 }
 
@@ -411,15 +411,15 @@ static bool scan_options(struct invocation *in, struct walk *walk)
 {
     for (uint32_t i = 2; i < in->argc; i += 2) {
         struct bytes word = in->argv[i];
-        struct bytes value = command_word(in, i + 1);
+        struct bytes value = invocation_arg(in, i + 1);
         bool has_value = i + 1 < in->argc;
         if (bytes_match_option(word, "COUNT") && has_value) {
             int64_t count;
-            if (!command_i64(in, value, &count)) {
+            if (!invocation_parse_i64(in, value, &count)) {
                 return false;
             }
             if (count < 1) {
-                command_syntax_error(in);
+                invocation_syntax_error(in);
                 return false;
             }
             walk->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
@@ -428,7 +428,7 @@ static bool scan_options(struct invocation *in, struct walk *walk)
         } else if (bytes_match_option(word, "TYPE") && has_value) {
             walk->no_type = !bytes_match_option(value, "string");
         } else {
-            command_syntax_error(in);
+            invocation_syntax_error(in);
             return false;
         }
     }
@@ -474,7 +474,7 @@ static void on_counted(struct call *call, const struct count_result *result)
     if (result->outcome == OUTCOME_DONE) {
         reply_integer(&reply, (int64_t)result->keys[call->database]);
     } else if (result->outcome == OUTCOME_BUSY) {
-        command_outcome(&reply, &outcome, false);
+        outcome_check(&reply, &outcome, false);
     } else {
         reply_error(&reply, "TRYAGAIN not enough nodes answered to count all keys");
     }
@@ -488,8 +488,7 @@ enum run run_dbsize(struct invocation *in)
         walk_pump(in->call);
         return RUN_STARTED;
     }
-    in->call->on_counted = on_counted;
-    call_count(in->call, in->call->terms.timeout_ms);
+    operation_count(in->call, in->call->consistency.timeout_ms, on_counted);
     return RUN_STARTED;
 }
 
@@ -497,14 +496,13 @@ enum run run_dbsize(struct invocation *in)
  * out of range. */
 static bool slot_parse(struct invocation *in, int64_t *slot, const char *error)
 {
-    if (in->session->listener_mode == LISTENER_STANDALONE) {
-        (void)run_cluster_refused(in);
+    if (!invocation_require_cluster_mode(in)) {
         return false;
     }
     int64_t count;
     /* Redis parses both numbers before it checks their ranges. */
-    if (!command_i64(in, in->argv[2], slot) ||
-        (in->argc > 3 && !command_i64(in, in->argv[3], &count))) {
+    if (!invocation_parse_i64(in, in->argv[2], slot) ||
+        (in->argc > 3 && !invocation_parse_i64(in, in->argv[3], &count))) {
         return false;
     }
     if (*slot < 0 || *slot >= SLOTS_COUNT) {
@@ -522,7 +520,7 @@ enum run run_cluster_getkeysinslot(struct invocation *in)
     int64_t count;
 
     if (!slot_parse(in, &slot, "ERR Invalid slot or number of keys") ||
-        !command_i64(in, in->argv[3], &count)) {
+        !invocation_parse_i64(in, in->argv[3], &count)) {
         return RUN_REPLIED;
     }
     if (count < 0) {
