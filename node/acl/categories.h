@@ -1,7 +1,7 @@
-/* node/acl/categories.h - declarations of categories.c. */
+/* node/acl/categories.h - the ACL categories of the commands of Redis 7.0. */
 #pragma once
 
 #include "node/acl/selector.h"
 
-/* Of REDIS_COMMANDS, in their order: a bit for each category (node/acl/categories.c). */
+/* A bitmap of categories for each entry of REDIS_COMMANDS. */
 extern const uint32_t ACL_REDIS_CATEGORIES[];

@@ -1,11 +1,14 @@
-/* node/acl/describe.h - declarations of describe.c. */
+/* node/acl/describe.h - converts permissions back into rules, for ACL LIST and ACL GETUSER.
+ * Pure. */
 #pragma once
 
 #include "node/acl/selector.h"
 
-/* Parts of what acl_describe tells: `-@all +get`; `~a* %R~b*`; `&news` (node/acl/describe.c). */
+/* Append the selector's command rules, such as `-@all +get`. */
 void acl_describe_commands(const struct acl_selector *selector, struct buf *out);
+/* Append the selector's key rules, such as `~a* %R~b*`. */
 void acl_describe_keys(const struct acl_selector *selector, struct buf *out);
+/* Append the selector's channel rules, such as `&news`. */
 void acl_describe_channels(const struct acl_selector *selector, struct buf *out);
-/* Write user->text anew (node/acl/describe.c). */
+/* Regenerate user->text from the user's current permissions. */
 void acl_describe(struct acl_user *user);

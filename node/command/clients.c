@@ -363,7 +363,7 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
 {
     ASSERT(clients->depth == 0);
     clients->now = now;
-    unsigned status = metrics_page(clients, path, out);
+    unsigned status = metrics_http_get(clients, path, out);
     arena_reset(&clients->arena);
     return status;
 }

@@ -1,6 +1,6 @@
 #include "node/info/alerts.h"
 
-#include "node/info/status.h"
+#include "node/info/format.h"
 
 #include <string.h>
 
@@ -69,7 +69,7 @@ static void check_membership(struct collector *to)
 
     if (view->ready && !view->can_agree) {
         add(to, ALERT_CHANGES_BLOCKED,
-            info_count_live(view) < view->present_count
+            format_live_count(view) < view->present_count
                 ? "membership changes are blocked because too few members can vote: start the "
                   "members that are down, or see `ringfort help recover`"
                 : "membership changes are blocked because too many members have lost their votes, "
@@ -205,8 +205,8 @@ static void check_member(struct collector *to, uint16_t index)
     }
     if (member->clock_skewed) {
         bool ahead = member->wall_ahead_ms > 0;
-        char age[24];
-        info_age_text((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);
+        char age[FORMAT_DURATION_SIZE];
+        format_duration((uint64_t)(ahead ? member->wall_ahead_ms : -member->wall_ahead_ms), age);
         add(to, ALERT_CLOCK_SKEW,
             arena_printf(to->arena,
                          "the clock of %s is %s %s the other members: correct that clock",
@@ -240,13 +240,13 @@ unsigned alerts_count(const struct alert *list, enum alert_kind kind)
     return count;
 }
 
-const char *alert_name(enum alert_kind kind)
+const char *alerts_kind_name(enum alert_kind kind)
 {
     ASSERT(kind < ALERT_KINDS_COUNT);
     return KINDS[kind].name;
 }
 
-const char *alert_label(enum alert_kind kind)
+const char *alerts_kind_label(enum alert_kind kind)
 {
     ASSERT(kind < ALERT_KINDS_COUNT);
     return KINDS[kind].label;

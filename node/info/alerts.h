@@ -35,9 +35,9 @@ const struct alert *alerts_list(struct clients *clients);
 /* Return how many alerts of `list` have this kind; ALERT_KINDS_COUNT counts all of them. */
 unsigned alerts_count(const struct alert *list, enum alert_kind kind);
 /* Return the name of a kind in JSON and metrics. */
-const char *alert_name(enum alert_kind kind);
+const char *alerts_kind_name(enum alert_kind kind);
 /* Return the word that starts the alert's line in the text of RF.STATUS. */
-const char *alert_label(enum alert_kind kind);
+const char *alerts_kind_label(enum alert_kind kind);
 /* Return NULL if this node is ready: it serves, and each of its partitions has a quorum, has caught
  * up with the other replicas and counts in quorums. Otherwise return the reason, which lives in the
  * arena of `clients`. */

@@ -1,5 +1,3 @@
-/* node/command/admin/audit.c - logs the commands that change users, configuration or members, and
- * flushes. */
 #include "node/info/audit.h"
 
 #include "node/acl/acl.h"
@@ -8,16 +6,16 @@
 #include <string.h>
 
 enum {
-    WORD_SIZE_MAX = 200, /* Longer arguments are cut. */
-    LINE_SIZE_MAX = 600, /* Further arguments continue on another line. */
+    ARGUMENT_SIZE_MAX = 200, /* Longer arguments are truncated. */
+    LINE_SIZE_MAX = 600,     /* Further arguments continue on another line. */
 };
 
 static bool is_secret(const struct invocation *in, uint32_t index)
 {
-    struct bytes word = in->argv[index];
+    struct bytes argument = in->argv[index];
 
     if (strcmp(in->command->name, "acl|setuser") == 0) {
-        return index > 2 && word.size > 0 && strchr("><#!", word.data[0]) != NULL;
+        return index > 2 && argument.size > 0 && strchr("><#!", argument.data[0]) != NULL;
     }
     if (strcmp(in->command->name, "config|set") != 0 || index < 3 || index % 2 == 0) {
         return false;
@@ -28,21 +26,21 @@ static bool is_secret(const struct invocation *in, uint32_t index)
     return bytes_equal_nocase(suffix, "pass") || bytes_equal_nocase(suffix, "auth");
 }
 
-/* Escape everything that could be mistaken for the end of a word or a line. */
-static void put_word(struct buf *line, struct bytes word)
+/* Append an argument, escaping each byte that could be mistaken for a separator. */
+static void put_argument(struct buf *line, struct bytes argument)
 {
-    buf_printf(line, word.size == 0 ? " \"\"" : " ");
-    size_t end = line->size + WORD_SIZE_MAX, i = 0;
-    for (; i < word.size && line->size < end; i++) {
-        uint8_t byte = word.data[i];
+    buf_printf(line, argument.size == 0 ? " \"\"" : " ");
+    size_t end = line->size + ARGUMENT_SIZE_MAX, i = 0;
+    for (; i < argument.size && line->size < end; i++) {
+        uint8_t byte = argument.data[i];
         buf_printf(line, byte > ' ' && byte <= '~' && byte != '\\' ? "%c" : "\\x%02x", byte);
     }
-    if (i < word.size) {
+    if (i < argument.size) {
         buf_printf(line, "...");
     }
 }
 
-void command_audit(const struct invocation *in)
+void audit_log_command(const struct invocation *in)
 {
     const struct clients_io *io = &in->clients->io;
     struct buf line;
@@ -51,11 +49,11 @@ void command_audit(const struct invocation *in)
     for (uint32_t i = 0; i < in->argc;) {
         buf_clear(&line);
         buf_printf(&line, "audit: user");
-        put_word(&line, in->session->user->name);
+        put_argument(&line, in->session->user->name);
         buf_printf(&line, " at %s, db %u:%s", in->session->address, in->session->database,
                    i > 0 ? " ..." : "");
         for (; i < in->argc && line.size < LINE_SIZE_MAX; i++) {
-            put_word(&line, is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+            put_argument(&line, is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
         }
         buf_put_u8(&line, '\0');
         io->log(io->context, LOG_INFO, (const char *)line.data);

@@ -1,9 +1,10 @@
-/* node/info/audit.h - declarations of audit.c. */
+/* node/info/audit.h - the audit log of commands that change users, configuration or members, or
+ * flush data. Pure. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* Log an administrative command with its user and client address (node/command/admin/audit.c).
- * Passwords and their hashes are replaced by "(redacted)". Call it only after the arguments have
- * been accepted: a rejected argument may be a misplaced password. */
-void command_audit(const struct invocation *in);
+/* Log a command with its user and client address. Passwords and their hashes are replaced by
+ * "(redacted)". Call this only after the arguments have been accepted, because a rejected
+ * argument may be a misplaced password. */
+void audit_log_command(const struct invocation *in);

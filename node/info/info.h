@@ -1,9 +1,6 @@
-/* node/info/info.h - what INFO and RF.STATUS say of this node: text from counters, without side
- * effects.
+/* node/info/info.h - the reply of INFO: selects the sections and assembles them.
  *
- * INFO has Redis's sections with the fields that tools read (what has no meaning here is left
- * out, or 0 where its absence breaks a tool), and a section of our own. Only for the command
- * files. */
+ * redis_sections.h and ringfort_sections.h provide the contents. Pure. */
 #pragma once
 
 #include "node/session/env.h"
@@ -28,8 +25,11 @@ enum info_section {
     INFO_GOSSIP = 1 << 16,
 };
 
-/* The sections that words name ("default", "all", "everything" included); unknown ones are none. */
+/* Return the enum info_section bits that the arguments of INFO select. The names "default",
+ * "all" and "everything" select groups, no arguments select "default", and unknown names are
+ * ignored. */
 unsigned info_sections(const struct bytes *names, uint32_t count);
-/* Append the sections. `counts` may be NULL: the keys are not known just now. */
+/* Append the selected sections with their headings. `counts` holds the cluster's key counts, or
+ * is NULL if they are unknown. */
 void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
               const struct count_result *counts, struct buf *out);

@@ -1,9 +1,8 @@
-/* node/info/metrics.c - the HTTP endpoints for health checks, metrics and the dashboard. Their
- * data comes from the same functions as INFO and RF.STATUS. Pure. */
 #include "node/info/metrics.h"
 
 #include "node/info/alerts.h"
 #include "node/info/command_stats.h"
+#include "node/info/format.h"
 #include "node/info/info.h"
 #include "node/info/ring_svg.h"
 #include "node/info/status.h"
@@ -94,7 +93,7 @@ static void put_members(const struct view *view, struct buf *out)
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "ringfort_member_state{member=\"%s\",state=\"%s\"} 1\n",
-                       view->members[i].name, info_member_state(&view->members[i]));
+                       view->members[i].name, format_member_state(&view->members[i]));
         }
     }
     buf_printf(out, "# HELP ringfort_member_gossip 0 alive, 1 suspect, 2 dead, 3 stopped\n"
@@ -113,12 +112,12 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
     buf_printf(out, "# HELP ringfort_alert Active alerts of this kind.\n"
                     "# TYPE ringfort_alert gauge\n");
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
-        buf_printf(out, "ringfort_alert{kind=\"%s\"} %u\n", alert_name(kind),
+        buf_printf(out, "ringfort_alert{kind=\"%s\"} %u\n", alerts_kind_name(kind),
                    alerts_count(alerts, kind));
     }
 }
 
-unsigned metrics_page(struct clients *clients, struct bytes path, struct buf *out)
+unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out)
 {
     if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
         buf_printf(out, "ok\n"); /* Liveness only; /readyz reports readiness. */
@@ -130,11 +129,11 @@ unsigned metrics_page(struct clients *clients, struct bytes path, struct buf *ou
         return not_ready == NULL ? 200 : 503;
     }
     if (bytes_equal(path, BYTES_LITERAL("/status.json"))) {
-        info_put_status_json(clients, out);
+        status_put_json(clients, out);
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/ring.svg"))) {
-        info_put_ring_svg(clients_view(clients), out);
+        ring_svg_put(clients_view(clients), out);
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/metrics"))) {

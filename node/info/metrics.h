@@ -1,7 +1,11 @@
-/* node/info/metrics.h - declarations of metrics.c. */
+/* node/info/metrics.h - the HTTP endpoints for health checks, Prometheus metrics and the
+ * dashboard.
+ *
+ * Their data comes from the same functions as INFO and RF.STATUS. Pure. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* Append the HTTP page at `path` to `out`, and return its status: 200, 404 or 503. */
-unsigned metrics_page(struct clients *clients, struct bytes path, struct buf *out);
+/* Append the response body for `path` to `out`. Return the HTTP status: 200, 404 for an unknown
+ * path, or 503 from /readyz if the node is not ready. */
+unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out);

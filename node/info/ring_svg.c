@@ -1,9 +1,7 @@
-/* node/info/ring_svg.c - the ring as an SVG drawing, with each replica as an arc in the color of
- * its member. */
 #include "node/info/ring_svg.h"
 
-#include "node/info/ring.h"
-#include "node/info/status.h"
+#include "node/info/format.h"
+#include "node/info/ring_view.h"
 
 #include <math.h>
 #include <string.h>
@@ -55,7 +53,7 @@ static void put_arcs(const struct view *view, uint16_t member, unsigned rank, do
     uint32_t from = count;
 
     for (uint32_t p = 0; p <= count; p++) {
-        const struct configured_set *replicas = p < count ? info_ring_owners(view, p) : NULL;
+        const struct configured_set *replicas = p < count ? ring_view_replicas(view, p) : NULL;
         bool has = replicas != NULL && rank < replicas->count && replicas->members[rank] == member;
         bool ends = from < count && (!has || 2 * (p - from) >= count);
         if (ends) {
@@ -87,7 +85,7 @@ static void put_ring(const struct view *view, struct buf *out)
 
     buf_printf(out, "<g fill=\"none\" stroke-width=\"%.1f\">\n", width - 3);
     for (uint16_t member = 0; member < agreed->members_count; member++) {
-        if (info_ring_shows(view, member)) {
+        if (ring_view_shows(view, member)) {
             buf_printf(out, "<path stroke=\"");
             put_color(member, out);
             buf_printf(out, "\" d=\"");
@@ -115,20 +113,20 @@ static void put_member(const struct view *view, unsigned member, const struct ri
                width);
     put_color(member, out);
     buf_printf(out, "\"/><text x=\"%u\" y=\"%u\">%u %s</text>\n", bar_x + width + 8, y,
-               load->partitions, info_member_state(&view->members[member]));
+               load->partitions, format_member_state(&view->members[member]));
 }
 
-void info_put_ring_svg(const struct view *view, struct buf *out)
+void ring_svg_put(const struct view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
     unsigned y = 3 * MARGIN, shown = 0;
     uint32_t load_max = 1;
 
-    info_ring_loads(view, loads);
+    ring_view_loads(view, loads);
     for (unsigned i = 0; i < agreed->members_count; i++) {
         load_max = MAX(load_max, loads[i].partitions);
-        shown += info_ring_shows(view, i);
+        shown += ring_view_shows(view, i);
     }
     buf_printf(out,
                "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%u\" height=\"%u\" "
@@ -146,7 +144,7 @@ void info_put_ring_svg(const struct view *view, struct buf *out)
                "</text>\n",
                SIZE, 2 * MARGIN - 8, change_moving(agreed) > 0 ? "; black: moving" : "");
     for (unsigned i = 0; i < agreed->members_count; i++) {
-        if (info_ring_shows(view, i)) {
+        if (ring_view_shows(view, i)) {
             put_member(view, i, &loads[i], load_max, y, out);
             y += ROW;
         }

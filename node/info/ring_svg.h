@@ -1,7 +1,8 @@
-/* node/info/ring_svg.h - declarations of ring_svg.c. */
+/* node/info/ring_svg.h - the ring as an SVG drawing. Pure. */
 #pragma once
 
-#include "node/session/env.h"
+#include "node/env/view.h"
 
-/* The same picture, each partition in its place. */
-void info_put_ring_svg(const struct view *view, struct buf *out);
+/* Append an SVG document with one arc per replica in the color of its member, and a bar chart of
+ * the load. The primary is on the outermost circle. */
+void ring_svg_put(const struct view *view, struct buf *out);

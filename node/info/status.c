@@ -1,50 +1,15 @@
 #include "node/info/status.h"
 
 #include "node/info/alerts.h"
-#include "node/info/gossip.h"
+#include "node/info/format.h"
 
-#include <stdio.h>
 #include <string.h>
 
-/* The text of RF.STATUS has one `label:value` line per fact, then a table of members. node/cli
- * matches the labels. */
-
 typedef unsigned long long ull;
-
-const char *info_member_state(const struct view_member *member)
-{
-    if (member->rebuilding && (member->live || member->self)) {
-        return "rebuilding";
-    }
-    if (member->status != MEMBER_ACTIVE) {
-        return member->status == MEMBER_JOINING   ? "joining"
-               : member->status == MEMBER_LEAVING ? "leaving"
-                                                  : "removed";
-    }
-    if (member->duplicated || member->refuses) {
-        return member->duplicated ? "duplicate" : "rejects-us";
-    }
-    return member->self                                  ? "self"
-           : member->live && member->room != ROOM_ENOUGH ? "disk-full"
-           : member->live                                ? "live"
-           : member->bootstrapping                       ? "bootstrapping"
-           : member->connected                           ? "unresponsive"
-                                                         : "down";
-}
 
 static const char *self_name(const struct view *view)
 {
     return view->members_count > 0 ? view->members[view->self].name : "";
-}
-
-unsigned info_count_live(const struct view *view)
-{
-    unsigned live = 0;
-
-    for (unsigned i = 0; i < view->members_count; i++) {
-        live += view->members[i].live && view->members[i].status != MEMBER_GONE;
-    }
-    return live;
 }
 
 static const char *mode_of(const struct options *options)
@@ -61,21 +26,6 @@ static const char *sync_of(const struct options *options)
     };
 
     return NAMES[options->sync];
-}
-
-void info_age_text(uint64_t ms, char text[24])
-{
-    uint64_t s = ms / 1000;
-
-    if (s < 120) {
-        snprintf(text, 24, "%llus", (ull)s);
-    } else if (s < 2 * 3600) {
-        snprintf(text, 24, "%llum", (ull)(s / 60));
-    } else if (s < 2 * 86400) {
-        snprintf(text, 24, "%lluh", (ull)(s / 3600));
-    } else {
-        snprintf(text, 24, "%llud", (ull)(s / 86400));
-    }
 }
 
 /* Return "host:port", "[host]:port" for IPv6, or "-" if the listener is off or unknown. */
@@ -154,7 +104,7 @@ static void put_health(struct clients *clients, const struct view *view, struct 
         buf_printf(out, "quorum:every partition in the cluster has a quorum\n");
     }
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
-        buf_printf(out, "%s:%s\n", alert_label(alert->kind), alert->text);
+        buf_printf(out, "%s:%s\n", alerts_kind_label(alert->kind), alert->text);
     }
     if (view->moving + view->copies_left > 0) {
         buf_printf(out, "handoff:%u partitions are moving to new replicas; %u copies left",
@@ -162,6 +112,32 @@ static void put_health(struct clients *clients, const struct view *view, struct 
         put_eta(copies_eta_s(view, alerts), out);
     }
     put_syncing(clients, out);
+}
+
+static void put_gossip(const struct verdict *verdict, struct buf *out)
+{
+    char age[FORMAT_DURATION_SIZE];
+
+    buf_printf(out, "%s", format_gossip_state(verdict));
+    if (verdict->state != RUMOR_ALIVE) {
+        format_duration(verdict->since_ms, age);
+        buf_printf(out, " for %s", age);
+    }
+    if (verdict->accusers[0] != '\0') {
+        buf_printf(out, ", reported by %s", verdict->accusers);
+    }
+}
+
+static void put_gossip_json(const struct verdict *verdict, struct buf *out)
+{
+    buf_printf(out, "\"gossip\":\"%s\",\"gossip_since_ms\":%llu,\"reported_by\":[",
+               format_gossip_state(verdict), (ull)verdict->since_ms);
+    for (const char *at = verdict->accusers; *at != '\0';) {
+        size_t size = strcspn(at, " ");
+        buf_printf(out, "%s\"%.*s\"", at == verdict->accusers ? "" : ",", (int)size, at);
+        at += size + (at[size] == ' ');
+    }
+    buf_printf(out, "]");
 }
 
 enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
@@ -176,11 +152,11 @@ static struct row member_row(struct clients *clients, const struct view_member *
                              uint32_t partitions, uint32_t primaries)
 {
     struct arena *arena = &clients->arena;
-    char *age = arena_alloc(arena, 24);
+    char *age = arena_alloc(arena, FORMAT_DURATION_SIZE);
 
-    info_age_text(since_ms(clients, member), age);
+    format_duration(since_ms(clients, member), age);
     return (struct row){
-        {member->name, info_member_state(member), age,
+        {member->name, format_member_state(member), age,
          address_text(arena, member->client_host, member->client_port),
          address_text(arena, member->cluster_host, member->cluster_port),
          address_text(arena, member->peer_host, member->peer_port),
@@ -220,19 +196,19 @@ static void put_member_table(struct clients *clients, const struct view *view, s
         if (rows[r].verdict == NULL) {
             buf_printf(out, "gossip");
         } else {
-            info_put_verdict(rows[r].verdict, out);
+            put_gossip(rows[r].verdict, out);
         }
         buf_put_u8(out, '\n');
     }
 }
 
-void info_put_status(struct clients *clients, struct buf *out)
+void status_put_text(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);
     const struct options *options = clients->options;
-    char age[24];
+    char age[FORMAT_DURATION_SIZE];
 
-    info_age_text((clients->now.ns - clients->started_ns) / 1000000, age);
+    format_duration((clients->now.ns - clients->started_ns) / 1000000, age);
     buf_printf(out, "version:%s\ncluster:%s\nnode:%s\nuptime:%s\n", RINGFORT_VERSION,
                view->cluster_name, self_name(view), age);
     buf_printf(out, "state:%s\n",
@@ -242,7 +218,7 @@ void info_put_status(struct clients *clients, struct buf *out)
     buf_printf(out, "configuration:%llu\nn:%u\nr:%u\nw:%u\nconsistency:%s\nsync:%s\n",
                (ull)view->configuration, view->n, view->r, view->w, mode_of(options),
                sync_of(options));
-    buf_printf(out, "members:%u, %u live\n", view->present_count, info_count_live(view));
+    buf_printf(out, "members:%u, %u live\n", view->present_count, format_live_count(view));
     buf_printf(out, "partitions:%u on this node, %u with a quorum\n", view->partitions_count,
                view->partitions_reachable);
     put_health(clients, view, out);
@@ -251,21 +227,6 @@ void info_put_status(struct clients *clients, struct buf *out)
 }
 
 /* ---- JSON ---- */
-
-void info_put_json_text(struct buf *out, const char *name, const char *text)
-{
-    buf_printf(out, "\"%s\":\"", name);
-    for (; *text != '\0'; text++) {
-        if (*text == '"' || *text == '\\') {
-            buf_printf(out, "\\%c", *text);
-        } else if ((unsigned char)*text < ' ') {
-            buf_printf(out, "\\u%04x", (unsigned)(unsigned char)*text);
-        } else {
-            buf_put_u8(out, (uint8_t)*text);
-        }
-    }
-    buf_printf(out, "\"");
-}
 
 static const char *json_bool(bool value)
 {
@@ -282,23 +243,23 @@ static void put_json_member(struct clients *clients, struct buf *out,
     const char *peer = address_text(arena, member->peer_host, member->peer_port);
 
     buf_printf(out, "{");
-    info_put_json_text(out, "name", member->name);
+    format_json_string(out, "name", member->name);
     buf_printf(out, ",");
-    info_put_json_text(out, "id", member->id);
+    format_json_string(out, "id", member->id);
     buf_printf(out, ",");
-    info_put_json_text(out, "rack", member->rack);
+    format_json_string(out, "rack", member->rack);
     buf_printf(out, ",\"weight\":%u,", member->weight);
-    info_put_json_text(out, "state", info_member_state(member));
+    format_json_string(out, "state", format_member_state(member));
     buf_printf(out, ",\"self\":%s,\"live\":%s,\"connected\":%s,\"since_ms\":%llu,",
                json_bool(member->self), json_bool(member->live), json_bool(member->connected),
                (ull)since_ms(clients, member));
-    info_put_verdict_json(&member->verdict, out);
+    put_gossip_json(&member->verdict, out);
     buf_printf(out, ",");
-    info_put_json_text(out, "client", client);
+    format_json_string(out, "client", client);
     buf_printf(out, ",");
-    info_put_json_text(out, "cluster_client", cluster);
+    format_json_string(out, "cluster_client", cluster);
     buf_printf(out, ",");
-    info_put_json_text(out, "peer", peer);
+    format_json_string(out, "peer", peer);
     buf_printf(out,
                ",\"clock_ahead_ms\":%lld,\"partitions\":%u,\"partitions_primary\":%u,"
                "\"partitions_incoming\":%u,\"disk_shortfall_bytes\":%llu}",
@@ -315,17 +276,17 @@ static void put_json_health(struct clients *clients, const struct view *view, st
     buf_printf(out, ",\"copies_eta_s\":%s,\"partitions_behind\":%u,\"ready\":%s,",
                eta_s == ETA_UNKNOWN ? "null" : arena_printf(&clients->arena, "%u", eta_s),
                view->partitions_behind, json_bool(not_ready == NULL));
-    info_put_json_text(out, "not_ready", not_ready == NULL ? "" : not_ready);
+    format_json_string(out, "not_ready", not_ready == NULL ? "" : not_ready);
     buf_printf(out, ",\"needs_operator\":%s,\"alerts\":[", json_bool(alerts != NULL));
     for (const struct alert *alert = alerts; alert != NULL; alert = alert->next) {
-        buf_printf(out, "{\"kind\":\"%s\",", alert_name(alert->kind));
-        info_put_json_text(out, "text", alert->text);
+        buf_printf(out, "{\"kind\":\"%s\",", alerts_kind_name(alert->kind));
+        format_json_string(out, "text", alert->text);
         buf_printf(out, alert->next != NULL ? "}," : "}");
     }
     buf_printf(out, "]");
 }
 
-void info_put_status_json(struct clients *clients, struct buf *out)
+void status_put_json(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);
     const struct options *options = clients->options;
@@ -333,20 +294,20 @@ void info_put_status_json(struct clients *clients, struct buf *out)
     uint32_t *primaries;
 
     buf_printf(out, "{");
-    info_put_json_text(out, "version", RINGFORT_VERSION);
+    format_json_string(out, "version", RINGFORT_VERSION);
     buf_printf(out, ",");
-    info_put_json_text(out, "cluster", view->cluster_name);
+    format_json_string(out, "cluster", view->cluster_name);
     buf_printf(out, ",");
-    info_put_json_text(out, "node", self_name(view));
+    format_json_string(out, "node", self_name(view));
     buf_printf(out, ",\"uptime_ms\":%llu,\"serving\":%s,",
                (ull)((clients->now.ns - clients->started_ns) / 1000000), json_bool(view->ready));
-    info_put_json_text(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
+    format_json_string(out, "waiting", view->ready || view->waiting == NULL ? "" : view->waiting);
     buf_printf(out, ",\"rebuilding\":%s,\"store_epoch\":%u", json_bool(view->rebuilding),
                view->store_epoch);
     buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"r\":%u,\"w\":%u,", (ull)view->configuration,
                view->n, view->r, view->w);
     buf_printf(out, "\"n_configured\":%u,", MAX((unsigned)view->agreed->n, view->n));
-    info_put_json_text(out, "consistency", mode_of(options));
+    format_json_string(out, "consistency", mode_of(options));
     struct quorum_stats s;
     clients->io.quorum_stats(clients->io.context, &s);
     buf_printf(out, ",\"partitions\":%u,\"partitions_reachable\":%u", view->partitions_count,

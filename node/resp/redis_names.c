@@ -2,8 +2,7 @@
 
 #include "base/base.h"
 
-/* As COMMAND LIST of Redis 7.0.15 tells them: a command that only we lack is refused with words
- * of its own. Many to a line, against clang-format. */
+/* The reply of COMMAND LIST in Redis 7.0.15. */
 /* clang-format off */
 const char *const REDIS_COMMANDS[] = {
     "acl", "acl|cat", "acl|deluser", "acl|dryrun", "acl|genpass", "acl|getuser", "acl|help",

@@ -200,7 +200,7 @@ enum run run_acl_setuser(struct invocation *in)
         return RUN_REPLIED;
     }
     buf_release(&error);
-    command_audit(in);
+    audit_log_command(in);
     const struct acl_user *user = acl_find(clients->acl, in->argv[2]);
     uint64_t budget = GLOB_STEPS; /* Subscribers that cannot be checked are disconnected. */
     reply_ok(&in->reply);
@@ -225,7 +225,7 @@ enum run run_acl_deluser(struct invocation *in)
             return RUN_REPLIED;
         }
     }
-    command_audit(in);
+    audit_log_command(in);
     for (uint32_t i = 2; i < in->argc; i++) {
         struct acl_user *user = acl_find(clients->acl, in->argv[i]);
         if (user == NULL) {

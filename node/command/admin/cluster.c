@@ -1,7 +1,7 @@
 #include "node/command/admin/cluster.h"
 
 #include "node/config/address.h"
-#include "node/info/status.h"
+#include "node/info/format.h"
 #include "node/resp/slot_map.h"
 #include "node/session/invocation.h"
 #include "ring/slot.h"
@@ -100,7 +100,7 @@ enum run run_cluster_keyslot(struct invocation *in)
 enum run run_cluster_info(struct invocation *in)
 {
     const struct view *view = clients_view(in->clients);
-    unsigned size = info_count_live(view);
+    unsigned size = format_live_count(view);
     struct buf text;
 
     if (!invocation_require_cluster_mode(in)) {

@@ -478,7 +478,7 @@ enum run run_config_set(struct invocation *in)
         ok = false;
     }
     if (ok) {
-        command_audit(in);
+        audit_log_command(in);
         if (has_changed) {
             acl_set_password(in->clients->acl,
                              password); /* An unchanged value keeps ACL SETUSER's rules. */

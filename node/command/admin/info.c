@@ -1,8 +1,8 @@
 #include "node/command/admin/info.h"
 
 #include "node/info/info.h"
-#include "node/info/ring.h"
 #include "node/info/ring_svg.h"
+#include "node/info/ring_view.h"
 #include "node/info/status.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
@@ -55,9 +55,9 @@ enum run run_rf_status(struct invocation *in)
     }
     buf_init(&text, INFO_TEXT_MAX);
     if (json) {
-        info_put_status_json(in->clients, &text);
+        status_put_json(in->clients, &text);
     } else {
-        info_put_status(in->clients, &text);
+        status_put_text(in->clients, &text);
     }
     reply_verbatim(&in->reply, buf_bytes(&text));
     buf_release(&text);
@@ -74,9 +74,9 @@ enum run run_rf_ring(struct invocation *in)
         return invocation_syntax_error(in);
     }
     buf_init(&text, INFO_TEXT_MAX);
-    (json  ? info_put_ring_json
-     : svg ? info_put_ring_svg
-           : info_put_ring)(clients_view(in->clients), &text);
+    (json  ? ring_view_put_json
+     : svg ? ring_svg_put
+           : ring_view_put_text)(clients_view(in->clients), &text);
     reply_verbatim(&in->reply, buf_bytes(&text));
     buf_release(&text);
     return RUN_REPLIED;

@@ -64,7 +64,7 @@ static bool change(struct invocation *in, struct change_request *request, unsign
     if (!plan_only) {
         io->change(io->context, request, result);
         if (result->proposed) {
-            command_audit(in);
+            audit_log_command(in);
         }
         return !reply_if_error(in, request, result->problem);
     }
@@ -300,7 +300,7 @@ enum run run_rf_recover(struct invocation *in)
         reply_verbatim(&in->reply, buf_bytes(&text));
     }
     if (problem == NULL && accept) {
-        command_audit(in);
+        audit_log_command(in);
     }
     buf_release(&text);
     return RUN_REPLIED;

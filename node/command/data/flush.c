@@ -50,7 +50,7 @@ enum run run_flush(struct invocation *in)
     if (in->argc > 2 || !known) {
         return invocation_syntax_error(in);
     }
-    command_audit(in);
+    audit_log_command(in);
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct multi *multi = multi_new(in->call, partitions);
     uint32_t count = 0;

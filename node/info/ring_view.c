@@ -1,6 +1,6 @@
-#include "node/info/ring.h"
+#include "node/info/ring_view.h"
 
-#include "node/info/status.h"
+#include "node/info/format.h"
 #include "ring/slot.h"
 
 #include <math.h>
@@ -13,18 +13,18 @@ enum {
 
 static const char LETTERS[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
 
-const struct configured_set *info_ring_owners(const struct view *view, uint32_t partition)
+const struct configured_set *ring_view_replicas(const struct view *view, uint32_t partition)
 {
     const struct configured_partition *of = &view->agreed->partitions[partition];
 
     return of->old.count > 0 ? &of->old : &of->new;
 }
 
-void info_ring_loads(const struct view *view, struct ring_load *loads)
+void ring_view_loads(const struct view *view, struct ring_load *loads)
 {
     memset(loads, 0, view->agreed->members_count * sizeof(loads[0]));
     for (uint32_t p = 0; p < view->agreed->partitions_count; p++) {
-        const struct configured_set *replicas = info_ring_owners(view, p);
+        const struct configured_set *replicas = ring_view_replicas(view, p);
         for (unsigned i = 0; i < replicas->count; i++) {
             loads[replicas->members[i]].partitions++;
         }
@@ -32,7 +32,7 @@ void info_ring_loads(const struct view *view, struct ring_load *loads)
     }
 }
 
-bool info_ring_shows(const struct view *view, unsigned member)
+bool ring_view_shows(const struct view *view, unsigned member)
 {
     return member < view->members_count && view->agreed->members[member].status != MEMBER_GONE;
 }
@@ -45,7 +45,7 @@ static char letter_of(const struct view *view, unsigned member)
     unsigned before = 0;
 
     for (unsigned i = 0; i < member; i++) {
-        before += info_ring_shows(view, i);
+        before += ring_view_shows(view, i);
     }
     return LETTERS[MIN(before, (unsigned)sizeof(LETTERS) - 2)];
 }
@@ -62,7 +62,7 @@ static char cell_of(const struct view *view, int right, int down)
     double angle = atan2(right, -down);
     double place = (angle < 0 ? angle + turn : angle) / turn * view->agreed->partitions_count;
     const struct configured_set *replicas =
-        info_ring_owners(view, (uint32_t)place % view->agreed->partitions_count);
+        ring_view_replicas(view, (uint32_t)place % view->agreed->partitions_count);
     return depth < replicas->count ? letter_of(view, replicas->members[depth]) : ' ';
 }
 
@@ -82,13 +82,13 @@ static void put_circle(const struct view *view, struct buf *out)
     }
 }
 
-void info_put_ring(const struct view *view, struct buf *out)
+void ring_view_put_text(const struct view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
     uint32_t load_max = 1, moving = change_moving(agreed);
 
-    info_ring_loads(view, loads);
+    ring_view_loads(view, loads);
     for (unsigned i = 0; i < agreed->members_count; i++) {
         load_max = MAX(load_max, loads[i].partitions);
     }
@@ -100,12 +100,12 @@ void info_put_ring(const struct view *view, struct buf *out)
     buf_printf(out, "\n   %-16s %-13s %-*s %10s %8s\n", "member", "state", BAR_SIZE, "load",
                "partitions", "primary");
     for (unsigned i = 0; i < agreed->members_count; i++) {
-        if (info_ring_shows(view, i)) {
+        if (ring_view_shows(view, i)) {
             char bar[BAR_SIZE + 1] = "";
             memset(bar, '#', (size_t)loads[i].partitions * BAR_SIZE / load_max);
             buf_printf(out, " %c %-16s %-13s %-*s %10u %8u\n", letter_of(view, i),
-                       agreed->members[i].ring.name, info_member_state(&view->members[i]), BAR_SIZE,
-                       bar, loads[i].partitions, loads[i].primaries);
+                       agreed->members[i].ring.name, format_member_state(&view->members[i]),
+                       BAR_SIZE, bar, loads[i].partitions, loads[i].primaries);
         }
     }
     if (moving > 0) {
@@ -128,7 +128,7 @@ static void put_names(const struct view *view, const char *name, const uint16_t 
 static void put_json_partition(const struct view *view, uint32_t p, struct buf *out)
 {
     const struct configured_partition *partition = &view->agreed->partitions[p];
-    const struct configured_set *replicas = info_ring_owners(view, p);
+    const struct configured_set *replicas = ring_view_replicas(view, p);
     uint32_t count = view->agreed->partitions_count;
 
     buf_printf(out, "%s\n{\"slots\":[%u,%u]", p == 0 ? "" : ",", slot_partition_first(p, count),
@@ -143,25 +143,25 @@ static void put_json_partition(const struct view *view, uint32_t p, struct buf *
     buf_printf(out, "}");
 }
 
-void info_put_ring_json(const struct view *view, struct buf *out)
+void ring_view_put_json(const struct view *view, struct buf *out)
 {
     const struct configuration *agreed = view->agreed;
     struct ring_load loads[CONFIGURATION_MEMBERS_MAX];
     const char *comma = "";
 
-    info_ring_loads(view, loads);
+    ring_view_loads(view, loads);
     buf_printf(out, "{");
-    info_put_json_text(out, "cluster", view->cluster_name);
+    format_json_string(out, "cluster", view->cluster_name);
     buf_printf(out, ",\"configuration\":%llu,\"n\":%u,\"partitions_moving\":%u,\"members\":[",
                (unsigned long long)agreed->number, agreed->n, change_moving(agreed));
     for (unsigned i = 0; i < agreed->members_count; i++) {
-        if (info_ring_shows(view, i)) {
+        if (ring_view_shows(view, i)) {
             buf_printf(out, "%s\n{", comma);
-            info_put_json_text(out, "name", agreed->members[i].ring.name);
+            format_json_string(out, "name", agreed->members[i].ring.name);
             buf_printf(out, ",");
-            info_put_json_text(out, "rack", agreed->members[i].ring.rack);
+            format_json_string(out, "rack", agreed->members[i].ring.rack);
             buf_printf(out, ",");
-            info_put_json_text(out, "state", info_member_state(&view->members[i]));
+            format_json_string(out, "state", format_member_state(&view->members[i]));
             buf_printf(out, ",\"weight\":%u,\"partitions\":%u,\"partitions_primary\":%u}",
                        agreed->members[i].ring.weight, loads[i].partitions, loads[i].primaries);
             comma = ",";
