@@ -8,6 +8,7 @@
 #include "node/cli/server.h"
 #include "node/cli/status.h"
 #include "node/command/admin/help.h"
+#include "node/command/table.h"
 #include "node/config/options.h"
 #include "node/config/parse.h"
 #include "node/io/config_file.h"
@@ -234,7 +235,7 @@ static int print_reference(int count, char **arguments)
     }
     buf_init(&text, SIZE_MAX);
     if (strcmp(arguments[0], "commands") == 0) {
-        command_reference(&text, markdown);
+        command_reference(&COMMAND_TABLE, &text, markdown);
     } else if (markdown) {
         config_reference(&text);
     } else {
@@ -249,7 +250,7 @@ static int print_reference(int count, char **arguments)
     return 0;
 }
 
-static int run_help(int count, char **arguments)
+static int help_main(int count, char **arguments)
 {
     if (count == 0) {
         print_help();
@@ -334,7 +335,7 @@ int main(int count, char **arguments)
         return 0;
     }
     if (strcmp(name, "--help") == 0 || strcmp(name, "-h") == 0 || strcmp(name, "help") == 0) {
-        return run_help(count - 2, arguments + 2);
+        return help_main(count - 2, arguments + 2);
     }
     const struct subcommand *subcommand = subcommand_find(name);
     if (subcommand == NULL) {

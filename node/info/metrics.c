@@ -1,10 +1,11 @@
-/* node/info/metrics.c - the pages that tools read by HTTP: /healthz, /readyz, /metrics, and what
- * the dashboard shows. Pure: all that a page says comes from the same places as INFO and RF.STATUS.
- */
-#include "node/command/dispatch.h"
+#include "node/info/metrics.h"
+
 #include "node/info/alerts.h"
+#include "node/info/command_stats.h"
+#include "node/info/format.h"
 #include "node/info/info.h"
-#include "node/info/ring.h"
+#include "node/info/ring_svg.h"
+#include "node/info/status.h"
 
 #include <string.h>
 
@@ -26,7 +27,7 @@ static bool is_number(struct bytes text)
     return digits > 0 && points <= 1;
 }
 
-/* Each field of INFO that is a number, by its own name. */
+/* Export each numeric INFO field with the prefix ringfort_. */
 static void put_numbers(struct clients *clients, struct buf *out)
 {
     const struct bytes all = BYTES_LITERAL("default");
@@ -58,19 +59,19 @@ static void put_commands(struct clients *clients, struct buf *out)
 
     for (unsigned field = 0; field < ARRAY_COUNT(NAMES); field++) {
         buf_printf(out, "# TYPE ringfort_command_%s_total counter\n", NAMES[field]);
-        for (unsigned i = 0; i < COMMANDS_COUNT; i++) {
+        for (unsigned i = 0; i < clients->commands->count; i++) {
             const struct command_stats *stats = &clients->command_stats[i];
             const uint64_t values[] = {stats->calls, stats->us, stats->rejected, stats->failed};
             if (stats->calls + stats->rejected > 0) {
                 buf_printf(out, "ringfort_command_%s_total{command=\"%s\"} %llu\n", NAMES[field],
-                           COMMANDS[i].name, (ull)values[field]);
+                           clients->commands->rows[i].name, (ull)values[field]);
             }
         }
     }
 }
 
-/* By this node's own connections, and as the members agree. Who has left is in none: nobody should
- * be woken for it. */
+/* Export the state of each member. Members that have left are omitted, so that they trigger no
+ * alerting rule. */
 static void put_members(const struct view *view, struct buf *out)
 {
     buf_printf(out, "# TYPE ringfort_member_live gauge\n");
@@ -92,7 +93,7 @@ static void put_members(const struct view *view, struct buf *out)
     for (unsigned i = 0; i < view->members_count; i++) {
         if (view->members[i].status != MEMBER_GONE) {
             buf_printf(out, "ringfort_member_state{member=\"%s\",state=\"%s\"} 1\n",
-                       view->members[i].name, info_member_state(&view->members[i]));
+                       view->members[i].name, format_member_state(&view->members[i]));
         }
     }
     buf_printf(out, "# HELP ringfort_member_gossip 0 alive, 1 suspect, 2 dead, 3 stopped\n"
@@ -111,18 +112,15 @@ static void put_alerts(const struct alert *alerts, struct buf *out)
     buf_printf(out, "# HELP ringfort_alert Active alerts of this kind.\n"
                     "# TYPE ringfort_alert gauge\n");
     for (enum alert_kind kind = 0; kind < ALERT_KINDS_COUNT; kind++) {
-        buf_printf(out, "ringfort_alert{kind=\"%s\"} %u\n", alert_name(kind),
+        buf_printf(out, "ringfort_alert{kind=\"%s\"} %u\n", alerts_kind_name(kind),
                    alerts_count(alerts, kind));
     }
 }
 
-unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)
+unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out)
 {
-    ASSERT(clients->depth == 0);
-    arena_reset(&clients->arena); /* It holds the alerts of the previous page. */
-    clients->now = now;
     if (bytes_equal(path, BYTES_LITERAL("/healthz"))) {
-        buf_printf(out, "ok\n"); /* This process answers; whether it should get work says readyz. */
+        buf_printf(out, "ok\n"); /* Liveness only; /readyz reports readiness. */
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/readyz"))) {
@@ -131,11 +129,11 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
         return not_ready == NULL ? 200 : 503;
     }
     if (bytes_equal(path, BYTES_LITERAL("/status.json"))) {
-        info_put_status_json(clients, out);
+        status_put_json(clients, out);
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/ring.svg"))) {
-        info_put_ring_svg(clients_view(clients), out);
+        ring_svg_put(clients_view(clients), out);
         return 200;
     }
     if (bytes_equal(path, BYTES_LITERAL("/metrics"))) {

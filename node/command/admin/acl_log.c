@@ -1,4 +1,7 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/acl_log.h"
+
+#include "node/command/admin/client.h"
+#include "node/session/invocation.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -99,7 +102,7 @@ enum run run_acl_log(struct invocation *in)
     int64_t wanted = 10;
 
     if (in->argc > 3) {
-        return command_subcommand_error(in);
+        return invocation_subcommand_error(in);
     }
     if (in->argc == 3 && bytes_match_option(in->argv[2], "RESET")) {
         if (log != NULL) {
@@ -108,7 +111,7 @@ enum run run_acl_log(struct invocation *in)
         reply_ok(&in->reply);
         return RUN_REPLIED;
     }
-    if (in->argc == 3 && !command_i64(in, in->argv[2], &wanted)) {
+    if (in->argc == 3 && !invocation_parse_i64(in, in->argv[2], &wanted)) {
         return RUN_REPLIED;
     }
     unsigned count = log == NULL || wanted < 0 ? 0 : (unsigned)MIN(wanted, (int64_t)log->count);
@@ -117,4 +120,9 @@ enum run run_acl_log(struct invocation *in)
         reply_entry(&in->reply, log->entries + i, in->clients->now.wall_ms);
     }
     return RUN_REPLIED;
+}
+
+void acl_log_release(struct clients *clients)
+{
+    mem_free(clients->acl_log);
 }

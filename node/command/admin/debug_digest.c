@@ -1,6 +1,12 @@
-#include "node/command/data/fanout.h"
+#include "node/command/admin/debug_digest.h"
 
 #include "base/hash.h"
+#include "node/command/admin/debug.h"
+#include "node/command/data/fanout.h"
+#include "node/command/data/scan.h"
+#include "node/session/invocation.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -62,7 +68,7 @@ static void add_key(struct walk *walk, struct bytes user, const struct op_result
     state_add(walk->digest, (struct bytes){digest, DIGEST_SIZE});
 }
 
-void digest_reply(struct reply *reply, const uint8_t digest[20])
+static void digest_reply(struct reply *reply, const uint8_t digest[20])
 {
     char text[2 * DIGEST_SIZE + 1];
 
@@ -78,7 +84,7 @@ static void reply_values(struct call *call)
     struct reply reply = call_reply(call);
 
     if (multi->walk.bad.outcome != OUTCOME_DONE) {
-        command_outcome(&reply, &multi->walk.bad, false);
+        outcome_check(&reply, &multi->walk.bad, false);
     } else {
         reply_array(&reply, multi->parts_count);
         for (uint32_t i = 0; i < multi->parts_count; i++) {
@@ -99,9 +105,9 @@ static void read_next_values(struct call *call)
     multi->pumping = true;
     while (multi->next < multi->parts_count && multi->in_flight < READS_MAX &&
            multi->walk.bad.outcome == OUTCOME_DONE && call->session != NULL) {
-        struct op op = command_op_on(call, OP_GET, multi->parts[multi->next].key);
+        struct op op = operation_for_key(call, OP_GET, multi->parts[multi->next].key);
         multi->in_flight++;
-        call_start(call, multi->next++, &op);
+        operation_start(call, multi->next++, &op);
     }
     multi->pumping = false;
     if (multi->in_flight > 0) {
@@ -136,7 +142,7 @@ static void on_value(struct call *call, uint32_t index, const struct op_result *
     read_next_values(call);
 }
 
-void digest_page(struct call *call, const struct list_result *page)
+static void digest_page(struct call *call, const struct list_result *page)
 {
     struct multi *multi = call->multi;
     struct walk *walk = &multi->walk;
@@ -166,13 +172,15 @@ enum run debug_digest(struct invocation *in)
     if (bytes_match_option(in->argv[1], "DIGEST")) {
         struct walk *walk = walk_new(in, WALK_DIGEST);
         walk->database = 0;
+        walk->on_page = digest_page;
+        walk->put_reply = digest_reply;
         call->on_op = on_value;
         walk_pump(call);
         return RUN_STARTED;
     }
-    if (in->argc > COMMAND_TELLS_MAX) { /* Each key costs a SHA-1 of its value. */
+    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) { /* Each key costs a SHA-1 of its value. */
         reply_error_printf(&in->reply, "ERR 'debug' takes at most %d arguments at a time",
-                           COMMAND_TELLS_MAX);
+                           COMMAND_EXPENSIVE_ARGS_MAX);
         return RUN_REPLIED;
     }
     struct multi *multi = multi_new(call, in->argc - 2);

@@ -1,4 +1,9 @@
-#include "node/command/dispatch.h"
+#include "node/command/admin/memory.h"
+
+#include "node/session/invocation.h"
+#include "node/session/limits.h"
+#include "node/session/operation.h"
+#include "node/session/outcome.h"
 
 #include <string.h>
 
@@ -15,7 +20,7 @@ static void on_usage(struct call *call, uint32_t part, const struct op_result *r
     struct reply reply = call_reply(call);
 
     ASSERT(part == 0);
-    if (command_outcome(&reply, result, false)) {
+    if (outcome_check(&reply, result, false)) {
         if (result->found) {
             uint64_t size = KEY_OVERHEAD + call->reply_key_size + result->value.size;
             reply_integer(&reply, (int64_t)size);
@@ -32,19 +37,19 @@ enum run run_memory_usage(struct invocation *in)
     for (uint32_t i = 3; i < in->argc; i += 2) {
         int64_t samples;
         if (!bytes_match_option(in->argv[i], "SAMPLES") || i + 1 == in->argc) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
-        if (!command_i64(in, in->argv[i + 1], &samples)) {
+        if (!invocation_parse_i64(in, in->argv[i + 1], &samples)) {
             return RUN_REPLIED;
         }
         if (samples < 0) {
-            return command_syntax_error(in);
+            return invocation_syntax_error(in);
         }
     }
-    struct op op = command_op(in, OP_GET);
+    struct op op = operation_for_request(in, OP_GET);
     in->call->on_op = on_usage;
     in->call->reply_key_size = in->key.size;
-    call_start(in->call, 0, &op);
+    operation_start(in->call, 0, &op);
     return RUN_STARTED;
 }
 
@@ -56,8 +61,8 @@ enum run run_memory_doctor(struct invocation *in)
     uint64_t connections_bytes = 0;
 
     clients->io.quorum_stats(clients->io.context, &quorum);
-    LIST_FOR (item, &clients->all) {
-        connections_bytes += session_memory(CONTAINER_OF(item, struct session, link));
+    LIST_FOR (item, sessions_all(clients)) {
+        connections_bytes += limits_session_memory(CONTAINER_OF(item, struct session, link));
     }
     const char *report = arena_printf(
         &clients->arena,
@@ -113,8 +118,8 @@ enum run run_memory_stats(struct invocation *in)
     struct quorum_stats quorum;
 
     clients->io.quorum_stats(clients->io.context, &quorum);
-    LIST_FOR (item, &clients->all) {
-        normal += session_memory(CONTAINER_OF(item, struct session, link));
+    LIST_FOR (item, sessions_all(clients)) {
+        normal += limits_session_memory(CONTAINER_OF(item, struct session, link));
     }
     uint64_t dataset = MIN(quorum.cache_bytes, used);
     reply_map(reply, 27);
