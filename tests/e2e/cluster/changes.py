@@ -176,7 +176,7 @@ def the_banner_of_the_next_start_names_the_new_n(cluster):
     cluster.stop()
     cluster.start()
     banner = read_text(cluster.output).splitlines()[0]
-    check("every key on 1, read from 1, written to 1" in banner, f"the banner: {banner}")
+    check("N=1 replicas per key, R=1 and W=1" in banner, f"the banner: {banner}")
 
 
 def run_all():

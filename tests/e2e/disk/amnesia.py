@@ -63,7 +63,7 @@ def record_starts(path):
 # --- the damages: each returns what the node must say ---------------------------------------------
 
 BEHIND = r"amnesiac: the store ends at commit \d+, the last \d+ synced ones are missing"
-ASIDE = r"it was put aside as \S+store\.damaged-\d+.*\n(.*\n)*.*amnesiac: the store is empty"
+ASIDE = r"it was moved to \S+store\.damaged-\d+.*\n(.*\n)*.*amnesiac: the store is empty"
 
 
 def log_cut_inside_a_record(node):
