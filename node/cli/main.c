@@ -235,9 +235,9 @@ static int print_reference(int count, char **arguments)
     }
     buf_init(&text, SIZE_MAX);
     if (strcmp(arguments[0], "commands") == 0) {
-        command_reference(&COMMAND_TABLE, &text, markdown);
+        help_command_reference(&COMMAND_TABLE, &text, markdown);
     } else if (markdown) {
-        config_reference(&text);
+        help_config_reference(&text);
     } else {
         print_options();
     }

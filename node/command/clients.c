@@ -3,9 +3,9 @@
 #include "node/acl/acl.h"
 #include "node/command/admin/acl_log.h"
 #include "node/command/admin/config.h"
-#include "node/command/admin/latency_monitor.h"
+#include "node/command/admin/latency.h"
 #include "node/command/admin/slowlog.h"
-#include "node/command/data/object.h"
+#include "node/command/data/access_time.h"
 #include "node/command/dispatch.h"
 #include "node/command/table.h"
 #include "node/info/command_stats.h"
@@ -72,7 +72,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     large_argument_init(clients);
     command_stats_init(clients);
     dispatch_init(clients);
-    use_init(clients);
+    access_time_init(clients);
     config_state_init(clients);
     return clients;
 }
@@ -89,7 +89,7 @@ void clients_free(struct clients *clients)
     acl_log_release(clients);
     slowlog_release(clients);
     config_state_release(clients);
-    use_release(clients);
+    access_time_release(clients);
     dispatch_release(clients);
     command_stats_release(clients);
     large_argument_release(clients);

@@ -2,10 +2,10 @@
 
 #include "node/acl/acl.h"
 #include "node/command/admin/acl.h"
-#include "node/command/admin/latency_monitor.h"
+#include "node/command/admin/latency.h"
 #include "node/command/admin/monitor.h"
 #include "node/command/admin/slowlog.h"
-#include "node/command/data/object.h"
+#include "node/command/data/access_time.h"
 #include "node/command/multi.h"
 #include "node/command/unsupported.h"
 #include "node/info/command_stats.h"
@@ -130,7 +130,7 @@ static bool check_session(struct invocation *in)
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return false;
     }
-    if (!session->user->free && !acl_admits(in)) {
+    if (!session->user->free && !acl_authorize(in)) {
         return false;
     }
     if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session)) {
@@ -355,9 +355,9 @@ static void run_handler(struct invocation *in)
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
     if (is_monitored && !has_trait(in, COMMAND_MONITOR_AFTER)) {
-        monitors_feed(in);
+        monitor_feed(in);
     }
-    slowlog_note(in);
+    slowlog_capture(in);
     in->clients->stats.commands++;
     call->writes = has_trait(in, COMMAND_WRITE);
     in->reply = call_reply(call);
@@ -365,7 +365,7 @@ static void run_handler(struct invocation *in)
         call_finish(call);
     }
     if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {
-        monitors_feed(in);
+        monitor_feed(in);
     }
 }
 
@@ -378,7 +378,7 @@ static void start_call(struct invocation *in)
         uint64_t position = key_position(in->key);
         key_order_hold(in->call, position);
         if (has_trait(in, COMMAND_RESETS_IDLE) && !session->mode.no_touch) {
-            use_note(in->clients, session->database, position);
+            access_time_record(in->clients, session->database, position);
         }
     }
     if (in->exclusive) {

@@ -4,7 +4,7 @@
 /* clang-format off */
     {"asking", 1, 0, "fast", "fast connection", 0, 0, 0, NULL, "", "3.0.0", "cluster",
      "Has no effect: every node serves every slot.",
-     "", run_cluster_ok, 0},
+     "", run_cluster_connection_mode, 0},
     {"cluster", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "3.0.0", "cluster",
      "Describes the cluster to Redis Cluster clients.",
      "", NULL, 0},
@@ -120,9 +120,9 @@
     {"readonly", 1, 0, "loading stale fast", "fast connection", 0, 0, 0, NULL, "", "3.0.0",
      "cluster",
      "Has no effect: every node serves every slot.",
-     "", run_cluster_ok, 0},
+     "", run_cluster_connection_mode, 0},
     {"readwrite", 1, 0, "loading stale fast", "fast connection", 0, 0, 0, NULL, "", "3.0.0",
      "cluster",
      "Has no effect: every node serves every slot.",
-     "", run_cluster_ok, 0},
+     "", run_cluster_connection_mode, 0},
     /* clang-format on */

@@ -51,13 +51,14 @@ struct call {
     /* The handler sets the remaining fields. */
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);
     void (*on_wake)(struct call *);
-    void (*on_free)(struct call *); /* Frees `multi`. May be NULL. */
+    void (*on_free)(struct call *); /* Frees `fanout` and `scan`. May be NULL. */
     enum value_use value_use;
     uint8_t variant;    /* Parsed options that the callback needs. */
     int64_t numbers[3]; /* Parsed numbers that the callback needs. */
     uint8_t *reply_key; /* An encoded key from mem_alloc, freed with the call. */
     size_t reply_key_size;
-    struct multi *multi; /* The state of a multi-key command, or NULL. */
+    struct fanout *fanout; /* The state of a multi-key command, or NULL. */
+    struct key_scan *scan; /* The state of a command that lists keys, or NULL. */
 };
 
 /* Create clients->calls. */

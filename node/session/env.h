@@ -81,7 +81,7 @@ struct clients {
     /* Modules in node/info/ and node/command/. */
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
-    struct use *uses;
+    struct access_time *access_times;
     struct config_state *config;
     struct slowlog *slowlog;               /* NULL until it is first used. */
     struct acl_log *acl_log;               /* NULL until it is first used. */

@@ -15,15 +15,12 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ACL: who may do what (node/acl/acl.h). Users are known to this node, until it stops; those of
- * users-file from the start on. */
-
 enum { NAME_SHOWN_MAX = 128 };
 
 static const char OVER_BUDGET[] = "ERR checking these arguments against the user's ACL patterns "
                                   "would block the node; send fewer or shorter ones";
 
-bool acl_admits(struct invocation *in)
+bool acl_authorize(struct invocation *in)
 {
     struct session *session = in->session;
     uint32_t at;
@@ -62,7 +59,6 @@ enum run run_acl_whoami(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ACL USERS, ACL LIST */
 enum run run_acl_users(struct invocation *in)
 {
     const struct list *users = acl_users(in->clients->acl);
@@ -213,7 +209,6 @@ enum run run_acl_setuser(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ACL DELUSER name ...: their clients are closed. */
 enum run run_acl_deluser(struct invocation *in)
 {
     struct clients *clients = in->clients;
@@ -248,7 +243,6 @@ enum run run_acl_deluser(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ACL LOAD, ACL SAVE */
 enum run run_acl_file(struct invocation *in)
 {
     if (in->clients->options->users_file[0] != '\0') {
@@ -376,7 +370,6 @@ static bool check_permissions(struct invocation *in, const struct acl_user *user
     return false;
 }
 
-/* ACL DRYRUN user command [arg ...]; of RF.WITH also what follows its options. */
 enum run run_acl_dryrun(struct invocation *in)
 {
     const struct acl_user *user = acl_find(in->clients->acl, in->argv[2]);
@@ -403,7 +396,6 @@ enum run run_acl_dryrun(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ACL GENPASS [bits] */
 enum run run_acl_genpass(struct invocation *in)
 {
     enum { BITS_MAX = 4096 };

@@ -1,16 +1,33 @@
-/* node/command/admin/acl.h - declarations of acl.c. */
+/* node/command/admin/acl.h - the ACL command and the permission check.
+ *
+ * The rules are in node/acl/. Users are local to a node. Those of users-file are loaded at startup,
+ * and changes made by ACL SETUSER last until the node stops. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* May the connection's user run this? False: answered (node/command/admin/acl.c). */
-bool acl_admits(struct invocation *in);
+/* Return true if the connection's user may run the command. Otherwise reply with -NOPERM and record
+ * the denial in ACL LOG, or reply with -ERR if matching the patterns costs too much. */
+bool acl_authorize(struct invocation *in);
+/* ACL WHOAMI: reply with the connection's user name. */
 enum run run_acl_whoami(struct invocation *in);
+/* ACL USERS (variant 0) and ACL LIST (1): reply with the user names, or with each user's rules. */
 enum run run_acl_users(struct invocation *in);
+/* ACL GETUSER name: reply with the user's flags, password hashes and permissions, or with null. */
 enum run run_acl_getuser(struct invocation *in);
+/* ACL SETUSER name [rule ...]: create or change a user, and close its clients whose subscriptions
+ * are no longer allowed. An invalid rule is an error and changes nothing. */
 enum run run_acl_setuser(struct invocation *in);
+/* ACL DELUSER name ...: delete users, close their clients and reply with the number deleted. Naming
+ * the default user is an error. */
 enum run run_acl_deluser(struct invocation *in);
+/* ACL LOAD and ACL SAVE: always reply with an error, because users-file is only read at startup. */
 enum run run_acl_file(struct invocation *in);
+/* ACL CAT [category]: list the categories, or the commands of one. An unknown category is an
+ * error. */
 enum run run_acl_cat(struct invocation *in);
+/* ACL DRYRUN user command [arg ...]: reply with OK or the reason for a denial. For RF.WITH, also
+ * check the wrapped command. An unknown user or command, or a wrong arity, is an error. */
 enum run run_acl_dryrun(struct invocation *in);
+/* ACL GENPASS [bits]: reply with a random hexadecimal password. `bits` must be from 1 to 4096. */
 enum run run_acl_genpass(struct invocation *in);

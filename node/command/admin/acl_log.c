@@ -6,8 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* ACL LOG: who was denied what, newest first. */
-
 enum {
     LOG_MAX = 128, /* The value of acllog-max-len. */
     LOG_GROUP_MS = 60000,
@@ -95,7 +93,6 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
     reply_bulk_text(reply, entry->client);
 }
 
-/* ACL LOG [count | RESET] */
 enum run run_acl_log(struct invocation *in)
 {
     struct acl_log *log = in->clients->acl_log;

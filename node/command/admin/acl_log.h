@@ -1,12 +1,16 @@
-/* node/command/admin/acl_log.h - declarations of acl_log.c. */
+/* node/command/admin/acl_log.h - ACL LOG, the record of denied commands and failed logins.
+ *
+ * The log keeps the newest 128 entries. Equal denials within a minute share one entry. */
 #pragma once
 
 #include "node/acl/acl.h"
 #include "node/session/env.h"
 
-/* ACL LOG (node/command/admin/acl_log.c): `user` was denied `object`; ACL_ALLOWED: to log in. */
+/* Record that `user` was denied `object`. ACL_ALLOWED stands for a failed login. Both names are
+ * copied and truncated to 128 bytes. */
 void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes user,
                  struct bytes object);
+/* ACL LOG [count | RESET]: reply with the newest entries (10 by default), or clear the log. */
 enum run run_acl_log(struct invocation *in);
 /* Free clients->acl_log. */
 void acl_log_release(struct clients *clients);

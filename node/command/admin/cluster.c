@@ -9,10 +9,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* CLUSTER as the cluster face shows it: primaries only, each slot exactly once, every node a
- * master. Preference lists overlap and cannot be told as replicas; any node coordinates any key,
- * so that a client with an old map costs a hop and nothing else. */
-
 /* Return the last slot of the range that starts at `first` and is advertised at one node. */
 static unsigned range_end(const struct view *view, unsigned first)
 {
@@ -42,7 +38,6 @@ static const struct {
     {"cluster|set-config-epoch", "epochs advance automatically"},
 };
 
-/* Slots are the ring's to give: refuse whatever would move them. */
 enum run run_cluster_refused(struct invocation *in)
 {
     const char *name = in->command->name;
@@ -63,8 +58,7 @@ enum run run_cluster_refused(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* READONLY, READWRITE, ASKING: every node reads and writes anyway. */
-enum run run_cluster_ok(struct invocation *in)
+enum run run_cluster_connection_mode(struct invocation *in)
 {
     if (invocation_require_cluster_mode(in)) {
         in->session->mode.readonly =
@@ -276,4 +270,86 @@ enum run run_cluster_nodes(struct invocation *in)
     reply_verbatim(&in->reply, buf_bytes(&text));
     buf_release(&text);
     return RUN_REPLIED;
+}
+
+/* ---- Subcommands for monitoring tools ---- */
+
+static bool is_member(const struct view *view, struct bytes id)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].status != MEMBER_GONE &&
+            bytes_equal(id, bytes_of(view->members[i].id))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if argv[2] is the id of a member. Otherwise reply with an error. */
+static bool require_member(struct invocation *in)
+{
+    struct bytes id = in->argv[2];
+
+    if (!is_member(clients_view(in->clients), id)) {
+        reply_error_with_argument(&in->reply, "ERR Unknown node ", id, "");
+        return false;
+    }
+    return true;
+}
+
+enum run run_cluster_count_failure_reports(struct invocation *in)
+{
+    if (invocation_require_cluster_mode(in) && require_member(in)) {
+        reply_integer(&in->reply, 0);
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_cluster_replicas(struct invocation *in)
+{
+    if (invocation_require_cluster_mode(in) && require_member(in)) {
+        reply_array(&in->reply, 0);
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_cluster_links(struct invocation *in)
+{
+    const struct view *view = clients_view(in->clients);
+    struct reply *reply = &in->reply;
+    size_t count = 0;
+
+    if (!invocation_require_cluster_mode(in)) {
+        return RUN_REPLIED;
+    }
+    for (unsigned i = 0; i < view->members_count; i++) {
+        count += view->members[i].connected && !view->members[i].self;
+    }
+    reply_array(reply, count);
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = view->members + i;
+        if (!member->connected || member->self) {
+            continue;
+        }
+        bool dialed = view->self < i;
+        reply_map(reply, 6);
+        reply_bulk_text(reply, "direction");
+        reply_bulk_text(reply, dialed ? "to" : "from");
+        reply_bulk_text(reply, "node");
+        reply_bulk_text(reply, member->id);
+        reply_bulk_text(reply, "create-time");
+        reply_integer(reply, in->clients->now.wall_ms - (int64_t)member->since_ms);
+        reply_bulk_text(reply, "events");
+        reply_bulk_text(reply, "rw");
+        reply_bulk_text(reply, "send-buffer-allocated");
+        reply_integer(reply, 0);
+        reply_bulk_text(reply, "send-buffer-used");
+        reply_integer(reply, 0);
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_cluster_myshardid(struct invocation *in)
+{
+    return run_cluster_myid(in);
 }

@@ -7,20 +7,6 @@
 #include <string.h>
 #include <strings.h>
 
-/* COMMAND and its subcommands: the table as clients read it.
- *
- * Grammar of a command's syntax, from which COMMAND DOCS (node/command/admin/syntax.c) makes
- * "arguments":
- *
- *     item  = "[" item "]" (optional) | core more
- *     more  = ["..." (may be repeated) | "+++" (with its word each time)]
- *             ["@" version (since)] ["!" version (deprecated since)]
- *     core  = "=" name ":" TOKEN                (a word alone)
- *           | [TOKEN "="] name ":" type         (a value, maybe after a word; type key1 is a key of
- *                                                the second key specification)
- *           | [TOKEN "="] name "<" a "|" b ">"  (one of several)
- *           | [TOKEN "="] name "(" a " " b ")"  (several in a row) */
-
 static bool is_top_level(const struct command *command)
 {
     return strchr(command->name, '|') == NULL;
@@ -254,7 +240,6 @@ static bool skip_with(struct invocation *inner, const struct command **command)
     return true;
 }
 
-/* COMMAND GETKEYS, COMMAND GETKEYSANDFLAGS */
 enum run run_command_getkeys(struct invocation *in)
 {
     struct invocation inner = *in;

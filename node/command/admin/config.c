@@ -1,7 +1,7 @@
 #include "node/command/admin/config.h"
 
 #include "node/acl/acl.h"
-#include "node/command/admin/config_output.h"
+#include "node/command/admin/output_limits.h"
 #include "node/config/address.h"
 #include "node/config/redis_settings.h"
 #include "node/info/audit.h"
@@ -11,9 +11,6 @@
 #include "node/session/limits.h"
 
 #include <string.h>
-
-/* CONFIG: the keys of node/config/options.h under their own names, and those of Redis that tools
- * ask for. */
 
 /* Redis settings that are Ringfort options under another name. */
 static const struct {
@@ -449,7 +446,6 @@ static bool check_names(struct invocation *in)
     return true;
 }
 
-/* All pairs or none. */
 enum run run_config_set(struct invocation *in)
 {
     enum { PAIRS_MAX = 64 };
@@ -493,7 +489,6 @@ enum run run_config_set(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* Configuration files are written by people, the same for every node but a line or two. */
 enum run run_config_rewrite(struct invocation *in)
 {
     reply_error(&in->reply, "ERR The server is running without a config file that it may write: "

@@ -10,8 +10,6 @@
 
 #include <string.h>
 
-/* Commands about the connection itself: PING, ECHO, HELLO, AUTH, SELECT, RESET, QUIT. */
-
 enum run run_ping(struct invocation *in)
 {
     if (in->argc > 2) {
@@ -201,9 +199,6 @@ enum run run_hello(struct invocation *in)
 
 /* ---- WAIT ---- */
 
-/* How many other owners hold this connection's last write for certain. A quorum write has waited
- * for them already, so WAIT never waits: it tells what the write knew, W - 1 when it was done
- * and 0 when its outcome is unknown, and the timeout passes at once where more are asked for. */
 enum run run_wait(struct invocation *in)
 {
     int64_t wanted;
@@ -220,9 +215,6 @@ enum run run_wait(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* WAITAOF numlocal numreplicas ms, of Redis 7.2: how many owners have this connection's last write
- * on their disks, as one "local" and the others. All acknowledgements are durable ones, so this
- * too answers at once. The first of them counts as the local one, wherever it lies. */
 enum run run_waitaof(struct invocation *in)
 {
     int64_t local;
@@ -255,8 +247,6 @@ enum run run_waitaof(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* RF.FALLBACKS: how many of the acknowledgements of this connection's last write came from nodes
- * that are no owners and keep it for one that is down; 0 outside a sloppy quorum. */
 enum run run_rf_fallbacks(struct invocation *in)
 {
     reply_integer(&in->reply, in->session->last_write.fallbacks);
@@ -265,7 +255,6 @@ enum run run_rf_fallbacks(struct invocation *in)
 
 /* ---- SHUTDOWN ---- */
 
-/* SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT] */
 enum run run_shutdown(struct invocation *in)
 {
     static const char *const WORDS[] = {"NOSAVE", "SAVE", "NOW", "FORCE", "ABORT"};

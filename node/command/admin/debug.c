@@ -13,9 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* DEBUG, for tests of clients, and only where enable-debug-command allows it. What would break a
- * node or show its inside is left out. */
-
 const struct command DEBUG_SUBCOMMANDS[] = {
     {.name = "debug|digest",
      .syntax = "",
@@ -145,7 +142,9 @@ static void debug_protocol(struct invocation *in, struct bytes type)
 
 /* ---- DEBUG OBJECT ---- */
 
-bool debug_may_read(struct invocation *in)
+/* Prepare the call to read the keys in argv[2] onward. Return false after replying with an error if
+ * a key is too long, the node is not serving, or the consistency options are invalid. */
+static bool debug_may_read(struct invocation *in)
 {
     for (uint32_t i = 2; i < in->argc; i++) {
         if (in->argv[i].size > KEY_USER_MAX) {
@@ -169,7 +168,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
         if (!result->found) {
             reply_error(&reply, "ERR no such key");
         } else {
-            reply_object_details(&reply, call, result);
+            object_reply_debug_line(&reply, call, result);
         }
     }
     call_finish(call);
@@ -215,7 +214,7 @@ enum run run_debug(struct invocation *in)
     }
     if (bytes_match_option(sub, "DIGEST-VALUE") ||
         (in->argc == 2 && bytes_match_option(sub, "DIGEST"))) {
-        return debug_digest(in);
+        return debug_may_read(in) ? debug_digest(in) : RUN_REPLIED;
     }
     if (one && bytes_match_option(sub, "PROTOCOL")) {
         debug_protocol(in, in->argv[2]);

@@ -1,4 +1,6 @@
-/* node/command/admin/debug.h - declarations of debug.c. */
+/* node/command/admin/debug.h - the DEBUG subcommands that client test suites use.
+ *
+ * Redis's subcommands that crash the server or expose its internals are omitted. */
 #pragma once
 
 #include "node/session/env.h"
@@ -7,6 +9,6 @@
  * does not expose them to COMMAND or to ACL rules. */
 extern const struct command DEBUG_SUBCOMMANDS[];
 extern const unsigned DEBUG_SUBCOMMANDS_COUNT;
-/* DEBUG's words from the third on are keys, and may be read now. False: answered. */
-bool debug_may_read(struct invocation *in);
+/* DEBUG subcommand [arg ...]: run one of DEBUG_SUBCOMMANDS. Reply with an error unless
+ * enable-debug-command allows this connection. */
 enum run run_debug(struct invocation *in);

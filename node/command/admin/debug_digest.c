@@ -1,26 +1,14 @@
 #include "node/command/admin/debug_digest.h"
 
 #include "base/hash.h"
-#include "node/command/admin/debug.h"
 #include "node/command/data/fanout.h"
-#include "node/command/data/scan.h"
+#include "node/command/data/key_scan.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 
 #include <stdio.h>
 #include <string.h>
-
-/* DEBUG DIGEST and DIGEST-VALUE. The checksums must equal those of Redis 7.0, so that migrated data
- * can be compared with its source. The format uses two operations on a 20-byte state that starts
- * as zeros:
- *
- *     add(s, x)   = s XOR SHA1(x)         independent of order
- *     chain(s, x) = SHA1(add(s, x))       dependent on order
- *
- *     value     chain the type (u32 0), chain the bytes, and add "!!expire!!" if there is a TTL
- *     key       chain the name, then the value
- *     data set  for each non-empty database: chain its number (big-endian u32), add each key */
 
 enum { DIGEST_SIZE = 20, READS_MAX = 16 };
 
@@ -54,18 +42,18 @@ static void chain_value(uint8_t digest[DIGEST_SIZE], const struct op_result *res
     }
 }
 
-static void add_key(struct walk *walk, struct bytes user, const struct op_result *result)
+static void add_key(struct key_scan *scan, struct bytes user, const struct op_result *result)
 {
-    const uint8_t database[4] = {0, 0, 0, walk->database};
+    const uint8_t database[4] = {0, 0, 0, scan->database};
     uint8_t digest[DIGEST_SIZE] = {0};
 
-    if (!walk->digest_begun) {
-        walk->digest_begun = true;
-        state_chain(walk->digest, (struct bytes){database, sizeof(database)});
+    if (!scan->digest_has_database) {
+        scan->digest_has_database = true;
+        state_chain(scan->digest, (struct bytes){database, sizeof(database)});
     }
     state_chain(digest, user);
     chain_value(digest, result);
-    state_add(walk->digest, (struct bytes){digest, DIGEST_SIZE});
+    state_add(scan->digest, (struct bytes){digest, DIGEST_SIZE});
 }
 
 static void digest_reply(struct reply *reply, const uint8_t digest[20])
@@ -80,15 +68,15 @@ static void digest_reply(struct reply *reply, const uint8_t digest[20])
 
 static void reply_values(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct reply reply = call_reply(call);
 
-    if (multi->walk.bad.outcome != OUTCOME_DONE) {
-        outcome_check(&reply, &multi->walk.bad, false);
+    if (fanout->failed) {
+        outcome_check(&reply, &fanout->first_failure, false);
     } else {
-        reply_array(&reply, multi->parts_count);
-        for (uint32_t i = 0; i < multi->parts_count; i++) {
-            digest_reply(&reply, multi->parts[i].value.data);
+        reply_array(&reply, fanout->parts_count);
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            digest_reply(&reply, fanout->parts[i].value.data);
         }
     }
     call_finish(call);
@@ -97,85 +85,91 @@ static void reply_values(struct call *call)
 /* Read the next values, at most READS_MAX at a time because they may be large. */
 static void read_next_values(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
 
-    if (multi->pumping) {
+    if (fanout->pumping) {
         return; /* A read completed synchronously. The outer call continues the loop. */
     }
-    multi->pumping = true;
-    while (multi->next < multi->parts_count && multi->in_flight < READS_MAX &&
-           multi->walk.bad.outcome == OUTCOME_DONE && call->session != NULL) {
-        struct op op = operation_for_key(call, OP_GET, multi->parts[multi->next].key);
-        multi->in_flight++;
-        operation_start(call, multi->next++, &op);
+    fanout->pumping = true;
+    while (fanout->next < fanout->parts_count && fanout->in_flight < READS_MAX && !fanout->failed &&
+           call->session != NULL) {
+        struct op op = operation_for_key(call, OP_GET, fanout->parts[fanout->next].key);
+        fanout->in_flight++;
+        operation_start(call, fanout->next++, &op);
     }
-    multi->pumping = false;
-    if (multi->in_flight > 0) {
-        return;
-    }
-    if (multi->walk.kind == WALK_DIGEST) {
-        walk_pump(call);
-    } else {
+    fanout->pumping = false;
+    if (call->scan != NULL) {
+        call->scan->paused = fanout->in_flight > 0;
+        key_scan_pump(call);
+    } else if (fanout->in_flight == 0) {
         reply_values(call);
     }
 }
 
 static void on_value(struct call *call, uint32_t index, const struct op_result *result)
 {
-    struct multi *multi = call->multi;
-    struct multi_part *part = multi->parts + index;
+    struct fanout *fanout = call->fanout;
+    struct fanout_part *part = fanout->parts + index;
 
-    ASSERT(index < multi->parts_count);
-    ASSERT(multi->in_flight > 0);
-    multi->in_flight--;
+    ASSERT(index < fanout->parts_count);
+    ASSERT(fanout->in_flight > 0);
+    fanout->in_flight--;
     if (result->outcome != OUTCOME_DONE) {
-        walk_fail(&multi->walk, result);
-    } else if (multi->walk.kind != WALK_DIGEST) {
+        fanout_fail(fanout, result->outcome, result);
+        if (call->scan != NULL) {
+            key_scan_fail(call->scan, result);
+        }
+    } else if (call->scan == NULL) {
         uint8_t digest[DIGEST_SIZE] = {0};
         if (result->found) {
             chain_value(digest, result);
         }
-        part->value = arena_copy_bytes(&multi->arena, (struct bytes){digest, DIGEST_SIZE});
+        part->value = arena_copy_bytes(&fanout->arena, (struct bytes){digest, DIGEST_SIZE});
     } else if (result->found) {
-        add_key(&multi->walk, part->user, result);
+        add_key(call->scan, part->user, result);
     }
     read_next_values(call);
 }
 
 static void digest_page(struct call *call, const struct list_result *page)
 {
-    struct multi *multi = call->multi;
-    struct walk *walk = &multi->walk;
-    bool pumping = walk->pumping;
+    struct fanout *fanout = call->fanout;
+    struct key_scan *scan = call->scan;
+    bool pumping = scan->pumping;
 
-    ASSERT(multi->in_flight == 0);
-    arena_reset(&multi->arena);
-    multi->parts = arena_alloc_zero(&multi->arena, sizeof(*multi->parts) * page->keys_count);
-    multi->parts_count = page->keys_count;
-    multi->next = 0;
+    ASSERT(fanout->in_flight == 0);
+    arena_reset(&fanout->arena);
+    fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * page->keys_count);
+    fanout->parts_count = page->keys_count;
+    fanout->next = 0;
     for (uint32_t i = 0; i < page->keys_count; i++) {
-        multi->parts[i].key = key_encode(&multi->arena, walk->database, page->keys[i]);
-        multi->parts[i].user = arena_copy_bytes(&multi->arena, page->keys[i]);
+        fanout->parts[i].key = key_encode(&fanout->arena, scan->database, page->keys[i]);
+        fanout->parts[i].user = arena_copy_bytes(&fanout->arena, page->keys[i]);
     }
-    walk->pumping = true; /* The caller continues the scan. */
+    scan->pumping = true; /* The caller continues the scan. */
     read_next_values(call);
-    walk->pumping = pumping;
+    scan->pumping = pumping;
+}
+
+static void free_scan_and_fanout(struct call *call)
+{
+    key_scan_free(call);
+    fanout_free(call);
 }
 
 enum run debug_digest(struct invocation *in)
 {
     struct call *call = in->call;
 
-    if (!debug_may_read(in)) {
-        return RUN_REPLIED;
-    }
     if (bytes_match_option(in->argv[1], "DIGEST")) {
-        struct walk *walk = walk_new(in, WALK_DIGEST);
-        walk->database = 0;
-        walk->on_page = digest_page;
-        walk->put_reply = digest_reply;
+        struct key_scan *scan = key_scan_new(in, KEY_SCAN_DIGEST);
+        fanout_new(call, 0);
+        call->on_free = free_scan_and_fanout;
+        scan->database = 0;
+        scan->on_page = digest_page;
+        scan->put_reply = digest_reply;
         call->on_op = on_value;
-        walk_pump(call);
+        key_scan_pump(call);
         return RUN_STARTED;
     }
     if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) { /* Each key costs a SHA-1 of its value. */
@@ -183,10 +177,10 @@ enum run debug_digest(struct invocation *in)
                            COMMAND_EXPENSIVE_ARGS_MAX);
         return RUN_REPLIED;
     }
-    struct multi *multi = multi_new(call, in->argc - 2);
+    struct fanout *fanout = fanout_new(call, in->argc - 2);
     call->on_op = on_value;
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        multi_set_key(call, multi->parts + i, in->argv[2 + i]);
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        fanout_set_key(call, fanout->parts + i, in->argv[2 + i]);
     }
     read_next_values(call);
     return RUN_STARTED;

@@ -7,9 +7,6 @@
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 
-/* INFO, RF.STATUS and RF.RING as commands. INFO with its keyspace asks for the counts of keys
- * first. */
-
 enum { INFO_TEXT_MAX = 64 * 1024 * 1024 };
 
 static void reply_info(struct call *call, enum listener_mode listener_mode,

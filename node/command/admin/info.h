@@ -1,8 +1,13 @@
-/* node/command/admin/info.h - declarations of info.c. */
+/* node/command/admin/info.h - INFO, RF.STATUS and RF.RING. The modules in node/info/ write their
+ * text. */
 #pragma once
 
 #include "node/session/env.h"
 
+/* INFO [section ...]: report this node's state. The keyspace section first asks the other nodes for
+ * their key counts, for up to request-timeout-ms. */
 enum run run_info(struct invocation *in);
+/* RF.STATUS [JSON]: report the cluster's state as this node sees it. */
 enum run run_rf_status(struct invocation *in);
+/* RF.RING [JSON|SVG]: show the hash ring and the partitions of each node. */
 enum run run_rf_ring(struct invocation *in);

@@ -7,11 +7,6 @@
 
 #include <string.h>
 
-/* RF.JOIN, RF.LEAVE, RF.REMOVE, RF.REBALANCE, RF.SETN: change who the members are and what each
- * has; RF.PAUSE, RF.RESUME, RF.CANCEL: and what becomes of such a change. What is wanted is agreed
- * on and done behind the reply; whoever asked asks again until it is, as the verbs of `ringfort`
- * do. */
-
 /* Copy a name, rack or address to `out`. Return false after replying with an error. */
 static bool parse_text(struct invocation *in, struct bytes text, char *out, size_t size,
                        const char *what, const char *characters)
@@ -257,7 +252,6 @@ static bool check_quorum_options(struct invocation *in, struct configured_replic
     return fits;
 }
 
-/* R and W are majorities where they are not given. */
 enum run run_rf_setn(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_REPLICATION};
@@ -283,7 +277,6 @@ enum run run_rf_setn(struct invocation *in)
                : RUN_REPLIED;
 }
 
-/* A long word, so that nobody says it without having read it. */
 enum run run_rf_recover(struct invocation *in)
 {
     bool accept = in->argc == 2 && bytes_equal_nocase(in->argv[1], "i-accept-data-loss");

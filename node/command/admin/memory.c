@@ -7,9 +7,6 @@
 
 #include <string.h>
 
-/* MEMORY: what this node's process holds. Values lie on disk, so that "dataset" is caches and
- * tables, and the memory of a key is what it would take in the cache. */
-
 enum {
     KEY_OVERHEAD =
         96 /* Bytes for the record, the version, the cache entry and their index slots. */
@@ -31,7 +28,6 @@ static void on_usage(struct call *call, uint32_t part, const struct op_result *r
     call_finish(call);
 }
 
-/* MEMORY USAGE key [SAMPLES n] */
 enum run run_memory_usage(struct invocation *in)
 {
     for (uint32_t i = 3; i < in->argc; i += 2) {

@@ -5,13 +5,11 @@
 
 #include <string.h>
 
-/* MONITOR: every command that is carried out, as a line, to the clients that want to see it. As in
- * Redis, administration is not shown, and passwords never are. */
-
 /* Quoting is slow, so a line shows at most SHOWN_SIZE_MAX bytes of a command. */
 enum { SHOWN_SIZE_MAX = 1024 * 1024, LINE_SIZE_MAX = 8 * SHOWN_SIZE_MAX };
 
-void put_quoted(struct buf *out, struct bytes text)
+/* Append `text` in double quotes with Redis's escapes, such as \x00. */
+static void put_quoted(struct buf *out, struct bytes text)
 {
     static const char SPECIAL[] = "\n\r\t\a\b\\\"";
     static const char ESCAPES[] = "nrtab\\\"";
@@ -51,7 +49,7 @@ static bool follows_password_key(const struct invocation *in, uint32_t index)
     return index > LOOK_MAX;
 }
 
-bool argument_is_secret(const struct invocation *in, uint32_t index)
+bool monitor_is_secret(const struct invocation *in, uint32_t index)
 {
     const char *name = in->command->name;
 
@@ -69,7 +67,7 @@ bool argument_is_secret(const struct invocation *in, uint32_t index)
     return strcmp(name, "acl|setuser") == 0 && index >= 2;
 }
 
-void monitors_feed(struct invocation *in)
+void monitor_feed(struct invocation *in)
 {
     struct clients *clients = in->clients;
     const struct session *from = in->session;
@@ -85,7 +83,7 @@ void monitors_feed(struct invocation *in)
                (long long)(wall_ms % 1000 * 1000), from->database, from->address);
     size_t left = SHOWN_SIZE_MAX;
     for (uint32_t i = 0; i < in->argc; i++) {
-        struct bytes word = argument_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];
+        struct bytes word = monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i];
         buf_put_u8(&line, ' ');
         put_quoted(&line, (struct bytes){word.data, MIN(word.size, left)});
         if (word.size >= left) {
@@ -105,7 +103,6 @@ void monitors_feed(struct invocation *in)
     buf_release(&line);
 }
 
-/* A second MONITOR is not even answered, as in Redis. */
 enum run run_monitor(struct invocation *in)
 {
     if (!in->session->mode.monitor) {

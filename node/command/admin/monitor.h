@@ -1,12 +1,14 @@
-/* node/command/admin/monitor.h - declarations of monitor.c. */
+/* node/command/admin/monitor.h - MONITOR, which streams commands to clients.
+ *
+ * As in Redis, administrative commands are omitted and passwords are redacted. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* Append as Redis quotes: "a\x00\n". */
-void put_quoted(struct buf *out, struct bytes text);
-/* An argument that nobody else may see: passwords of AUTH, HELLO and CONFIG SET. */
-bool argument_is_secret(const struct invocation *in, uint32_t index);
-/* Tell the clients that have asked for MONITOR (node/command/admin/monitor.c). */
-void monitors_feed(struct invocation *in);
+/* Return true if argv[index] may be a password, which MONITOR and SLOWLOG must not show. */
+bool monitor_is_secret(const struct invocation *in, uint32_t index);
+/* Send the command, truncated to 1 MB, to every monitoring client. Do not call this while a reply
+ * is being written. */
+void monitor_feed(struct invocation *in);
+/* MONITOR: start monitoring. A repeated MONITOR gets no reply, as in Redis. */
 enum run run_monitor(struct invocation *in);

@@ -3,9 +3,6 @@
 #include "node/session/invocation.h"
 #include "ring/slot.h"
 
-/* RF.VERIFY, RF.SCRUB and RF.REPAIR: are the copies of a range of slots the same, read this node's
- * again, and have it made anew. All answer at once; the work goes on behind. */
-
 /* Parse [first [last]], which selects all slots, one slot or a range. Return false after replying
  * with an error. */
 static bool slots_parse(struct invocation *in, uint32_t *first, uint32_t *last)

@@ -5,11 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Small questions about the server: ROLE, LASTSAVE, SAVE and its kin, MODULE, FUNCTION, SCRIPT,
- * LOLWUT. Every node is a master without replicas that can be shown; there are no snapshots and no
- * append-only file; and there is nothing that could
- * run a script. */
-
 enum run run_role(struct invocation *in)
 {
     reply_array(&in->reply, 3);
@@ -25,7 +20,6 @@ enum run run_lastsave(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* SAVE, BGSAVE [SCHEDULE], BGREWRITEAOF */
 enum run run_save(struct invocation *in)
 {
     enum { SAVE, BGSAVE, BGREWRITEAOF };
@@ -48,7 +42,6 @@ enum run run_module_list(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* MODULE LOAD, LOADEX, UNLOAD */
 enum run run_module_refused(struct invocation *in)
 {
     reply_error(&in->reply,
@@ -60,7 +53,6 @@ enum run run_module_refused(struct invocation *in)
 
 /* ---- SCRIPT, FUNCTION ---- */
 
-/* SCRIPT KILL, FUNCTION KILL */
 enum run run_script_kill(struct invocation *in)
 {
     reply_error(&in->reply, "NOTBUSY No scripts in execution right now.");
@@ -73,7 +65,6 @@ enum run run_function_delete(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* SCRIPT FLUSH [ASYNC|SYNC], FUNCTION FLUSH [ASYNC|SYNC] */
 enum run run_script_flush(struct invocation *in)
 {
     bool known = in->argc == 2 || (in->argc == 3 && (bytes_match_option(in->argv[2], "SYNC") ||
@@ -113,7 +104,6 @@ static struct bytes line_ends_as_spaces(struct invocation *in, struct bytes word
     return (struct bytes){out, word.size};
 }
 
-/* FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE] */
 enum run run_function_list(struct invocation *in)
 {
     bool with_code = false;
@@ -149,7 +139,6 @@ enum run run_function_stats(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* LOLWUT [VERSION n ...] */
 enum run run_lolwut(struct invocation *in)
 {
     char text[64];

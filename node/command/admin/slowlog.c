@@ -6,10 +6,6 @@
 #include <stdio.h>
 #include <string.h>
 
-/* SLOWLOG: the calls that took longer than slowlog-log-slower-than, newest first, at most
- * slowlog-max-len of them. The time is from the request to its reply, other nodes and the disk
- * included. Shortened as Redis does: 32 arguments of 128 bytes. */
-
 enum { WORDS_MAX = 32, WORD_SIZE_MAX = 128 };
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
@@ -51,7 +47,7 @@ static void put_word(struct buf *words, struct bytes word)
     buf_put(words, more, strlen(more));
 }
 
-void slowlog_note(struct invocation *in)
+void slowlog_capture(struct invocation *in)
 {
     const struct options *options = in->clients->options;
     struct buf *words = &in->call->slowlog_args;
@@ -65,7 +61,7 @@ void slowlog_note(struct invocation *in)
             snprintf(more, sizeof(more), "... (%u more arguments)", in->argc - WORDS_MAX + 1);
             put_word(words, bytes_of(more));
         } else {
-            put_word(words, argument_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+            put_word(words, monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
         }
     }
 }

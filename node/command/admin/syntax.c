@@ -4,9 +4,6 @@
 
 #include <string.h>
 
-/* COMMAND DOCS: summaries, and arguments from the syntax of the table (its grammar:
- * node/command/admin/command.c). */
-
 struct argument {
     struct bytes name, type, token, children, since, deprecated_since;
     char between; /* The separator of the children. */
@@ -234,7 +231,7 @@ static void put_items(struct buf *out, struct bytes syntax, char between)
     }
 }
 
-void command_put_arguments(struct buf *out, const struct command *command)
+void syntax_put_arguments(struct buf *out, const struct command *command)
 {
     if (command->syntax[0] != '\0') {
         buf_put_u8(out, ' ');
@@ -274,7 +271,6 @@ static void reply_docs(const struct command_table *commands, struct reply *reply
     }
 }
 
-/* COMMAND DOCS [name ...]: unknown names are left out. */
 enum run run_command_docs(struct invocation *in)
 {
     size_t count = 0;

@@ -1,9 +1,24 @@
-/* node/command/admin/syntax.h - declarations of syntax.c. */
+/* node/command/admin/syntax.h - turns the syntax column of the command table into COMMAND DOCS and
+ * usage lines.
+ *
+ * The column has this grammar:
+ *
+ *     item   = "[" item "]"                       optional
+ *            | core suffix
+ *     core   = "=" name ":" TOKEN                 a keyword
+ *            | [TOKEN "="] name ":" type          a value, possibly after a keyword
+ *            | [TOKEN "="] name "<" a "|" b ">"   alternatives
+ *            | [TOKEN "="] name "(" a " " b ")"   a sequence
+ *     suffix = ["..." | "+++"]                    repeatable; "+++" repeats the keyword too
+ *              ["@" version] ["!" version]        since; deprecated since
+ *
+ * The type key1 is a key of the second key specification. Malformed syntax fails an assertion. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* Append a command's arguments as a usage line shows them, each after a space, for example
- * " key [SAMPLES count]" (node/command/admin/syntax.c). */
-void command_put_arguments(struct buf *out, const struct command *command);
+/* Append a command's arguments as a usage line shows them, each after a space. For example:
+ * " key [SAMPLES count]". */
+void syntax_put_arguments(struct buf *out, const struct command *command);
+/* COMMAND DOCS [name ...]: document the named commands, or all. Unknown names are skipped. */
 enum run run_command_docs(struct invocation *in);

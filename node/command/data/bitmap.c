@@ -4,11 +4,6 @@
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 
-/* Parts of a string, in bytes and in bits: GETRANGE, SUBSTR, GETBIT, BITCOUNT, BITPOS.
- *
- * Redis looks for the key before it reads the range of BITCOUNT and BITPOS, so a bad range of what
- * is not there is no error. The call remembers what its words were worth until the value comes. */
-
 /* The range argument of BITCOUNT or BITPOS, kept in call->variant. call->numbers holds its start
  * and end. */
 enum range {
@@ -48,7 +43,6 @@ static void on_getrange(struct call *call, uint32_t part, const struct op_result
     call_finish(call);
 }
 
-/* GETRANGE key start end, SUBSTR key start end */
 enum run run_getrange(struct invocation *in)
 {
     if (!invocation_parse_i64(in, in->argv[2], &in->call->numbers[0]) ||
@@ -211,7 +205,6 @@ static enum range unit_of(struct bytes word)
                                               : RANGE_SYNTAX;
 }
 
-/* BITCOUNT key [start end [BYTE | BIT]] */
 enum run run_bitcount(struct invocation *in)
 {
     int64_t *numbers = in->call->numbers;
@@ -231,7 +224,6 @@ enum run run_bitcount(struct invocation *in)
     return operation_read_key(in, on_bitcount);
 }
 
-/* BITPOS key bit [start [end [BYTE | BIT]]] */
 enum run run_bitpos(struct invocation *in)
 {
     int64_t *numbers = in->call->numbers;

@@ -1,5 +1,6 @@
 #include "node/command/data/causal.h"
 
+#include "node/command/data/expire.h"
 #include "node/command/data/string.h"
 #include "node/resp/causal_token.h"
 #include "node/session/invocation.h"
@@ -7,8 +8,6 @@
 #include "node/session/outcome.h"
 
 #include <string.h>
-
-/* RF.GET, RF.SET, RF.DEL, RF.EXPLAIN: siblings and contexts as they are. */
 
 enum { CONTEXT_HYBRID_SHIFT = 16, TEXT_SIZE_MAX = CAUSAL_TOKEN_SIZE_MAX * 2 };
 
@@ -142,7 +141,7 @@ enum run run_rf_set(struct invocation *in)
     struct op op = operation_for_request(in, OP_CAUSAL_SET);
 
     op.value = in->argv[2];
-    if (!value_fits(in, op.value) || !causal_options(in, 3, true, &op)) {
+    if (!string_check_size(in, op.value) || !causal_options(in, 3, true, &op)) {
         return RUN_REPLIED;
     }
     in->call->on_op = outcome_on_written;

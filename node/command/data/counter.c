@@ -7,12 +7,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* INCR, DECR, INCRBY, DECRBY, INCRBYFLOAT: counters that lose nothing. What they mean where nodes
- * count at the same time is in quorum/record/counter.h and docs/clients/redis-compatibility.md. */
-
-/* Variants of run_count. */
-enum { COUNT_INCR, COUNT_DECR, COUNT_INCRBY, COUNT_DECRBY, COUNT_INCRBYFLOAT };
-
 static void on_count(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
@@ -32,7 +26,7 @@ static void on_count(struct call *call, uint32_t part, const struct op_result *r
     call_finish(call);
 }
 
-enum run run_count(struct invocation *in)
+enum run run_incr(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_INCREMENT);
     uint8_t variant = (uint8_t)in->command->variant;

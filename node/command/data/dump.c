@@ -5,8 +5,6 @@
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 
-/* DUMP and RESTORE: values between Ringfort and Redis, and between clusters. */
-
 static void on_dump(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
@@ -149,7 +147,6 @@ static void on_existence_checked(struct call *call, uint32_t part, const struct 
     call_finish(call);
 }
 
-/* RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency] */
 enum run run_restore(struct invocation *in)
 {
     struct restore_options options = {.replace = false};

@@ -1,13 +1,8 @@
 #include "node/command/data/expire.h"
 
-#include "node/command/data/string.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
-
-/* EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT, PERSIST, GETEX: another expiry for the value there is. */
-
-enum { EXPIRE_IN_MS = 1, EXPIRE_AT = 2 }; /* Flags in the variant of EXPIRE. */
 
 /* Parse NX, XX, GT and LT. Return false after replying with an error. */
 static bool condition_parse(struct invocation *in, uint8_t *touch)
@@ -88,21 +83,85 @@ enum run run_persist(struct invocation *in)
     return RUN_STARTED;
 }
 
+/* ---- The options EX, PX, EXAT and PXAT ---- */
+
+enum expiry_error { EXPIRY_OK, EXPIRY_NOT_INTEGER, EXPIRY_INVALID };
+
+enum expiry_unit expiry_unit_of(struct bytes word)
+{
+    static const struct {
+        const char *word;
+        enum expiry_unit unit;
+    } UNITS[] = {
+        {"EX", EXPIRY_EX}, {"PX", EXPIRY_PX}, {"EXAT", EXPIRY_EXAT}, {"PXAT", EXPIRY_PXAT}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
+        if (bytes_match_option(word, UNITS[i].word)) {
+            return UNITS[i].unit;
+        }
+    }
+    return EXPIRY_NONE;
+}
+
+/* Convert `number` in `unit` to Unix ms. Return EXPIRY_NOT_INTEGER, or EXPIRY_INVALID for a time
+ * that is not positive or overflows; `*out` is then unchanged. */
+static enum expiry_error expiry_read(const struct clients *clients, enum expiry_unit unit,
+                                     struct bytes number, int64_t *out)
+{
+    bool seconds = unit == EXPIRY_EX || unit == EXPIRY_EXAT;
+    bool relative = unit == EXPIRY_EX || unit == EXPIRY_PX;
+    int64_t ms;
+
+    if (!bytes_to_i64(number, &ms)) {
+        return EXPIRY_NOT_INTEGER;
+    }
+    bool valid = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
+    if (valid && seconds) {
+        ms *= 1000;
+    }
+    if (valid && relative) {
+        valid = ms <= INT64_MAX - clients->now.wall_ms;
+        ms = valid ? ms + clients->now.wall_ms : 0;
+    }
+    *out = valid ? ms : *out;
+    return valid ? EXPIRY_OK : EXPIRY_INVALID;
+}
+
+/* Reply with Redis's error for a failure of expiry_read in the named command. */
+static void expiry_refuse(struct reply *reply, enum expiry_error error, const char *command)
+{
+    if (error == EXPIRY_NOT_INTEGER) {
+        reply_error(reply, "ERR value is not an integer or out of range");
+    } else {
+        reply_error_printf(reply, "ERR invalid expire time in '%s' command", command);
+    }
+}
+
+bool expiry_parse(struct invocation *in, enum expiry_unit unit, struct bytes number, int64_t *out)
+{
+    enum expiry_error error = expiry_read(in->clients, unit, number, out);
+
+    if (error != EXPIRY_OK) {
+        expiry_refuse(&in->reply, error, in->command->name);
+    }
+    return error == EXPIRY_OK;
+}
+
 /* ---- GETEX ---- */
 
 /* As in Redis, an invalid time is an error only if the key exists. */
 static void on_getex(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
-    enum expiry_fault fault = (enum expiry_fault)call->variant;
+    enum expiry_error error = (enum expiry_error)call->variant;
 
     ASSERT(part == 0);
     outcome_record_write(call, result);
-    if (outcome_check(&reply, result, fault == EXPIRY_GOOD)) {
+    if (outcome_check(&reply, result, error == EXPIRY_OK)) {
         if (!result->found) {
             reply_null(&reply);
-        } else if (fault != EXPIRY_GOOD) {
-            expiry_refuse(&reply, fault, "getex");
+        } else if (error != EXPIRY_OK) {
+            expiry_refuse(&reply, error, "getex");
         } else {
             reply_bulk(&reply, result->value);
         }
@@ -110,8 +169,6 @@ static void on_getex(struct call *call, uint32_t part, const struct op_result *r
     call_finish(call);
 }
 
-/* GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST]; the last of equal words counts.
- */
 enum run run_getex(struct invocation *in)
 {
     struct op op = operation_for_request(in, in->argc == 2 ? OP_GET : OP_TOUCH);
@@ -131,9 +188,9 @@ enum run run_getex(struct invocation *in)
         }
     }
     if (unit != EXPIRY_NONE) {
-        enum expiry_fault fault = expiry_read(in->clients, unit, number, &op.expiry_ms);
-        op.kind = fault == EXPIRY_GOOD ? OP_TOUCH : OP_GET;
-        in->call->variant = (uint8_t)fault;
+        enum expiry_error error = expiry_read(in->clients, unit, number, &op.expiry_ms);
+        op.kind = error == EXPIRY_OK ? OP_TOUCH : OP_GET;
+        in->call->variant = (uint8_t)error;
         op.touch |= op.expiry_ms <= in->clients->now.wall_ms ? TOUCH_ENDS : 0;
     }
     op.want_old = true;

@@ -1,6 +1,6 @@
 #include "node/command/data/fanout.h"
 
-#include "node/command/data/object.h"
+#include "node/command/data/access_time.h"
 #include "node/session/admission.h"
 #include "node/session/call.h"
 #include "node/session/consistency.h"
@@ -12,47 +12,42 @@
 #include <string.h>
 
 enum {
-    MULTI_BLOCK_SIZE = 4096,
-    MULTI_MEMORY_PART = 2, /* All MGETs together may hold 1/2 of maxmemory-clients. */
+    FANOUT_BLOCK_SIZE = 4096,
+    FANOUT_MEMORY_DIVISOR = 2, /* All MGETs together may hold 1/2 of maxmemory-clients. */
 };
 
 static void on_part(struct call *call, uint32_t part, const struct op_result *result);
 
-static void multi_free(struct call *call)
+void fanout_free(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
 
-    arena_release(&multi->arena);
-    buf_release(&multi->walk.found);
-    buf_release(&multi->walk.after);
-    mem_free((void *)(uintptr_t)multi->walk.pattern.data);
-    mem_free(multi);
+    arena_release(&fanout->arena);
+    mem_free(fanout);
 }
 
-struct multi *multi_new(struct call *call, uint32_t parts_count)
+struct fanout *fanout_new(struct call *call, uint32_t parts_count)
 {
-    struct multi *multi = mem_alloc_zero(1, sizeof(*multi));
+    struct fanout *fanout = mem_alloc_zero(1, sizeof(*fanout));
 
-    ASSERT(call->multi == NULL);
-    arena_init(&multi->arena, MULTI_BLOCK_SIZE);
-    buf_init(&multi->walk.found, (size_t)1 << 46);
-    buf_init(&multi->walk.after, (size_t)2 * KEY_USER_MAX);
-    multi->parts = arena_alloc_zero(&multi->arena, sizeof(*multi->parts) * parts_count);
-    multi->parts_count = parts_count;
-    call->multi = multi;
-    call->on_free = multi_free;
+    ASSERT(call->fanout == NULL);
+    arena_init(&fanout->arena, FANOUT_BLOCK_SIZE);
+    fanout->parts = arena_alloc_zero(&fanout->arena, sizeof(*fanout->parts) * parts_count);
+    fanout->parts_count = parts_count;
+    call->fanout = fanout;
+    call->on_free = fanout_free;
     call->on_op = on_part;
-    return multi;
+    return fanout;
 }
 
-void multi_set_key(struct call *call, struct multi_part *part, struct bytes user)
+void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes user)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
 
-    part->key = key_encode(&multi->arena, call->database, user);
-    part->user = arena_copy_bytes(&multi->arena, user);
+    part->key = key_encode(&fanout->arena, call->database, user);
+    part->user = arena_copy_bytes(&fanout->arena, user);
     if ((call->command->traits & COMMAND_RESETS_IDLE) != 0 && !call->session->mode.no_touch) {
-        use_note(call->clients, call->database, key_position(part->key));
+        access_time_record(call->clients, call->database, key_position(part->key));
     }
 }
 
@@ -60,23 +55,23 @@ void multi_set_key(struct call *call, struct multi_part *part, struct bytes user
  * failure of one write does not cancel the others. */
 static bool is_cancelled(const struct call *call)
 {
-    const struct multi *multi = call->multi;
+    const struct fanout *fanout = call->fanout;
 
-    return call->session == NULL || (multi->failed && !call->writes);
+    return call->session == NULL || (fanout->failed && !call->writes);
 }
 
 static void start_part(struct call *call, uint32_t index)
 {
-    struct multi *multi = call->multi;
-    struct multi_part *part = multi->parts + index;
-    struct op op = operation_for_key(call, multi->kind, part->key);
+    struct fanout *fanout = call->fanout;
+    struct fanout_part *part = fanout->parts + index;
+    struct op op = operation_for_key(call, fanout->kind, part->key);
 
-    if (multi->kind == OP_SET) {
+    if (fanout->kind == OP_SET) {
         op.value = part->value;
-        op.stamp = multi->stamp;
+        op.stamp = fanout->stamp;
     }
-    multi->in_flight++;
-    call->value_use = multi->keep_values ? VALUE_WHOLE : VALUE_UNUSED;
+    fanout->in_flight++;
+    call->value_use = fanout->keep_values ? VALUE_WHOLE : VALUE_UNUSED;
     operation_start(call, index, &op);
 }
 
@@ -86,24 +81,24 @@ static void request_timestamp(struct call *call);
  * safe only if no key can have been written. Return true if the call restarted. */
 static bool retry_with_new_timestamp(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     uint64_t until_ns = call->started_ns + (uint64_t)call->consistency.timeout_ms * 1000000;
 
-    if (!multi->stale || multi->stamps == MULTI_STAMPS_MAX || call->session == NULL ||
-        call->clients->now.ns >= until_ns) {
+    if (!fanout->stale || fanout->timestamps_count == FANOUT_TIMESTAMPS_MAX ||
+        call->session == NULL || call->clients->now.ns >= until_ns) {
         return false;
     }
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        enum outcome outcome = multi->parts[i].outcome;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        enum outcome outcome = fanout->parts[i].outcome;
         if (outcome == OUTCOME_DONE || outcome == OUTCOME_UNCERTAIN) {
             return false;
         }
     }
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        multi->parts[i].outcome = OUTCOME_DONE;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        fanout->parts[i].outcome = OUTCOME_DONE;
     }
-    multi->next = multi->timeouts = 0;
-    multi->failed = multi->stale = false;
+    fanout->next = fanout->timeouts = 0;
+    fanout->failed = fanout->stale = false;
     request_timestamp(call);
     return true;
 }
@@ -113,45 +108,45 @@ static bool retry_with_new_timestamp(struct call *call)
  * that their timeouts overlap. */
 static bool may_start(const struct call *call)
 {
-    uint32_t in_flight = call->multi->in_flight;
-    uint32_t stalled = call->multi->try_all ? admission_stalled_count(call->clients) : 0;
+    uint32_t in_flight = call->fanout->in_flight;
+    uint32_t stalled = call->fanout->try_all ? admission_stalled_count(call->clients) : 0;
 
-    return in_flight < MULTI_CONCURRENCY + MIN(stalled, (uint32_t)MULTI_HOPING_MAX) ||
-           (in_flight < MULTI_CONCURRENCY_MAX && admission_has_spare(call->clients));
+    return in_flight < FANOUT_CONCURRENCY + MIN(stalled, (uint32_t)FANOUT_STALLED_MAX) ||
+           (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call->clients));
 }
 
-void multi_pump(struct call *call)
+void fanout_pump(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
 
-    if (multi->pumping) {
+    if (fanout->pumping) {
         return; /* A part completed synchronously. The outer call continues the loop. */
     }
-    multi->pumping = true;
-    uint32_t yield_at = multi->next + MULTI_SLICE;
-    while (multi->next < multi->parts_count && may_start(call) && !is_cancelled(call)) {
-        if (multi->next == yield_at) {
-            multi->pumping = false;
-            if (multi->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
-                call_sleep(call, call->clients->now.ns + 1, multi_pump);
+    fanout->pumping = true;
+    uint32_t yield_at = fanout->next + FANOUT_SLICE;
+    while (fanout->next < fanout->parts_count && may_start(call) && !is_cancelled(call)) {
+        if (fanout->next == yield_at) {
+            fanout->pumping = false;
+            if (fanout->in_flight == 0) { /* Otherwise the next completion resumes the loop. */
+                call_sleep(call, call->clients->now.ns + 1, fanout_pump);
             }
             return;
         }
-        uint32_t index = multi->next++;
-        if (multi->parts[index].outcome ==
+        uint32_t index = fanout->next++;
+        if (fanout->parts[index].outcome ==
             OUTCOME_DONE) { /* Skip parts that were already refused. */
             start_part(call, index);
         }
     }
-    multi->pumping = false;
-    if (multi->in_flight == 0 && !retry_with_new_timestamp(call)) {
-        multi->on_end(call);
+    fanout->pumping = false;
+    if (fanout->in_flight == 0 && !retry_with_new_timestamp(call)) {
+        fanout->on_end(call);
     }
 }
 
 /* ---- One timestamp for all writes ---- */
 
-static uint16_t partition_of(const struct call *call, const struct multi_part *part)
+static uint16_t partition_of(const struct call *call, const struct fanout_part *part)
 {
     const struct place *place = clients_view(call->clients)->place;
 
@@ -159,22 +154,21 @@ static uint16_t partition_of(const struct call *call, const struct multi_part *p
 }
 
 /* Fail all remaining parts with OUTCOME_BUSY. */
-static void refuse_all(struct multi *multi)
+static void refuse_all(struct fanout *fanout)
 {
-    for (; multi->next < multi->parts_count; multi->next++) {
-        multi->parts[multi->next].outcome = OUTCOME_BUSY;
+    for (; fanout->next < fanout->parts_count; fanout->next++) {
+        fanout->parts[fanout->next].outcome = OUTCOME_BUSY;
     }
-    multi->failed = true;
-    multi->first_bad =
-        (struct op_result){.outcome = OUTCOME_BUSY, .slot = key_slot(multi->parts[0].key)};
+    fanout->failed = true;
+    fanout->first_failure =
+        (struct op_result){.outcome = OUTCOME_BUSY, .slot = key_slot(fanout->parts[0].key)};
 }
 
-static void record_failure(struct multi *multi, enum outcome outcome,
-                           const struct op_result *result)
+void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_result *result)
 {
-    if (!multi->failed) {
-        multi->failed = true;
-        multi->first_bad = (struct op_result){
+    if (!fanout->failed) {
+        fanout->failed = true;
+        fanout->first_failure = (struct op_result){
             .outcome = outcome,
             .slot = result->slot,
             .needed = result->needed,
@@ -187,45 +181,45 @@ static void record_failure(struct multi *multi, enum outcome outcome,
 /* Start the writes, except in partitions where too few replicas reported their clocks. */
 static void on_stamped(struct call *call, const struct stamp_result *result)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
 
     if (result == NULL) {
-        refuse_all(multi);
-        multi_pump(call);
+        refuse_all(fanout);
+        fanout_pump(call);
         return;
     }
-    multi->stamp = result->timestamp;
+    fanout->stamp = result->timestamp;
     if (result->unmet_count > 0) {
         const struct place *place = clients_view(call->clients)->place;
-        bool *unmet = arena_alloc_zero(&multi->arena, place->partitions_count);
+        bool *unmet = arena_alloc_zero(&fanout->arena, place->partitions_count);
         for (uint32_t i = 0; i < result->unmet_count; i++) {
             unmet[result->unmet[i]] = true;
         }
-        for (uint32_t i = 0; i < multi->parts_count; i++) {
-            struct multi_part *part = &multi->parts[i];
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            struct fanout_part *part = &fanout->parts[i];
             part->outcome = unmet[partition_of(call, part)] ? result->why.outcome : part->outcome;
         }
-        record_failure(multi, result->why.outcome, &result->why);
+        fanout_fail(fanout, result->why.outcome, &result->why);
     }
-    multi_pump(call);
+    fanout_pump(call);
 }
 
 static void request_timestamp(struct call *call)
 {
-    struct multi *multi = call->multi;
-    struct bytes *keys = ARENA_ARRAY(&multi->arena, struct bytes, multi->parts_count);
+    struct fanout *fanout = call->fanout;
+    struct bytes *keys = ARENA_ARRAY(&fanout->arena, struct bytes, fanout->parts_count);
 
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        keys[i] = multi->parts[i].key;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        keys[i] = fanout->parts[i].key;
     }
     const struct view *view = clients_view(call->clients);
     const struct consistency_options *terms = &call->consistency;
     unsigned w = terms->w != 0 ? terms->w : view->w;
-    multi->stamps++;
+    fanout->timestamps_count++;
     operation_stamp(call,
                     &(struct stamp_query){
                         .keys = keys,
-                        .count = multi->parts_count,
+                        .count = fanout->parts_count,
                         .timeout_ms = call->consistency.timeout_ms,
                         .waited_ms = call->consistency.waited_ms,
                         .one_round = terms->one_round,
@@ -234,10 +228,10 @@ static void request_timestamp(struct call *call)
                     on_stamped);
 }
 
-void multi_pump_stamped(struct call *call)
+void fanout_pump_with_timestamp(struct call *call)
 {
-    if (call->multi->parts_count == 1 || clients_view(call->clients)->place == NULL) {
-        multi_pump(call);
+    if (call->fanout->parts_count == 1 || clients_view(call->clients)->place == NULL) {
+        fanout_pump(call);
     } else {
         request_timestamp(call);
     }
@@ -248,11 +242,11 @@ void multi_pump_stamped(struct call *call)
 /* Keep a value for the reply. The reply must fit client-output-max-bytes, and the values of all
  * calls must fit half of maxmemory-clients, because a reply is copied while it is sent. A call that
  * exceeds a limit by itself gets a permanent error instead of -BUSY. */
-static void keep_value(struct call *call, struct multi_part *part, const struct op_result *result)
+static void keep_value(struct call *call, struct fanout_part *part, const struct op_result *result)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct clients *clients = call->clients;
-    uint64_t budget = clients->options->clients_max_bytes / MULTI_MEMORY_PART;
+    uint64_t budget = clients->options->clients_max_bytes / FANOUT_MEMORY_DIVISOR;
     uint64_t call_bytes = call->kept_bytes + result->value.size;
 
     if (call_bytes > clients->options->client_output_max_bytes) {
@@ -266,55 +260,55 @@ static void keep_value(struct call *call, struct multi_part *part, const struct 
         return;
     }
     call_keep_bytes(call, result->value.size);
-    part->value = arena_copy_bytes(&multi->arena, result->value);
+    part->value = arena_copy_bytes(&fanout->arena, result->value);
 }
 
-/* Count a part that timed out. After MULTI_TIMEOUTS_MAX of them, fail the parts that have not
+/* Count a part that timed out. After FANOUT_TIMEOUTS_MAX of them, fail the parts that have not
  * started. Otherwise unresponsive replicas could delay a large write for minutes. */
 static void count_timeout(struct call *call, const struct op_result *result)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
 
-    if (multi->try_all || result->outcome == OUTCOME_DONE ||
+    if (fanout->try_all || result->outcome == OUTCOME_DONE ||
         result->waited_ms < call->consistency.timeout_ms / 2 ||
-        ++multi->timeouts < MULTI_TIMEOUTS_MAX) {
+        ++fanout->timeouts < FANOUT_TIMEOUTS_MAX) {
         return;
     }
-    while (multi->next < multi->parts_count) {
-        multi->parts[multi->next++].outcome = OUTCOME_NO_QUORUM;
+    while (fanout->next < fanout->parts_count) {
+        fanout->parts[fanout->next++].outcome = OUTCOME_NO_QUORUM;
     }
 }
 
 static void on_part(struct call *call, uint32_t index, const struct op_result *result)
 {
-    struct multi *multi = call->multi;
-    struct multi_part *part = multi->parts + index;
+    struct fanout *fanout = call->fanout;
+    struct fanout_part *part = fanout->parts + index;
 
-    ASSERT(index < multi->parts_count);
-    ASSERT(multi->in_flight > 0);
-    multi->in_flight--;
+    ASSERT(index < fanout->parts_count);
+    ASSERT(fanout->in_flight > 0);
+    fanout->in_flight--;
     part->outcome = result->outcome;
     part->found = result->found;
     count_timeout(call, result);
     if (call->writes) {
         outcome_record_write(call, result);
     }
-    if (result->outcome == OUTCOME_DONE && multi->keep_values && result->found) {
+    if (result->outcome == OUTCOME_DONE && fanout->keep_values && result->found) {
         keep_value(call, part, result);
     }
-    multi->stale = multi->stale || result->stale;
+    fanout->stale = fanout->stale || result->stale;
     if (part->outcome != OUTCOME_DONE) {
-        record_failure(multi, part->outcome, result);
+        fanout_fail(fanout, part->outcome, result);
     }
-    multi_pump(call);
+    fanout_pump(call);
 }
 
-bool multi_read_failed(struct call *call, struct reply *reply)
+bool fanout_read_failed(struct call *call, struct reply *reply)
 {
     if (call->exceeded_limit != NULL) {
         reply_error_printf(reply, "ERR the reply is larger than %s; ask for fewer keys at a time",
                            call->exceeded_limit);
         return true;
     }
-    return call->multi->failed && !outcome_check(reply, &call->multi->first_bad, false);
+    return call->fanout->failed && !outcome_check(reply, &call->fanout->first_failure, false);
 }

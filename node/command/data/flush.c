@@ -9,33 +9,29 @@
 #include "node/session/routing.h"
 #include "ring/slot.h"
 
-/* FLUSHALL, FLUSHDB [ASYNC | SYNC]: one write per partition, which deletes whatever keys there are
- * (quorum/vnode/range_tombstone.c). Both answer when it is done. On the cluster face: the
- * partitions whose primary this node is. */
-
 /* Reply with OK, with the first error if nothing was deleted, or with counts after a partial
  * flush. */
 static void on_end_flush(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct reply reply = call_reply(call);
     uint32_t done = 0;
     uint32_t unknown = 0;
 
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        done += multi->parts[i].outcome == OUTCOME_DONE;
-        unknown += multi->parts[i].outcome == OUTCOME_UNCERTAIN;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        done += fanout->parts[i].outcome == OUTCOME_DONE;
+        unknown += fanout->parts[i].outcome == OUTCOME_UNCERTAIN;
     }
-    if (done == multi->parts_count) {
+    if (done == fanout->parts_count) {
         reply_ok(&reply);
     } else if (done + unknown == 0) {
-        outcome_check(&reply, &multi->first_bad, true);
+        outcome_check(&reply, &fanout->first_failure, true);
     } else {
         reply_error_printf(&reply,
                            "UNCERTAIN %s: done in %u of %u partitions, unknown in %u, nothing "
                            "deleted in %u",
                            call->command->variant == 1 ? "FLUSHALL" : "FLUSHDB", done,
-                           multi->parts_count, unknown, multi->parts_count - done - unknown);
+                           fanout->parts_count, unknown, fanout->parts_count - done - unknown);
     }
     call_finish(call);
 }
@@ -52,13 +48,13 @@ enum run run_flush(struct invocation *in)
     }
     command_audit(in);
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
-    struct multi *multi = multi_new(in->call, partitions);
+    struct fanout *fanout = fanout_new(in->call, partitions);
     uint32_t count = 0;
     for (uint32_t i = 0; i < partitions; i++) {
         if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
             routing_was_local(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
-            multi->parts[count++].key = key_encode_clear(&multi->arena, database, slot);
+            fanout->parts[count++].key = key_encode_clear(&fanout->arena, database, slot);
         }
     }
     /* Use at least majority quorums, whatever the database's options are, so that the flush covers
@@ -68,10 +64,10 @@ enum run run_flush(struct invocation *in)
     terms->one_round = terms->sloppy = false;
     terms->r = (uint8_t)MAX(terms->r == 0 ? view->r : terms->r, majority);
     terms->w = (uint8_t)MAX(terms->w == 0 ? view->w : terms->w, majority);
-    multi->parts_count = count;
-    multi->kind = OP_SET;
-    multi->try_all = true; /* Otherwise no retry might ever reach the last partitions. */
-    multi->on_end = on_end_flush;
-    multi_pump(in->call);
+    fanout->parts_count = count;
+    fanout->kind = OP_SET;
+    fanout->try_all = true; /* Otherwise no retry might ever reach the last partitions. */
+    fanout->on_end = on_end_flush;
+    fanout_pump(in->call);
     return RUN_STARTED;
 }

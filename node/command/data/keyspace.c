@@ -9,8 +9,6 @@
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 
-/* DEL, EXISTS, TOUCH, TTL, TYPE, and with several keys DEL, EXISTS, MGET, MSET. */
-
 /* ---- One key ---- */
 
 static void on_del(struct call *call, uint32_t part, const struct op_result *result)
@@ -46,8 +44,6 @@ static void on_type(struct call *call, uint32_t part, const struct op_result *re
     }
     call_finish(call);
 }
-
-enum { TTL_MS = 1, TTL_AT = 2 }; /* Flags in the variant: milliseconds, Unix time. */
 
 static void on_ttl(struct call *call, uint32_t part, const struct op_result *result)
 {
@@ -95,30 +91,30 @@ enum run run_ttl(struct invocation *in)
 /* ---- Several keys ---- */
 
 /* Create one part for each of the keys argv[1], argv[1 + step] and so on. */
-static struct multi *multi_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
+static struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind kind)
 {
     uint32_t count = (in->argc - 1) / step;
-    struct multi *multi = multi_new(in->call, count);
+    struct fanout *fanout = fanout_new(in->call, count);
 
-    multi->kind = kind;
+    fanout->kind = kind;
     for (uint32_t i = 0; i < count; i++) {
-        multi_set_key(in->call, multi->parts + i, in->argv[1 + i * step]);
+        fanout_set_key(in->call, fanout->parts + i, in->argv[1 + i * step]);
         if (step == 2) {
-            multi->parts[i].value = arena_copy_bytes(&multi->arena, in->argv[2 + i * step]);
+            fanout->parts[i].value = arena_copy_bytes(&fanout->arena, in->argv[2 + i * step]);
         }
     }
-    return multi;
+    return fanout;
 }
 
 static void on_end_exists(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct reply reply = call_reply(call);
 
-    if (!multi_read_failed(call, &reply)) {
+    if (!fanout_read_failed(call, &reply)) {
         int64_t count = 0;
-        for (uint32_t i = 0; i < multi->parts_count; i++) {
-            count += multi->parts[i].found;
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            count += fanout->parts[i].found;
         }
         reply_integer(&reply, count);
     }
@@ -130,21 +126,21 @@ enum run run_exists(struct invocation *in)
     if (in->argc == 2) {
         return start_one(in, OP_GET, on_exists);
     }
-    multi_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
-    multi_pump(in->call);
+    fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
+    fanout_pump(in->call);
     return RUN_STARTED;
 }
 
 static void on_end_mget(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct reply reply = call_reply(call);
 
-    if (!multi_read_failed(call, &reply)) {
-        reply_array(&reply, multi->parts_count);
-        for (uint32_t i = 0; i < multi->parts_count; i++) {
-            if (multi->parts[i].found) {
-                reply_bulk(&reply, multi->parts[i].value);
+    if (!fanout_read_failed(call, &reply)) {
+        reply_array(&reply, fanout->parts_count);
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            if (fanout->parts[i].found) {
+                reply_bulk(&reply, fanout->parts[i].value);
             } else {
                 reply_null(&reply);
             }
@@ -155,10 +151,10 @@ static void on_end_mget(struct call *call)
 
 enum run run_mget(struct invocation *in)
 {
-    struct multi *multi = multi_of_keys(in, 1, OP_GET);
-    multi->keep_values = true;
-    multi->on_end = on_end_mget;
-    multi_pump(in->call);
+    struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
+    fanout->keep_values = true;
+    fanout->on_end = on_end_mget;
+    fanout_pump(in->call);
     return RUN_STARTED;
 }
 
@@ -166,17 +162,17 @@ enum run run_mget(struct invocation *in)
 
 /* Merge parts with equal keys; the last value wins. DEL a a counts once, and MSET a 1 a 2 writes
  * 2. */
-static void drop_duplicates(struct clients *clients, struct multi *multi)
+static void drop_duplicates(struct clients *clients, struct fanout *fanout)
 {
     struct map seen;
     uint32_t kept = 0;
 
     map_init(&seen);
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        struct multi_part *part = multi->parts + i;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        struct fanout_part *part = fanout->parts + i;
         /* Hash collisions are resolved by linear probing. */
         uint64_t hash = hash_seeded(part->user, clients->seed);
-        struct multi_part *other = map_get(&seen, hash);
+        struct fanout_part *other = map_get(&seen, hash);
         while (other != NULL && !bytes_equal(other->user, part->user)) {
             other = map_get(&seen, ++hash);
         }
@@ -184,11 +180,11 @@ static void drop_duplicates(struct clients *clients, struct multi *multi)
             other->value = part->value;
             continue;
         }
-        multi->parts[kept] = *part;
-        map_set(&seen, hash, multi->parts + kept);
+        fanout->parts[kept] = *part;
+        map_set(&seen, hash, fanout->parts + kept);
         kept++;
     }
-    multi->parts_count = kept;
+    fanout->parts_count = kept;
     map_release(&seen);
 }
 
@@ -196,14 +192,14 @@ enum { NAMES_SIZE_MAX = 512 };
 
 /* Append `title` and up to NAMES_SIZE_MAX bytes of the keys whose writes are uncertain (`unknown`)
  * or were refused. Unprintable bytes become '?'. */
-static void put_names(struct buf *message, const struct multi *multi, const char *title,
+static void put_names(struct buf *message, const struct fanout *fanout, const char *title,
                       bool unknown)
 {
     size_t start = message->size;
     bool first = true;
 
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        const struct multi_part *part = multi->parts + i;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        const struct fanout_part *part = fanout->parts + i;
         bool is_unknown = part->outcome == OUTCOME_UNCERTAIN;
         if (part->outcome == OUTCOME_DONE || is_unknown != unknown) {
             continue;
@@ -225,16 +221,16 @@ static void put_names(struct buf *message, const struct multi *multi, const char
 static void reply_partial(struct call *call, struct reply *reply, const char *name, uint32_t done,
                           uint32_t unknown)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct buf message;
 
     buf_init(&message, 4096);
-    buf_printf(&message, "UNCERTAIN %s: done %u of %u", name, done, multi->parts_count);
+    buf_printf(&message, "UNCERTAIN %s: done %u of %u", name, done, fanout->parts_count);
     if (unknown > 0) {
-        put_names(&message, multi, ", unknown:", true);
+        put_names(&message, fanout, ", unknown:", true);
     }
-    if (done + unknown < multi->parts_count) {
-        put_names(&message, multi, ", not written:", false);
+    if (done + unknown < fanout->parts_count) {
+        put_names(&message, fanout, ", not written:", false);
     }
     reply_error_bytes(reply, buf_bytes(&message));
     buf_release(&message);
@@ -243,19 +239,19 @@ static void reply_partial(struct call *call, struct reply *reply, const char *na
 /* Return true if every write succeeded. Otherwise reply with an error. */
 static bool writes_done(struct call *call, struct reply *reply, const char *name)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     uint32_t done = 0;
     uint32_t unknown = 0;
 
-    for (uint32_t i = 0; i < multi->parts_count; i++) {
-        done += multi->parts[i].outcome == OUTCOME_DONE;
-        unknown += multi->parts[i].outcome == OUTCOME_UNCERTAIN;
+    for (uint32_t i = 0; i < fanout->parts_count; i++) {
+        done += fanout->parts[i].outcome == OUTCOME_DONE;
+        unknown += fanout->parts[i].outcome == OUTCOME_UNCERTAIN;
     }
-    if (done == multi->parts_count || MUTANT(mset_partial_ok)) {
+    if (done == fanout->parts_count || MUTANT(mset_partial_ok)) {
         return true;
     }
     if (done == 0 && unknown == 0) {
-        outcome_check(reply, &multi->first_bad, true);
+        outcome_check(reply, &fanout->first_failure, true);
     } else {
         reply_partial(call, reply, name, done, unknown);
     }
@@ -264,13 +260,13 @@ static bool writes_done(struct call *call, struct reply *reply, const char *name
 
 static void on_end_del(struct call *call)
 {
-    struct multi *multi = call->multi;
+    struct fanout *fanout = call->fanout;
     struct reply reply = call_reply(call);
 
     if (writes_done(call, &reply, "DEL")) {
         int64_t count = 0;
-        for (uint32_t i = 0; i < multi->parts_count; i++) {
-            count += multi->parts[i].found;
+        for (uint32_t i = 0; i < fanout->parts_count; i++) {
+            count += fanout->parts[i].found;
         }
         reply_integer(&reply, count);
     }
@@ -282,10 +278,10 @@ enum run run_del(struct invocation *in)
     if (in->argc == 2) {
         return start_one(in, OP_DEL, on_del);
     }
-    struct multi *multi = multi_of_keys(in, 1, OP_DEL);
-    drop_duplicates(in->clients, multi);
-    multi->on_end = on_end_del;
-    multi_pump(in->call);
+    struct fanout *fanout = fanout_of_keys(in, 1, OP_DEL);
+    drop_duplicates(in->clients, fanout);
+    fanout->on_end = on_end_del;
+    fanout_pump(in->call);
     return RUN_STARTED;
 }
 
@@ -306,13 +302,13 @@ enum run run_mset(struct invocation *in)
         return RUN_REPLIED;
     }
     for (uint32_t i = 2; i < in->argc; i += 2) {
-        if (!value_fits(in, in->argv[i])) {
+        if (!string_check_size(in, in->argv[i])) {
             return RUN_REPLIED;
         }
     }
-    struct multi *multi = multi_of_keys(in, 2, OP_SET);
-    drop_duplicates(in->clients, multi);
-    multi->on_end = on_end_mset;
-    multi_pump_stamped(in->call);
+    struct fanout *fanout = fanout_of_keys(in, 2, OP_SET);
+    drop_duplicates(in->clients, fanout);
+    fanout->on_end = on_end_mset;
+    fanout_pump_with_timestamp(in->call);
     return RUN_STARTED;
 }

@@ -5,10 +5,6 @@
 
 #include <string.h>
 
-/* LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]: the longest common subsequence of two
- * strings, by the table of lengths that every textbook has. It takes N * M steps on the loop that
- * serves everybody, so their product is limited. */
-
 enum { LCS_LEN = 1, LCS_INDEXES = 2, LCS_MATCH_LEN = 4 }; /* Flags in call->variant. */
 enum { LCS_CELLS_MAX = 16 * 1024 * 1024 };
 
@@ -117,9 +113,9 @@ static void on_end_lcs(struct call *call)
 {
     struct reply reply = call_reply(call);
 
-    if (!multi_read_failed(call, &reply)) {
-        struct bytes a = call->multi->parts[0].value;
-        struct bytes b = call->multi->parts[1].value;
+    if (!fanout_read_failed(call, &reply)) {
+        struct bytes a = call->fanout->parts[0].value;
+        struct bytes b = call->fanout->parts[1].value;
         if ((a.size + 1) > LCS_CELLS_MAX / (b.size + 1)) {
             reply_error_printf(&reply,
                                "ERR LCS of strings of %zu and %zu bytes would block the node: the "
@@ -169,12 +165,12 @@ enum run run_lcs(struct invocation *in)
     if (!lcs_options(in)) {
         return RUN_REPLIED;
     }
-    struct multi *multi = multi_new(in->call, 2);
-    multi->kind = OP_GET;
-    multi->keep_values = true;
-    multi->on_end = on_end_lcs;
-    multi_set_key(in->call, &multi->parts[0], in->argv[1]);
-    multi_set_key(in->call, &multi->parts[1], in->argv[2]);
-    multi_pump(in->call);
+    struct fanout *fanout = fanout_new(in->call, 2);
+    fanout->kind = OP_GET;
+    fanout->keep_values = true;
+    fanout->on_end = on_end_lcs;
+    fanout_set_key(in->call, &fanout->parts[0], in->argv[1]);
+    fanout_set_key(in->call, &fanout->parts[1], in->argv[2]);
+    fanout_pump(in->call);
     return RUN_STARTED;
 }

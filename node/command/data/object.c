@@ -1,6 +1,7 @@
 #include "node/command/data/object.h"
 
 #include "base/hash.h"
+#include "node/command/data/access_time.h"
 #include "node/resp/rdb.h"
 #include "node/session/invocation.h"
 #include "node/session/operation.h"
@@ -8,17 +9,13 @@
 
 #include <stdio.h>
 
-/* What a value is like inside: OBJECT, DIGEST. Redis's answers for the same string, where it has
- * them from how it keeps strings in memory. */
-
-enum object_subcommand { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_IDLETIME, OBJECT_REFCOUNT };
-
 enum {
     EMBEDDED_SIZE_MAX = 44, /* Redis encodes longer strings as "raw". */
     SHARED_INTEGERS = 10000 /* Redis shares one object for each smaller integer. */
 };
 
-const char *value_encoding(struct bytes value)
+/* Return the encoding that Redis would use for a string: "int", "embstr" or "raw". */
+static const char *value_encoding(struct bytes value)
 {
     int64_t number;
 
@@ -35,60 +32,16 @@ static int64_t value_references(struct bytes value)
     return shared ? INT32_MAX : 1;
 }
 
-/* ---- Access times ----
- *
- * Reads write nothing to disk. Each node keeps recent access times in a direct-mapped table. */
-
-enum { USES_COUNT = 32768 };
-
-/* When a key was last read through this node. */
-struct use {
-    uint32_t tag, at_s;
-};
-
-void use_init(struct clients *clients)
-{
-    clients->uses = mem_alloc_zero(USES_COUNT, sizeof(*clients->uses));
-}
-
-void use_release(struct clients *clients)
-{
-    mem_free(clients->uses);
-}
-
-static struct use *use_at(const struct clients *clients, uint8_t database, uint64_t position,
-                          uint32_t *tag)
-{
-    /* The tag combines the remaining hash bits, part of the slot, and the database. */
-    *tag = (uint32_t)(position / USES_COUNT) ^ (uint32_t)database << 28;
-    return clients->uses + position % USES_COUNT;
-}
-
-void use_note(struct clients *clients, uint8_t database, uint64_t position)
-{
-    uint32_t tag;
-    struct use *use = use_at(clients, database, position, &tag);
-
-    *use = (struct use){tag, (uint32_t)(clients->now.wall_ms / 1000)};
-}
-
-static uint32_t use_find(const struct clients *clients, uint8_t database, uint64_t position)
-{
-    uint32_t tag;
-    const struct use *use = use_at(clients, database, position, &tag);
-
-    return use->tag == tag ? use->at_s : 0;
-}
-
 static int64_t idle_s(const struct call *call, int64_t written_ms)
 {
-    int64_t used_ms = use_find(call->clients, call->database, call->key.position) * (int64_t)1000;
+    int64_t used_ms =
+        access_time_find(call->clients, call->database, call->key.position) * (int64_t)1000;
 
     return MAX(call->clients->now.wall_ms - MAX(written_ms, used_ms), (int64_t)0) / 1000;
 }
 
-void reply_object_details(struct reply *reply, const struct call *call,
-                          const struct op_result *result)
+void object_reply_debug_line(struct reply *reply, const struct call *call,
+                             const struct op_result *result)
 {
     const int frame = 1 + 2 + 8; /* DUMP's type, version and checksum bytes. */
     int64_t idle = idle_s(call, (int64_t)(result->timestamp >> 16));
@@ -156,7 +109,6 @@ static void on_digest(struct call *call, uint32_t part, const struct op_result *
     call_finish(call);
 }
 
-/* DIGEST key: as Redis 8.4. */
 enum run run_digest(struct invocation *in)
 {
     return operation_read_key(in, on_digest);

@@ -1,19 +1,18 @@
-/* node/command/data/object.h - declarations of object.c. */
+/* node/command/data/object.h - OBJECT and DIGEST, which report properties of a value.
+ *
+ * Encodings and reference counts are those that Redis would report for the same string. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* How Redis would keep a string in memory: int, embstr or raw. */
-const char *value_encoding(struct bytes value);
-/* Create clients->uses, the table of recent reads for OBJECT IDLETIME. */
-void use_init(struct clients *clients);
-/* Free clients->uses. */
-void use_release(struct clients *clients);
-/* Keys that are read, for OBJECT IDLETIME (node/command/data/object.c). `position`: see
- * key_position. */
-void use_note(struct clients *clients, uint8_t database, uint64_t position);
-/* The line of DEBUG OBJECT about what was found at `call->position`. */
-void reply_object_details(struct reply *reply, const struct call *call,
-                          const struct op_result *result);
+/* The variants of run_object. */
+enum object_subcommand { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_IDLETIME, OBJECT_REFCOUNT };
+
+/* Reply with the line of DEBUG OBJECT for a value that was found at `call->position`. */
+void object_reply_debug_line(struct reply *reply, const struct call *call,
+                             const struct op_result *result);
+/* OBJECT ENCODING, FREQ, IDLETIME and REFCOUNT key: reply with the property, or with null. FREQ is
+ * an error for an existing key. */
 enum run run_object(struct invocation *in);
+/* DIGEST key (Redis 8.4): reply with the value's XXH3 hash in hexadecimal, or with null. */
 enum run run_digest(struct invocation *in);

@@ -7,9 +7,6 @@
 #include "node/session/pipeline.h"
 #include "node/session/pubsub.h"
 
-/* SUBSCRIBE, PUBLISH, PUBSUB and their kin. What a connection has subscribed to lies in
- * node/session/pubsub.c. */
-
 enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* The size of the channel names in one query to peers. */
 
 /* Write one subscribe or unsubscribe confirmation, which is a push in RESP3. `name` is NULL if the
@@ -136,7 +133,6 @@ enum run run_unsubscribe(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* The reply counts the receivers of this node, as a node of a Redis Cluster does. */
 enum run run_publish(struct invocation *in)
 {
     if (in->argv[1].size > KEY_USER_MAX) {
@@ -212,7 +208,6 @@ static void on_listeners(struct call *call, const uint64_t *others)
     call_finish(call);
 }
 
-/* A cluster client asks every node, and adds up. */
 enum run run_pubsub_numsub(struct invocation *in)
 {
     struct call *call = in->call;

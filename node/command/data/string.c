@@ -1,13 +1,12 @@
 #include "node/command/data/string.h"
 
+#include "node/command/data/expire.h"
 #include "node/session/invocation.h"
 #include "node/session/large_argument.h"
 #include "node/session/operation.h"
 #include "node/session/outcome.h"
 
 #include <stdio.h>
-
-/* GET, SET and their kin: one key, one operation. These are the hot path. */
 
 /* ---- GET, STRLEN ---- */
 
@@ -58,65 +57,6 @@ enum run run_strlen(struct invocation *in)
     in->call->value_use = VALUE_UNUSED;
     operation_start(in->call, 0, &op);
     return RUN_STARTED;
-}
-
-/* ---- Expiry ---- */
-
-enum expiry_unit expiry_unit_of(struct bytes word)
-{
-    static const struct {
-        const char *word;
-        enum expiry_unit unit;
-    } UNITS[] = {
-        {"EX", EXPIRY_EX}, {"PX", EXPIRY_PX}, {"EXAT", EXPIRY_EXAT}, {"PXAT", EXPIRY_PXAT}};
-
-    for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
-        if (bytes_match_option(word, UNITS[i].word)) {
-            return UNITS[i].unit;
-        }
-    }
-    return EXPIRY_NONE;
-}
-
-enum expiry_fault expiry_read(const struct clients *clients, enum expiry_unit unit,
-                              struct bytes number, int64_t *out)
-{
-    bool seconds = unit == EXPIRY_EX || unit == EXPIRY_EXAT;
-    bool relative = unit == EXPIRY_EX || unit == EXPIRY_PX;
-    int64_t ms;
-
-    if (!bytes_to_i64(number, &ms)) {
-        return EXPIRY_NOT_INTEGER;
-    }
-    bool valid = ms > 0 && !(seconds && ms > INT64_MAX / 1000);
-    if (valid && seconds) {
-        ms *= 1000;
-    }
-    if (valid && relative) {
-        valid = ms <= INT64_MAX - clients->now.wall_ms;
-        ms = valid ? ms + clients->now.wall_ms : 0;
-    }
-    *out = valid ? ms : *out;
-    return valid ? EXPIRY_GOOD : EXPIRY_INVALID;
-}
-
-void expiry_refuse(struct reply *reply, enum expiry_fault fault, const char *command)
-{
-    if (fault == EXPIRY_NOT_INTEGER) {
-        reply_error(reply, "ERR value is not an integer or out of range");
-    } else {
-        reply_error_printf(reply, "ERR invalid expire time in '%s' command", command);
-    }
-}
-
-bool expiry_parse(struct invocation *in, enum expiry_unit unit, struct bytes number, int64_t *out)
-{
-    enum expiry_fault fault = expiry_read(in->clients, unit, number, out);
-
-    if (fault != EXPIRY_GOOD) {
-        expiry_refuse(&in->reply, fault, in->command->name);
-    }
-    return fault == EXPIRY_GOOD;
 }
 
 /* ---- SET ---- */
@@ -179,7 +119,7 @@ static void on_set(struct call *call, uint32_t part, const struct op_result *res
     call_finish(call);
 }
 
-bool value_fits(struct invocation *in, struct bytes value)
+bool string_check_size(struct invocation *in, struct bytes value)
 {
     if (value.size > in->clients->options->max_value_bytes) {
         reply_error(&in->reply, "ERR string exceeds maximum allowed size (max-value-bytes)");
@@ -216,7 +156,7 @@ enum run run_set(struct invocation *in)
         in->call->variant = options.get ? SET_WANTS_OLD : 0;
     }
     in->call->value_use = in->call->variant == SET_WANTS_OLD ? VALUE_WHOLE : VALUE_UNUSED;
-    if (!value_fits(in, op.value)) {
+    if (!string_check_size(in, op.value)) {
         return RUN_REPLIED;
     }
     in->call->on_op = on_set;
@@ -224,7 +164,6 @@ enum run run_set(struct invocation *in)
     return RUN_STARTED;
 }
 
-/* SETEX key seconds value, PSETEX key milliseconds value */
 enum run run_setex(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_SET);
@@ -232,7 +171,7 @@ enum run run_setex(struct invocation *in)
 
     op.value = in->argv[3];
     op.large = large_argument_is_reference(in->session, 3);
-    if (!expiry_parse(in, unit, in->argv[2], &op.expiry_ms) || !value_fits(in, op.value)) {
+    if (!expiry_parse(in, unit, in->argv[2], &op.expiry_ms) || !string_check_size(in, op.value)) {
         return RUN_REPLIED;
     }
     in->call->on_op = on_set;

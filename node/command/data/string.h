@@ -1,22 +1,17 @@
-/* node/command/data/string.h - declarations of string.c. */
+/* node/command/data/string.h - GET, SET and their variants. Each is one operation on one key. */
 #pragma once
 
 #include "node/session/env.h"
 
-/* When a value ends to be: words EX, PX, EXAT, PXAT with a number. */
-enum expiry_unit { EXPIRY_NONE, EXPIRY_EX, EXPIRY_PX, EXPIRY_EXAT, EXPIRY_PXAT };
-enum expiry_fault { EXPIRY_GOOD, EXPIRY_NOT_INTEGER, EXPIRY_INVALID };
-
+/* GET key: reply with the value, or with null. */
 enum run run_get(struct invocation *in);
+/* STRLEN key: reply with the value's size in bytes, or with 0. */
 enum run run_strlen(struct invocation *in);
-enum expiry_unit expiry_unit_of(struct bytes word);
-/* Unix ms, where EXPIRY_GOOD is returned. */
-enum expiry_fault expiry_read(const struct clients *clients, enum expiry_unit unit,
-                              struct bytes number, int64_t *out);
-void expiry_refuse(struct reply *reply, enum expiry_fault fault, const char *command);
-/* Unix ms, or false after answering as Redis: invalid expire time in 'set' command. */
-bool expiry_parse(struct invocation *in, enum expiry_unit unit, struct bytes number, int64_t *out);
-/* False, answered, for a value over max-value-bytes. */
-bool value_fits(struct invocation *in, struct bytes value);
+/* Return true if the value is within max-value-bytes. Otherwise reply with an error. */
+bool string_check_size(struct invocation *in, struct bytes value);
+/* SET key value [GET] [EX|PX|EXAT|PXAT time | KEEPTTL]: write a value. Reply with OK, or with the
+ * old value for GET. NX, XX, an invalid time and a value over max-value-bytes are errors. */
 enum run run_set(struct invocation *in);
+/* SETEX key seconds value (variant 0) and PSETEX key ms value (1): write a value with a TTL. An
+ * invalid time or a value over max-value-bytes is an error. */
 enum run run_setex(struct invocation *in);

@@ -127,7 +127,7 @@ TEST(a_command_of_many_keys_yields)
     fake->started = 0;
     ck_assert_str_eq(ask_repeated(fake, 1, "EXISTS", " k", 3000, ""), "");
     for (unsigned turn = 1; turn <= 2; turn++) {
-        ck_assert_uint_eq(fake->started, turn * MULTI_SLICE);
+        ck_assert_uint_eq(fake->started, turn * FANOUT_SLICE);
         fake->now.ns = clients_deadline_ns(fake->clients);
         clients_on_timer(fake->clients, fake->now);
     }

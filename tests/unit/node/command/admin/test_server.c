@@ -63,8 +63,8 @@ TEST(the_references_are_generated_from_the_tables)
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
-    command_reference(&COMMAND_TABLE, &text, true /* markdown */);
-    config_reference(&text);
+    help_command_reference(&COMMAND_TABLE, &text, true /* markdown */);
+    help_config_reference(&text);
     buf_put_u8(&text, '\0');
     for (size_t i = 0; i < ARRAY_COUNT(EXPECTED); i++) {
         ck_assert_msg(strstr((const char *)text.data, EXPECTED[i]) != NULL, "%s", EXPECTED[i]);

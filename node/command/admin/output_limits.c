@@ -1,14 +1,8 @@
-#include "node/command/admin/config_output.h"
+#include "node/command/admin/output_limits.h"
 
 #include "node/config/redis_settings.h"
 
 #include <string.h>
-
-/* Redis has one key for all limits of unread replies, four words for each class of clients:
- *
- *     client-output-buffer-limit "normal 256mb 0 0 pubsub 32mb 8mb 60"
- *
- * Here there is always a bound; who asks for none (0) gets the highest. Replicas do not exist. */
 
 enum class { NORMAL, REPLICA, PUBSUB, CLASSES };
 

@@ -1,7 +1,6 @@
-#include "node/command/data/scan.h"
+#include "node/command/data/key_scan.h"
 
 #include "base/hash.h"
-#include "node/command/data/fanout.h"
 #include "node/resp/glob.h"
 #include "node/resp/slot_map.h"
 #include "node/session/invocation.h"
@@ -12,18 +11,6 @@
 
 #include <stdio.h>
 #include <string.h>
-
-/* SCAN, KEYS, RANDOMKEY, DBSIZE: a walk through the keys of a database in the order of
- * slot and hash, a page at a time.
- *
- * The plain face walks over the whole cluster. The cluster face walks over the slots whose
- * advertised primary this node is, so that a client that asks every node sees every key once. A
- * SCAN cursor is the position where the next page begins, slot << 32 | hash: nothing is kept
- * between calls, and any node of the plain face can go on.
- *
- * Clients can make any number of keys collide on one position. SCAN splits a position that is too
- * large for one reply into buckets by a keyed hash, and the cursor's upper bits name the next
- * bucket. */
 
 enum {
     PAGE_KEYS = 1000,
@@ -50,33 +37,33 @@ static uint64_t slot_position(const struct place *place, uint32_t partition)
 static bool covers_partition(const struct call *call, uint32_t partition)
 {
     return slot_map_is_local(clients_view(call->clients), partition) ||
-           (call->multi->walk.kind == WALK_SCAN && routing_was_local(call->session, partition));
+           (call->scan->kind == KEY_SCAN_PAGE && routing_was_local(call->session, partition));
 }
 
 /* Set `position` and `end` to the next range to read. Return false if none is left. */
-static bool next_range(struct call *call, struct walk *walk)
+static bool next_range(struct call *call, struct key_scan *scan)
 {
     const struct view *view = clients_view(call->clients);
     bool whole = call->session->listener_mode == LISTENER_STANDALONE;
 
-    if (walk->position >= walk->limit || (!whole && view->place == NULL)) {
+    if (scan->position >= scan->limit || (!whole && view->place == NULL)) {
         return false;
     }
     if (whole) {
-        walk->end = walk->limit;
+        scan->end = scan->limit;
         return true;
     }
     const struct place *place = view->place;
-    uint32_t partition = slot_partition((uint16_t)(walk->position >> 32), place->partitions_count);
+    uint32_t partition = slot_partition((uint16_t)(scan->position >> 32), place->partitions_count);
     while (partition < place->partitions_count && !covers_partition(call, partition)) {
         partition++;
     }
-    walk->position = MAX(walk->position, slot_position(place, partition));
+    scan->position = MAX(scan->position, slot_position(place, partition));
     while (partition < place->partitions_count && covers_partition(call, partition)) {
         partition++;
     }
-    walk->end = MIN(walk->limit, slot_position(place, partition));
-    return walk->position < walk->end;
+    scan->end = MIN(scan->limit, slot_position(place, partition));
+    return scan->position < scan->end;
 }
 
 /* ---- Pages ---- */
@@ -94,86 +81,86 @@ static uint64_t random_below(struct clients *clients, uint64_t end)
  * no key follows the new position. */
 static void take_random_key(struct call *call, const struct list_result *result)
 {
-    struct walk *walk = &call->multi->walk;
-    struct reply found = {.buf = &walk->found, .resp = call->resp};
+    struct key_scan *scan = call->scan;
+    struct reply found = {.buf = &scan->found, .resp = call->resp};
     struct bytes key = result->keys[random_below(call->clients, result->keys_count)];
     uint64_t slot = slot_of(key);
 
-    buf_clear(&walk->found);
+    buf_clear(&scan->found);
     reply_bulk(&found, key);
-    if (!walk->redrawn && result->position_next >> 32 == slot) {
-        walk->redrawn = true;
-        walk->position = slot << 32 | random_below(call->clients, 1ULL << 32);
-        walk->limit = (slot + 1) << 32;
-        walk->begin = walk->seen = walk->pages = 0;
-        buf_clear(&walk->after);
+    if (!scan->redrawn && result->position_next >> 32 == slot) {
+        scan->redrawn = true;
+        scan->position = slot << 32 | random_below(call->clients, 1ULL << 32);
+        scan->limit = (slot + 1) << 32;
+        scan->begin = scan->seen = scan->pages = 0;
+        buf_clear(&scan->after);
     }
 }
 
 static bool is_in_buckets(const struct call *call, struct bytes key)
 {
-    const struct walk *walk = &call->multi->walk;
+    const struct key_scan *scan = call->scan;
     uint8_t secret[16], hash[16];
 
-    if (walk->bucket == 0 && walk->bucket_end == BUCKETS_COUNT) {
+    if (scan->bucket == 0 && scan->bucket_end == BUCKETS_COUNT) {
         return true;
     }
     hash_siphash128(BYTES_LITERAL("scan"), clients_view(call->clients)->context_key, secret);
     hash_siphash128(key, secret, hash);
     uint32_t bucket = be32_at(hash) % BUCKETS_COUNT;
-    return bucket >= walk->bucket && bucket < walk->bucket_end;
+    return bucket >= scan->bucket && bucket < scan->bucket_end;
 }
 
 /* A SCAN call reads a crowded position alone and to its end. If the reply grows too large, the call
  * starts again with half as many buckets. */
 static void scan_crowded_position(struct call *call)
 {
-    struct walk *walk = &call->multi->walk;
-    uint32_t buckets = walk->bucket_end - walk->bucket;
+    struct key_scan *scan = call->scan;
+    uint32_t buckets = scan->bucket_end - scan->bucket;
 
-    walk->limit = walk->position + 1;
+    scan->limit = scan->position + 1;
     if (buckets > 1 &&
-        walk->found.size > call->clients->options->client_output_max_bytes / CROWDED_REPLY_PART) {
-        walk->bucket_end = walk->bucket + buckets / 2;
-        walk->matched = walk->seen = walk->pages = 0;
-        buf_clear(&walk->found);
-        buf_clear(&walk->after);
+        scan->found.size > call->clients->options->client_output_max_bytes / CROWDED_REPLY_PART) {
+        scan->bucket_end = scan->bucket + buckets / 2;
+        scan->matched = scan->seen = scan->pages = 0;
+        buf_clear(&scan->found);
+        buf_clear(&scan->after);
     }
 }
 
 static void take_keys(struct call *call, const struct list_result *result)
 {
-    struct walk *walk = &call->multi->walk;
-    struct reply found = {.buf = &walk->found, .resp = call->resp};
+    struct key_scan *scan = call->scan;
+    struct reply found = {.buf = &scan->found, .resp = call->resp};
 
-    walk->seen += result->keys_count;
-    if (walk->kind == WALK_DIGEST) {
-        walk->on_page(call, result);
+    scan->seen += result->keys_count;
+    if (scan->kind == KEY_SCAN_DIGEST) {
+        scan->on_page(call, result);
         return;
     }
-    if (walk->kind == WALK_COUNT || walk->no_type || result->keys_count == 0) {
+    if (scan->kind == KEY_SCAN_COUNT || scan->no_type || result->keys_count == 0) {
         return;
     }
-    if (walk->kind == WALK_RANDOM) {
+    if (scan->kind == KEY_SCAN_RANDOM) {
         take_random_key(call, result);
         return;
     }
     uint64_t budget = GLOB_STEPS;
-    for (uint32_t i = 0; i < result->keys_count && !walk->over_budget; i++) {
+    for (uint32_t i = 0; i < result->keys_count && !scan->over_budget; i++) {
         struct bytes key = result->keys[i];
         enum glob_result match =
-            walk->all_keys ? GLOB_MATCH : glob_match(walk->pattern, key, &budget);
-        walk->over_budget = match == GLOB_OVER_BUDGET;
+            scan->all_keys ? GLOB_MATCH : glob_match(scan->pattern, key, &budget);
+        scan->over_budget = match == GLOB_OVER_BUDGET;
         if (match == GLOB_MATCH && is_in_buckets(call, key)) {
-            walk->matched++;
+            scan->matched++;
             reply_bulk(&found, key);
         }
     }
 }
 
-void walk_fail(struct walk *walk, const struct op_result *result)
+void key_scan_fail(struct key_scan *scan, const struct op_result *result)
 {
-    walk->bad = (struct op_result){
+    scan->failure = (struct op_result){
         .outcome = result->outcome,
         .slot = result->slot,
         .needed = result->needed,
@@ -184,36 +171,36 @@ void walk_fail(struct walk *walk, const struct op_result *result)
 
 static void on_listed(struct call *call, const struct list_result *result)
 {
-    struct walk *walk = &call->multi->walk;
+    struct key_scan *scan = call->scan;
 
-    ASSERT(walk->listing);
-    walk->listing = false;
+    ASSERT(scan->listing);
+    scan->listing = false;
     if (result->outcome != OUTCOME_DONE) {
-        walk->bad = (struct op_result){
+        scan->failure = (struct op_result){
             .outcome = result->outcome,
             .slot = result->slot,
             .needed = result->needed,
             .got = result->got,
             .waited_ms = result->waited_ms,
         };
-        walk_pump(call);
+        key_scan_pump(call);
         return;
     }
-    bool crowded = walk->kind == WALK_SCAN && result->after.size > 0;
-    if (crowded && walk->after.size == 0 && walk->seen > 0) {
-        walk->limit = walk->position; /* The next SCAN call begins with this position. */
-        walk_pump(call);
+    bool crowded = scan->kind == KEY_SCAN_PAGE && result->after.size > 0;
+    if (crowded && scan->after.size == 0 && scan->seen > 0) {
+        scan->limit = scan->position; /* The next SCAN call begins with this position. */
+        key_scan_pump(call);
         return;
     }
-    ASSERT(result->position_next > walk->position || result->after.size > 0);
-    walk->position = result->position_next;
-    buf_clear(&walk->after);
-    buf_put_bytes(&walk->after, result->after);
+    ASSERT(result->position_next > scan->position || result->after.size > 0);
+    scan->position = result->position_next;
+    buf_clear(&scan->after);
+    buf_put_bytes(&scan->after, result->after);
     take_keys(call, result);
     if (crowded) {
         scan_crowded_position(call);
     }
-    walk_pump(call);
+    key_scan_pump(call);
 }
 
 /* ---- The scan loop ---- */
@@ -228,160 +215,173 @@ static uint32_t scan_left_ms(const struct call *call)
 /* Return true if the scan should stop, because it failed or reached a limit. */
 static bool should_stop(struct call *call)
 {
-    struct walk *walk = &call->multi->walk;
+    struct key_scan *scan = call->scan;
 
-    if (call->session == NULL || walk->bad.outcome != OUTCOME_DONE || walk->over_budget ||
-        walk->found.size > call->clients->options->client_output_max_bytes) {
+    if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->over_budget ||
+        scan->found.size > call->clients->options->client_output_max_bytes) {
         return true;
     }
-    if (walk->kind == WALK_RANDOM) {
-        return walk->seen > 0;
+    if (scan->kind == KEY_SCAN_RANDOM) {
+        return scan->seen > 0;
     }
-    if (walk->kind == WALK_SCAN && walk->after.size > 0) {
+    if (scan->kind == KEY_SCAN_PAGE && scan->after.size > 0) {
         return false; /* A cursor cannot point between two pages of one position. */
     }
-    if (walk->kind == WALK_SCAN && walk->pages > 0 && scan_left_ms(call) == 0) {
+    if (scan->kind == KEY_SCAN_PAGE && scan->pages > 0 && scan_left_ms(call) == 0) {
         return true;
     }
-    return (walk->kind == WALK_SCAN || walk->kind == WALK_SLOT) &&
-           (walk->seen >= walk->wanted || walk->pages >= SCAN_PAGES_MAX ||
-            walk->found.size > SCAN_REPLY_SIZE);
+    return (scan->kind == KEY_SCAN_PAGE || scan->kind == KEY_SCAN_SLOT) &&
+           (scan->seen >= scan->wanted || scan->pages >= SCAN_PAGES_MAX ||
+            scan->found.size > SCAN_REPLY_SIZE);
 }
 
 /* Request the next page. Return false at the end of the scan. */
 static bool next_page(struct call *call)
 {
-    struct walk *walk = &call->multi->walk;
+    struct key_scan *scan = call->scan;
 
-    while (!next_range(call, walk)) {
-        if (walk->kind == WALK_RANDOM && walk->begin > 0) { /* Wrap around. */
-            walk->limit = walk->begin;
-            walk->position = walk->begin = 0;
+    while (!next_range(call, scan)) {
+        if (scan->kind == KEY_SCAN_RANDOM && scan->begin > 0) { /* Wrap around. */
+            scan->limit = scan->begin;
+            scan->position = scan->begin = 0;
             continue;
         }
-        if (walk->kind == WALK_DIGEST && walk->database + 1 < QUORUM_DATABASES) {
-            walk->database++;
-            walk->digest_begun = false;
-            walk->position = 0;
+        if (scan->kind == KEY_SCAN_DIGEST && scan->database + 1 < QUORUM_DATABASES) {
+            scan->database++;
+            scan->digest_has_database = false;
+            scan->position = 0;
             continue;
         }
-        walk->position = walk->limit;
+        scan->position = scan->limit;
         return false;
     }
     /* RANDOMKEY reads full pages after the first, because many deleted keys may precede a live
      * one. */
-    bool all = walk->wanted == 0 || (walk->kind == WALK_SCAN && walk->after.size > 0) ||
-               (walk->kind == WALK_RANDOM && walk->pages > 0);
-    uint64_t wanted = all ? PAGE_KEYS : walk->wanted - walk->seen;
+    bool all = scan->wanted == 0 || (scan->kind == KEY_SCAN_PAGE && scan->after.size > 0) ||
+               (scan->kind == KEY_SCAN_RANDOM && scan->pages > 0);
+    uint64_t wanted = all ? PAGE_KEYS : scan->wanted - scan->seen;
     struct list_query query = {
-        .database = walk->database,
+        .database = scan->database,
         .r = call->consistency.r,
-        .position = walk->position,
-        .position_end = walk->end,
-        .after = buf_bytes(&walk->after),
+        .position = scan->position,
+        .position_end = scan->end,
+        .after = buf_bytes(&scan->after),
         .count_max = (uint32_t)MIN(wanted, (uint64_t)PAGE_KEYS),
         .timeout_ms = call->consistency.timeout_ms,
-        .enough_ms = walk->kind == WALK_SCAN ? scan_left_ms(call) : 0,
+        .enough_ms = scan->kind == KEY_SCAN_PAGE ? scan_left_ms(call) : 0,
     };
-    walk->listing = true;
-    walk->pages++;
+    scan->listing = true;
+    scan->pages++;
     operation_list(call, &query, on_listed);
     return true;
 }
 
-static void reply_scan(struct reply *reply, const struct walk *walk)
+static void reply_scan(struct reply *reply, const struct key_scan *scan)
 {
     char cursor[24];
-    uint64_t next = walk->position % POSITION_END;
+    uint64_t next = scan->position % POSITION_END;
 
-    if (walk->bucket_end < BUCKETS_COUNT) {
-        next = (uint64_t)walk->bucket_end << POSITION_BITS | (walk->limit - 1);
+    if (scan->bucket_end < BUCKETS_COUNT) {
+        next = (uint64_t)scan->bucket_end << POSITION_BITS | (scan->limit - 1);
     }
     snprintf(cursor, sizeof(cursor), "%llu", (unsigned long long)next);
     reply_array(reply, 2);
     reply_bulk_text(reply, cursor);
-    reply_array(reply, walk->matched);
-    buf_put_bytes(reply->buf, buf_bytes(&walk->found));
+    reply_array(reply, scan->matched);
+    buf_put_bytes(reply->buf, buf_bytes(&scan->found));
 }
 
-static void walk_reply(struct call *call)
+static void reply_result(struct call *call)
 {
-    struct walk *walk = &call->multi->walk;
+    struct key_scan *scan = call->scan;
     struct reply reply = call_reply(call);
 
-    if (walk->bad.outcome != OUTCOME_DONE) {
-        outcome_check(&reply, &walk->bad, false);
-    } else if (walk->over_budget) {
+    if (scan->failure.outcome != OUTCOME_DONE) {
+        outcome_check(&reply, &scan->failure, false);
+    } else if (scan->over_budget) {
         reply_error(&reply, ERROR_PATTERN_COST);
-    } else if (walk->found.size > call->clients->options->client_output_max_bytes) {
+    } else if (scan->found.size > call->clients->options->client_output_max_bytes) {
         reply_error(&reply, "ERR the reply is larger than client-output-max-bytes; use SCAN");
-    } else if (walk->kind == WALK_DIGEST) {
-        walk->put_reply(&reply, walk->digest);
-    } else if (walk->kind == WALK_SCAN) {
-        reply_scan(&reply, walk);
-    } else if (walk->kind == WALK_RANDOM && walk->found.size == 0) {
+    } else if (scan->kind == KEY_SCAN_DIGEST) {
+        scan->put_reply(&reply, scan->digest);
+    } else if (scan->kind == KEY_SCAN_PAGE) {
+        reply_scan(&reply, scan);
+    } else if (scan->kind == KEY_SCAN_RANDOM && scan->found.size == 0) {
         reply_null(&reply);
-    } else if (walk->kind == WALK_RANDOM) {
-        buf_put_bytes(reply.buf, buf_bytes(&walk->found));
-    } else if (walk->kind == WALK_KEYS || walk->kind == WALK_SLOT) {
-        reply_array(&reply, walk->matched);
-        buf_put_bytes(reply.buf, buf_bytes(&walk->found));
+    } else if (scan->kind == KEY_SCAN_RANDOM) {
+        buf_put_bytes(reply.buf, buf_bytes(&scan->found));
+    } else if (scan->kind == KEY_SCAN_ALL || scan->kind == KEY_SCAN_SLOT) {
+        reply_array(&reply, scan->matched);
+        buf_put_bytes(reply.buf, buf_bytes(&scan->found));
     } else {
-        reply_integer(&reply, (int64_t)walk->seen);
+        reply_integer(&reply, (int64_t)scan->seen);
     }
 }
 
-void walk_pump(struct call *call)
+void key_scan_pump(struct call *call)
 {
-    struct multi *multi = call->multi;
-    struct walk *walk = &multi->walk;
+    struct key_scan *scan = call->scan;
 
-    if (walk->pumping || walk->over) {
+    if (scan->pumping || scan->finished) {
         return;
     }
-    walk->pumping = true;
-    while (!walk->listing && multi->in_flight == 0 && !walk->over) {
+    scan->pumping = true;
+    while (!scan->listing && !scan->paused && !scan->finished) {
         if (should_stop(call) || !next_page(call)) {
-            walk->over = true;
+            scan->finished = true;
         }
     }
-    walk->pumping = false;
-    if (walk->over) {
-        walk_reply(call);
+    scan->pumping = false;
+    if (scan->finished) {
+        reply_result(call);
         call_finish(call);
     }
 }
 
-struct walk *walk_new(struct invocation *in, enum walk_kind kind)
+void key_scan_free(struct call *call)
 {
-    struct call *call = in->call;
-    struct walk *walk = &multi_new(call, 0)->walk;
+    struct key_scan *scan = call->scan;
 
-    walk->kind = kind;
-    walk->all_keys = true;
-    walk->database = call->database;
-    walk->limit = POSITION_END;
-    walk->bucket_end = BUCKETS_COUNT;
-
-    return walk;
+    buf_release(&scan->found);
+    buf_release(&scan->after);
+    mem_free((void *)(uintptr_t)scan->pattern.data);
+    mem_free(scan);
 }
 
-static void set_pattern(struct walk *walk, struct bytes pattern)
+struct key_scan *key_scan_new(struct invocation *in, enum key_scan_kind kind)
+{
+    struct call *call = in->call;
+    struct key_scan *scan = mem_alloc_zero(1, sizeof(*scan));
+
+    ASSERT(call->scan == NULL);
+    call->scan = scan;
+    call->on_free = key_scan_free;
+    buf_init(&scan->found, (size_t)1 << 46);
+    buf_init(&scan->after, (size_t)2 * KEY_USER_MAX);
+    scan->kind = kind;
+    scan->all_keys = true;
+    scan->database = call->database;
+    scan->limit = POSITION_END;
+    scan->bucket_end = BUCKETS_COUNT;
+    return scan;
+}
+
+static void set_pattern(struct key_scan *scan, struct bytes pattern)
 {
     uint8_t *copy = mem_alloc(pattern.size + 1);
 
     memcpy(copy, pattern.data, pattern.size);
-    mem_free((void *)(uintptr_t)walk->pattern.data);
-    walk->pattern = (struct bytes){copy, pattern.size};
-    walk->all_keys = pattern.size == 1 && pattern.data[0] == '*';
+    mem_free((void *)(uintptr_t)scan->pattern.data);
+    scan->pattern = (struct bytes){copy, pattern.size};
+    scan->all_keys = pattern.size == 1 && pattern.data[0] == '*';
 }
 
 /* ---- Commands ---- */
 
 enum run run_keys(struct invocation *in)
 {
-    set_pattern(walk_new(in, WALK_KEYS), in->argv[1]);
-    walk_pump(in->call);
+    set_pattern(key_scan_new(in, KEY_SCAN_ALL), in->argv[1]);
+    key_scan_pump(in->call);
     return RUN_STARTED;
 }
 
@@ -407,7 +407,7 @@ static bool parse_cursor(struct bytes text, uint64_t *out)
 }
 
 /* Parse [MATCH pattern] [COUNT count] [TYPE type]. Return false after replying with an error. */
-static bool scan_options(struct invocation *in, struct walk *walk)
+static bool scan_options(struct invocation *in, struct key_scan *scan)
 {
     for (uint32_t i = 2; i < in->argc; i += 2) {
         struct bytes word = in->argv[i];
@@ -422,11 +422,11 @@ static bool scan_options(struct invocation *in, struct walk *walk)
                 invocation_syntax_error(in);
                 return false;
             }
-            walk->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
+            scan->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
         } else if (bytes_match_option(word, "MATCH") && has_value) {
-            set_pattern(walk, value);
+            set_pattern(scan, value);
         } else if (bytes_match_option(word, "TYPE") && has_value) {
-            walk->no_type = !bytes_match_option(value, "string");
+            scan->no_type = !bytes_match_option(value, "string");
         } else {
             invocation_syntax_error(in);
             return false;
@@ -443,26 +443,25 @@ enum run run_scan(struct invocation *in)
         reply_error(&in->reply, "ERR invalid cursor");
         return RUN_REPLIED;
     }
-    struct walk *walk = walk_new(in, WALK_SCAN);
-    walk->wanted = 10;
-    walk->position = cursor % POSITION_END;
-    walk->bucket = (uint32_t)(cursor >> POSITION_BITS);
-    walk->limit = walk->bucket > 0 ? walk->position + 1 : POSITION_END;
-    if (!scan_options(in, walk)) {
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_PAGE);
+    scan->wanted = 10;
+    scan->position = cursor % POSITION_END;
+    scan->bucket = (uint32_t)(cursor >> POSITION_BITS);
+    scan->limit = scan->bucket > 0 ? scan->position + 1 : POSITION_END;
+    if (!scan_options(in, scan)) {
         return RUN_REPLIED;
     }
-    walk_pump(in->call);
+    key_scan_pump(in->call);
     return RUN_STARTED;
 }
 
-/* RANDOMKEY: one of the keys behind a random place, so that a gap before a key hardly matters. */
 enum run run_randomkey(struct invocation *in)
 {
-    struct walk *walk = walk_new(in, WALK_RANDOM);
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_RANDOM);
 
-    walk->wanted = RANDOM_KEYS;
-    walk->position = walk->begin = random_below(in->clients, POSITION_END);
-    walk_pump(in->call);
+    scan->wanted = RANDOM_KEYS;
+    scan->position = scan->begin = random_below(in->clients, POSITION_END);
+    key_scan_pump(in->call);
     return RUN_STARTED;
 }
 
@@ -484,8 +483,8 @@ static void on_counted(struct call *call, const struct count_result *result)
 enum run run_dbsize(struct invocation *in)
 {
     if (in->session->listener_mode == LISTENER_CLUSTER) { /* Count this node's slots only. */
-        walk_new(in, WALK_COUNT);
-        walk_pump(in->call);
+        key_scan_new(in, KEY_SCAN_COUNT);
+        key_scan_pump(in->call);
         return RUN_STARTED;
     }
     operation_count(in->call, in->call->consistency.timeout_ms, on_counted);
@@ -512,8 +511,6 @@ static bool slot_parse(struct invocation *in, int64_t *slot, const char *error)
     return true;
 }
 
-/* CLUSTER GETKEYSINSLOT slot count: none on the cluster face where the slot is another node's, as
- * in Redis. Tools take a node that has keys of a slot for one of its owners. */
 enum run run_cluster_getkeysinslot(struct invocation *in)
 {
     int64_t slot;
@@ -527,15 +524,14 @@ enum run run_cluster_getkeysinslot(struct invocation *in)
         reply_error(&in->reply, "ERR Invalid slot or number of keys");
         return RUN_REPLIED;
     }
-    struct walk *walk = walk_new(in, WALK_SLOT);
-    walk->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
-    walk->position = (uint64_t)slot << 32;
-    walk->limit = (uint64_t)(slot + 1) << 32;
-    walk_pump(in->call);
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_SLOT);
+    scan->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
+    scan->position = (uint64_t)slot << 32;
+    scan->limit = (uint64_t)(slot + 1) << 32;
+    key_scan_pump(in->call);
     return RUN_STARTED;
 }
 
-/* CLUSTER COUNTKEYSINSLOT slot */
 enum run run_cluster_countkeysinslot(struct invocation *in)
 {
     int64_t slot;
@@ -543,9 +539,9 @@ enum run run_cluster_countkeysinslot(struct invocation *in)
     if (!slot_parse(in, &slot, "ERR Invalid slot")) {
         return RUN_REPLIED;
     }
-    struct walk *walk = walk_new(in, WALK_COUNT);
-    walk->position = (uint64_t)slot << 32;
-    walk->limit = (uint64_t)(slot + 1) << 32;
-    walk_pump(in->call);
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_COUNT);
+    scan->position = (uint64_t)slot << 32;
+    scan->limit = (uint64_t)(slot + 1) << 32;
+    key_scan_pump(in->call);
     return RUN_STARTED;
 }
