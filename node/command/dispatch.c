@@ -130,7 +130,7 @@ static bool check_session(struct invocation *in)
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return false;
     }
-    if (!session->user->free && !acl_authorize(in)) {
+    if (!session->user->unrestricted && !acl_authorize(in)) {
         return false;
     }
     if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session)) {
