@@ -375,7 +375,7 @@ enum run run_acl_dryrun(struct invocation *in)
     const struct acl_user *user = acl_find(in->clients->acl, in->argv[2]);
     const struct command *command;
     struct invocation inner = *in;
-    struct consistency_request wish = {.r = 0};
+    struct consistency_request consistency = {.r = 0};
     uint32_t at = 1;
 
     if (user == NULL) {
@@ -386,7 +386,7 @@ enum run run_acl_dryrun(struct invocation *in)
     inner.argc -= 3;
     if (!check_permissions(&inner, user, inner.argv, inner.argc, &command) ||
         ((command->traits & COMMAND_WITH) != 0 &&
-         (!consistency_parse(&inner, &at, false, &wish) ||
+         (!consistency_parse(&inner, &at, false, &consistency) ||
           (at < inner.argc &&
            !check_permissions(&inner, user, inner.argv + at, inner.argc - at, &command))))) {
         in->reply = inner.reply;

@@ -226,10 +226,10 @@ enum run run_command_list(struct invocation *in)
  * replying with an error. */
 static bool skip_with(struct invocation *inner, const struct command **command)
 {
-    struct consistency_request wish = {.r = 0};
+    struct consistency_request consistency = {.r = 0};
     uint32_t at = 1;
 
-    if (!consistency_parse(inner, &at, false, &wish)) {
+    if (!consistency_parse(inner, &at, false, &consistency)) {
         return false;
     }
     inner->argv += at;

@@ -114,12 +114,12 @@ enum run run_rf_join(struct invocation *in)
                                 "'ringfort join' with the same secret-file as the members");
         return RUN_REPLIED;
     }
-    int64_t room = 0;
+    int64_t capacity_bytes = 0;
     if (in->argc == args_count + 2 && plan_only &&
-        !invocation_parse_i64(in, in->argv[args_count + 1], &room)) {
+        !invocation_parse_i64(in, in->argv[args_count + 1], &capacity_bytes)) {
         return RUN_REPLIED;
     }
-    request.capacity_bytes = (uint64_t)MAX(room, (int64_t)0);
+    request.capacity_bytes = (uint64_t)MAX(capacity_bytes, (int64_t)0);
     if (change(in, &request, args_count, &result)) {
         if (result.agreed) {
             reply_bulk(&in->reply, result.configuration);

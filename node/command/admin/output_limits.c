@@ -60,13 +60,13 @@ static const char *set_option(struct options *options, const char *key, int64_t 
 {
     int64_t value = is_bytes && number == 0 ? (int64_t)OPTIONS_OUTPUT_MAX : number;
     const char *error = NULL;
-    struct buf words;
+    struct buf message;
 
-    buf_init(&words, 4096);
-    if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &words) != OK) {
-        error = arena_printf(arena, "%.*s", (int)words.size, (const char *)words.data);
+    buf_init(&message, 4096);
+    if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &message) != OK) {
+        error = arena_printf(arena, "%.*s", (int)message.size, (const char *)message.data);
     }
-    buf_release(&words);
+    buf_release(&message);
     return error;
 }
 

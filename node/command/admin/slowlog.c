@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { WORDS_MAX = 32, WORD_SIZE_MAX = 128 };
+enum { ARGS_MAX = 32, ARG_SIZE_MAX = 128 };
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
 
@@ -14,8 +14,8 @@ struct slowlog_entry {
     struct list link;
     uint64_t id, us;
     int64_t unix_s;
-    uint32_t words_count;
-    struct buf words; /* Each argument as a big-endian u32 size and its bytes. */
+    uint32_t args_count;
+    struct buf args; /* Each argument as a big-endian u32 size and its bytes. */
     char address[64], name[SESSION_NAME_MAX];
 };
 
@@ -33,35 +33,35 @@ static struct slowlog *log_of(struct clients *clients)
     return clients->slowlog;
 }
 
-static void put_word(struct buf *words, struct bytes word)
+static void put_arg(struct buf *args, struct bytes word)
 {
-    if (word.size <= WORD_SIZE_MAX) {
-        buf_put_be32(words, (uint32_t)word.size);
-        buf_put_bytes(words, word);
+    if (word.size <= ARG_SIZE_MAX) {
+        buf_put_be32(args, (uint32_t)word.size);
+        buf_put_bytes(args, word);
         return;
     }
     char more[64];
-    snprintf(more, sizeof(more), "... (%zu more bytes)", word.size - WORD_SIZE_MAX);
-    buf_put_be32(words, (uint32_t)(WORD_SIZE_MAX + strlen(more)));
-    buf_put(words, word.data, WORD_SIZE_MAX);
-    buf_put(words, more, strlen(more));
+    snprintf(more, sizeof(more), "... (%zu more bytes)", word.size - ARG_SIZE_MAX);
+    buf_put_be32(args, (uint32_t)(ARG_SIZE_MAX + strlen(more)));
+    buf_put(args, word.data, ARG_SIZE_MAX);
+    buf_put(args, more, strlen(more));
 }
 
 void slowlog_capture(struct invocation *in)
 {
     const struct options *options = in->clients->options;
-    struct buf *words = &in->call->slowlog_args;
+    struct buf *args = &in->call->slowlog_args;
 
     if (options->slowlog_slower_than_us == SLOW_NEVER || options->slowlog_max_len == 0) {
         return;
     }
-    for (uint32_t i = 0; i < MIN(in->argc, (uint32_t)WORDS_MAX); i++) {
-        if (i == WORDS_MAX - 1 && in->argc > WORDS_MAX) {
+    for (uint32_t i = 0; i < MIN(in->argc, (uint32_t)ARGS_MAX); i++) {
+        if (i == ARGS_MAX - 1 && in->argc > ARGS_MAX) {
             char more[64];
-            snprintf(more, sizeof(more), "... (%u more arguments)", in->argc - WORDS_MAX + 1);
-            put_word(words, bytes_of(more));
+            snprintf(more, sizeof(more), "... (%u more arguments)", in->argc - ARGS_MAX + 1);
+            put_arg(args, bytes_of(more));
         } else {
-            put_word(words, monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+            put_arg(args, monitor_is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
         }
     }
 }
@@ -73,7 +73,7 @@ static void drop_oldest(struct slowlog *log)
     ASSERT(log->count > 0);
     list_remove(&entry->link);
     log->count--;
-    buf_release(&entry->words);
+    buf_release(&entry->args);
     mem_free(entry);
 }
 
@@ -102,12 +102,12 @@ static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *
         entry = CONTAINER_OF(log->entries.prev, struct slowlog_entry, link);
         list_remove(&entry->link);
         log->count--;
-        buf_clear(&entry->words);
-        entry->words_count = 0;
+        buf_clear(&entry->args);
+        entry->args_count = 0;
         entry->address[0] = entry->name[0] = '\0';
     } else {
         entry = mem_alloc_zero(1, sizeof(*entry));
-        buf_init(&entry->words, (size_t)WORDS_MAX * (4 + WORD_SIZE_MAX + 64));
+        buf_init(&entry->args, (size_t)ARGS_MAX * (4 + ARG_SIZE_MAX + 64));
     }
     return entry;
 }
@@ -124,10 +124,10 @@ void slowlog_add(struct call *call, uint64_t us)
     entry->id = log->id_next++;
     entry->us = us;
     entry->unix_s = clients->now.wall_ms / 1000;
-    buf_put_bytes(&entry->words, buf_bytes(&call->slowlog_args));
-    for (struct reader r = reader_of(buf_bytes(&entry->words)); reader_left(&r) > 0;) {
+    buf_put_bytes(&entry->args, buf_bytes(&call->slowlog_args));
+    for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
         (void)reader_bytes(&r, reader_be32(&r));
-        entry->words_count++;
+        entry->args_count++;
     }
     if (call->session != NULL) {
         memcpy(entry->address, call->session->address, sizeof(entry->address));
@@ -144,8 +144,8 @@ static void reply_entry(struct reply *reply, const struct slowlog_entry *entry)
     reply_integer(reply, (int64_t)entry->id);
     reply_integer(reply, entry->unix_s);
     reply_integer(reply, (int64_t)entry->us);
-    reply_array(reply, entry->words_count);
-    for (struct reader r = reader_of(buf_bytes(&entry->words)); reader_left(&r) > 0;) {
+    reply_array(reply, entry->args_count);
+    for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
         uint32_t size = reader_be32(&r);
         reply_bulk(reply, reader_bytes(&r, size));
     }

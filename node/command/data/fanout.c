@@ -179,7 +179,7 @@ void fanout_fail(struct fanout *fanout, enum outcome outcome, const struct op_re
 }
 
 /* Start the writes, except in partitions where too few replicas reported their clocks. */
-static void on_stamped(struct call *call, const struct stamp_result *result)
+static void on_timestamp(struct call *call, const struct stamp_result *result)
 {
     struct fanout *fanout = call->fanout;
 
@@ -213,8 +213,8 @@ static void request_timestamp(struct call *call)
         keys[i] = fanout->parts[i].key;
     }
     const struct view *view = clients_view(call->clients);
-    const struct consistency_options *terms = &call->consistency;
-    unsigned w = terms->w != 0 ? terms->w : view->w;
+    const struct consistency_options *consistency = &call->consistency;
+    unsigned w = consistency->w != 0 ? consistency->w : view->w;
     fanout->timestamps_count++;
     operation_stamp(call,
                     &(struct stamp_query){
@@ -222,10 +222,10 @@ static void request_timestamp(struct call *call)
                         .count = fanout->parts_count,
                         .timeout_ms = call->consistency.timeout_ms,
                         .waited_ms = call->consistency.waited_ms,
-                        .one_round = terms->one_round,
-                        .few = terms->sloppy || w < view->r,
+                        .one_round = consistency->one_round,
+                        .few = consistency->sloppy || w < view->r,
                     },
-                    on_stamped);
+                    on_timestamp);
 }
 
 void fanout_pump_with_timestamp(struct call *call)

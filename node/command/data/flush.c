@@ -59,11 +59,11 @@ enum run run_flush(struct invocation *in)
     }
     /* Use at least majority quorums, whatever the database's options are, so that the flush covers
      * every write that a majority holds. */
-    struct consistency_options *terms = &in->call->consistency;
+    struct consistency_options *consistency = &in->call->consistency;
     unsigned majority = view->n / 2 + 1;
-    terms->one_round = terms->sloppy = false;
-    terms->r = (uint8_t)MAX(terms->r == 0 ? view->r : terms->r, majority);
-    terms->w = (uint8_t)MAX(terms->w == 0 ? view->w : terms->w, majority);
+    consistency->one_round = consistency->sloppy = false;
+    consistency->r = (uint8_t)MAX(consistency->r == 0 ? view->r : consistency->r, majority);
+    consistency->w = (uint8_t)MAX(consistency->w == 0 ? view->w : consistency->w, majority);
     fanout->parts_count = count;
     fanout->kind = OP_SET;
     fanout->try_all = true; /* Otherwise no retry might ever reach the last partitions. */

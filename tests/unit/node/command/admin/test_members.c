@@ -48,7 +48,7 @@ TEST(a_plan_changes_nothing)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    fake->change = (struct change_result){.problem = "nobody may ask for it"};
+    fake->change = (struct change_result){.problem = "the change is not allowed"};
     expect(fake, "RF.LEAVE n2 PLAN", "$9\r\ncopies:1\n\r\n");
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 plan", "$9\r\ncopies:1\n\r\n");
     expect(fake, "RF.REMOVE n9 PLAN", "-ERR n9: no member has this name\r\n");

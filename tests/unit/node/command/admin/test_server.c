@@ -648,15 +648,15 @@ TEST(key_counts_of_all_nodes_add_up)
         snprintf(line, sizeof(line), "SET k%u v%s", keys, keys % 3 == 0 ? " EX 100" : "");
         expect_of(fake, 1, line, "+OK\r\n");
         for (unsigned member = 0; member < FAKE_MEMBERS; member++) {
-            unsigned said[2] = {0, 0};
+            unsigned counts[2] = {0, 0};
             fake->view.self = (typeof(fake->view.self))member;
             const char *found = strstr(fake_ask(fake, 1, "INFO keyspace"), "db0:");
             ck_assert(found == NULL ||
-                      sscanf(found, "db0:keys=%u,expires=%u", &said[0], &said[1]) == 2);
-            ck_assert(found == NULL || said[0] > 0);
-            ck_assert_uint_le(said[1], said[0]);
-            sums[0] += said[0];
-            sums[1] += said[1];
+                      sscanf(found, "db0:keys=%u,expires=%u", &counts[0], &counts[1]) == 2);
+            ck_assert(found == NULL || counts[0] > 0);
+            ck_assert_uint_le(counts[1], counts[0]);
+            sums[0] += counts[0];
+            sums[1] += counts[1];
         }
         fake->view.self = 0;
         ck_assert_uint_eq(sums[0], keys);
