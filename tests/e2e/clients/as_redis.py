@@ -135,7 +135,7 @@ def values_travel_between_redis_and_ringfort(cluster, redis):
                 check_equal(other.call("GET", "travels"), value, "what has travelled")
         theirs.call("HSET", "hash", "a", "b")
         reply = ours.call("RESTORE", "hash", "0", theirs.call("DUMP", "hash"), "REPLACE")
-        check("takes strings only" in str(reply), f"RESTORE of a hash: {reply}")
+        check("accepts only strings" in str(reply), f"RESTORE of a hash: {reply}")
         reply = ours.call("RESTORE", "nosuch", "0", dump)
         check("one winner" in str(reply), f"RESTORE without REPLACE: {reply}")
         check_equal(ours.call("RESTORE", "travels", "60000", dump, "REPLACE"), "OK", "with a time")
