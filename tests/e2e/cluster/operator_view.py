@@ -77,7 +77,7 @@ def a_lost_quorum_shows_everywhere(cluster):
         check('\nringfort_alert{kind="member_down"} 2\n' in page(cluster[0], "/metrics")[1], "the metric counts members")
         for words in ([], ["--json"], ["--wait", "1"]):
             status, said = exit_of(verb(cluster[0], "status", *words))
-            check(status == 3 and "missing for 16 of" in said, f"status {words} ends with {status}: {said}")
+            check(status == 3 and "16 of 16 partitions have no quorum" in said, f"status {words} ends with {status}: {said}")
     finally:
         for node in cluster.nodes[1:]:
             os.kill(node.pid, signal.SIGCONT)

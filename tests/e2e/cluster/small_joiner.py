@@ -106,7 +106,7 @@ def it_takes_what_fits_and_serves_that(cluster):
     check("this node takes no further partitions: " in read_text(node.log), "its log says so")
     with node.connect() as connection:
         info = connection.info()
-        check_equal(info["disk_space_level"], "enough", "what it owns is written to as before")
+        check_equal(info["disk_space_level"], "ok", "what it owns is written to as before")
         check(int(info["disk_shortfall_bytes"]) > 0, "INFO says how much is missing")
         check_equal(connection.call("SET", "through", "n4"), "OK", "SET through n4")
     audit(node)
