@@ -32,7 +32,7 @@ static void on_phase(struct node *node, struct connection *connection, uint16_t 
     bool stops = (flags & SAYS_STOPPING) != 0;
     node->view_dirty = node->view_dirty || stops != member->stops;
     if (stops && !member->stops) {
-        clients_look(node->clients);
+        clients_on_member_down(node->clients);
     }
     member->stops = stops;
     quorum_set_stops(node->quorum, connection->member, stops);

@@ -28,7 +28,7 @@ static bool all_know(const struct node *node)
  * fetches the new map, and sends nothing more. */
 static bool all_have_gone_on(const struct node *node)
 {
-    return clients_gone_on(node->clients, node->now.ns - STOP_SILENT_MS * 1000000ULL) ||
+    return clients_are_redirected(node->clients, node->now.ns - STOP_SILENT_MS * 1000000ULL) ||
            node->now.ns - node->stop_ns >= STOP_SENDS_MS * 1000000ULL;
 }
 
@@ -64,12 +64,13 @@ void stop_begin(struct node *node)
 
 void stop_step(struct node *node)
 {
-    if (node->state != NODE_STOPPING || node->stop_sequence != 0 || !clients_idle(node->clients) ||
-        !quorum_idle(node->quorum) || !all_know(node) || is_publishing(node)) {
+    if (node->state != NODE_STOPPING || node->stop_sequence != 0 ||
+        !clients_are_idle(node->clients) || !quorum_idle(node->quorum) || !all_know(node) ||
+        is_publishing(node)) {
         return;
     }
     if (!all_have_gone_on(node)) {
-        clients_close_plain(node->clients, node->now);
+        clients_close_standalone(node->clients, node->now);
         return;
     }
     /* From here on node.c lets nothing in that could write behind the mark. */

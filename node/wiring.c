@@ -173,7 +173,7 @@ static void io_done(void *context, uint64_t token, const struct op_result *resul
 static void io_piece(void *context, uint64_t token, enum err err, struct bytes piece)
 {
     struct node *node = node_of(context);
-    clients_on_piece(node->clients, node->now, token, err, piece);
+    clients_on_chunk(node->clients, node->now, token, err, piece);
 }
 
 static void io_listed(void *context, uint64_t token, const struct list_result *result)

@@ -57,7 +57,7 @@ static redisContext *connect_reserved(const char *host, int port, const struct t
     struct sockaddr_in from = {.sin_family = AF_INET};
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
 
-    (void)inet_pton(AF_INET, CLIENTS_OWN_ADDRESS, &from.sin_addr);
+    (void)inet_pton(AF_INET, LOGIN_CLI_ADDRESS, &from.sin_addr);
     if (inet_pton(AF_INET, strcmp(host, "localhost") == 0 ? "127.0.0.1" : host, &to.sin_addr) !=
             1 ||
         ntohl(to.sin_addr.s_addr) >> 24 != IN_LOOPBACKNET) {

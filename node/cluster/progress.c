@@ -199,7 +199,7 @@ void progress_share_events(struct node *node)
     for (uint16_t i = 0; i < node->members_count; i++) {
         events |= i != node->self && node->members[i].live ? node->members[i].notify_events : 0;
     }
-    clients_share_events(node->clients, events);
+    clients_set_peer_notify_events(node->clients, events);
 }
 
 void topology_on_timer(struct node *node)

@@ -220,7 +220,7 @@ void clients_on_op(struct clients *clients, struct now now, uint64_t token,
     }
 }
 
-void clients_on_piece(struct clients *clients, struct now now, uint64_t token, enum err err,
+void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
                       struct bytes chunk)
 {
     enter(clients, now);
@@ -277,8 +277,8 @@ void clients_on_stamped(struct clients *clients, struct now now, uint64_t token,
     }
 }
 
-void clients_on_listeners(struct clients *clients, struct now now, uint64_t token,
-                          const uint64_t *counts)
+void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
+                                  const uint64_t *counts)
 {
     struct inflight_entry ended;
 
@@ -290,8 +290,8 @@ void clients_on_listeners(struct clients *clients, struct now now, uint64_t toke
 
 /* ---- Pub/sub ---- */
 
-uint64_t clients_listeners(const struct clients *clients, enum channel_kind kind,
-                           struct bytes channel)
+uint64_t clients_subscribers_count(const struct clients *clients, enum channel_kind kind,
+                                   struct bytes channel)
 {
     return pubsub_count(clients->pubsub, kind, channel);
 }
@@ -304,7 +304,7 @@ void clients_on_published(struct clients *clients, struct now now,
     leave(clients);
 }
 
-void clients_on_room(struct clients *clients, struct now now)
+void clients_on_peers_writable(struct clients *clients, struct now now)
 {
     if (sessions_first(clients, SESSIONS_PUBLISHING) != NULL) {
         enter(clients, now);
@@ -313,7 +313,7 @@ void clients_on_room(struct clients *clients, struct now now)
     }
 }
 
-void clients_share_events(struct clients *clients, uint32_t events)
+void clients_set_peer_notify_events(struct clients *clients, uint32_t events)
 {
     clients->peer_notify_events = events;
 }
@@ -368,7 +368,7 @@ unsigned clients_page(struct clients *clients, struct now now, struct bytes path
     return status;
 }
 
-void clients_look(struct clients *clients)
+void clients_on_member_down(struct clients *clients)
 {
     routing_check_soon(clients);
 }
@@ -385,7 +385,7 @@ void clients_drain(struct clients *clients, struct now now, bool was_serving)
     leave(clients);
 }
 
-void clients_close_plain(struct clients *clients, struct now now)
+void clients_close_standalone(struct clients *clients, struct now now)
 {
     enter(clients, now);
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
@@ -397,14 +397,14 @@ void clients_close_plain(struct clients *clients, struct now now)
     leave(clients);
 }
 
-bool clients_idle(const struct clients *clients)
+bool clients_are_idle(const struct clients *clients)
 {
     return admission_queued_count(clients) == 0 &&
            sessions_first(clients, SESSIONS_YIELDED) == NULL && calls_count(clients) == 0 &&
            inflight_count(clients) == 0 && output_is_empty(clients);
 }
 
-bool clients_gone_on(const struct clients *clients, uint64_t since_ns)
+bool clients_are_redirected(const struct clients *clients, uint64_t since_ns)
 {
     return routing_is_quiet(clients, since_ns);
 }

@@ -58,7 +58,7 @@ void clients_on_closed(struct clients *clients, struct now now, uint64_t client)
 void clients_on_op(struct clients *clients, struct now now, uint64_t token,
                    const struct op_result *result);
 /* Deliver a chunk of a large value that was read, or report the end of its replication. */
-void clients_on_piece(struct clients *clients, struct now now, uint64_t token, enum err err,
+void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
                       struct bytes chunk);
 /* Deliver the result of clients_io.list. */
 void clients_on_listed(struct clients *clients, struct now now, uint64_t token,
@@ -70,21 +70,21 @@ void clients_on_counted(struct clients *clients, struct now now, uint64_t token,
 void clients_on_stamped(struct clients *clients, struct now now, uint64_t token,
                         const struct stamp_result *result);
 /* Deliver the subscriber counts of the other nodes, one for each channel of the query. */
-void clients_on_listeners(struct clients *clients, struct now now, uint64_t token,
-                          const uint64_t *counts);
+void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
+                                  const uint64_t *counts);
 
 /* ---- Pub/sub ---- */
 
 /* Return the number of this node's subscribers of a channel. */
-uint64_t clients_listeners(const struct clients *clients, enum channel_kind kind,
-                           struct bytes channel);
+uint64_t clients_subscribers_count(const struct clients *clients, enum channel_kind kind,
+                                   struct bytes channel);
 /* Deliver a message that was published on another node. */
 void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message);
 /* Retry the blocked publishers, because clients_io.may_publish may now return true. */
-void clients_on_room(struct clients *clients, struct now now);
+void clients_on_peers_writable(struct clients *clients, struct now now);
 /* Set the keyspace events (enum notify_class) that other nodes need this node to publish. */
-void clients_share_events(struct clients *clients, uint32_t events);
+void clients_set_peer_notify_events(struct clients *clients, uint32_t events);
 /* Report that this replica has found an encoded key to be expired. */
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
 
@@ -99,7 +99,7 @@ void clients_on_timer(struct clients *clients, struct now now);
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out);
 /* Report that a member has failed or is stopping, so that cluster-mode clients are rerouted at
  * once. */
-void clients_look(struct clients *clients);
+void clients_on_member_down(struct clients *clients);
 
 /* ---- Graceful shutdown ---- */
 
@@ -108,9 +108,9 @@ void clients_look(struct clients *clients);
 void clients_drain(struct clients *clients, struct now now, bool was_serving);
 /* Close the standalone-mode connections after their replies. These clients cannot be redirected, so
  * they should not wait while the node redirects cluster-mode clients. */
-void clients_close_plain(struct clients *clients, struct now now);
+void clients_close_standalone(struct clients *clients, struct now now);
 /* Return true if no command is queued or in flight and every reply has been sent. */
-bool clients_idle(const struct clients *clients);
+bool clients_are_idle(const struct clients *clients);
 /* Return true if there are no cluster-mode clients, or none has needed a redirection since the
  * monotonic time `since_ns`. */
-bool clients_gone_on(const struct clients *clients, uint64_t since_ns);
+bool clients_are_redirected(const struct clients *clients, uint64_t since_ns);

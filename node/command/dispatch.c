@@ -176,8 +176,8 @@ static bool check_disk_space(struct invocation *in, const struct view *view)
     bool discarded = large_argument_was_discarded(in->session);
 
     if (view->room == ROOM_ENOUGH && discarded) {
-        reply_error(&in->reply, "MISCONF writes were refused while this value came: there was less "
-                                "than disk-reserve free; nothing was applied");
+        reply_error(&in->reply, "MISCONF free disk space fell below disk-reserve while this value "
+                                "was being received; nothing was applied");
         return false;
     }
     if (has_space(view->room, is_delete) || shell == NULL ||
@@ -442,8 +442,8 @@ void dispatch_resume(struct call *call)
     in.call = call;
     /* Without this check, each command on the key would wait for a full timeout in turn. */
     if (call->timed_out && clients->now.ns - call->arrived_ns >= timeout_ns) {
-        reply_error(&in.reply, "TRYAGAIN no quorum was found for the command before this one, in "
-                               "all the time that this one had; nothing was applied");
+        reply_error(&in.reply, "TRYAGAIN no quorum: this command timed out behind an earlier "
+                               "command on the same key; nothing was applied");
         reply_early(&in, call);
         return;
     }

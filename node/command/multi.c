@@ -88,7 +88,7 @@ static void queue(struct invocation *in, const struct command *command)
         transaction->failed = transaction->unsupported = true;
         reply_error(&in->reply,
                     "ERR transactions are not in Ringfort " RINGFORT_VERSION
-                    " yet and nothing of this one is done: send commands without MULTI, as with "
+                    " yet, and this one is discarded: send the commands without MULTI, as with "
                     "pipeline(transaction=False)");
         return;
     }

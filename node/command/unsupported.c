@@ -7,16 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Refusals of what is no command here: in Redis's words when Redis does not know it either, else
- * with the reason why it is missing. */
-
-/* Why commands of Redis 7.0 are missing; each of them is in one row. */
+/* The unsupported commands of Redis 7.0, by the feature that they need. Each name has a space on
+ * both sides. */
 static const struct {
-    const char *why, *names;
-} MISSING[] = {
-    {"it needs one winner among concurrent writers, which is",
+    const char *subject, *names;
+} UNSUPPORTED[] = {
+    {"atomic read-modify-write commands are",
      " append bitfield getdel getset setbit setnx setrange "},
-    {"changes of several keys at once are", " bitop copy move msetnx rename renamenx swapdb "},
+    {"atomic multi-key commands are", " bitop copy move msetnx rename renamenx swapdb "},
     {"transactions are", " discard exec multi unwatch watch "},
     {"scripts are", " eval eval_ro evalsha evalsha_ro fcall fcall_ro function script "},
     {"lists are",
@@ -39,44 +37,46 @@ static const struct {
     {"geo commands are", " geoadd geodist geohash geopos georadius georadius_ro georadiusbymember "
                          "georadiusbymember_ro geosearch geosearchstore "},
     {"HyperLogLogs are", " pfadd pfcount pfdebug pfmerge pfselftest "},
-    {"BITFIELD and its kin are", " bitfield_ro "},
-    {"lists, sets and sorted sets, which it sorts, are", " sort sort_ro "},
+    {"bit fields are", " bitfield_ro "},
+    {"the lists, sets and sorted sets that SORT needs are", " sort sort_ro "},
 };
 
-/* These will not come: nothing is "yet" about them. */
+/* Redis's replication commands, which do not apply to Ringfort. */
 static const char REPLICATION[] =
     " failover migrate psync replconf replicaof restore-asking slaveof sync ";
 
-/* Write why a command of Redis, with these words before it, is none here. Its name, or "name|sub",
- * is in lower case. */
-static void reply_missing(struct invocation *in, const char *what, struct bytes word,
-                          const char *name)
+/* Reply that a Redis command is unsupported. `kind` is "command" or "subcommand", `argument` is
+ * what the client sent, and `name` is the entry in REDIS_COMMANDS. */
+static void reply_unsupported(struct invocation *in, const char *kind, struct bytes argument,
+                              const char *name)
 {
-    char spaced[64];
+    char padded[64];
 
-    snprintf(spaced, sizeof(spaced), " %.*s ", (int)strcspn(name, "|"), name);
-    if (strstr(REPLICATION, spaced) != NULL) {
-        reply_error_printf(&in->reply,
-                           "ERR unknown %s '%.*s': no node is a replica of another, and there are "
-                           "no RDB files; 'ringfort join' adds a node, SCAN and DUMP copy keys",
-                           what, invocation_quoted_size(word, 128), (const char *)word.data);
+    snprintf(padded, sizeof(padded), " %.*s ", (int)strcspn(name, "|"), name);
+    if (strstr(REPLICATION, padded) != NULL) {
+        reply_error_printf(
+            &in->reply,
+            "ERR unknown %s '%.*s': Ringfort has no primary-replica replication and no RDB files; "
+            "use 'ringfort join' to add a node, or SCAN and DUMP to copy keys",
+            kind, invocation_quoted_size(argument, 128), (const char *)argument.data);
         return;
     }
-    const char *why = "it is"; /* The table lacks it; a test sees to that. */
-    for (size_t i = 0; i < ARRAY_COUNT(MISSING); i++) {
-        why = strstr(MISSING[i].names, spaced) != NULL ? MISSING[i].why : why;
+    const char *subject = "it is"; /* A test ensures that this default is never used. */
+    for (size_t i = 0; i < ARRAY_COUNT(UNSUPPORTED); i++) {
+        subject = strstr(UNSUPPORTED[i].names, padded) != NULL ? UNSUPPORTED[i].subject : subject;
     }
     reply_error_printf(
         &in->reply,
         "ERR unknown %s '%.*s': %s not in Ringfort %s yet, see docs/clients/redis-compatibility.md",
-        what, invocation_quoted_size(word, 128), (const char *)word.data, why, RINGFORT_VERSION);
+        kind, invocation_quoted_size(argument, 128), (const char *)argument.data, subject,
+        RINGFORT_VERSION);
 }
 
-/* The name of a command or subcommand of Redis as its tables have it; NULL: it has none. */
+/* Return the entry of REDIS_COMMANDS for a command or subcommand, or NULL. */
 static const char *redis_name(struct bytes name, struct bytes sub)
 {
     if (memchr(name.data, '|', name.size) != NULL) {
-        return NULL; /* "client|id" is how tables name it, not how it is called. */
+        return NULL; /* A client cannot call a subcommand as "client|id". */
     }
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
         if (command_is_named(REDIS_COMMANDS[i], name, sub)) {
@@ -89,15 +89,15 @@ static const char *redis_name(struct bytes name, struct bytes sub)
 void unsupported_command(struct invocation *in)
 {
     struct bytes name = in->argv[0];
-    const char *redis = redis_name(name, (struct bytes){NULL, 0});
+    const char *known = redis_name(name, (struct bytes){NULL, 0});
     char text[512];
 
-    if (redis != NULL && !login_is_authenticated(in->session)) {
+    if (known != NULL && !login_is_authenticated(in->session)) {
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return;
     }
-    if (redis != NULL) {
-        reply_missing(in, "command", name, redis);
+    if (known != NULL) {
+        reply_unsupported(in, "command", name, known);
         return;
     }
     size_t size = (size_t)snprintf(text, sizeof(text),
@@ -105,8 +105,8 @@ void unsupported_command(struct invocation *in)
                                    invocation_quoted_size(name, 128), (const char *)name.data);
     size_t args_size = 0;
     for (uint32_t i = 1; i < in->argc && args_size < 128; i++) {
-        size_t room = sizeof(text) - size - args_size;
-        args_size += (size_t)snprintf(text + size + args_size, room, "'%.*s' ",
+        size_t space = sizeof(text) - size - args_size;
+        args_size += (size_t)snprintf(text + size + args_size, space, "'%.*s' ",
                                       invocation_quoted_size(in->argv[i], 128 - args_size),
                                       (const char *)in->argv[i].data);
         ASSERT(size + args_size < sizeof(text));
@@ -117,10 +117,10 @@ void unsupported_command(struct invocation *in)
 void unsupported_subcommand(struct invocation *in, const struct command *container)
 {
     struct bytes sub = in->argv[1];
-    const char *redis = sub.size == 0 ? NULL : redis_name(in->argv[0], sub);
+    const char *known = sub.size == 0 ? NULL : redis_name(in->argv[0], sub);
 
-    if (redis != NULL) {
-        reply_missing(in, "subcommand", sub, redis);
+    if (known != NULL) {
+        reply_unsupported(in, "subcommand", sub, known);
         return;
     }
     reply_error_printf(&in->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",

@@ -172,7 +172,7 @@ void peers_set_live(struct node *node, uint16_t index)
     member->changed_ns = node->now.ns;
     node->view_dirty = node->topology.look = true;
     if (!live) {
-        clients_look(node->clients);
+        clients_on_member_down(node->clients);
     }
     node_log_change(node, live ? LOG_INFO : LOG_WARNING, "%s is %s", member->ring.name,
                     live                            ? "up"

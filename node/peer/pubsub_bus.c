@@ -233,7 +233,7 @@ void publish_go_on(struct node *node, struct connection *connection)
     connection->full_ns = 0;
     connection->stuck = false;
     (void)large_step(node);
-    clients_on_room(node->clients, node->now);
+    clients_on_peers_writable(node->clients, node->now);
 }
 
 void publish_on_closed(struct node *node, struct connection *connection)
@@ -274,7 +274,7 @@ void publish_on_timer(struct node *node, uint64_t late_ns)
     }
     if (gave_up) {
         (void)large_step(node);
-        clients_on_room(node->clients, node->now);
+        clients_on_peers_writable(node->clients, node->now);
     }
 }
 

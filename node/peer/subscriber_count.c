@@ -35,7 +35,7 @@ static void answer_due(struct node *node)
         item = item->next;
         if (asking->left == 0 || node->now.ns >= asking->until_ns) {
             list_remove(&asking->link);
-            clients_on_listeners(node->clients, node->now, asking->token, asking->counts);
+            clients_on_subscriber_counts(node->clients, node->now, asking->token, asking->counts);
             asking_free(asking);
             item = node->askings.next;
         }
@@ -125,7 +125,7 @@ static void tell_counts(struct node *node, struct connection *connection, uint64
     pack_array(&body, count);
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         struct bytes name = unpack_bin(in);
-        pack_u64(&body, clients_listeners(node->clients, (enum channel_kind)kind, name));
+        pack_u64(&body, clients_subscribers_count(node->clients, (enum channel_kind)kind, name));
     }
     if (!in->failed) {
         peers_send_request(node, connection, WIRE_LISTENERS, number, buf_bytes(&body));

@@ -14,8 +14,9 @@ static uint32_t first_set(uint32_t preferred, uint32_t otherwise)
 static bool check_quorum_size(struct reply *reply, const char *name, int64_t value, unsigned n)
 {
     if (value < 1 || value > n) {
-        reply_error_printf(reply, "ERR %s must be from 1 to %u, the copies of every key, not %lld",
-                           name, n, (long long)value);
+        reply_error_printf(reply,
+                           "ERR %s must be from 1 to %u (the replication factor N), not %lld", name,
+                           n, (long long)value);
         return false;
     }
     return true;
@@ -43,8 +44,8 @@ bool consistency_resolve(const struct session *session, const struct consistency
     }
     if (mode == REQUESTED_LINEARIZABLE && database_mode == CONSISTENCY_LINEARIZABLE && lowered) {
         reply_error_printf(reply,
-                           "ERR linearizable needs R >= %u and W >= %u in this database; a lower "
-                           "one is CONSISTENCY quorum",
+                           "ERR linearizable needs R >= %u and W >= %u in this database; use "
+                           "CONSISTENCY quorum for lower values",
                            database_r, database_w);
         return false;
     }
@@ -56,8 +57,8 @@ bool consistency_resolve(const struct session *session, const struct consistency
     bool one_round = mode == REQUESTED_DEFAULT ? database_mode == CONSISTENCY_QUORUM || lowered
                                                : mode == REQUESTED_QUORUM;
     if (request->sloppy == SLOPPY_YES && !one_round) {
-        reply_error(reply, "ERR SLOPPY yes needs CONSISTENCY quorum: a write that fallbacks "
-                           "acknowledged is not seen by the next read");
+        reply_error(reply, "ERR SLOPPY yes needs CONSISTENCY quorum: the next read may miss a "
+                           "write that fallback nodes acknowledged");
         return false;
     }
     *options = (struct consistency_options){

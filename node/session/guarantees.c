@@ -7,270 +7,287 @@
 
 #include <string.h>
 
-/* In a token a key is an actor, its flags and what it showed are a counter, and the floors are
- * those of actor 0. */
+/* A token is a set of dots. For a key, the actor is its hash and the counter packs its digest and
+ * flags. Actor 0 holds the other fields, under these counters. */
 enum {
     COUNTER_FLOOR = 1,
     COUNTER_FLOOR_WEAK = 2,
-    COUNTER_UNSHOWN = 3, /* Its timestamp is not 0: and unheld. */
-    COUNTER_EPOCH = 3,   /* And its number. */
+    COUNTER_EVICTED = 3, /* evicted_modified. A non-zero timestamp adds evicted_minority. */
+    COUNTER_EPOCH = 3,   /* Counters above this one are COUNTER_EPOCH + epoch. */
 };
 
-/* Where a key lies comes first, so that a clear knows which are its own. */
+/* A key's hash begins with its slot and database, so that a range tombstone can be matched. */
 enum { HASH_BITS = 42, DATABASE_BITS = 8 };
 
 _Static_assert(SLOTS_COUNT <= 1 << (64 - HASH_BITS - DATABASE_BITS), "bits of a slot");
 
-uint64_t seen_hash(struct bytes key)
+uint64_t guarantees_key_hash(struct bytes key)
 {
-    uint64_t place = (uint64_t)key_slot(key) << DATABASE_BITS | key_database(key);
+    uint64_t prefix = (uint64_t)key_slot(key) << DATABASE_BITS | key_database(key);
 
-    return place << HASH_BITS | MAX(hash_xxh3(key) >> (64 - HASH_BITS), (uint64_t)1);
+    return prefix << HASH_BITS | MAX(hash_xxh3(key) >> (64 - HASH_BITS), (uint64_t)1);
 }
 
-static bool is_cleared(uint64_t hash, struct bytes clear, uint32_t partitions_count)
+static bool is_in_range(uint64_t hash, struct bytes range, uint32_t partitions_count)
 {
-    uint64_t place = hash >> HASH_BITS;
-    uint16_t slot = (uint16_t)(place >> DATABASE_BITS);
-    uint8_t database = (uint8_t)place;
+    uint64_t prefix = hash >> HASH_BITS;
+    uint16_t slot = (uint16_t)(prefix >> DATABASE_BITS);
+    uint8_t database = (uint8_t)prefix;
 
     return slot_partition(slot, partitions_count) ==
-               slot_partition(key_slot(clear), partitions_count) &&
-           (key_database(clear) == KEY_DATABASE_ALL || key_database(clear) == database);
+               slot_partition(key_slot(range), partitions_count) &&
+           (key_database(range) == KEY_DATABASE_ALL || key_database(range) == database);
 }
 
-static uint32_t find(const struct seen *seen, uint64_t key)
+static uint32_t find(const struct guarantees *guarantees, uint64_t key)
 {
     uint32_t i = 0;
 
-    while (i < seen->count && seen->keys[i].key != key) {
+    while (i < guarantees->count && guarantees->keys[i].key != key) {
         i++;
     }
     return i;
 }
 
-uint16_t seen_shown(struct bytes value, int64_t expiry_ms)
+uint16_t guarantees_digest(struct bytes value, int64_t expiry_ms)
 {
     uint64_t hash = hash_xxh3(value) ^ ((uint64_t)expiry_ms * 0x9e3779b97f4a7c15U);
 
-    return (uint16_t)MAX(hash >> (64 - SHOWN_BITS), (uint64_t)1);
+    return (uint16_t)MAX(hash >> (64 - GUARANTEES_DIGEST_BITS), (uint64_t)1);
 }
 
-/* It can be found again: only few owners may have it, and then a later read would need them all. */
-static bool lasts(const struct seen_event *event)
+/* Return true if a later read can find this result again without querying all replicas. */
+static bool is_recoverable(const struct observation *observation)
 {
-    return event->settled || (event->what.flags & (SEEN_PLAIN | SEEN_HELD)) != 0;
+    return observation->on_all_replicas ||
+           (observation->version.flags & (OBSERVED_PLAIN | OBSERVED_MAJORITY)) != 0;
 }
 
-static enum seen_verdict judge_known(const struct seen_key *key, const struct seen_event *event)
+static enum read_action check_listed(const struct observed_version *key,
+                                     const struct observation *observation)
 {
-    const struct seen_key *what = &event->what;
+    const struct observed_version *version = &observation->version;
 
-    if ((what->flags & key->flags & SEEN_GONE) != 0) {
-        return SEEN_ENOUGH;
+    if ((version->flags & key->flags & OBSERVED_ABSENT) != 0) {
+        return READ_ACCEPT;
     }
-    if (what->timestamp < key->timestamp && !event->all) {
-        return SEEN_OLDER;
+    if (version->timestamp < key->timestamp && !observation->queried_all) {
+        return READ_ONE_MORE;
     }
-    /* Also where it is newer: two counts of a key without value have timestamps of their own. */
-    bool same = key->shown != 0 && key->shown == what->shown;
-    if (same && key->timestamp == what->timestamp) {
-        return SEEN_ENOUGH;
+    /* A newer timestamp is no proof: increments of a missing key get their own timestamps. */
+    bool same = key->digest != 0 && key->digest == version->digest;
+    if (same && key->timestamp == version->timestamp) {
+        return READ_ACCEPT;
     }
-    bool ends = (key->flags & SEEN_PLAIN) != 0 && !event->valueless;
-    if (!same && !ends && !event->all) {
-        bool held = (key->flags & SEEN_HELD) != 0;
-        if (!held || !event->most) {
-            return held ? SEEN_UNSURE : SEEN_UNHELD;
+    bool replaces = (key->flags & OBSERVED_PLAIN) != 0 && !observation->increments_only;
+    if (!same && !replaces && !observation->queried_all) {
+        bool on_majority = (key->flags & OBSERVED_MAJORITY) != 0;
+        if (!on_majority || !observation->queried_half) {
+            return on_majority ? READ_HALF_AND_REPAIR : READ_ALL_AND_REPAIR;
         }
     }
-    return lasts(event) ? SEEN_ENOUGH : SEEN_UNSURE;
+    return is_recoverable(observation) ? READ_ACCEPT : READ_HALF_AND_REPAIR;
 }
 
-static enum seen_verdict judge_other(const struct seen *seen, const struct seen_event *event)
+static enum read_action check_unlisted(const struct guarantees *guarantees,
+                                       const struct observation *observation)
 {
-    bool weak = (event->what.flags & SEEN_WEAK) != 0;
-    uint64_t floor = weak ? seen->floor : seen->floor_weak;
-    bool older = event->what.timestamp < floor || (event->valueless && floor > 0);
+    bool weak = (observation->version.flags & OBSERVED_WEAK) != 0;
+    uint64_t floor = weak ? guarantees->floor : guarantees->floor_weak;
+    bool older =
+        observation->version.timestamp < floor || (observation->increments_only && floor > 0);
 
-    if (!event->all && (older || (weak && event->epoch < seen->epoch))) {
-        return SEEN_UNKNOWN;
+    if (!observation->queried_all && (older || (weak && observation->epoch < guarantees->epoch))) {
+        return READ_ALL;
     }
-    if (!event->all && seen->unheld) {
-        return SEEN_UNHELD;
+    if (!observation->queried_all && guarantees->evicted_minority) {
+        return READ_ALL_AND_REPAIR;
     }
-    return lasts(event) && (!seen->unshown || event->most) ? SEEN_ENOUGH : SEEN_UNSURE;
+    return is_recoverable(observation) &&
+                   (!guarantees->evicted_modified || observation->queried_half)
+               ? READ_ACCEPT
+               : READ_HALF_AND_REPAIR;
 }
 
-enum seen_verdict seen_judge(const struct seen *seen, const struct seen_event *event)
+enum read_action guarantees_check_read(const struct guarantees *guarantees,
+                                       const struct observation *observation)
 {
-    uint32_t at = find(seen, event->what.key);
-    const struct seen_key *key = at < seen->count ? seen->keys + at : NULL;
-    bool weak = (event->what.flags & SEEN_WEAK) != 0;
-    bool weak_before = key != NULL ? (key->flags & SEEN_WEAK) != 0 : seen->floor_weak > 0;
+    uint32_t at = find(guarantees, observation->version.key);
+    const struct observed_version *key = at < guarantees->count ? guarantees->keys + at : NULL;
+    bool weak = (observation->version.flags & OBSERVED_WEAK) != 0;
+    bool was_weak = key != NULL ? (key->flags & OBSERVED_WEAK) != 0 : guarantees->floor_weak > 0;
 
-    if (MUTANT(session_guarantee_off) || (!weak && !weak_before)) {
-        return SEEN_ENOUGH;
+    if (MUTANT(session_guarantee_off) || (!weak && !was_weak)) {
+        return READ_ACCEPT;
     }
-    enum seen_verdict verdict = key != NULL ? judge_known(key, event) : judge_other(seen, event);
-    return verdict >= SEEN_UNSURE && MUTANT(session_counts_unchecked) ? SEEN_ENOUGH : verdict;
+    enum read_action action =
+        key != NULL ? check_listed(key, observation) : check_unlisted(guarantees, observation);
+    return action >= READ_HALF_AND_REPAIR && MUTANT(session_counts_unchecked) ? READ_ACCEPT
+                                                                              : action;
 }
 
-static void take_out(struct seen *seen, uint32_t at)
+static void remove_at(struct guarantees *guarantees, uint32_t at)
 {
-    ASSERT(at < seen->count);
-    seen->count--;
-    memmove(seen->keys + at, seen->keys + at + 1, sizeof(seen->keys[0]) * (seen->count - at));
+    ASSERT(at < guarantees->count);
+    guarantees->count--;
+    memmove(guarantees->keys + at, guarantees->keys + at + 1,
+            sizeof(guarantees->keys[0]) * (guarantees->count - at));
 }
 
-/* What is left out of the table. */
-static void leave_out(struct seen *seen, const struct seen_key *key)
+/* Account for a key that is evicted from the table. */
+static void raise_floors(struct guarantees *guarantees, const struct observed_version *key)
 {
-    seen->floor = MAX(seen->floor, key->timestamp);
-    if ((key->flags & SEEN_WEAK) != 0) {
-        seen->floor_weak = MAX(seen->floor_weak, key->timestamp);
+    guarantees->floor = MAX(guarantees->floor, key->timestamp);
+    if ((key->flags & OBSERVED_WEAK) != 0) {
+        guarantees->floor_weak = MAX(guarantees->floor_weak, key->timestamp);
     }
-    seen->unshown = seen->unshown || (key->flags & SEEN_PLAIN) == 0;
-    seen->unheld = seen->unheld || (key->flags & (SEEN_PLAIN | SEEN_HELD)) == 0;
+    guarantees->evicted_modified =
+        guarantees->evicted_modified || (key->flags & OBSERVED_PLAIN) == 0;
+    guarantees->evicted_minority =
+        guarantees->evicted_minority || (key->flags & (OBSERVED_PLAIN | OBSERVED_MAJORITY)) == 0;
 }
 
-void seen_note(struct seen *seen, const struct seen_event *event)
+void guarantees_record(struct guarantees *guarantees, const struct observation *observation)
 {
-    struct seen_key key = event->what;
-    uint32_t at = find(seen, key.key);
+    struct observed_version key = observation->version;
+    uint32_t at = find(guarantees, key.key);
 
-    if (at < seen->count) {
-        const struct seen_key *before = seen->keys + at;
+    if (at < guarantees->count) {
+        const struct observed_version *before = guarantees->keys + at;
         if (before->timestamp > key.timestamp) {
-            key = *before; /* An answer that came late. */
-        } else if (before->timestamp == key.timestamp && before->shown == key.shown &&
-                   key.shown != 0) {
-            key.flags |= before->flags & (SEEN_PLAIN | SEEN_HELD);
+            key = *before; /* The result arrived after a newer one. */
+        } else if (before->timestamp == key.timestamp && before->digest == key.digest &&
+                   key.digest != 0) {
+            key.flags |= before->flags & (OBSERVED_PLAIN | OBSERVED_MAJORITY);
         }
-        take_out(seen, at);
+        remove_at(guarantees, at);
     }
-    if (key.timestamp == 0 || (event->settled && key.timestamp == event->what.timestamp)) {
-        seen->epoch = MAX(seen->epoch, event->epoch);
+    if (key.timestamp == 0 ||
+        (observation->on_all_replicas && key.timestamp == observation->version.timestamp)) {
+        guarantees->epoch = MAX(guarantees->epoch, observation->epoch);
         return;
     }
-    if (seen->count == SEEN_KEYS_MAX) {
-        leave_out(seen, seen->keys);
-        take_out(seen, 0);
+    if (guarantees->count == GUARANTEES_KEYS_MAX) {
+        raise_floors(guarantees, guarantees->keys);
+        remove_at(guarantees, 0);
     }
-    seen->keys[seen->count++] = key;
+    guarantees->keys[guarantees->count++] = key;
 }
 
-void seen_note_clear(struct seen *seen, struct bytes clear, uint32_t partitions_count,
-                     uint64_t timestamp)
+void guarantees_record_range_delete(struct guarantees *guarantees, struct bytes range,
+                                    uint32_t partitions_count, uint64_t timestamp)
 {
-    for (uint32_t i = seen->count; i > 0; i--) {
-        const struct seen_key *key = seen->keys + i - 1;
-        if (key->timestamp < timestamp && is_cleared(key->key, clear, partitions_count)) {
-            take_out(seen, i - 1);
+    for (uint32_t i = guarantees->count; i > 0; i--) {
+        const struct observed_version *key = guarantees->keys + i - 1;
+        if (key->timestamp < timestamp && is_in_range(key->key, range, partitions_count)) {
+            remove_at(guarantees, i - 1);
         }
     }
-    seen->floor = MAX(seen->floor, timestamp);
+    guarantees->floor = MAX(guarantees->floor, timestamp);
 }
 
-enum seen_asks seen_asks(const struct seen *seen, uint64_t key, bool weak, uint64_t epoch)
+enum query_scope guarantees_query_scope(const struct guarantees *guarantees, uint64_t key,
+                                        bool weak, uint64_t epoch)
 {
-    uint32_t at = find(seen, key);
+    uint32_t at = find(guarantees, key);
 
     if (MUTANT(session_guarantee_off)) {
-        return SEEN_ASKS_NOBODY;
+        return QUERY_DEFAULT;
     }
-    if (weak && epoch < seen->epoch) {
-        return SEEN_ASKS_ALL;
+    if (weak && epoch < guarantees->epoch) {
+        return QUERY_ALL;
     }
-    if (at == seen->count) {
-        return (weak ? seen->floor : seen->floor_weak) > 0 ? SEEN_ASKS_ALL : SEEN_ASKS_NOBODY;
+    if (at == guarantees->count) {
+        return (weak ? guarantees->floor : guarantees->floor_weak) > 0 ? QUERY_ALL : QUERY_DEFAULT;
     }
-    uint8_t flags = seen->keys[at].flags;
-    return !weak && (flags & SEEN_WEAK) == 0 ? SEEN_ASKS_NOBODY
-           : (flags & SEEN_HELD) != 0        ? SEEN_ASKS_MOST
-                                             : SEEN_ASKS_ALL;
+    uint8_t flags = guarantees->keys[at].flags;
+    return !weak && (flags & OBSERVED_WEAK) == 0 ? QUERY_DEFAULT
+           : (flags & OBSERVED_MAJORITY) != 0    ? QUERY_HALF
+                                                 : QUERY_ALL;
 }
 
-uint64_t seen_newest(const struct seen *seen)
+uint64_t guarantees_newest(const struct guarantees *guarantees)
 {
-    uint64_t newest = MAX(seen->floor, seen->floor_weak);
+    uint64_t newest = MAX(guarantees->floor, guarantees->floor_weak);
 
-    for (uint32_t i = 0; i < seen->count; i++) {
-        newest = MAX(newest, seen->keys[i].timestamp);
+    for (uint32_t i = 0; i < guarantees->count; i++) {
+        newest = MAX(newest, guarantees->keys[i].timestamp);
     }
     return newest;
 }
 
 /* ---- Tokens ---- */
 
-static struct causal_token_binding bind(struct causal_token_binding cluster)
+static struct causal_token_binding session_binding(struct causal_token_binding cluster)
 {
-    cluster.key = BYTES_LITERAL("session"); /* No stored key is that short. */
+    cluster.key = BYTES_LITERAL("session"); /* No encoded key is this short. */
     return cluster;
 }
 
-void seen_encode(const struct seen *seen, struct causal_token_binding cluster, struct arena *arena,
-                 struct buf *out)
+void guarantees_encode(const struct guarantees *guarantees, struct causal_token_binding cluster,
+                       struct arena *arena, struct buf *out)
 {
-    struct causal_token_binding binding = bind(cluster);
-    struct seen_dot dots[SEEN_KEYS_MAX + 4];
-    uint64_t newest = MAX(seen_newest(seen), (uint64_t)1);
+    struct causal_token_binding binding = session_binding(cluster);
+    struct seen_dot dots[GUARANTEES_KEYS_MAX + 4];
+    uint64_t newest = MAX(guarantees_newest(guarantees), (uint64_t)1);
     uint32_t count = 0;
 
-    if (seen->floor > 0) {
-        dots[count++] = (struct seen_dot){{0, COUNTER_FLOOR}, seen->floor};
+    if (guarantees->floor > 0) {
+        dots[count++] = (struct seen_dot){{0, COUNTER_FLOOR}, guarantees->floor};
     }
-    if (seen->floor_weak > 0) {
-        dots[count++] = (struct seen_dot){{0, COUNTER_FLOOR_WEAK}, seen->floor_weak};
+    if (guarantees->floor_weak > 0) {
+        dots[count++] = (struct seen_dot){{0, COUNTER_FLOOR_WEAK}, guarantees->floor_weak};
     }
-    if (seen->unshown) {
-        dots[count++] = (struct seen_dot){{0, COUNTER_UNSHOWN}, seen->unheld ? newest : 0};
+    if (guarantees->evicted_modified) {
+        dots[count++] =
+            (struct seen_dot){{0, COUNTER_EVICTED}, guarantees->evicted_minority ? newest : 0};
     }
-    if (seen->epoch > 0) {
-        uint64_t epoch = MIN(seen->epoch, CLOCK_COUNTER_MAX - COUNTER_EPOCH);
+    if (guarantees->epoch > 0) {
+        uint64_t epoch = MIN(guarantees->epoch, CLOCK_COUNTER_MAX - COUNTER_EPOCH);
         dots[count++] = (struct seen_dot){{0, COUNTER_EPOCH + epoch}, newest};
     }
-    for (uint32_t i = 0; i < seen->count; i++) {
-        const struct seen_key *key = seen->keys + i;
-        uint64_t what = key->flags | ((uint64_t)key->shown << SEEN_FLAG_BITS);
-        dots[count++] = (struct seen_dot){{key->key, 1 + what}, key->timestamp};
+    for (uint32_t i = 0; i < guarantees->count; i++) {
+        const struct observed_version *key = guarantees->keys + i;
+        uint64_t packed = key->flags | ((uint64_t)key->digest << OBSERVED_FLAG_BITS);
+        dots[count++] = (struct seen_dot){{key->key, 1 + packed}, key->timestamp};
     }
     causal_token_encode(&binding, dots, count, arena, out);
 }
 
-/* Add one dot of a token to `seen`. Return false for a dot that seen_encode cannot have written. */
-static bool take_dot(struct seen *seen, struct seen_dot item)
+/* Add one dot of a token. Return false for a dot that guarantees_encode cannot have written. */
+static bool decode_dot(struct guarantees *guarantees, struct seen_dot item)
 {
     uint64_t key = item.dot.actor, counter = item.dot.counter;
 
     if (key != 0) {
-        uint64_t shown = (counter - 1) >> SEEN_FLAG_BITS;
-        uint8_t flags = (uint8_t)((counter - 1) & ((1U << SEEN_FLAG_BITS) - 1));
-        if (shown > UINT16_MAX || item.timestamp == 0 || seen->count == SEEN_KEYS_MAX ||
-            find(seen, key) < seen->count) {
+        uint64_t digest = (counter - 1) >> OBSERVED_FLAG_BITS;
+        uint8_t flags = (uint8_t)((counter - 1) & ((1U << OBSERVED_FLAG_BITS) - 1));
+        if (digest > UINT16_MAX || item.timestamp == 0 ||
+            guarantees->count == GUARANTEES_KEYS_MAX || find(guarantees, key) < guarantees->count) {
             return false;
         }
-        seen->keys[seen->count++] = (struct seen_key){key, item.timestamp, (uint16_t)shown, flags};
+        guarantees->keys[guarantees->count++] =
+            (struct observed_version){key, item.timestamp, (uint16_t)digest, flags};
     } else if (counter > COUNTER_EPOCH) {
-        if (seen->epoch != 0) {
+        if (guarantees->epoch != 0) {
             return false;
         }
-        seen->epoch = counter - COUNTER_EPOCH;
-    } else if (counter == COUNTER_UNSHOWN) {
-        seen->unshown = true;
-        seen->unheld = item.timestamp != 0;
+        guarantees->epoch = counter - COUNTER_EPOCH;
+    } else if (counter == COUNTER_EVICTED) {
+        guarantees->evicted_modified = true;
+        guarantees->evicted_minority = item.timestamp != 0;
     } else {
-        *(counter == COUNTER_FLOOR ? &seen->floor : &seen->floor_weak) = item.timestamp;
+        *(counter == COUNTER_FLOOR ? &guarantees->floor : &guarantees->floor_weak) = item.timestamp;
     }
     return true;
 }
 
-/* The order of keys comes back as that of their hashes, which is as good as any. */
-enum causal_token_result seen_decode(struct causal_token_binding cluster, struct bytes token,
-                                     struct arena *arena, struct seen *seen)
+/* The keys come back in hash order, so their order of use is lost. */
+enum causal_token_result guarantees_decode(struct causal_token_binding cluster, struct bytes token,
+                                           struct arena *arena, struct guarantees *guarantees)
 {
-    struct causal_token_binding binding = bind(cluster);
-    struct seen found = {.count = 0};
+    struct causal_token_binding binding = session_binding(cluster);
+    struct guarantees found = {.count = 0};
     struct seen_dot *dots = NULL;
     uint32_t count = 0;
 
@@ -279,10 +296,10 @@ enum causal_token_result seen_decode(struct causal_token_binding cluster, struct
         return result;
     }
     for (uint32_t i = 0; i < count; i++) {
-        if (!take_dot(&found, dots[i])) {
+        if (!decode_dot(&found, dots[i])) {
             return CAUSAL_TOKEN_MALFORMED;
         }
     }
-    *seen = found;
+    *guarantees = found;
     return CAUSAL_TOKEN_OK;
 }

@@ -1,89 +1,110 @@
-/* node/session/guarantees.h - read your writes, and monotonic reads, whatever R is.
+/* node/session/guarantees.h - session guarantees: read-your-writes and monotonic reads at any R.
  *
- * Terry et al., Session guarantees for weakly consistent replicated data (PDIS 1994). A client that
- * has asked for it (RF.SESSION) has the newest timestamp remembered that it has written or read of
- * each key, until every owner is known to hold it. A read that brings an older one is made again
- * with one more owner. Of SEEN_KEYS_MAX keys at most: what is left out raises a *floor*, and reads
- * of other keys that bring less than it ask all owners. So does a node that knows only owners of an
- * older epoch than some key was forgotten in: one of these may have missed it. The whole
- * fits a token (node/resp/causal_token.h), with which the client goes on at any other node. Pure.
+ * Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994), section 3.
  *
- * Counts and expiries have the timestamp of the value that they change. So a digest of what was
- * shown is remembered too: a read that shows anything else may lack some, and has to ask so many
- * owners that one of them holds what was seen. Those are most, as long as most hold it: so a read
- * shows no count before that is so. Only what the session itself has written with a low W can be on
- * fewer, and takes all. */
+ * A session (RF.SESSION) remembers the newest timestamp that it has read or written for each key,
+ * until all replicas are known to have that version. A read that returns an older timestamp is
+ * repeated with one more replica.
+ *
+ * The table holds GUARANTEES_KEYS_MAX keys. An evicted key raises a floor, and a read of an
+ * unlisted key that is older than the floor queries all replicas. A node whose epoch is older than
+ * the epoch in which a key was dropped also queries all replicas, because a former replica may have
+ * missed the key.
+ *
+ * Increments and TTL updates keep the timestamp of the value that they change, so the session also
+ * remembers a digest of the value. A read with another digest may be missing increments, and must
+ * query enough replicas to include one that has them. That is half of the replicas if a majority
+ * holds the version, so a read returns a counter only after a majority holds it. A counter that the
+ * session itself wrote with a low W needs all replicas.
+ *
+ * The state fits into a token (node/resp/causal_token.h), so a client can continue on any node.
+ * Pure.
+ */
 #pragma once
 
 #include "node/resp/causal_token.h"
 
-enum { SEEN_KEYS_MAX = 32, SHOWN_BITS = 16 };
+enum { GUARANTEES_KEYS_MAX = 32, GUARANTEES_DIGEST_BITS = 16 };
 
+/* Flags of an observed version. Their values are part of the token format. */
 enum {
-    /* Linearizable operations see what such operations have done without help: only what was done
-     * otherwise, with less than overlapping quorums, is required of them. */
-    SEEN_WEAK = 1,
-    SEEN_GONE = 2,  /* There was no value: none is as new. */
-    SEEN_PLAIN = 4, /* Written at once: a value that is not older cannot show less. */
-    SEEN_HELD = 8,  /* By most owners, all of it. */
-    SEEN_FLAG_BITS = 4,
+    /* The operation was not linearizable. Between linearizable operations no check is needed. */
+    OBSERVED_WEAK = 1,
+    OBSERVED_ABSENT = 2, /* The key had no value. */
+    OBSERVED_PLAIN = 4,  /* No increment or TTL update applies, so the timestamp identifies it. */
+    OBSERVED_MAJORITY =
+        8, /* A majority of the replicas holds the version with all its increments. */
+    OBSERVED_FLAG_BITS = 4,
 };
 
-struct seen_key {
-    uint64_t key; /* A hash. */
+struct observed_version {
+    uint64_t key; /* guarantees_key_hash */
     uint64_t timestamp;
-    uint16_t shown; /* A digest, see seen_shown; 0: not known. */
+    uint16_t digest; /* guarantees_digest, or 0 if the value is unknown. */
     uint8_t flags;
 };
 
-struct seen {
-    struct seen_key keys[SEEN_KEYS_MAX]; /* Longest untouched first. */
+/* The state of one session. A zeroed struct is a new session. */
+struct guarantees {
+    struct observed_version keys[GUARANTEES_KEYS_MAX]; /* Least recently used first. */
     uint32_t count;
-    uint64_t floor, floor_weak;
-    uint64_t epoch; /* All owners held what was forgotten, as of this one at most. */
-    bool unshown;   /* Keys were left out of which more than the timestamp counts; */
-    bool unheld;    /* and perhaps only few owners hold that. */
+    uint64_t floor;        /* The newest timestamp of any evicted key. */
+    uint64_t floor_weak;   /* The newest timestamp of any evicted key with OBSERVED_WEAK. */
+    uint64_t epoch;        /* The newest epoch in which a key was dropped as fully replicated. */
+    bool evicted_modified; /* An evicted key was not OBSERVED_PLAIN. */
+    bool evicted_minority; /* An evicted key was neither OBSERVED_PLAIN nor OBSERVED_MAJORITY. */
 };
 
-/* What an operation has shown. */
-struct seen_event {
-    struct seen_key what;
-    bool settled;   /* All owners are known to hold it, or what replaced it. */
-    bool valueless; /* Counts alone: whatever their timestamp, a value can be lacking. */
-    bool most, all; /* So many owners were asked that they know what most hold, what any does. */
-    uint64_t epoch; /* The newest that the node knows that was asked. */
+/* The result of one operation. */
+struct observation {
+    struct observed_version version;
+    bool on_all_replicas; /* All replicas hold the version or a newer one. */
+    bool increments_only; /* The result has no base value, so a value of any age may be missing. */
+    bool queried_half;    /* R was large enough to overlap every majority. */
+    bool queried_all;     /* R was N. */
+    uint64_t epoch;       /* The newest epoch that this node knows. */
 };
 
-enum seen_verdict {
-    SEEN_ENOUGH,
-    SEEN_OLDER,   /* Than what was seen of this key: ask one more owner. */
-    SEEN_UNKNOWN, /* Ask all. */
-    SEEN_UNSURE,  /* As many as know what most hold, and let most hold what they say. */
-    SEEN_UNHELD,  /* The same of all. */
+/* What a read must do before its result may be returned. */
+enum read_action {
+    READ_ACCEPT,
+    READ_ONE_MORE, /* Repeat with one more replica. */
+    READ_ALL,      /* Repeat with all replicas. */
+    /* Repeat with half of the replicas, or all, and write the result back to a majority. */
+    READ_HALF_AND_REPAIR,
+    READ_ALL_AND_REPAIR,
 };
 
-/* Whom an operation has to ask that goes on from the value it finds, as INCR does, so as not to go
- * on from less than was seen. */
-enum seen_asks { SEEN_ASKS_NOBODY, SEEN_ASKS_MOST, SEEN_ASKS_ALL };
+/* How many replicas a read-modify-write must query to build on all that the session has seen. */
+enum query_scope { QUERY_DEFAULT, QUERY_HALF, QUERY_ALL };
 
-uint64_t seen_hash(struct bytes key);
-/* What `shown` is of a value. */
-uint16_t seen_shown(struct bytes value, int64_t expiry_ms);
-/* May a read show this? */
-enum seen_verdict seen_judge(const struct seen *seen, const struct seen_event *event);
-void seen_note(struct seen *seen, const struct seen_event *event);
-/* `clear` (key_encode_clear) has deleted the keys that its database and partition had then. */
-void seen_note_clear(struct seen *seen, struct bytes clear, uint32_t partitions_count,
-                     uint64_t timestamp);
-/* `weak`: it is no linearizable one. */
-enum seen_asks seen_asks(const struct seen *seen, uint64_t key, bool weak, uint64_t epoch);
-/* The highest timestamp that was seen, 0: none. */
-uint64_t seen_newest(const struct seen *seen);
+/* Return the non-zero identifier of an encoded key. */
+uint64_t guarantees_key_hash(struct bytes key);
+/* Return the non-zero digest of a value and its expiry time (Unix ms, or 0). */
+uint16_t guarantees_digest(struct bytes value, int64_t expiry_ms);
 
-/* `cluster` names the cluster and its secret; its key is not used. */
-void seen_encode(const struct seen *seen, struct causal_token_binding cluster, struct arena *arena,
-                 struct buf *out);
-/* `seen` is untouched on failure. */
-MUST_CHECK enum causal_token_result seen_decode(struct causal_token_binding cluster,
-                                                struct bytes token, struct arena *arena,
-                                                struct seen *seen);
+/* Decide whether the result of a read may be returned to the session. */
+enum read_action guarantees_check_read(const struct guarantees *guarantees,
+                                       const struct observation *observation);
+/* Return the scope for a read-modify-write of the key with this hash. `weak` is set unless the
+ * operation is linearizable, and `epoch` is the newest epoch that this node knows. */
+enum query_scope guarantees_query_scope(const struct guarantees *guarantees, uint64_t key,
+                                        bool weak, uint64_t epoch);
+/* Record a result that is returned to the session. */
+void guarantees_record(struct guarantees *guarantees, const struct observation *observation);
+/* Record a range tombstone written at `timestamp`. `range` is its encoded key. */
+void guarantees_record_range_delete(struct guarantees *guarantees, struct bytes range,
+                                    uint32_t partitions_count, uint64_t timestamp);
+/* Return the newest timestamp that the session remembers, or 0. */
+uint64_t guarantees_newest(const struct guarantees *guarantees);
+
+/* Append the session's token, of at most CAUSAL_TOKEN_SIZE_MAX bytes, to `out`. cluster.key is
+ * ignored. `arena` is for temporary data. */
+void guarantees_encode(const struct guarantees *guarantees, struct causal_token_binding cluster,
+                       struct arena *arena, struct buf *out);
+/* Restore a session from a token. Return the errors of causal_token_decode, or
+ * CAUSAL_TOKEN_MALFORMED for contents that no session can produce. `guarantees` is unchanged on
+ * failure. */
+MUST_CHECK enum causal_token_result guarantees_decode(struct causal_token_binding cluster,
+                                                      struct bytes token, struct arena *arena,
+                                                      struct guarantees *guarantees);

@@ -7,25 +7,20 @@
 
 #include <string.h>
 
-/* RF.SESSION: a client sees its own writes and never less than it has seen, at any node and any R.
- */
-
-/* An operation of such a connection in flight. */
-struct guard {
-    struct op op;   /* A read can be made again: it borrows nothing but its key. */
-    uint16_t shown; /* Of what a SET writes. */
+struct guarded_op {
+    struct op op; /* A copy, to repeat a read. Only its key is valid among the borrowed fields. */
+    uint16_t digest; /* The digest of the value that a SET writes. */
     uint8_t key[];
 };
 
-/* So many owners know all that most of them hold. */
-static unsigned most_of(unsigned n)
+/* Return the smallest number of replicas that overlaps every majority. */
+static unsigned half_of(unsigned n)
 {
     return n - n / 2;
 }
 
-/* How many owners an operation must ask that goes on from what it finds, so as not to go on from
- * less than was seen. 0: as many as it wants. */
-static unsigned guard_asks(const struct call *call, const struct op *op)
+/* Return how many replicas a read-modify-write must query, or 0 if any number will do. */
+static unsigned replicas_to_query(const struct call *call, const struct op *op)
 {
     const struct view *view = clients_view(call->clients);
     unsigned n = view->n;
@@ -33,105 +28,108 @@ static unsigned guard_asks(const struct call *call, const struct op *op)
     if (MUTANT(session_queries_all)) {
         return n;
     }
-    switch (seen_asks(call->session->guarantees, seen_hash(op->key), op->one_round,
-                      view->newest_epoch)) {
-    case SEEN_ASKS_ALL:
+    switch (guarantees_query_scope(call->session->guarantees, guarantees_key_hash(op->key),
+                                   op->one_round, view->newest_epoch)) {
+    case QUERY_ALL:
         return n;
-    case SEEN_ASKS_MOST:
-        return most_of(n);
-    case SEEN_ASKS_NOBODY:
+    case QUERY_HALF:
+        return half_of(n);
+    case QUERY_DEFAULT:
         break;
     }
-    /* What others have written as well, if that takes no more owners than the write itself. */
+    /* Also overlap the writes of other clients, if that needs no more replicas than W. */
     return op->w > n / 2 && !op->sloppy ? n + 1 - op->w : 0;
 }
 
-/* What there is to remember. A read that is made again is as weak as the first one. */
-static struct seen_event event_of(const struct call *call, const struct guard *guard,
-                                  const struct op_result *result)
+/* A repeated read counts as weak if the first attempt was weak. */
+static struct observation observation_of(const struct call *call, const struct guarded_op *guarded,
+                                         const struct op_result *result)
 {
-    const struct op *op = &guard->op;
+    const struct op *op = &guarded->op;
     const struct view *view = clients_view(call->clients);
     bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
-    bool looks = reads || (op->kind == OP_TOUCH && result->removed == 0); /* Nothing is written. */
-    bool gone = looks ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;
-    bool shows = !gone && (op->kind == OP_GET || op->kind == OP_INCREMENT);
-    bool plain = looks ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
-    /* A node of an older version does not say it: who has waited for W owners need not hear it. */
-    bool held = (result->held || (reads && !op->one_round)) && op->w > view->n / 2;
+    bool only_reads = reads || (op->kind == OP_TOUCH && result->removed == 0);
+    bool absent = only_reads ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;
+    bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
+    bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
+    /* A linearizable read has waited for W replicas, even if an older node does not report that. */
+    bool on_majority = (result->held || (reads && !op->one_round)) && op->w > view->n / 2;
     bool weak = op->one_round || call->consistency.one_round;
 
-    return (struct seen_event){
-        .what = {.key = seen_hash(op->key),
-                 .timestamp = result->timestamp,
-                 .shown = shows ? seen_shown(result->value, result->expiry_ms) : guard->shown,
-                 .flags = (uint8_t)((weak ? SEEN_WEAK : 0U) | (gone ? SEEN_GONE : 0U) |
-                                    (plain ? SEEN_PLAIN : 0U) | (held ? SEEN_HELD : 0U))},
-        .settled = looks && result->settled,
-        .valueless = looks && result->valueless,
-        .most = op->r >= most_of(view->n),
-        .all = op->r >= view->n,
+    return (struct observation){
+        .version = {.key = guarantees_key_hash(op->key),
+                    .timestamp = result->timestamp,
+                    .digest = has_value ? guarantees_digest(result->value, result->expiry_ms)
+                                        : guarded->digest,
+                    .flags =
+                        (uint8_t)((weak ? OBSERVED_WEAK : 0U) | (absent ? OBSERVED_ABSENT : 0U) |
+                                  (plain ? OBSERVED_PLAIN : 0U) |
+                                  (on_majority ? OBSERVED_MAJORITY : 0U))},
+        .on_all_replicas = only_reads && result->settled,
+        .increments_only = only_reads && result->valueless,
+        .queried_half = op->r >= half_of(view->n),
+        .queried_all = op->r >= view->n,
         .epoch = view->newest_epoch,
     };
 }
 
-/* The read again, so that the session sees no less than before, now and later. */
-static void read_again(const struct call *call, struct op *op, enum seen_verdict verdict)
+static void widen_read(const struct call *call, struct op *op, enum read_action action)
 {
     unsigned n = clients_view(call->clients)->n;
 
-    op->r = (uint8_t)(verdict == SEEN_OLDER    ? op->r + 1U
-                      : verdict == SEEN_UNSURE ? MAX(op->r, most_of(n))
-                                               : n);
-    if (verdict >= SEEN_UNSURE) {
+    op->r = (uint8_t)(action == READ_ONE_MORE          ? op->r + 1U
+                      : action == READ_HALF_AND_REPAIR ? MAX(op->r, half_of(n))
+                                                       : n);
+    if (action >= READ_HALF_AND_REPAIR) {
         op->w = (uint8_t)MAX(op->w, n / 2 + 1);
         op->one_round = false;
     }
 }
 
-struct guard *guarantees_op_begin(const struct call *call, struct op *op)
+struct guarded_op *guarantees_op_begin(const struct call *call, struct op *op)
 {
     if (call->session == NULL || call->session->guarantees == NULL || op->kind == OP_EXPLAIN) {
         return NULL;
     }
-    struct guard *guard = mem_alloc_zero(1, sizeof(*guard) + op->key.size);
-    guard->op = *op;
-    guard->shown = op->kind == OP_SET ? seen_shown(op->value, op->expiry_ms) : 0;
-    memcpy(guard->key, op->key.data, op->key.size);
-    guard->op.key = (struct bytes){guard->key, op->key.size};
+    struct guarded_op *guarded = mem_alloc_zero(1, sizeof(*guarded) + op->key.size);
+    guarded->op = *op;
+    guarded->digest = op->kind == OP_SET ? guarantees_digest(op->value, op->expiry_ms) : 0;
+    memcpy(guarded->key, op->key.data, op->key.size);
+    guarded->op.key = (struct bytes){guarded->key, op->key.size};
 
     bool modifies = op->kind == OP_TOUCH || op->kind == OP_INCREMENT ||
                     (op->kind == OP_SET && (op->want_old || op->keep_expiry));
-    unsigned replicas = modifies ? guard_asks(call, op) : 0;
+    unsigned replicas = modifies ? replicas_to_query(call, op) : 0;
     if (replicas > op->r || (replicas > 0 && op->one_round)) {
         op->r = (uint8_t)MAX(replicas, op->r);
         op->one_round = op->sloppy = false; /* A one-round write has no query phase. */
     }
-    return guard;
+    return guarded;
 }
 
-bool guarantees_op_accept(const struct guard *guard, const struct call *call,
+bool guarantees_op_accept(const struct guarded_op *guarded, const struct call *call,
                           const struct op_result *result, struct op *retry)
 {
-    struct seen *seen = call->session == NULL ? NULL : call->session->guarantees;
-    const struct op *op = &guard->op;
+    struct guarantees *guarantees = call->session == NULL ? NULL : call->session->guarantees;
+    const struct op *op = &guarded->op;
 
-    if (seen == NULL || result->outcome != OUTCOME_DONE) {
+    if (guarantees == NULL || result->outcome != OUTCOME_DONE) {
         return true;
     }
-    struct seen_event event = event_of(call, guard, result);
+    struct observation observation = observation_of(call, guarded, result);
     bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
-    enum seen_verdict verdict = reads ? seen_judge(seen, &event) : SEEN_ENOUGH;
-    if (verdict != SEEN_ENOUGH) {
+    enum read_action action = reads ? guarantees_check_read(guarantees, &observation) : READ_ACCEPT;
+    if (action != READ_ACCEPT) {
         *retry = *op;
-        read_again(call, retry, verdict);
+        widen_read(call, retry, action);
         return false;
     }
     if (key_is_clear(op->key)) {
         const struct place *place = clients_view(call->clients)->place;
-        seen_note_clear(seen, op->key, place->partitions_count, result->timestamp);
+        guarantees_record_range_delete(guarantees, op->key, place->partitions_count,
+                                       result->timestamp);
     } else {
-        seen_note(seen, &event);
+        guarantees_record(guarantees, &observation);
     }
     return true;
 }

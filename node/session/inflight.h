@@ -17,8 +17,8 @@ struct inflight_entry {
         /* An operation on one key. The pointers are owned and may be NULL. */
         struct {
             bool is_lookup; /* The result counts as a keyspace hit or miss. */
-            struct guard *guarded;
-            struct notice *event;
+            struct guarded_op *guarded;
+            struct keyspace_event *event;
             struct coalesce_group *group;
         } op;
         /* The callback of any other query. */

@@ -6,10 +6,11 @@
 
 #include <string.h>
 
-struct notice {
+/* The parts of an operation that determine its events. */
+struct keyspace_event {
     enum op_kind kind;
     bool expires, one_round, is_float;
-    bool asks; /* SET ... GET: it reads first. */
+    bool returns_old; /* SET with the GET option. */
     uint8_t touch;
     uint8_t database;
     size_t size;
@@ -18,134 +19,138 @@ struct notice {
 
 enum { CHANNEL_SLACK = 64 };
 
-static uint32_t notice_events(const struct clients *clients)
+static uint32_t enabled_classes(const struct clients *clients)
 {
     return clients->options->notify_events | clients->peer_notify_events;
 }
 
-static void tell_one(struct clients *clients, struct bytes channel, struct bytes message)
+static void publish_message(struct clients *clients, struct bytes channel, struct bytes message)
 {
     pubsub_publish(
         clients, NULL,
         &(struct publication){.kind = CHANNEL_NAME, .channel = channel, .message = message});
 }
 
-/* __keyspace@0__:key event, and __keyevent@0__:event key. */
-static void tell(struct clients *clients, enum notify_class class, const char *event,
-                 uint8_t database, struct bytes key)
+/* Publish `name` on __keyspace@<db>__:<key>, and the key on __keyevent@<db>__:<name>. */
+static void publish(struct clients *clients, enum notify_class class, const char *name,
+                    uint8_t database, struct bytes key)
 {
-    uint32_t wanted = notice_events(clients);
+    uint32_t enabled = enabled_classes(clients);
     struct buf channel;
 
-    if ((wanted & class) == 0) {
+    if ((enabled & class) == 0) {
         return;
     }
     buf_init(&channel, key.size + CHANNEL_SLACK);
-    if ((wanted & NOTIFY_KEYSPACE) != 0) {
+    if ((enabled & NOTIFY_KEYSPACE) != 0) {
         buf_printf(&channel, "__keyspace@%u__:", database);
         buf_put_bytes(&channel, key);
-        tell_one(clients, buf_bytes(&channel), bytes_of(event));
+        publish_message(clients, buf_bytes(&channel), bytes_of(name));
         buf_clear(&channel);
     }
-    if ((wanted & NOTIFY_KEYEVENT) != 0) {
-        buf_printf(&channel, "__keyevent@%u__:%s", database, event);
-        tell_one(clients, buf_bytes(&channel), key);
+    if ((enabled & NOTIFY_KEYEVENT) != 0) {
+        buf_printf(&channel, "__keyevent@%u__:%s", database, name);
+        publish_message(clients, buf_bytes(&channel), key);
     }
     buf_release(&channel);
 }
 
-/* Commands that name no key, as FLUSHALL, tell nothing of the keys that they find. */
-static struct notice *notice_new(const struct call *call, const struct op *op)
+/* A command without key arguments, such as FLUSHALL, publishes nothing. */
+static struct keyspace_event *event_new(const struct call *call, const struct op *op)
 {
-    uint32_t wanted = notice_events(call->clients);
+    uint32_t enabled = enabled_classes(call->clients);
     struct key_parts parts;
 
-    if ((wanted & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) == 0 || call->command->first == 0 ||
+    if ((enabled & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) == 0 || call->command->first == 0 ||
         key_decode(op->key, &parts) != OK) {
         return NULL;
     }
-    struct notice *notice = mem_alloc_zero(1, sizeof(*notice) + parts.user.size);
-    notice->kind = op->kind;
-    notice->expires = op->expiry_ms != 0;
-    notice->one_round = op->one_round;
-    notice->is_float = op->is_float;
-    notice->asks = op->kind == OP_SET && op->want_old;
-    notice->touch = op->touch;
-    notice->database = parts.database;
-    notice->size = parts.user.size;
+    struct keyspace_event *event = mem_alloc_zero(1, sizeof(*event) + parts.user.size);
+    event->kind = op->kind;
+    event->expires = op->expiry_ms != 0;
+    event->one_round = op->one_round;
+    event->is_float = op->is_float;
+    event->returns_old = op->kind == OP_SET && op->want_old;
+    event->touch = op->touch;
+    event->database = parts.database;
+    event->size = parts.user.size;
     if (parts.user.size > 0) {
-        memcpy(notice->key, parts.user.data, parts.user.size);
+        memcpy(event->key, parts.user.data, parts.user.size);
     }
-    return notice;
+    return event;
 }
 
-struct notice *keyspace_events_begin(const struct call *call, struct op *op)
+struct keyspace_event *keyspace_events_begin(const struct call *call, struct op *op)
 {
-    struct notice *notice = notice_new(call, op);
+    struct keyspace_event *event = event_new(call, op);
 
-    if ((notice_events(call->clients) & NOTIFY_NEW) != 0 && op->kind == OP_SET && !op->one_round) {
+    if ((enabled_classes(call->clients) & NOTIFY_NEW) != 0 && op->kind == OP_SET &&
+        !op->one_round) {
         op->want_old = true;
     }
-    return notice;
+    return event;
 }
 
-static void tell_set(struct call *call, const struct notice *notice, bool found, struct bytes key)
+static void publish_set(struct call *call, const struct keyspace_event *event, bool found,
+                        struct bytes key)
 {
     struct clients *clients = call->clients;
 
-    if (notice->kind == OP_SET && !notice->one_round && !found) {
-        tell(clients, NOTIFY_NEW, "new", notice->database, key);
+    if (event->kind == OP_SET && !event->one_round && !found) {
+        publish(clients, NOTIFY_NEW, "new", event->database, key);
     }
     if ((call->command->traits & COMMAND_RESTORE) != 0) {
-        tell(clients, NOTIFY_GENERIC, "restore", notice->database, key);
+        publish(clients, NOTIFY_GENERIC, "restore", event->database, key);
         return;
     }
-    tell(clients, NOTIFY_STRING, "set", notice->database, key);
-    if (notice->expires) {
-        tell(clients, NOTIFY_GENERIC, "expire", notice->database, key);
+    publish(clients, NOTIFY_STRING, "set", event->database, key);
+    if (event->expires) {
+        publish(clients, NOTIFY_GENERIC, "expire", event->database, key);
     }
 }
 
-static void tell_done(struct call *call, const struct notice *notice,
-                      const struct op_result *result, struct bytes key)
+static void publish_result(struct call *call, const struct keyspace_event *event,
+                           const struct op_result *result, struct bytes key)
 {
     struct clients *clients = call->clients;
-    uint8_t database = notice->database;
-    bool reads = (notice->kind == OP_GET && !call->writes) || notice->asks ||
+    uint8_t database = event->database;
+    bool reads = (event->kind == OP_GET && !call->writes) || event->returns_old ||
                  (call->command->traits & COMMAND_LOOKUP) != 0;
 
+    /* As in Redis, subcommands such as MEMORY USAGE report no miss. */
     if (reads && !result->found && strchr(call->command->name, '|') == NULL) {
-        tell(clients, NOTIFY_MISS, "keymiss", database, key); /* MEMORY USAGE misses in silence. */
+        publish(clients, NOTIFY_MISS, "keymiss", database, key);
     }
-    switch (notice->kind) {
+    switch (event->kind) {
     case OP_SET:
     case OP_CAUSAL_SET:
-        tell_set(call, notice, result->found, key);
+        publish_set(call, event, result->found, key);
         return;
     case OP_DEL:
-        if (result->found || notice->one_round) { /* One round does not see what was there. */
-            tell(clients, NOTIFY_GENERIC, "del", database, key);
+        if (result->found ||
+            event->one_round) { /* A one-round delete cannot know whether the key existed. */
+            publish(clients, NOTIFY_GENERIC, "del", database, key);
         }
         return;
     case OP_CAUSAL_DEL:
         if (result->removed > 0) {
-            tell(clients, NOTIFY_GENERIC, "del", database, key);
+            publish(clients, NOTIFY_GENERIC, "del", database, key);
         }
         return;
     case OP_TOUCH:
         if (result->removed > 0) {
-            tell(clients, NOTIFY_GENERIC,
-                 (notice->touch & TOUCH_ENDS) != 0      ? "del"
-                 : (notice->touch & TOUCH_PERSIST) != 0 ? "persist"
-                                                        : "expire",
-                 database, key);
+            publish(clients, NOTIFY_GENERIC,
+                    (event->touch & TOUCH_ENDS) != 0      ? "del"
+                    : (event->touch & TOUCH_PERSIST) != 0 ? "persist"
+                                                          : "expire",
+                    database, key);
         }
         return;
     case OP_INCREMENT:
         if (!result->found) {
-            tell(clients, NOTIFY_NEW, "new", database, key);
+            publish(clients, NOTIFY_NEW, "new", database, key);
         }
-        tell(clients, NOTIFY_STRING, notice->is_float ? "incrbyfloat" : "incrby", database, key);
+        publish(clients, NOTIFY_STRING, event->is_float ? "incrbyfloat" : "incrby", database, key);
         return;
     case OP_GET:
     case OP_CAUSAL_GET:
@@ -156,26 +161,27 @@ static void tell_done(struct call *call, const struct notice *notice,
     }
 }
 
-void keyspace_events_end(struct notice *notice, struct call *call, const struct op_result *result)
+void keyspace_events_end(struct keyspace_event *event, struct call *call,
+                         const struct op_result *result)
 {
-    if (notice == NULL) {
+    if (event == NULL) {
         return;
     }
     if (result->outcome == OUTCOME_DONE) {
-        tell_done(call, notice, result, (struct bytes){notice->key, notice->size});
+        publish_result(call, event, result, (struct bytes){event->key, event->size});
     }
-    mem_free(notice);
+    mem_free(event);
 }
 
 void keyspace_events_on_expired(struct clients *clients, struct bytes key)
 {
     struct key_parts parts;
 
-    if ((notice_events(clients) & NOTIFY_EXPIRED) == 0 || key_decode(key, &parts) != OK) {
+    if ((enabled_classes(clients) & NOTIFY_EXPIRED) == 0 || key_decode(key, &parts) != OK) {
         return;
     }
     const struct view *view = clients_view(clients);
     if (view->place != NULL && slot_map_primary(view, parts.slot) == view->self) {
-        tell(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
+        publish(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
     }
 }

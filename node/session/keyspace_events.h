@@ -10,10 +10,11 @@
 /* Prepare an operation before it starts, setting op->want_old if the "new" event needs it. Return
  * the state for keyspace_events_end, or NULL if there is nothing to publish. An operation that is
  * abandoned frees the state with mem_free. */
-struct notice *keyspace_events_begin(const struct call *call, struct op *op);
+struct keyspace_event *keyspace_events_begin(const struct call *call, struct op *op);
 /* Publish the events of an operation that has ended, and free `event`, which may be NULL. No reply
  * may be half written. */
-void keyspace_events_end(struct notice *event, struct call *call, const struct op_result *result);
+void keyspace_events_end(struct keyspace_event *event, struct call *call,
+                         const struct op_result *result);
 /* Publish "expired" for an encoded key if this node is the primary of its slot. Every replica sees
  * the expiry, so the event appears once as long as the nodes agree on the primary. */
 void keyspace_events_on_expired(struct clients *clients, struct bytes key);

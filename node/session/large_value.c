@@ -7,36 +7,36 @@
 #include "node/session/pubsub.h"
 #include "quorum/large_value.h"
 
-#include <stdio.h>
 #include <string.h>
 
-enum large_state { LARGE_PUTTING, LARGE_SPREADING, LARGE_GATHERING, LARGE_STREAMING };
+enum large_state { LARGE_STORING, LARGE_REPLICATING, LARGE_ASSEMBLING, LARGE_STREAMING };
 
-static const uint64_t WAIT_NS = 20 * 1000 * 1000, GIVE_UP_NS = 10ULL * 1000 * 1000 * 1000;
-/* For all of them while the node stops, which has 10 s (SERVER_STOP_MS). */
-static const uint64_t STOP_WAIT_NS = 4ULL * 1000 * 1000 * 1000;
+static const uint64_t RETRY_NS = 20 * 1000 * 1000, CHUNK_TIMEOUT_NS = 10ULL * 1000 * 1000 * 1000;
+/* The time for all values together at shutdown, which may take 10 s in total. */
+static const uint64_t DRAIN_NS = 4ULL * 1000 * 1000 * 1000;
 
-struct large {
+struct large_value {
     struct list link;
     uint64_t token;
     struct call *call;
     uint32_t part;
     enum large_state state;
     struct arena arena;
-    struct blob_ref *used; /* All that it names, which stay as long as it does. */
-    uint32_t used_count;
-    struct blob_ref ref; /* The one that is written or read now. */
-    uint32_t next;       /* The piece that comes next. */
-    bool waits;          /* For that piece. */
-    uint64_t at_ns;      /* When it may be asked for, or put. */
-    uint64_t give_up_ns;
+    struct blob_ref
+        *pinned; /* References whose chunks are protected from GC until this struct is freed. */
+    uint32_t pinned_count;
+    struct blob_ref ref; /* The value that is being written or read. */
+    uint32_t next_chunk;
+    bool reading;           /* A read of `next_chunk` is in flight. */
+    uint64_t next_chunk_ns; /* When `next_chunk` may be stored or requested. */
+    uint64_t timeout_ns;
     uint64_t memory;
-    struct op op;            /* To be started once all is spread. */
-    struct op_result result; /* GATHERING: to be handed on with values instead of references. */
+    struct op op;            /* The write to submit after replication. */
+    struct op_result result; /* ASSEMBLING: the result whose references are replaced by values. */
     struct version *siblings;
-    uint32_t sibling; /* The one that is being read; siblings_count: the value itself. */
-    uint8_t *data;    /* Of the value that is being read; */
-    uint64_t end;     /* up to here it is wanted. */
+    uint32_t sibling; /* The sibling being read; siblings_count stands for result.value. */
+    uint8_t *data;    /* The buffer of the value being read. */
+    uint64_t end;     /* The offset up to which the handler needs that value. */
 };
 
 struct large_values {
@@ -56,77 +56,79 @@ void large_value_init(struct clients *clients)
     clients->large_values = values;
 }
 
-static struct large *large_new(struct call *call, uint32_t part, enum large_state state)
+static struct large_value *value_new(struct call *call, uint32_t part, enum large_state state)
 {
     struct clients *clients = call->clients;
-    struct large *large = mem_alloc_zero(1, sizeof(*large));
+    struct large_value *value = mem_alloc_zero(1, sizeof(*value));
 
-    large->token = ++clients->large_values->last_token;
-    large->call = call;
-    large->part = part;
-    large->state = state;
-    large->at_ns = clients->now.ns;
-    large->give_up_ns = clients->now.ns + GIVE_UP_NS;
-    arena_init(&large->arena, 1024);
-    list_push_back(&clients->large_values->list, &large->link);
-    call->pending++; /* As if an operation was in flight. */
+    value->token = ++clients->large_values->last_token;
+    value->call = call;
+    value->part = part;
+    value->state = state;
+    value->next_chunk_ns = clients->now.ns;
+    value->timeout_ns = clients->now.ns + CHUNK_TIMEOUT_NS;
+    arena_init(&value->arena, 1024);
+    list_push_back(&clients->large_values->list, &value->link);
+    call->pending++; /* The call must not finish meanwhile. */
     clients->large_values->deadline_ns = 0;
-    return large;
+    return value;
 }
 
-/* The call goes on without it. */
-static struct call *large_end(struct large *large)
+/* Remove the value from the list and from its call, and return the call. */
+static struct call *value_detach(struct large_value *value)
 {
-    list_remove(&large->link);
-    large->call->pending--;
-    return large->call;
+    list_remove(&value->link);
+    value->call->pending--;
+    return value->call;
 }
 
-static void large_free(struct clients *clients, struct large *large)
+static void value_free(struct clients *clients, struct large_value *value)
 {
-    bool wrote = large->state == LARGE_SPREADING;
+    bool is_written = value->state == LARGE_REPLICATING;
 
-    for (uint32_t i = 0; i < large->used_count; i++) {
-        quorum_blob_leave(clients_quorum(clients), clients->now, &large->used[i], wrote);
+    for (uint32_t i = 0; i < value->pinned_count; i++) {
+        quorum_blob_leave(clients_quorum(clients), clients->now, &value->pinned[i], is_written);
     }
-    clients->large_values->memory -= large->memory;
-    arena_release(&large->arena);
-    mem_free(large);
+    clients->large_values->memory -= value->memory;
+    arena_release(&value->arena);
+    mem_free(value);
 }
 
 void large_value_release(struct clients *clients)
 {
     while (!list_empty(&clients->large_values->list)) {
-        struct large *large = CONTAINER_OF(clients->large_values->list.next, struct large, link);
-        struct call *call = large_end(large);
+        struct large_value *value =
+            CONTAINER_OF(clients->large_values->list.next, struct large_value, link);
+        struct call *call = value_detach(value);
         if (call->pending == 0) {
             call_free(call);
         }
-        large_free(clients, large);
+        value_free(clients, value);
     }
     mem_free(clients->large_values);
 }
 
-/* Memory for values in one piece is bounded for all connections together. */
-static bool take_memory(struct clients *clients, struct large *large, uint64_t size)
+/* Count a value that is held as a whole. Return false if that exceeds the limit for all sessions.
+ */
+static bool reserve_memory(struct clients *clients, struct large_value *value, uint64_t size)
 {
     if (clients->large_values->memory + size > clients->options->client_output_max_bytes) {
         return false;
     }
     clients->large_values->memory += size;
-    large->memory += size;
+    value->memory += size;
     return true;
 }
 
-static void use_ref(struct clients *clients, struct large *large, const struct blob_ref *ref)
+static void pin(struct clients *clients, struct large_value *value, const struct blob_ref *ref)
 {
-    struct blob_ref *used = ARENA_ARRAY(&large->arena, struct blob_ref, large->used_count + 1);
+    struct blob_ref *pinned = ARENA_ARRAY(&value->arena, struct blob_ref, value->pinned_count + 1);
 
-    if (large->used_count > 0) {
-        memcpy(used, large->used, large->used_count * sizeof(*used));
+    if (value->pinned_count > 0) {
+        memcpy(pinned, value->pinned, value->pinned_count * sizeof(*pinned));
     }
-    used[large->used_count++] = *ref;
-    large->used = used;
+    pinned[value->pinned_count++] = *ref;
+    value->pinned = pinned;
     quorum_blob_use(clients_quorum(clients), clients->now, ref);
 }
 
@@ -140,69 +142,70 @@ size_t large_value_session_memory(const struct session *session)
     uint64_t size = 0;
 
     LIST_FOR (link, &session->clients->large_values->list) {
-        const struct large *large = CONTAINER_OF(link, struct large, link);
-        size += large->call->session == session ? large->memory : 0;
+        const struct large_value *value = CONTAINER_OF(link, struct large_value, link);
+        size += value->call->session == session ? value->memory : 0;
     }
     return (size_t)size;
 }
 
-/* -- Writing. */
+/* ---- Writing ---- */
 
-static void copy_op(struct large *large, const struct op *op)
+static void copy_op(struct large_value *value, const struct op *op)
 {
-    large->op = *op;
-    large->op.key = arena_copy_bytes(&large->arena, op->key);
-    large->op.value = arena_copy_bytes(&large->arena, op->value);
-    large->op.context =
-        arena_copy(&large->arena, op->context, op->context_count * sizeof(struct seen_dot));
+    value->op = *op;
+    value->op.key = arena_copy_bytes(&value->arena, op->key);
+    value->op.value = arena_copy_bytes(&value->arena, op->value);
+    value->op.context =
+        arena_copy(&value->arena, op->context, op->context_count * sizeof(struct seen_dot));
 }
 
-/* All W owners need has been fetched: what is written now is small. */
-static void begin_op(struct clients *clients, struct large *large)
+/* Submit the write with a reference as its value, now that W replicas have the chunks. */
+static void submit_reference(struct clients *clients, struct large_value *value)
 {
     uint8_t ref[BLOB_REF_SIZE];
-    struct op op = large->op;
+    struct op op = value->op;
 
-    blob_ref_encode(&large->ref, ref);
+    blob_ref_encode(&value->ref, ref);
     op.value = (struct bytes){ref, sizeof(ref)};
     op.large = true;
-    op.sloppy = false; /* Fallbacks keep no large values. */
-    operation_submit(large_end(large), large->part, &op);
-    large_free(clients, large);
+    op.sloppy = false; /* Fallback nodes do not store large values. */
+    operation_submit(value_detach(value), value->part, &op);
+    value_free(clients, value);
 }
 
-static void spread(struct clients *clients, struct large *large)
+static void replicate(struct clients *clients, struct large_value *value)
 {
-    large->state = LARGE_SPREADING;
-    large->at_ns = UINT64_MAX;
-    quorum_blob_spread(clients_quorum(clients), clients->now, &large->ref, large->op.w,
-                       large->token);
+    value->state = LARGE_REPLICATING;
+    value->next_chunk_ns = UINT64_MAX;
+    quorum_blob_spread(clients_quorum(clients), clients->now, &value->ref, value->op.w,
+                       value->token);
 }
 
-static void refuse(struct call *call, uint32_t part, const struct op *op, enum outcome outcome)
+static void fail_write(struct call *call, uint32_t part, const struct op *op, enum outcome outcome)
 {
     struct op_result result = {.outcome = outcome, .slot = key_slot(op->key)};
 
     call->on_op(call, part, &result);
 }
 
-static void put_some(struct clients *clients, struct large *large)
+static void store_chunks(struct clients *clients, struct large_value *value)
 {
     uint64_t end = 0;
 
     if (!quorum_blob_has_room(clients_quorum(clients))) {
-        refuse(large_end(large), large->part, &large->op, OUTCOME_NO_ROOM);
-        large_free(clients, large);
+        fail_write(value_detach(value), value->part, &value->op, OUTCOME_NO_ROOM);
+        value_free(clients, value);
         return;
     }
-    while (end < large->ref.size && large->at_ns <= clients->now.ns) {
-        uint64_t begin = (uint64_t)large->next++ * large->ref.piece_size;
-        end = MIN(begin + large->ref.piece_size, large->ref.size);
-        struct bytes piece = {large->op.value.data + begin, (size_t)(end - begin)};
-        large->at_ns = quorum_blob_put(clients_quorum(clients), clients->now, &large->ref, piece);
+    while (end < value->ref.size && value->next_chunk_ns <= clients->now.ns) {
+        uint64_t begin = (uint64_t)value->next_chunk++ * value->ref.piece_size;
+        end = MIN(begin + value->ref.piece_size, value->ref.size);
+        struct bytes chunk = {value->op.value.data + begin, (size_t)(end - begin)};
+        value->next_chunk_ns =
+            quorum_blob_put(clients_quorum(clients), clients->now, &value->ref, chunk);
     }
-    if (end == large->ref.size) {
-        spread(clients, large);
+    if (end == value->ref.size) {
+        replicate(clients, value);
     }
 }
 
@@ -216,138 +219,140 @@ bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
         (!op->large && op->value.size < clients->options->large_value_bytes)) {
         return false;
     }
-    call->value_bytes = UINT32_MAX; /* Or less: it is large. */
-    if (op->large) {                /* Its pieces have come before it. */
-        struct large *large = large_new(call, part, LARGE_SPREADING);
-        bool is_ref = blob_ref_decode(op->value, &large->ref);
+    call->value_bytes = UINT32_MAX; /* Any size above the threshold has the same effect. */
+    if (op->large) {                /* large_argument.c has already stored the chunks. */
+        struct large_value *value = value_new(call, part, LARGE_REPLICATING);
+        bool is_ref = blob_ref_decode(op->value, &value->ref);
         ASSERT(is_ref);
-        copy_op(large, op);
-        use_ref(clients, large, &large->ref);
-        spread(clients, large);
+        copy_op(value, op);
+        pin(clients, value, &value->ref);
+        replicate(clients, value);
         return true;
     }
-    struct large *large = large_new(call, part, LARGE_PUTTING);
-    bool fits = take_memory(clients, large, op->value.size);
+    struct large_value *value = value_new(call, part, LARGE_STORING);
+    bool fits = reserve_memory(clients, value, op->value.size);
     if (!fits || !quorum_blob_new(quorum, clients->now, op->value.size,
                                   large_argument_chunk_size(clients, op->value.size), op->key,
-                                  &large->ref)) {
-        bool is_full = fits && !quorum_blob_has_room(quorum); /* Else the store is behind. */
-        (void)large_end(large);
-        large_free(clients, large);
-        refuse(call, part, op, is_full ? OUTCOME_NO_ROOM : OUTCOME_BUSY);
+                                  &value->ref)) {
+        bool is_full = fits && !quorum_blob_has_room(quorum); /* Otherwise the store is busy. */
+        (void)value_detach(value);
+        value_free(clients, value);
+        fail_write(call, part, op, is_full ? OUTCOME_NO_ROOM : OUTCOME_BUSY);
         return true;
     }
-    copy_op(large, op);
-    use_ref(clients, large, &large->ref);
-    quorum_blob_leave(quorum, clients->now, &large->ref, false); /* Once is enough. */
+    copy_op(value, op);
+    pin(clients, value, &value->ref);
+    quorum_blob_leave(quorum, clients->now, &value->ref,
+                      false); /* The pin above replaces this one. */
     return true;
 }
 
-/* -- Reading. */
+/* ---- Reading ---- */
 
-/* Without `why` the client has got all of it; else its connection is closed. */
-static void end_stream(struct clients *clients, struct large *large, const char *why)
+/* Finish a streamed reply. With an `error` the reply is incomplete, so the connection is closed. */
+static void end_stream(struct clients *clients, struct large_value *value, const char *error)
 {
-    struct call *call = large_end(large);
+    struct call *call = value_detach(value);
 
-    large_free(clients, large);
-    if (call->session != NULL && why != NULL) {
-        clients->io.log(clients->io.context, LOG_WARNING, why);
+    value_free(clients, value);
+    if (call->session != NULL && error != NULL) {
+        clients_log(clients, LOG_WARNING, error);
         lifecycle_close(call->session);
     }
     call_finish(call);
 }
 
-static void stream_piece(struct clients *clients, struct large *large, struct bytes piece)
+static void stream_chunk(struct clients *clients, struct large_value *value, struct bytes chunk)
 {
-    struct reply reply = call_reply(large->call);
+    struct reply reply = call_reply(value->call);
 
-    if (large->next == 0) {
-        buf_printf(reply.buf, "$%llu\r\n", (unsigned long long)large->ref.size);
+    if (value->next_chunk == 0) {
+        buf_printf(reply.buf, "$%llu\r\n", (unsigned long long)value->ref.size);
     }
-    buf_put_bytes(reply.buf, piece);
-    large->next++;
-    if ((uint64_t)large->next * large->ref.piece_size >= large->ref.size) {
+    buf_put_bytes(reply.buf, chunk);
+    value->next_chunk++;
+    if ((uint64_t)value->next_chunk * value->ref.piece_size >= value->ref.size) {
         buf_put_bytes(reply.buf, BYTES_LITERAL("\r\n"));
-        end_stream(clients, large, NULL);
+        end_stream(clients, value, NULL);
     }
 }
 
-/* Hand the result on, whole or as a failure. */
-static void end_gather(struct clients *clients, struct large *large, enum outcome outcome)
+/* Pass the assembled result, or a failure, to the handler. */
+static void end_assembly(struct clients *clients, struct large_value *value, enum outcome outcome)
 {
-    struct call *call = large_end(large);
-    struct op_result result = large->result;
+    struct call *call = value_detach(value);
+    struct op_result result = value->result;
 
-    /* What has been written stays so, although what was there before cannot be told any more. */
+    /* A write such as SET ... GET has been applied even if the old value cannot be read. */
     result.outcome = outcome != OUTCOME_DONE && call->writes ? OUTCOME_UNCERTAIN : outcome;
     result.found = result.found && outcome == OUTCOME_DONE;
     result.large = false;
-    result.siblings = large->siblings;
-    call->on_op(call, large->part, &result);
-    large_free(clients, large);
+    result.siblings = value->siblings;
+    call->on_op(call, value->part, &result);
+    value_free(clients, value);
 }
 
-/* Which pieces of the value to read: all, but for a command that looks at a part of it. */
-static void gather_begin(struct large *large)
+/* Choose the chunks to read: all, unless the handler needs only a range. */
+static void select_chunks(struct large_value *value)
 {
-    const struct call *call = large->call;
+    const struct call *call = value->call;
     int64_t first = call->numbers[0], last = call->numbers[1];
 
-    large->next = 0;
-    large->end = large->ref.size;
+    value->next_chunk = 0;
+    value->end = value->ref.size;
     if (call->value_use == VALUE_RANGE) {
-        bool some = invocation_clamp_range(&first, &last, (int64_t)large->ref.size);
-        large->next = some ? (uint32_t)((uint64_t)first / large->ref.piece_size) : 0;
-        large->end = some ? (uint64_t)last + 1 : 1;
+        bool is_nonempty = invocation_clamp_range(&first, &last, (int64_t)value->ref.size);
+        value->next_chunk = is_nonempty ? (uint32_t)((uint64_t)first / value->ref.piece_size) : 0;
+        value->end = is_nonempty ? (uint64_t)last + 1 : 1;
     }
 }
 
-/* Begin with the next value that is still a reference. Return false when there is none. */
-static bool gather_next(struct large *large)
+/* Put the value just read into the result, and begin the next one. Return false if none is left. */
+static bool assemble_next(struct large_value *value)
 {
     bool found = false;
 
-    if (large->data != NULL) {
-        struct bytes value = {large->data, (size_t)large->ref.size};
-        if (large->sibling == large->result.siblings_count) {
-            large->result.value = value;
+    if (value->data != NULL) {
+        struct bytes whole = {value->data, (size_t)value->ref.size};
+        if (value->sibling == value->result.siblings_count) {
+            value->result.value = whole;
             return false;
         }
-        large->siblings[large->sibling].payload = value;
-        large->siblings[large->sibling].payload_size = value.size;
-        large->siblings[large->sibling++].flags &= (uint8_t)~VERSION_LARGE;
+        value->siblings[value->sibling].payload = whole;
+        value->siblings[value->sibling].payload_size = whole.size;
+        value->siblings[value->sibling++].flags &= (uint8_t)~VERSION_LARGE;
     }
-    for (; large->sibling < large->result.siblings_count && !found; large->sibling += !found) {
-        found = version_blob(&large->siblings[large->sibling], &large->ref);
+    for (; value->sibling < value->result.siblings_count && !found; value->sibling += !found) {
+        found = version_blob(&value->siblings[value->sibling], &value->ref);
     }
-    found = found || (large->result.large && blob_ref_decode(large->result.value, &large->ref));
+    found = found || (value->result.large && blob_ref_decode(value->result.value, &value->ref));
     if (found) {
-        large->data = arena_alloc(&large->arena, (size_t)large->ref.size);
-        gather_begin(large);
+        value->data = arena_alloc(&value->arena, (size_t)value->ref.size);
+        select_chunks(value);
     }
     return found;
 }
 
-/* Return the size of all large values of a result; `use` keeps them. */
-static uint64_t size_of(const struct op_result *result, struct clients *clients, struct large *use)
+/* Return the total size of the large values in a result. If `pinning` is not NULL, it pins them. */
+static uint64_t large_bytes(const struct op_result *result, struct clients *clients,
+                            struct large_value *pinning)
 {
     struct blob_ref ref;
     uint64_t size = 0;
 
     for (uint32_t i = 0; i <= result->siblings_count; i++) {
-        bool large = i < result->siblings_count
-                         ? version_blob(&result->siblings[i], &ref)
-                         : result->large && blob_ref_decode(result->value, &ref);
-        size += large ? ref.size : 0;
-        if (large && use != NULL) {
-            use_ref(clients, use, &ref);
+        bool is_large = i < result->siblings_count
+                            ? version_blob(&result->siblings[i], &ref)
+                            : result->large && blob_ref_decode(result->value, &ref);
+        size += is_large ? ref.size : 0;
+        if (is_large && pinning != NULL) {
+            pin(clients, pinning, &ref);
         }
     }
     return size;
 }
 
-/* Nothing else may be told to the connection between the pieces. */
+/* Streaming requires that nothing else can be sent to the client between two chunks. */
 static bool may_stream(const struct call *call)
 {
     const struct session *session = call->session;
@@ -360,102 +365,106 @@ static bool may_stream(const struct call *call)
 bool large_value_takes_result(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct clients *clients = call->clients;
-    uint64_t size = size_of(result, clients, NULL);
+    uint64_t size = large_bytes(result, clients, NULL);
 
     call->value_bytes = MAX(call->value_bytes, MAX(size, (uint64_t)result->value.size));
     if (size == 0 || result->outcome != OUTCOME_DONE || call->value_use == VALUE_UNUSED) {
         return false;
     }
     if (may_stream(call)) {
-        struct large *large = large_new(call, part, LARGE_STREAMING);
-        bool is_ref = blob_ref_decode(result->value, &large->ref);
+        struct large_value *value = value_new(call, part, LARGE_STREAMING);
+        bool is_ref = blob_ref_decode(result->value, &value->ref);
         ASSERT(is_ref);
-        use_ref(clients, large, &large->ref);
+        pin(clients, value, &value->ref);
         call_set_exclusive(call);
         return true;
     }
-    struct large *large = large_new(call, part, LARGE_GATHERING);
-    (void)size_of(result, clients, large);
-    large->result = *result;
-    large->result.value = arena_copy_bytes(&large->arena, result->value);
-    large->result.context =
-        arena_copy(&large->arena, result->context, result->context_count * sizeof(struct seen_dot));
-    large->result.owners = NULL;
-    large->result.owners_count = 0;
-    large->siblings = arena_copy(&large->arena, result->siblings,
+    struct large_value *value = value_new(call, part, LARGE_ASSEMBLING);
+    (void)large_bytes(result, clients, value);
+    value->result = *result;
+    value->result.value = arena_copy_bytes(&value->arena, result->value);
+    value->result.context =
+        arena_copy(&value->arena, result->context, result->context_count * sizeof(struct seen_dot));
+    value->result.owners = NULL;
+    value->result.owners_count = 0;
+    value->siblings = arena_copy(&value->arena, result->siblings,
                                  result->siblings_count * sizeof(struct version));
     for (uint32_t i = 0; i < result->siblings_count; i++) {
-        large->siblings[i].payload = arena_copy_bytes(&large->arena, result->siblings[i].payload);
+        value->siblings[i].payload = arena_copy_bytes(&value->arena, result->siblings[i].payload);
     }
-    if (!take_memory(clients, large, size)) {
-        if (call->session != NULL) { /* Is it too much by itself? */
-            uint64_t own = call->kept_bytes + large_value_session_memory(call->session) + size;
-            if (own > clients->options->client_output_max_bytes) {
+    if (!reserve_memory(clients, value, size)) {
+        if (call->session !=
+            NULL) { /* A retry cannot help if this session alone exceeds the limit. */
+            uint64_t call_bytes =
+                call->kept_bytes + large_value_session_memory(call->session) + size;
+            if (call_bytes > clients->options->client_output_max_bytes) {
                 call->exceeded_limit = "client-output-max-bytes";
             }
         }
-        end_gather(clients, large, OUTCOME_BUSY);
+        end_assembly(clients, value, OUTCOME_BUSY);
         return true;
     }
-    bool found = gather_next(large);
+    bool found = assemble_next(value);
     ASSERT(found);
     return true;
 }
 
-static void fail_read(struct clients *clients, struct large *large)
+static void fail_read(struct clients *clients, struct large_value *value)
 {
-
-    if (large->state == LARGE_STREAMING && large->next > 0) {
-        end_stream(clients, large, "a large value vanished while a client was reading it: closed");
+    if (value->state == LARGE_STREAMING && value->next_chunk > 0) {
+        end_stream(clients, value,
+                   "closed a client connection: the large value that it was reading is no longer "
+                   "available");
         return;
     }
-    end_gather(clients, large, OUTCOME_UNREADABLE);
+    end_assembly(clients, value, OUTCOME_UNREADABLE);
 }
 
-static struct large *large_find(struct clients *clients, uint64_t token)
+static struct large_value *value_find(struct clients *clients, uint64_t token)
 {
     LIST_FOR (link, &clients->large_values->list) {
-        struct large *large = CONTAINER_OF(link, struct large, link);
-        if (large->token == token) {
-            return large;
+        struct large_value *value = CONTAINER_OF(link, struct large_value, link);
+        if (value->token == token) {
+            return value;
         }
     }
     return NULL;
 }
 
-void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err, struct bytes piece)
+void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err, struct bytes chunk)
 {
-    struct large *large = large_find(clients, token);
+    struct large_value *value = value_find(clients, token);
 
-    if (large == NULL) {
+    if (value == NULL) {
         return;
     }
-    if (large->state == LARGE_SPREADING) {
-        begin_op(clients, large);
+    if (value->state == LARGE_REPLICATING) {
+        submit_reference(clients, value);
         return;
     }
-    large->waits = false;
+    value->reading = false;
     clients->large_values->deadline_ns = 0;
-    if (err != OK && err != ERR_NOT_FOUND && clients->now.ns < large->give_up_ns) {
-        large->at_ns = clients->now.ns + WAIT_NS; /* It is being fetched anew. */
+    if (err != OK && err != ERR_NOT_FOUND && clients->now.ns < value->timeout_ns) {
+        value->next_chunk_ns =
+            clients->now.ns + RETRY_NS; /* The chunk is being fetched from another replica. */
         return;
     }
-    large->give_up_ns = clients->now.ns + GIVE_UP_NS; /* For the next one. */
-    if (err != OK || large->call->session == NULL) {
-        fail_read(clients, large);
-    } else if (large->state == LARGE_STREAMING) {
-        stream_piece(clients, large, piece);
+    value->timeout_ns = clients->now.ns + CHUNK_TIMEOUT_NS; /* Each chunk has its own timeout. */
+    if (err != OK || value->call->session == NULL) {
+        fail_read(clients, value);
+    } else if (value->state == LARGE_STREAMING) {
+        stream_chunk(clients, value, chunk);
     } else {
-        uint64_t begin = (uint64_t)large->next++ * large->ref.piece_size;
-        ASSERT(begin + piece.size <= large->ref.size);
-        memcpy(large->data + begin, piece.data, piece.size);
-        if (begin + piece.size >= large->end && !gather_next(large)) {
-            end_gather(clients, large, OUTCOME_DONE);
+        uint64_t begin = (uint64_t)value->next_chunk++ * value->ref.piece_size;
+        ASSERT(begin + chunk.size <= value->ref.size);
+        memcpy(value->data + begin, chunk.data, chunk.size);
+        if (begin + chunk.size >= value->end && !assemble_next(value)) {
+            end_assembly(clients, value, OUTCOME_DONE);
         }
     }
 }
 
-/* -- Time. */
+/* ---- Timers ---- */
 
 uint64_t large_value_deadline_ns(const struct clients *clients)
 {
@@ -469,48 +478,51 @@ void large_value_wake(struct clients *clients)
 
 void large_value_drain(struct clients *clients)
 {
-    clients->large_values->drain_end_ns = clients->now.ns + STOP_WAIT_NS;
+    clients->large_values->drain_end_ns = clients->now.ns + DRAIN_NS;
     clients->large_values->deadline_ns = 0;
 }
 
-/* When the next piece may be put or read; UINT64_MAX: something else has to happen first. */
-static uint64_t next_ns(const struct large *large)
+/* Return when the next chunk may be stored or read, or UINT64_MAX if the value waits for an event.
+ */
+static uint64_t due_ns(const struct large_value *value)
 {
-    const struct session *session = large->call->session;
-    bool is_read = large->state == LARGE_STREAMING && session != NULL;
-    bool waits = large->waits || (is_read && session->output.unread_bytes > 0);
+    const struct session *session = value->call->session;
+    bool is_streaming = value->state == LARGE_STREAMING && session != NULL;
+    bool is_waiting = value->reading || (is_streaming && session->output.unread_bytes > 0);
 
-    return MIN(waits ? UINT64_MAX : large->at_ns, large->call->clients->large_values->drain_end_ns);
+    return MIN(is_waiting ? UINT64_MAX : value->next_chunk_ns,
+               value->call->clients->large_values->drain_end_ns);
 }
 
-/* The node stops. No version names yet what is still on its way to others. */
-static void give_up(struct clients *clients, struct large *large)
+/* Abandon a value at shutdown. An unfinished write has no version yet, so nothing was applied. */
+static void abandon(struct clients *clients, struct large_value *value)
 {
-    if (large->state == LARGE_STREAMING) {
-        end_stream(clients, large, "a client was still reading a large value: closed to stop");
-    } else if (large->state == LARGE_GATHERING) {
-        end_gather(clients, large, OUTCOME_UNREADABLE);
+    if (value->state == LARGE_STREAMING) {
+        end_stream(clients, value,
+                   "closed a client connection that was still reading a large value at shutdown");
+    } else if (value->state == LARGE_ASSEMBLING) {
+        end_assembly(clients, value, OUTCOME_UNREADABLE);
     } else {
-        refuse(large_end(large), large->part, &large->op, OUTCOME_BUSY);
-        large_free(clients, large);
+        fail_write(value_detach(value), value->part, &value->op, OUTCOME_BUSY);
+        value_free(clients, value);
     }
 }
 
-static void go_on(struct clients *clients, struct large *large)
+static void advance(struct clients *clients, struct large_value *value)
 {
-    uint64_t token = large->token;
+    uint64_t token = value->token;
 
     if (clients->now.ns >= clients->large_values->drain_end_ns) {
-        give_up(clients, large);
-    } else if (large->state == LARGE_PUTTING) {
-        put_some(clients, large);
+        abandon(clients, value);
+    } else if (value->state == LARGE_STORING) {
+        store_chunks(clients, value);
     } else {
-        large->waits = true;
-        uint64_t at_ns = quorum_blob_read(clients_quorum(clients), clients->now, &large->ref,
-                                          large->next, token);
-        large = large_find(clients, token);
-        if (large != NULL) {
-            large->at_ns = MAX(large->at_ns, at_ns);
+        value->reading = true;
+        uint64_t next_chunk_ns = quorum_blob_read(clients_quorum(clients), clients->now,
+                                                  &value->ref, value->next_chunk, token);
+        value = value_find(clients, token);
+        if (value != NULL) {
+            value->next_chunk_ns = MAX(value->next_chunk_ns, next_chunk_ns);
         }
     }
 }
@@ -525,24 +537,23 @@ void large_value_on_timer(struct clients *clients)
     clients->large_values->deadline_ns = UINT64_MAX;
     for (struct list *link = clients->large_values->list.next;
          link != &clients->large_values->list;) {
-        struct large *large = CONTAINER_OF(link, struct large, link);
-        uint64_t token = large->token;
+        struct large_value *value = CONTAINER_OF(link, struct large_value, link);
+        uint64_t token = value->token;
         if (token > last) {
-            break; /* It has come meanwhile. */
+            break; /* The value was added during this loop. */
         }
-        if (next_ns(large) <= clients->now.ns) {
-            go_on(clients, large);
+        if (due_ns(value) <= clients->now.ns) {
+            advance(clients, value);
         }
-        /* Any of them may have ended: look for the first one behind it. */
+        /* Any value may have been freed, so find the successor by its token. */
         link = clients->large_values->list.next;
         while (link != &clients->large_values->list &&
-               CONTAINER_OF(link, struct large, link)->token <= token) {
+               CONTAINER_OF(link, struct large_value, link)->token <= token) {
             link = link->next;
         }
     }
     LIST_FOR (link, &clients->large_values->list) {
-        const struct large *large = CONTAINER_OF(link, struct large, link);
-        clients->large_values->deadline_ns =
-            MIN(clients->large_values->deadline_ns, next_ns(large));
+        const struct large_value *value = CONTAINER_OF(link, struct large_value, link);
+        clients->large_values->deadline_ns = MIN(clients->large_values->deadline_ns, due_ns(value));
     }
 }

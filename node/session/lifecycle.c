@@ -15,7 +15,7 @@
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                     const char *address)
 {
-    const struct bytes full = BYTES_LITERAL("-" CLIENTS_FULL_ERROR "\r\n");
+    const struct bytes full = BYTES_LITERAL("-" LOGIN_FULL_ERROR "\r\n");
 
     ASSERT(sessions_find(clients, id) == NULL);
     if (!login_has_slot(clients, address)) {

@@ -11,12 +11,12 @@
 #include "base/base.h"
 #include "base/list.h"
 
-#define CLIENTS_FULL_ERROR "ERR max number of clients reached"
+#define LOGIN_FULL_ERROR "ERR max number of clients reached"
 
-/* The subcommands of `ringfort` connect from this loopback address. They get CLIENTS_OWN_MORE slots
+/* The subcommands of `ringfort` connect from this loopback address. They get LOGIN_CLI_SLOTS slots
  * beyond max-clients, so that an operator can still reach a full node. */
-#define CLIENTS_OWN_ADDRESS "127.255.82.70"
-enum { CLIENTS_OWN_MORE = 8 };
+#define LOGIN_CLI_ADDRESS "127.255.82.70"
+enum { LOGIN_CLI_SLOTS = 8 };
 
 struct clients;
 struct session;

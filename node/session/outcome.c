@@ -11,43 +11,44 @@ static void reply_siblings_error(struct reply *reply)
                        "nothing was written");
 }
 
-/* For somebody who has to find out at night: how many it takes, and how many there are. What is
- * refused at once is known from closed connections. */
-static void reply_no_quorum(struct reply *reply, const struct op_result *result, bool write)
+/* Report how many replicas were needed and how many responded. An immediate failure means that too
+ * few replicas were connected. */
+static void reply_no_quorum(struct reply *reply, const struct op_result *result, bool is_write)
 {
-    const char *end = write ? "; nothing was applied" : "";
+    const char *suffix = is_write ? "; nothing was applied" : "";
 
     if (result->waited_ms == 0) {
-        reply_error_printf(reply,
-                           "TRYAGAIN no quorum: slot %u needs %u of its nodes, %u can be reached%s",
-                           result->slot, result->needed, result->got, end);
+        reply_error_printf(
+            reply, "TRYAGAIN no quorum: slot %u needs %u of its replicas, %u can be reached%s",
+            result->slot, result->needed, result->got, suffix);
     } else if (result->got >= result->needed) {
         reply_error_printf(reply,
-                           "TRYAGAIN slot %u: enough of its nodes are there, but they or this one "
-                           "have too much to do: not done in %u ms%s",
-                           result->slot, result->waited_ms, end);
+                           "TRYAGAIN slot %u: enough replicas are reachable, but they or this node "
+                           "are overloaded: timed out after %u ms%s",
+                           result->slot, result->waited_ms, suffix);
     } else {
         reply_error_printf(
-            reply, "TRYAGAIN no quorum: slot %u needs %u of its nodes, %u answered in %u ms%s",
-            result->slot, result->needed, result->got, result->waited_ms, end);
+            reply, "TRYAGAIN no quorum: slot %u needs %u of its replicas, %u answered in %u ms%s",
+            result->slot, result->needed, result->got, result->waited_ms, suffix);
     }
 }
 
-bool outcome_check(struct reply *reply, const struct op_result *result, bool write)
+bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write)
 {
     switch (result->outcome) {
     case OUTCOME_DONE:
         return true;
     case OUTCOME_NO_QUORUM:
-        reply_no_quorum(reply, result, write);
+        reply_no_quorum(reply, result, is_write);
         return false;
     case OUTCOME_UNCERTAIN:
-        if (write && !MUTANT(timeout_means_failed)) {
-            reply_error_printf(reply,
-                               "UNCERTAIN slot %u needs %u of its nodes, %u acknowledged in %u ms; "
-                               "the write may still take effect",
-                               result->slot, result->needed, result->got, result->waited_ms);
-        } else { /* A read changes nothing: asking again is safe. */
+        if (is_write && !MUTANT(timeout_means_failed)) {
+            reply_error_printf(
+                reply,
+                "UNCERTAIN slot %u needs %u of its replicas, %u acknowledged in %u ms; "
+                "the write may still take effect",
+                result->slot, result->needed, result->got, result->waited_ms);
+        } else { /* A read changes nothing, so a retry is safe. */
             reply_no_quorum(reply, result, false);
         }
         return false;
@@ -56,12 +57,12 @@ bool outcome_check(struct reply *reply, const struct op_result *result, bool wri
         return false;
     case OUTCOME_UNREADABLE:
         if (result->needed == 0) {
-            reply_error(reply, "TRYAGAIN unreadable: this node cannot get all pieces of the large "
-                               "value now; another may have them");
+            reply_error(reply, "TRYAGAIN unreadable: this node cannot fetch all chunks of the "
+                               "large value now; try another node");
             return false;
         }
         reply_error_printf(
-            reply, "TRYAGAIN unreadable: slot %u needs %u of its nodes, %u can read its copy",
+            reply, "TRYAGAIN unreadable: slot %u needs %u of its replicas, %u can read the key",
             result->slot, result->needed, result->got);
         return false;
     case OUTCOME_NO_ROOM:
@@ -70,13 +71,14 @@ bool outcome_check(struct reply *reply, const struct op_result *result, bool wri
                                "node; nothing was applied");
             return false;
         }
-        reply_error_printf(reply,
-                           write ? "MISCONF writes are refused: slot %u needs %u of its nodes, %u "
-                                   "with free space above disk-reserve; nothing was applied"
-                                 : "MISCONF too few nodes have the newest value, and others no "
-                                   "space for it: slot %u needs %u of its nodes, %u with free "
-                                   "space above disk-reserve",
-                           result->slot, result->needed, result->got);
+        reply_error_printf(
+            reply,
+            is_write ? "MISCONF writes are refused: slot %u needs %u of its replicas, %u "
+                       "with free space above disk-reserve; nothing was applied"
+                     : "MISCONF too few replicas have the newest value, and the others have no "
+                       "space for it: slot %u needs %u of its replicas, %u with free "
+                       "space above disk-reserve",
+            result->slot, result->needed, result->got);
         return false;
     case OUTCOME_TOO_MANY_SIBLINGS:
         reply_siblings_error(reply);
@@ -109,18 +111,19 @@ void outcome_record_write(struct call *call, const struct op_result *result)
         return;
     }
     const struct view *view = clients_view(call->clients);
-    /* While there are fewer members than n, w follows them and not the request. */
-    bool shrunk = view->n < call->clients->options->n;
-    unsigned acks =
-        shrunk || call->consistency.w == 0 ? view->w : MIN((unsigned)call->consistency.w, view->n);
+    /* A cluster with fewer members than N uses its own W, whatever is requested. */
+    bool is_small = view->n < call->clients->options->n;
+    unsigned acks = is_small || call->consistency.w == 0
+                        ? view->w
+                        : MIN((unsigned)call->consistency.w, view->n);
     bool done = result->outcome == OUTCOME_DONE;
     if (done && result->fallbacks > call->fallbacks) {
         call->fallbacks = result->fallbacks;
     }
-    unsigned others = acks > call->fallbacks ? acks - 1U - call->fallbacks : 0; /* Owners. */
+    unsigned other_replicas = acks > call->fallbacks ? acks - 1U - call->fallbacks : 0;
     session->last_write.exists = true;
     session->last_write.succeeded = done;
-    session->last_write.other_replicas = done ? (uint8_t)others : 0;
+    session->last_write.other_replicas = done ? (uint8_t)other_replicas : 0;
     session->last_write.fallbacks = call->fallbacks;
 }
 

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-enum { MESSAGE_SLACK = 256 }; /* Of a message, around channel, pattern and content. */
+enum { MESSAGE_SLACK = 256 }; /* The framing of a message. */
 
 /* Budgets for patterns, in steps of glob_match. */
 enum {
@@ -50,7 +50,7 @@ void pubsub_attach(struct session *session)
     }
 }
 
-/* ---- Finding ---- */
+/* ---- Lookup ---- */
 
 static uint64_t hash_topic(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
 {
@@ -69,7 +69,7 @@ static struct topic *topic_find(const struct pubsub *pubsub, enum channel_kind k
     return topic;
 }
 
-/* By session and topic: both have a number that nobody chooses. */
+/* A client controls neither the session's number nor the seeded hash of the topic. */
 static uint64_t hash_subscription(const struct session *session, const struct topic *topic)
 {
     return topic->hash ^ session->number * 0x9e3779b97f4a7c15U;
@@ -78,13 +78,14 @@ static uint64_t hash_subscription(const struct session *session, const struct to
 static struct subscription *subscription_find(const struct session *session,
                                               const struct topic *topic)
 {
-    struct subscription *it =
+    struct subscription *subscription =
         map_get(&session->clients->pubsub->subscriptions, hash_subscription(session, topic));
 
-    while (it != NULL && (it->topic != topic || it->session != session)) {
-        it = it->next;
+    while (subscription != NULL &&
+           (subscription->topic != topic || subscription->session != session)) {
+        subscription = subscription->next;
     }
-    return it;
+    return subscription;
 }
 
 uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
@@ -107,7 +108,7 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
                             : CONTAINER_OF(head->next, struct subscription, session_link)->topic;
 }
 
-/* ---- Coming and going ---- */
+/* ---- Subscribing ---- */
 
 size_t pubsub_cost(struct bytes name)
 {
@@ -132,7 +133,7 @@ static struct topic *topic_new(struct pubsub *pubsub, enum channel_kind kind, st
     return topic;
 }
 
-/* Both chains: whoever is first stands in the map. */
+/* The map holds the first entry of each hash chain, for topics and for subscriptions. */
 static void topic_free(struct pubsub *pubsub, struct topic *topic)
 {
     struct topic *first = map_get(&pubsub->topics, topic->hash);
@@ -165,41 +166,42 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
     if (topic == NULL) {
         topic = topic_new(pubsub, kind, name);
     }
-    struct subscription *it = mem_alloc_zero(1, sizeof(*it));
-    it->topic = topic;
-    it->session = session;
-    it->hash = hash_subscription(session, topic);
-    it->next = map_set(&pubsub->subscriptions, it->hash, it);
-    list_push_back(&topic->subscriptions, &it->topic_link);
-    list_push_back(&session->subscriptions.lists[kind], &it->session_link);
+    struct subscription *subscription = mem_alloc_zero(1, sizeof(*subscription));
+    subscription->topic = topic;
+    subscription->session = session;
+    subscription->hash = hash_subscription(session, topic);
+    subscription->next = map_set(&pubsub->subscriptions, subscription->hash, subscription);
+    list_push_back(&topic->subscriptions, &subscription->topic_link);
+    list_push_back(&session->subscriptions.lists[kind], &subscription->session_link);
     topic->count++;
     session->subscriptions.counts[kind]++;
     session->subscriptions.bytes += pubsub_cost(name);
-    pubsub->bytes += sizeof(*it);
+    pubsub->bytes += sizeof(*subscription);
 }
 
-static void subscription_free(struct subscription *it)
+static void subscription_free(struct subscription *subscription)
 {
-    struct pubsub *pubsub = it->session->clients->pubsub;
-    struct subscription *first = map_get(&pubsub->subscriptions, it->hash);
-    struct topic *topic = it->topic;
+    struct pubsub *pubsub = subscription->session->clients->pubsub;
+    struct subscription *first = map_get(&pubsub->subscriptions, subscription->hash);
+    struct topic *topic = subscription->topic;
 
-    if (first != it) {
-        while (first->next != it) {
+    if (first != subscription) {
+        while (first->next != subscription) {
             first = first->next;
         }
-        first->next = it->next;
-    } else if (it->next != NULL) {
-        map_set(&pubsub->subscriptions, it->hash, it->next);
+        first->next = subscription->next;
+    } else if (subscription->next != NULL) {
+        map_set(&pubsub->subscriptions, subscription->hash, subscription->next);
     } else {
-        map_remove(&pubsub->subscriptions, it->hash);
+        map_remove(&pubsub->subscriptions, subscription->hash);
     }
-    list_remove(&it->topic_link);
-    list_remove(&it->session_link);
-    it->session->subscriptions.counts[topic->kind]--;
-    it->session->subscriptions.bytes -= pubsub_cost((struct bytes){topic->name, topic->size});
-    pubsub->bytes -= sizeof(*it);
-    mem_free(it);
+    list_remove(&subscription->topic_link);
+    list_remove(&subscription->session_link);
+    subscription->session->subscriptions.counts[topic->kind]--;
+    subscription->session->subscriptions.bytes -=
+        pubsub_cost((struct bytes){topic->name, topic->size});
+    pubsub->bytes -= sizeof(*subscription);
+    mem_free(subscription);
     if (--topic->count == 0) {
         topic_free(pubsub, topic);
     }
@@ -208,10 +210,10 @@ static void subscription_free(struct subscription *it)
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
     struct topic *topic = topic_find(session->clients->pubsub, kind, name);
-    struct subscription *it = topic == NULL ? NULL : subscription_find(session, topic);
+    struct subscription *subscription = topic == NULL ? NULL : subscription_find(session, topic);
 
-    if (it != NULL) {
-        subscription_free(it);
+    if (subscription != NULL) {
+        subscription_free(subscription);
     }
 }
 
@@ -226,39 +228,39 @@ void pubsub_unsubscribe_all(struct session *session)
 
 /* ---- Messages ---- */
 
-/* One message as its receivers read it. RESP2 and RESP3 differ in the first byte only. */
-struct parcel {
+/* A message in wire format. RESP2 and RESP3 differ only in the first byte. */
+struct encoded_message {
     struct clients *clients;
     struct buf buf;
-    struct bytes as[2]; /* RESP2, RESP3; from io.keep, empty until somebody wants it. */
+    struct bytes copies[2]; /* RESP2 and RESP3, from clients_io.keep. Empty until first needed. */
 };
 
-static struct bytes parcel_for(struct parcel *parcel, const struct session *session)
+static struct bytes encoded_for(struct encoded_message *encoded, const struct session *session)
 {
-    const struct clients_io *io = &parcel->clients->io;
-    bool pushes = session->resp >= 3;
+    const struct clients_io *io = &encoded->clients->io;
+    bool is_resp3 = session->resp >= 3;
 
-    if (parcel->as[pushes].size == 0) {
-        parcel->buf.data[0] = pushes ? '>' : '*';
-        parcel->as[pushes] = io->keep(io->context, buf_bytes(&parcel->buf));
+    if (encoded->copies[is_resp3].size == 0) {
+        encoded->buf.data[0] = is_resp3 ? '>' : '*';
+        encoded->copies[is_resp3] = io->keep(io->context, buf_bytes(&encoded->buf));
     }
-    return parcel->as[pushes];
+    return encoded->copies[is_resp3];
 }
 
 static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
                            const struct publication *publication)
 {
     size_t size = publication->message.size;
-    bool matched = topic->kind == CHANNEL_PATTERN;
-    struct parcel parcel = {.clients = clients};
-    struct reply reply = {.buf = &parcel.buf, .resp = 2};
+    bool is_pattern = topic->kind == CHANNEL_PATTERN;
+    struct encoded_message encoded = {.clients = clients};
+    struct reply reply = {.buf = &encoded.buf, .resp = 2};
 
-    buf_init(&parcel.buf, topic->size + publication->channel.size + size + MESSAGE_SLACK);
-    reply_array(&reply, matched ? 4 : 3);
-    reply_bulk_text(&reply, matched                        ? "pmessage"
+    buf_init(&encoded.buf, topic->size + publication->channel.size + size + MESSAGE_SLACK);
+    reply_array(&reply, is_pattern ? 4 : 3);
+    reply_bulk_text(&reply, is_pattern                     ? "pmessage"
                             : topic->kind == CHANNEL_SHARD ? "smessage"
                                                            : "message");
-    if (matched) {
+    if (is_pattern) {
         reply_bulk(&reply, (struct bytes){topic->name, topic->size});
     }
     reply_bulk(&reply, publication->channel);
@@ -266,15 +268,15 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
         reply_bulk(&reply, publication->message);
         size = 0;
     } else {
-        buf_printf(&parcel.buf, "$%zu\r\n", size);
+        buf_printf(&encoded.buf, "$%zu\r\n", size);
     }
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
-        if (output_reserve_message(session, parcel.buf.size + size)) {
-            output_push_message(session, parcel_for(&parcel, session), publication);
+        if (output_reserve_message(session, encoded.buf.size + size)) {
+            output_push_message(session, encoded_for(&encoded, session), publication);
         }
     }
-    buf_release(&parcel.buf);
+    buf_release(&encoded.buf);
     clients->pubsub->delivered += topic->count;
     return topic->count;
 }
@@ -337,9 +339,9 @@ uint32_t pubsub_publish(struct clients *clients, struct session *session,
                         const struct publication *publication)
 {
     clients->pubsub->published++;
-    uint64_t large = clients->io.publish(clients->io.context, publication);
-    if (session != NULL && large != 0) {
-        session->subscriptions.last_large_message = large;
+    uint64_t number = clients->io.publish(clients->io.context, publication);
+    if (session != NULL && number != 0) {
+        session->subscriptions.last_large_message = number;
     }
     return pubsub_deliver(clients, publication);
 }

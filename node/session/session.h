@@ -121,7 +121,7 @@ struct session {
     struct session_routing routing;
     struct consistency_request consistency; /* RF.CONSISTENCY SET */
     struct transaction *transaction;        /* NULL outside MULTI. */
-    struct seen *guarantees;                /* NULL without RF.SESSION. */
+    struct guarantees *guarantees;          /* NULL without RF.SESSION. */
     struct large_argument *large_argument;  /* NULL unless the current request has one. */
 
     char address[64]; /* The client's host:port. */

@@ -1,8 +1,8 @@
-/* tests/lib/clients_fake.h - a world around `struct clients`: one map instead of a cluster.
+/* tests/lib/clients_fake.h - a fake node around `struct clients`, with a map in place of the
+ * cluster.
  *
- * Operations are carried out when they are started and answered either at once (from within
- * clients_io.start) or later, in any order that the test draws. What clients would read is gathered
- * per client. Everything is in memory and in virtual time. */
+ * An operation is answered either at once, from inside clients_io.start, or later in an order that
+ * the test chooses. The output of each client is collected in a buffer. Time is virtual. */
 #pragma once
 
 #include "base/hash.h"
@@ -23,7 +23,7 @@ enum {
     FAKE_KEYS_MAX = 4096,
     FAKE_PENDING_MAX = 4096,
     FAKE_MEMBERS = 3,
-    FAKE_LARGE = 100 /* Bytes of a message. */
+    FAKE_LARGE = 100 /* A pub/sub message of this many bytes counts as large. */
 };
 
 struct fake_client {
@@ -62,31 +62,31 @@ struct fake {
     unsigned values_count;
     struct fake_pending pending[FAKE_PENDING_MAX];
     unsigned pending_count, pending_peak;
-    bool later; /* Answer when fake_answer is called. */
+    bool later; /* Operations stay pending until fake_answer. */
     bool stopped;
-    bool counted; /* What is read has been counted on since it was written. */
+    bool counted; /* Reads report that the value has been incremented. */
     unsigned started, logged;
     struct arena kept;
     unsigned pushed, published, elsewhere;
     size_t pushed_more;
-    bool full;              /* The other nodes have no room for messages. */
-    bool large_leaves;      /* A large message is on its way to them, */
-    uint64_t large_number;  /* the last one. */
-    struct buf other_nodes; /* What they were told to publish. */
-    struct op last;         /* Its key, value and context are not kept. */
-    /* What the next operations end with; by key when `outcome_key` is not NULL. */
+    bool full;              /* The links to other nodes cannot take messages. */
+    bool large_leaves;      /* A large message is in flight to other nodes. */
+    uint64_t large_number;  /* The number of the last large message. */
+    struct buf other_nodes; /* A log of the messages sent to other nodes. */
+    struct op last;         /* The last operation. Its borrowed fields are invalid. */
+    /* The outcome of operations on `outcome_key`, or of all operations if that is NULL. */
     enum outcome outcome;
     const char *outcome_key;
-    unsigned stale; /* So many writes of MSETs have too old a timestamp. */
+    unsigned stale; /* The number of MSET writes that will fail with a stale timestamp. */
     uint8_t needed, got;
     struct version siblings[8];
     uint32_t siblings_count;
     struct seen_dot context[300];
     uint32_t context_count;
     uint64_t clock;
-    struct change_result change;  /* What a change of members comes to, */
-    struct change_request wished; /* and the last one asked for. */
-    unsigned accepted;            /* How often members were given up. */
+    struct change_result change;  /* The result of any membership change. */
+    struct change_request wished; /* The last requested change. */
+    unsigned accepted;            /* The number of accepted RF.RECOVER requests. */
     struct verify_result verified;
     uint64_t (*clock_ns)(void);
 };
@@ -259,7 +259,8 @@ static inline void fake_do(struct fake *fake, const struct op *op, uint64_t toke
     } else if (!fails && op->kind != OP_GET && op->kind != OP_CAUSAL_GET &&
                op->kind != OP_EXPLAIN) {
         fake_write(fake, op, value);
-        result.value = op->kind == OP_INCREMENT ? op->value : result.value; /* It counts from 0. */
+        result.value =
+            op->kind == OP_INCREMENT ? op->value : result.value; /* Every counter starts at 0. */
         result.timestamp = fake->clock << 16;
     }
     clients_on_op(fake->clients, fake->now, token, &result);
@@ -301,7 +302,7 @@ static inline void fake_list(struct fake *fake, const struct list_query *query, 
                          OK);
         keys[result.keys_count++] = parts.user;
         if (i + 1 == query->count_max) {
-            result.position_next = position; /* More keys of this position still come. */
+            result.position_next = position; /* More keys at this position may follow. */
         }
         if (i + 1 == count) {
             result.position_next = query->position_end;
@@ -420,7 +421,7 @@ static inline void fake_io_stamp(void *context, const struct stamp_query *query,
     clients_on_stamped(fake->clients, fake->now, token, &result);
 }
 
-/* Each channel has as many listeners elsewhere as `elsewhere` says. */
+/* Report fake->elsewhere remote subscribers for each channel. */
 static inline void fake_io_listeners(void *context, const struct subscribers_query *query,
                                      uint64_t token)
 {
@@ -429,7 +430,7 @@ static inline void fake_io_listeners(void *context, const struct subscribers_que
     for (uint32_t i = 0; i < query->names_count; i++) {
         counts[i] = fake->elsewhere;
     }
-    clients_on_listeners(fake->clients, fake->now, token, counts);
+    clients_on_subscriber_counts(fake->clients, fake->now, token, counts);
     mem_free(counts);
 }
 
@@ -492,7 +493,7 @@ static inline void fake_answer(struct fake *fake, unsigned index)
     }
 }
 
-/* Answer everything, in random order, and what that starts. */
+/* Answer all pending operations, including new ones, in random order. */
 static inline void fake_answer_all(struct fake *fake)
 {
     while (fake->pending_count > 0) {
@@ -574,7 +575,7 @@ static inline struct fake *fake_new(uint64_t seed)
     return fake;
 }
 
-/* After the test has changed fake->options. */
+/* Create the client side. A test changes fake->options before this call. */
 static inline void fake_start(struct fake *fake)
 {
     struct clients_io io = {
@@ -645,7 +646,7 @@ static inline void fake_send(struct fake *fake, uint64_t client, const char *tex
     fake_send_bytes(fake, client, bytes_of(text));
 }
 
-/* What the client has read since the last call, as a string of `fake`. */
+/* Return the client's output since the last call, in a static buffer. */
 static inline const char *fake_read(struct fake *fake, uint64_t client)
 {
     static char text[1 << 20];
@@ -659,7 +660,7 @@ static inline const char *fake_read(struct fake *fake, uint64_t client)
     return text;
 }
 
-/* One inline command and its whole reply; operations are answered at once. */
+/* Send one inline command and return the output that it produces at once. */
 static inline const char *fake_ask(struct fake *fake, uint64_t client, const char *line)
 {
     fake_read(fake, client);
@@ -668,7 +669,7 @@ static inline const char *fake_ask(struct fake *fake, uint64_t client, const cha
     return fake_read(fake, client);
 }
 
-/* A fake that serves, with client 1 on this face. */
+/* Return a started fake with client 1 connected in this mode. */
 static inline struct fake *fake_ready(enum listener_mode listener_mode)
 {
     struct fake *fake = fake_new(1);
@@ -677,7 +678,7 @@ static inline struct fake *fake_ready(enum listener_mode listener_mode)
     return fake;
 }
 
-/* What a client is answered, byte for byte. */
+/* Assert the exact reply to one command. */
 static inline void expect_of(struct fake *fake, uint64_t client, const char *line,
                              const char *reply)
 {
@@ -690,7 +691,7 @@ static inline void expect(struct fake *fake, const char *line, const char *reply
     expect_of(fake, 1, line, reply);
 }
 
-/* How its answer begins. */
+/* Assert the beginning of client 1's reply to one command. */
 static inline void expect_prefix(struct fake *fake, const char *line, const char *prefix)
 {
     const char *got = fake_ask(fake, 1, line);

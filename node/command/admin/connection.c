@@ -103,7 +103,7 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
     }
     if (!login_is_authenticated(session) && !login_has_slot(in->clients, session->address)) {
         in->clients->stats.connections_rejected++;
-        reply_error(&in->reply, CLIENTS_FULL_ERROR);
+        reply_error(&in->reply, LOGIN_FULL_ERROR);
         lifecycle_close_after_replies(session);
         return false;
     }

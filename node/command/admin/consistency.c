@@ -57,18 +57,18 @@ static const char *token_error(enum causal_token_result result)
 {
     switch (result) {
     case CAUSAL_TOKEN_OTHER_CLUSTER:
-        return "the session is of another cluster";
+        return "the session token belongs to another cluster";
     case CAUSAL_TOKEN_OTHER_KEY:
-        return "that is the context of a key, not a session";
+        return "this token is the context of a key, not a session token";
     case CAUSAL_TOKEN_FORGED:
-        return "the session was not made by this cluster";
+        return "the session token was not issued by this cluster";
     case CAUSAL_TOKEN_IN_FUTURE:
-        return "the session is far ahead of this node's clock";
+        return "the session token is too far ahead of this node's clock";
     case CAUSAL_TOKEN_OK:
     case CAUSAL_TOKEN_MALFORMED:
         break;
     }
-    return "the session is damaged: hand back exactly what RF.SESSION gave";
+    return "the session token is malformed: send it exactly as RF.SESSION returned it";
 }
 
 enum run run_rf_session(struct invocation *in)
@@ -77,7 +77,7 @@ enum run run_rf_session(struct invocation *in)
     struct quorum *quorum = clients_quorum(in->clients);
     struct causal_token_binding cluster =
         clients_token_binding(in->clients, (struct bytes){NULL, 0});
-    struct seen restored = {.count = 0};
+    struct guarantees restored = {.count = 0};
     bool has_token = in->argc == 2;
 
     if (in->argc > 2) {
@@ -85,7 +85,7 @@ enum run run_rf_session(struct invocation *in)
         return RUN_REPLIED;
     }
     enum causal_token_result result =
-        has_token ? seen_decode(cluster, in->argv[1], &in->clients->arena, &restored)
+        has_token ? guarantees_decode(cluster, in->argv[1], &in->clients->arena, &restored)
                   : CAUSAL_TOKEN_OK;
     if (result != CAUSAL_TOKEN_OK) {
         reply_error_printf(&in->reply, "ERR %s", token_error(result));
@@ -95,7 +95,7 @@ enum run run_rf_session(struct invocation *in)
         session->guarantees = mem_alloc_zero(1, sizeof(*session->guarantees));
     }
     if (quorum != NULL) { /* The session's next writes must be newer than all that it has seen. */
-        quorum_hear_hlc(quorum, seen_newest(&restored));
+        quorum_hear_hlc(quorum, guarantees_newest(&restored));
     }
     if (has_token) {
         *session->guarantees = restored;
@@ -104,7 +104,7 @@ enum run run_rf_session(struct invocation *in)
     }
     struct buf token;
     buf_init(&token, CAUSAL_TOKEN_SIZE_MAX);
-    seen_encode(session->guarantees, cluster, &in->clients->arena, &token);
+    guarantees_encode(session->guarantees, cluster, &in->clients->arena, &token);
     reply_bulk(&in->reply, buf_bytes(&token));
     buf_release(&token);
     return RUN_REPLIED;

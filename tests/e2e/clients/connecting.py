@@ -194,7 +194,7 @@ def requests_in_pieces_are_not_held_up(cluster, *_):
     check(sorted(times[30:])[5] < 0.03, f"the times of 60 requests: {times}")
 
 
-def who_sends_nothing_more_is_answered(cluster, redis, _):
+def a_half_closed_connection_is_answered(cluster, redis, _):
     """As `printf '...' | nc -N`: the end of what a client sends is not the end of what it reads."""
     commands = b"".join(encode([word, b"last:%d" % i, *more]) for i in range(3000)
                         for word, more in ((b"SET", [b"%d" % i]), (b"GET", [])))
@@ -253,7 +253,7 @@ def body():
             run_claims([the_plain_face_answers_as_redis, the_cluster_face_answers_as_a_redis_cluster,
                         the_end_of_a_pipe_is_understood, a_password_is_asked_for_as_redis_does,
                         a_host_name_is_shown_as_redis_does,
-                        requests_in_pieces_are_not_held_up, who_sends_nothing_more_is_answered,
+                        requests_in_pieces_are_not_held_up, a_half_closed_connection_is_answered,
                         who_sends_all_before_it_reads_is_answered],
                        cluster, redis, port)
         finally:

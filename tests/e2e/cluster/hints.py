@@ -88,8 +88,7 @@ def write_sloppily(cluster, new, old):
             check_equal(connection.call(*SLOPPY, "DEL", key), 1, f"sloppy DEL of {key}")
             check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of the last delete")
         check_equal(connection.call("RF.CONSISTENCY", "SET", "SLOPPY", "yes"),
-                    "ERR SLOPPY yes needs CONSISTENCY quorum: a write that fallbacks acknowledged is "
-                    "not seen by the next read", "SLOPPY in a linearizable database")
+                    "ERR SLOPPY yes needs CONSISTENCY quorum: the next read may miss a write that fallback nodes acknowledged", "SLOPPY in a linearizable database")
         check_equal(connection.call("RF.CONSISTENCY", "SET", "sloppy"), "OK", "sloppy by connection")
         check_equal(connection.call("SET", new[0], new[0]), "OK", "plain SET stays +OK")
         check_equal(connection.call("RF.FALLBACKS"), 1, "fallbacks of a plain SET")
@@ -163,7 +162,7 @@ def a_full_fallback_refuses(cluster):
             if number < fit:
                 check_equal(said, "OK 2 of 2 durable, 1 on fallbacks", f"hint {number} of {limit} bytes")
             else:
-                check(isinstance(said, Error) and "needs 2 of its nodes, 1 acknowledged" in said,
+                check(isinstance(said, Error) and "needs 2 of its replicas, 1 acknowledged" in said,
                       f"hint {number} of {limit} bytes: {said}")
         told = hints(holder)
         check_equal(told["hints_pending"], fit, f"hints within {limit} bytes")

@@ -243,7 +243,7 @@ def two_full_owners_refuse_through_the_third(cluster):
 
         def refused():
             reply = set_key(cluster, first, "nobody")
-            return isinstance(reply, Error) and "needs 2 of its nodes, 1 with free space above disk-reserve" in reply
+            return isinstance(reply, Error) and "needs 2 of its replicas, 1 with free space above disk-reserve" in reply
         wait_until(refused, "n1 finds no second owner with room")
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
         wait_until(lambda: set_key(cluster, first, "somebody") == "OK", "n2 takes writes again")

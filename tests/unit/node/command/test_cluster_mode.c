@@ -1,10 +1,11 @@
-/* The two faces, starts and stops, passwords, INFO and CONFIG. */
+/* tests/unit/node/command/test_cluster_mode.c - cluster mode, startup and shutdown, passwords, INFO
+ * and CONFIG. */
 #include "node/resp/causal_token.h"
 #include "node/resp/spec.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-TEST(the_cluster_face_shows_each_slot_once_with_a_live_primary)
+TEST(cluster_mode_shows_each_slot_once_with_a_live_primary)
 {
     for (unsigned dead = 0; dead <= FAKE_MEMBERS; dead++) {
         struct fake *fake = fake_ready(LISTENER_CLUSTER);
@@ -21,7 +22,7 @@ TEST(the_cluster_face_shows_each_slot_once_with_a_live_primary)
                              3);
             ck_assert_uint_eq(first, next);
             ck_assert_uint_ge(last, first);
-            ck_assert_uint_ne(port, before); /* Neighbours are one range. */
+            ck_assert_uint_ne(port, before); /* Adjacent ranges of one node are merged. */
             ck_assert_uint_ne(port, 7101 + dead);
             before = port;
             next = last + 1;
@@ -38,7 +39,7 @@ TEST(the_cluster_face_shows_each_slot_once_with_a_live_primary)
 }
 END_TEST
 
-TEST(the_cluster_face_keeps_the_rules_of_redis_cluster)
+TEST(cluster_mode_follows_the_rules_of_redis_cluster)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     expect(fake, "MGET a b", "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
@@ -50,7 +51,7 @@ TEST(the_cluster_face_keeps_the_rules_of_redis_cluster)
     expect(fake, "SET {x}a 2", "+OK\r\n"); /* A READONLY connection writes, too. */
     expect(fake, "CLUSTER KEYSLOT hello", ":866\r\n");
     unsigned in_slot = 0;
-    for (unsigned self = 0; self < FAKE_MEMBERS; self++) { /* At its primary only. */
+    for (unsigned self = 0; self < FAKE_MEMBERS; self++) { /* Only the primary counts the keys. */
         fake->view.self = self;
         in_slot +=
             (unsigned)strtoul(fake_ask(fake, 1, "CLUSTER COUNTKEYSINSLOT 16287") + 1, NULL, 10);
@@ -62,22 +63,22 @@ TEST(the_cluster_face_keeps_the_rules_of_redis_cluster)
            "-ERR CLUSTER meet is not possible: Ringfort manages nodes and slots itself; use "
            "RF.JOIN, or 'ringfort join'\r\n");
     expect_prefix(fake, "CLUSTER FAILOVER", "-ERR CLUSTER failover is not possible: ");
-    static const char *const VERBS[][2] = {{"ADDSLOTS 1", "RF.REBALANCE"},
-                                           {"SETSLOT 1 STABLE", "RF.REBALANCE"},
-                                           {"FORGET x", "RF.REMOVE"},
-                                           {"REPLICATE x", "RF.SETN"},
-                                           {"RESET", "RF.LEAVE"}};
-    for (size_t i = 0; i < ARRAY_COUNT(VERBS); i++) {
+    static const char *const SUBCOMMANDS[][2] = {{"ADDSLOTS 1", "RF.REBALANCE"},
+                                                 {"SETSLOT 1 STABLE", "RF.REBALANCE"},
+                                                 {"FORGET x", "RF.REMOVE"},
+                                                 {"REPLICATE x", "RF.SETN"},
+                                                 {"RESET", "RF.LEAVE"}};
+    for (size_t i = 0; i < ARRAY_COUNT(SUBCOMMANDS); i++) {
         char line[64];
-        snprintf(line, sizeof(line), "CLUSTER %s", VERBS[i][0]);
+        snprintf(line, sizeof(line), "CLUSTER %s", SUBCOMMANDS[i][0]);
         const char *got = fake_ask(fake, 1, line);
-        ck_assert_msg(strstr(got, VERBS[i][1]) != NULL, "%s: %s", line, got);
+        ck_assert_msg(strstr(got, SUBCOMMANDS[i][1]) != NULL, "%s: %s", line, got);
     }
     fake_free(fake);
 }
 END_TEST
 
-TEST(a_member_without_an_address_for_cluster_clients_is_no_node_for_them)
+TEST(a_member_without_a_cluster_port_is_shown_as_noaddr)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->members[1].cluster_port = 0;
@@ -104,8 +105,8 @@ TEST(slots_without_a_quorum_are_not_ok)
 }
 END_TEST
 
-/* Clients such as ioredis do not begin where the cluster has failed. */
-TEST(who_owns_no_slot_sees_the_cluster_as_all_do)
+/* Clients such as ioredis refuse to connect if cluster_state is fail. */
+TEST(a_node_without_slots_reports_the_state_of_the_cluster)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
 
@@ -117,7 +118,7 @@ TEST(who_owns_no_slot_sees_the_cluster_as_all_do)
 }
 END_TEST
 
-TEST(a_node_that_does_not_serve_answers_loading_and_can_be_looked_at)
+TEST(a_node_that_is_not_serving_replies_loading_but_allows_info)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->view.serving = fake->view.ready = false;
@@ -143,7 +144,7 @@ TEST(a_command_waits_while_the_node_starts)
     fake->view.serving = fake->view.ready = false;
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO"), "loading:0\r\n"));
     expect(fake, "SET k v", "");
-    expect(fake, "PING", ""); /* Behind it. */
+    expect(fake, "PING", ""); /* PING waits behind SET. */
     ck_assert_uint_eq(fake->started, 0);
     fake->now.ns = clients_deadline_ns(fake->clients);
     clients_on_timer(fake->clients, fake->now);
@@ -156,7 +157,7 @@ TEST(a_command_waits_while_the_node_starts)
 }
 END_TEST
 
-TEST(a_node_that_has_not_met_a_quorum_says_so_and_tries_all_the_same)
+TEST(a_node_that_is_not_ready_still_attempts_commands)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->view.ready = false;
@@ -173,7 +174,7 @@ TEST(a_node_that_has_not_met_a_quorum_says_so_and_tries_all_the_same)
 }
 END_TEST
 
-TEST(a_password_is_asked_for)
+TEST(requirepass_requires_authentication)
 {
     struct fake *fake = fake_new(1);
     snprintf(fake->options.requirepass, sizeof(fake->options.requirepass), "secret");
@@ -185,7 +186,8 @@ TEST(a_password_is_asked_for)
     expect(fake, "MULTI", "-NOAUTH Authentication required.\r\n");
     expect(fake, "HSET h f v", "-NOAUTH Authentication required.\r\n");
     expect_prefix(fake, "HELLO 3", "-NOAUTH HELLO must be called with the client already");
-    expect_prefix(fake, "HELLO 3 AUTH default wrong foo", "-WRONGPASS"); /* The first fault. */
+    expect_prefix(fake, "HELLO 3 AUTH default wrong foo",
+                  "-WRONGPASS"); /* The first error is reported. */
     expect(fake, "AUTH wrong",
            "-WRONGPASS invalid username-password pair or user is disabled.\r\n");
     expect(fake, "AUTH nobody secret",
@@ -252,7 +254,7 @@ TEST(info_has_the_fields_that_tools_read)
 }
 END_TEST
 
-TEST(config_set_raises_nothing_above_what_the_start_made)
+TEST(config_set_cannot_exceed_limits_fixed_at_startup)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE); /* 10000 clients, values of 64 MB. */
     expect(fake, "CONFIG SET max-clients 9999", "+OK\r\n");
@@ -271,7 +273,7 @@ TEST(config_set_raises_nothing_above_what_the_start_made)
     expect(fake, "CONFIG SET peer-queue-max-bytes 1mb",
            "-ERR CONFIG SET failed (possibly related to argument 'peer-queue-max-bytes') - "
            "can't set immutable config\r\n");
-    /* But sockets take what they are told. */
+    /* Output limits can be raised at any time. */
     expect(fake, "CONFIG SET client-output-max-bytes 1mb", "+OK\r\n");
     expect(fake, "CONFIG SET client-output-buffer-limit \"normal 1mb 1mb 1\"",
            "-ERR CONFIG SET failed (possibly related to argument 'client-output-buffer-limit') - "
@@ -306,7 +308,8 @@ TEST(config_set_is_all_or_nothing)
     expect(fake, "CONFIG SET requirepass \"abc\\x00def\"",
            "-ERR CONFIG SET failed (possibly related to argument 'requirepass') - the value must "
            "not contain a NUL byte\r\n");
-    expect(fake, "CONFIG SET n 3 port 6379 hash-max-ziplist-entries 20", "+OK\r\n"); /* As it is. */
+    expect(fake, "CONFIG SET n 3 port 6379 hash-max-ziplist-entries 20",
+           "+OK\r\n"); /* An immutable option accepts its current value. */
     expect(fake, "CONFIG GET hash-max-listpack-entries",
            "*2\r\n$25\r\nhash-max-listpack-entries\r\n$2\r\n20\r\n");
     expect(
@@ -332,17 +335,17 @@ TEST(config_set_is_all_or_nothing)
 }
 END_TEST
 
-TEST(a_draining_node_begins_nothing_and_finishes_what_runs)
+TEST(a_draining_node_only_finishes_running_commands)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->later = true;
     fake_send(fake, 1, "SET k v\r\n");
     clients_drain(fake->clients, fake->now, true);
-    ck_assert(!clients_idle(fake->clients));
+    ck_assert(!clients_are_idle(fake->clients));
     fake_send(fake, 1, "GET other\r\nPING\r\n");
     fake_answer_all(fake);
-    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n"); /* And is closed. */
-    ck_assert(clients_idle(fake->clients));
+    ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n"); /* The later commands get no reply. */
+    ck_assert(clients_are_idle(fake->clients));
     fake_free(fake);
 }
 END_TEST
@@ -377,7 +380,7 @@ TEST(a_key_or_value_over_its_limit_is_refused)
 }
 END_TEST
 
-TEST(clients_are_listed_as_they_are_named)
+TEST(client_list_id_follows_the_order_of_its_arguments)
 {
     struct fake *fake = fake_new(1);
 
@@ -397,7 +400,7 @@ TEST(clients_are_listed_as_they_are_named)
     fake_free(fake);
 }
 
-TEST(what_a_client_has_not_read_is_shown)
+TEST(unread_output_appears_in_client_list_and_info)
 {
     struct fake *fake = fake_new(1);
 
@@ -411,19 +414,19 @@ TEST(what_a_client_has_not_read_is_shown)
     fake_free(fake);
 }
 
-TEST(what_tells_much_for_each_word_takes_few)
+TEST(expensive_commands_limit_their_arguments)
 {
-    static const char *const COMMANDS_OF_WORDS[] = {"COMMAND INFO", "COMMAND DOCS",
-                                                    "CONFIG GET",   "CLIENT LIST ID 1",
-                                                    "INFO",         "LATENCY HISTOGRAM"};
+    static const char *const EXPENSIVE[] = {"COMMAND INFO", "COMMAND DOCS",
+                                            "CONFIG GET",   "CLIENT LIST ID 1",
+                                            "INFO",         "LATENCY HISTOGRAM"};
     struct fake *fake = fake_new(1);
     char line[3 * COMMAND_EXPENSIVE_ARGS_MAX];
 
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
-    for (size_t i = 0; i < ARRAY_COUNT(COMMANDS_OF_WORDS); i++) {
-        size_t size = (size_t)snprintf(line, sizeof(line), "%s", COMMANDS_OF_WORDS[i]);
-        for (unsigned words = 0; words < COMMAND_EXPENSIVE_ARGS_MAX; words++) {
+    for (size_t i = 0; i < ARRAY_COUNT(EXPENSIVE); i++) {
+        size_t size = (size_t)snprintf(line, sizeof(line), "%s", EXPENSIVE[i]);
+        for (unsigned count = 0; count < COMMAND_EXPENSIVE_ARGS_MAX; count++) {
             line[size++] = ' ';
             line[size++] = '1';
         }
@@ -434,15 +437,14 @@ TEST(what_tells_much_for_each_word_takes_few)
     fake_free(fake);
 }
 
-UNIT_MAIN(what_tells_much_for_each_word_takes_few, what_a_client_has_not_read_is_shown,
-          clients_are_listed_as_they_are_named,
-          the_cluster_face_shows_each_slot_once_with_a_live_primary,
-          the_cluster_face_keeps_the_rules_of_redis_cluster, a_command_waits_while_the_node_starts,
-          a_member_without_an_address_for_cluster_clients_is_no_node_for_them,
-          slots_without_a_quorum_are_not_ok, who_owns_no_slot_sees_the_cluster_as_all_do,
-          a_node_that_does_not_serve_answers_loading_and_can_be_looked_at, a_password_is_asked_for,
-          info_has_the_fields_that_tools_read, config_set_is_all_or_nothing,
-          config_set_raises_nothing_above_what_the_start_made,
-          a_node_that_has_not_met_a_quorum_says_so_and_tries_all_the_same,
-          a_draining_node_begins_nothing_and_finishes_what_runs,
-          a_key_or_value_over_its_limit_is_refused)
+UNIT_MAIN(expensive_commands_limit_their_arguments, unread_output_appears_in_client_list_and_info,
+          client_list_id_follows_the_order_of_its_arguments,
+          cluster_mode_shows_each_slot_once_with_a_live_primary,
+          cluster_mode_follows_the_rules_of_redis_cluster, a_command_waits_while_the_node_starts,
+          a_member_without_a_cluster_port_is_shown_as_noaddr, slots_without_a_quorum_are_not_ok,
+          a_node_without_slots_reports_the_state_of_the_cluster,
+          a_node_that_is_not_serving_replies_loading_but_allows_info,
+          requirepass_requires_authentication, info_has_the_fields_that_tools_read,
+          config_set_is_all_or_nothing, config_set_cannot_exceed_limits_fixed_at_startup,
+          a_node_that_is_not_ready_still_attempts_commands,
+          a_draining_node_only_finishes_running_commands, a_key_or_value_over_its_limit_is_refused)

@@ -1,4 +1,5 @@
-/* The table of commands, SET, and the words for every outcome. */
+/* tests/unit/node/command/test_dispatch.c - the command table, SET, multi-key commands and the
+ * reply for each outcome. */
 #include "node/command/table.h"
 #include "node/resp/causal_token.h"
 #include "node/resp/redis_names.h"
@@ -9,7 +10,7 @@
 
 /* ---- The table ---- */
 
-TEST(each_group_of_the_table_is_sorted_and_whole)
+TEST(each_group_of_the_table_is_sorted_and_complete)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     for (unsigned i = 0; i < COMMAND_TABLE.count; i++) {
@@ -38,10 +39,11 @@ TEST(each_group_of_the_table_is_sorted_and_whole)
 }
 END_TEST
 
-/* Every command is answered whatever few words follow it: no handler may fall over. */
-TEST(every_command_with_any_few_words_is_answered)
+/* No handler may crash or stay silent on arbitrary arguments. */
+TEST(every_command_answers_arbitrary_arguments)
 {
-    static const char *const WORDS[] = {"a", "1", "", "SET", "EX", "CONTEXT", "R", "COUNT", "*"};
+    static const char *const ARGUMENTS[] = {"a",       "1", "",      "SET", "EX",
+                                            "CONTEXT", "R", "COUNT", "*"};
     struct prng prng;
     prng_init(&prng, 5);
     for (unsigned round = 0; round < 4000; round++) {
@@ -52,7 +54,7 @@ TEST(every_command_with_any_few_words_is_answered)
         fake_open(fake, 1, prng_chance(&prng, 2) ? LISTENER_STANDALONE : LISTENER_CLUSTER);
         fake->later = prng_chance(&prng, 2);
         fake->view.serving = !prng_chance(&prng, 8);
-        fake->now.ns += 5000000000; /* A start holds commands up. */
+        fake->now.ns += 5000000000; /* Skip the startup period, in which commands wait. */
         fake->outcome = prng_chance(&prng, 3) ? (enum outcome)prng_below(&prng, 6) : OUTCOME_DONE;
         buf_init(&in, 4096);
         const char *bar = strchr(command->name, '|');
@@ -62,12 +64,12 @@ TEST(every_command_with_any_few_words_is_answered)
             buf_printf(&in, "%s", command->name);
         }
         for (uint64_t i = prng_below(&prng, 6); i > 0; i--) {
-            buf_printf(&in, " \"%s\"", WORDS[prng_below(&prng, ARRAY_COUNT(WORDS))]);
+            buf_printf(&in, " \"%s\"", ARGUMENTS[prng_below(&prng, ARRAY_COUNT(ARGUMENTS))]);
         }
         buf_printf(&in, "\r\n");
         fake_send_bytes(fake, 1, buf_bytes(&in));
         fake_answer_all(fake);
-        ck_assert(clients_idle(fake->clients));
+        ck_assert(clients_are_idle(fake->clients));
         ck_assert_msg(fake->of[1].out.size > 0 || fake->of[1].closed, "%.*s", (int)in.size,
                       in.data);
         buf_release(&in);
@@ -76,7 +78,7 @@ TEST(every_command_with_any_few_words_is_answered)
 }
 END_TEST
 
-TEST(a_command_of_redis_that_is_missing_says_why)
+TEST(an_unsupported_redis_command_gets_a_reason)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "LPUSH k v",
@@ -86,7 +88,7 @@ TEST(a_command_of_redis_that_is_missing_says_why)
            "-ERR unknown subcommand 'dump': scripts are not in Ringfort " RINGFORT_VERSION
            " yet, see docs/clients/redis-compatibility.md\r\n");
     expect(fake, "setnx k v",
-           "-ERR unknown command 'setnx': it needs one winner among concurrent writers, which is "
+           "-ERR unknown command 'setnx': atomic read-modify-write commands are "
            "not in Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     for (unsigned i = 0; i < REDIS_COMMANDS_COUNT; i++) {
         const char *name = REDIS_COMMANDS[i];
@@ -107,7 +109,7 @@ END_TEST
 
 /* ---- SET ---- */
 
-/* What a sequence of options means, by Redis's rules, written another way. */
+/* An independent model of Redis's rules for the options of SET. */
 struct meaning {
     bool syntax_error, nx, xx, get, keep;
     const char *unit;
@@ -154,13 +156,13 @@ TEST(set_takes_its_options_in_any_order)
         if (m.syntax_error) {
             ck_assert_msg(strcmp(reply, "-ERR syntax error\r\n") == 0, "%s: %s", line, reply);
         } else if (m.nx || m.xx) {
-            char words[256];
+            char expected[256];
             snprintf(
-                words, sizeof(words),
+                expected, sizeof(expected),
                 "-ERR SET %s needs one winner among concurrent writers, which Ringfort %s does "
                 "not offer; nothing was written\r\n",
                 m.nx ? "NX" : "XX", RINGFORT_VERSION);
-            ck_assert_str_eq(reply, words);
+            ck_assert_str_eq(reply, expected);
         } else {
             ck_assert_str_eq(reply, m.get ? "$3\r\nold\r\n" : "+OK\r\n");
         }
@@ -199,34 +201,34 @@ END_TEST
 
 /* ---- Outcomes ---- */
 
-TEST(outcomes_have_words_and_reads_are_never_uncertain)
+TEST(each_outcome_has_an_error_and_reads_are_never_uncertain)
 {
     static const struct {
         enum outcome outcome;
         const char *line, *reply;
     } CASES[] = {
         {OUTCOME_NO_QUORUM, "SET hello v",
-         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms; "
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its replicas, 1 answered in 1000 ms; "
          "nothing was applied\r\n"},
         {OUTCOME_NO_QUORUM, "GET hello",
-         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its replicas, 1 answered in 1000 ms\r\n"},
         {OUTCOME_UNCERTAIN, "SET hello v",
-         "-UNCERTAIN slot 866 needs 2 of its nodes, 1 acknowledged in 1000 ms; the write may "
+         "-UNCERTAIN slot 866 needs 2 of its replicas, 1 acknowledged in 1000 ms; the write may "
          "still take effect\r\n"},
         {OUTCOME_UNCERTAIN, "DEL hello",
-         "-UNCERTAIN slot 866 needs 2 of its nodes, 1 acknowledged in 1000 ms; the write may "
+         "-UNCERTAIN slot 866 needs 2 of its replicas, 1 acknowledged in 1000 ms; the write may "
          "still take effect\r\n"},
         {OUTCOME_UNCERTAIN, "RF.SET hello v",
-         "-UNCERTAIN slot 866 needs 2 of its nodes, 1 acknowledged in 1000 ms; the write may "
+         "-UNCERTAIN slot 866 needs 2 of its replicas, 1 acknowledged in 1000 ms; the write may "
          "still take effect\r\n"},
         {OUTCOME_UNCERTAIN, "GET hello",
-         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its replicas, 1 answered in 1000 ms\r\n"},
         {OUTCOME_BUSY, "SET hello v",
          "-BUSY too many operations in flight; nothing was applied\r\n"},
         {OUTCOME_UNREADABLE, "GET hello",
-         "-TRYAGAIN unreadable: slot 866 needs 2 of its nodes, 1 can read its copy\r\n"},
+         "-TRYAGAIN unreadable: slot 866 needs 2 of its replicas, 1 can read the key\r\n"},
         {OUTCOME_UNCERTAIN, "MGET hello other",
-         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms\r\n"},
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its replicas, 1 answered in 1000 ms\r\n"},
     };
     for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
         struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -238,19 +240,19 @@ TEST(outcomes_have_words_and_reads_are_never_uncertain)
 }
 END_TEST
 
-TEST(who_is_there_but_slow_is_not_called_missing)
+TEST(slow_replicas_are_reported_as_overload)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->outcome = OUTCOME_UNCERTAIN;
     fake->got = fake->needed;
     expect(fake, "GET hello",
-           "-TRYAGAIN slot 866: enough of its nodes are there, but they or this one have too much "
-           "to do: not done in 1000 ms\r\n");
+           "-TRYAGAIN slot 866: enough replicas are reachable, but they or this node are "
+           "overloaded: timed out after 1000 ms\r\n");
     fake_free(fake);
 }
 END_TEST
 
-TEST(mset_tells_which_keys_were_written)
+TEST(mset_reports_which_keys_were_written)
 {
     static const struct {
         enum outcome outcome;
@@ -263,7 +265,7 @@ TEST(mset_tells_which_keys_were_written)
          "-UNCERTAIN MSET: done 2 of 3, not written: b\r\n"},
         {OUTCOME_UNCERTAIN, NULL, "MSET a 1 b 2", "-UNCERTAIN MSET: done 0 of 2, unknown: a b\r\n"},
         {OUTCOME_NO_QUORUM, NULL, "MSET hello 1 hello 2",
-         "-TRYAGAIN no quorum: slot 866 needs 2 of its nodes, 1 answered in 1000 ms; "
+         "-TRYAGAIN no quorum: slot 866 needs 2 of its replicas, 1 answered in 1000 ms; "
          "nothing was applied\r\n"},
         {OUTCOME_UNCERTAIN, "b", "DEL a b c", "-UNCERTAIN DEL: done 2 of 3, unknown: b\r\n"},
     };
@@ -277,7 +279,7 @@ TEST(mset_tells_which_keys_were_written)
 }
 END_TEST
 
-TEST(mset_begins_again_only_while_nothing_is_written)
+TEST(mset_retries_only_if_nothing_was_written)
 {
     static const struct {
         unsigned stale, started;
@@ -298,7 +300,7 @@ TEST(mset_begins_again_only_while_nothing_is_written)
 }
 END_TEST
 
-TEST(a_write_of_many_keys_does_not_wait_for_silent_owners_key_by_key)
+TEST(a_multi_key_write_stops_after_many_timeouts)
 {
     static const struct {
         const char *key, *reply;
@@ -334,7 +336,8 @@ TEST(duplicate_keys_count_as_in_redis)
 }
 END_TEST
 
-/* How many operations wait on keys that begin so; and the last of them. */
+/* Return the number of pending operations whose key has `prefix`, and set `*last` to the last one.
+ */
 static unsigned pending_of(const struct fake *fake, const char *prefix, unsigned *last)
 {
     unsigned count = 0;
@@ -350,11 +353,11 @@ static unsigned pending_of(const struct fake *fake, const char *prefix, unsigned
     return count;
 }
 
-TEST(many_keys_are_asked_for_a_bounded_number_at_a_time)
+TEST(a_multi_key_command_has_bounded_concurrency)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
-    for (unsigned i = 0; i < 40; i++) { /* Its values are known to be short by now. */
+    for (unsigned i = 0; i < 40; i++) { /* Let the session learn that its values are small. */
         ck_assert_str_eq(fake_ask(fake, 2, "GET a\r\n"), "$-1\r\n");
     }
     struct buf in;
@@ -366,7 +369,7 @@ TEST(many_keys_are_asked_for_a_bounded_number_at_a_time)
     buf_printf(&in, "\r\n");
     fake->later = true;
     fake_send_bytes(fake, 1, buf_bytes(&in));
-    ck_assert_uint_eq(fake->pending_count, 96); /* Of 128: there is room for others, */
+    ck_assert_uint_eq(fake->pending_count, 96); /* A quarter of the window of 128 stays free. */
     buf_clear(&in);
     for (unsigned i = 0; i < 80; i++) {
         buf_printf(&in, "GET other%u\r\n", i);
@@ -374,7 +377,8 @@ TEST(many_keys_are_asked_for_a_bounded_number_at_a_time)
     fake_send_bytes(fake, 2, buf_bytes(&in));
     unsigned last = 0;
     ck_assert_uint_eq(pending_of(fake, "other", &last), 32);
-    while (pending_of(fake, "other", &last) < 60) { /* who take its places while they wait. */
+    while (pending_of(fake, "other", &last) <
+           60) { /* Queued sessions get the entries that the multi-key command frees. */
         unsigned keys = pending_of(fake, "key", &last);
         fake_answer(fake, last);
         ck_assert_uint_eq(pending_of(fake, "key", &last), keys - 1);
@@ -414,7 +418,7 @@ TEST(replies_of_mget_are_bounded_together)
     buf_printf(&in, "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n%0*d\r\n", VALUE_SIZE, VALUE_SIZE, 7);
     fake_send_bytes(fake, 1, buf_bytes(&in));
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n");
-    for (int round = 0; round < 3; round++) { /* What one has kept is free for the next. */
+    for (int round = 0; round < 3; round++) { /* Each MGET must release the memory that it kept. */
         expect_prefix(fake, "MGET a a", "*2\r\n$200000\r\n");
         expect(fake, "MGET a a a",
                "-ERR the reply is larger than half of maxmemory-clients; "
@@ -425,7 +429,7 @@ TEST(replies_of_mget_are_bounded_together)
     fake_send(fake, 1, "MGET a a\r\n");
     fake_send(fake, 2, "MGET a a\r\n");
     fake_answer(fake, 0);
-    fake_answer(fake, 1); /* Each has one, and there is no room for a third. */
+    fake_answer(fake, 1); /* Each MGET keeps one value, and a third value does not fit. */
     fake_answer(fake, 0);
     ck_assert_str_eq(fake_read(fake, 1),
                      "-BUSY too many operations in flight; nothing was applied\r\n");
@@ -436,7 +440,7 @@ TEST(replies_of_mget_are_bounded_together)
 }
 END_TEST
 
-/* It went in pieces, and says nothing of the memory that the next ones take. */
+/* A chunked value must not raise the estimate of the session's typical value size. */
 TEST(a_pipeline_is_as_deep_after_a_large_value_as_before)
 {
     enum { VALUE_SIZE = 2 << 20 };
@@ -455,13 +459,12 @@ TEST(a_pipeline_is_as_deep_after_a_large_value_as_before)
 }
 END_TEST
 
-UNIT_MAIN(each_group_of_the_table_is_sorted_and_whole, every_command_with_any_few_words_is_answered,
-          a_command_of_redis_that_is_missing_says_why, set_takes_its_options_in_any_order,
+UNIT_MAIN(each_group_of_the_table_is_sorted_and_complete, every_command_answers_arbitrary_arguments,
+          an_unsupported_redis_command_gets_a_reason, set_takes_its_options_in_any_order,
           expiry_is_absolute_and_rounds_as_redis_does,
-          outcomes_have_words_and_reads_are_never_uncertain,
-          who_is_there_but_slow_is_not_called_missing, mset_tells_which_keys_were_written,
-          mset_begins_again_only_while_nothing_is_written,
-          a_write_of_many_keys_does_not_wait_for_silent_owners_key_by_key,
-          duplicate_keys_count_as_in_redis, many_keys_are_asked_for_a_bounded_number_at_a_time,
+          each_outcome_has_an_error_and_reads_are_never_uncertain,
+          slow_replicas_are_reported_as_overload, mset_reports_which_keys_were_written,
+          mset_retries_only_if_nothing_was_written, a_multi_key_write_stops_after_many_timeouts,
+          duplicate_keys_count_as_in_redis, a_multi_key_command_has_bounded_concurrency,
           a_reply_of_mget_is_bounded, replies_of_mget_are_bounded_together,
           a_pipeline_is_as_deep_after_a_large_value_as_before)

@@ -1,10 +1,10 @@
-/* MULTI, EXEC and what may stand between them. */
+/* tests/unit/node/command/test_multi.c - MULTI, EXEC and DISCARD. */
 #include "node/session/env.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-/* As Celery keeps a result, and tells who waits for it. */
-TEST(one_write_and_the_message_that_tells_of_it_are_a_transaction)
+/* Celery stores a task's result and announces it in this way. */
+TEST(a_write_and_a_publish_can_be_a_transaction)
 {
     static const char RESULT[] = "MULTI\r\nSETEX a 10 v\r\nPUBLISH c v\r\nEXEC\r\nGET a\r\n";
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -13,16 +13,16 @@ TEST(one_write_and_the_message_that_tells_of_it_are_a_transaction)
     fake->later = true;
     fake_send(fake, 1, RESULT);
     ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
-    ck_assert_str_eq(fake_read(fake, 2), ""); /* Not before it is written. */
+    ck_assert_str_eq(fake_read(fake, 2), ""); /* The message waits for the write. */
     fake_answer_all(fake);
     ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "message"));
     ck_assert_str_eq(fake_read(fake, 1), "*2\r\n+OK\r\n:1\r\n$1\r\nv\r\n");
-    ck_assert(clients_idle(fake->clients));
+    ck_assert(clients_are_idle(fake->clients));
     fake_free(fake);
 }
 END_TEST
 
-TEST(a_transaction_waits_for_what_came_before_it)
+TEST(a_transaction_waits_for_earlier_commands)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->later = true;
@@ -34,8 +34,8 @@ TEST(a_transaction_waits_for_what_came_before_it)
 }
 END_TEST
 
-/* A message must not stand within a reply. */
-TEST(who_listens_is_told_before_the_reply_of_its_transaction)
+/* A push message must not appear inside the reply to EXEC. */
+TEST(a_push_message_precedes_the_reply_to_exec)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "HELLO 3");
@@ -61,7 +61,7 @@ TEST(errors_of_a_transaction_are_those_of_redis)
 }
 END_TEST
 
-TEST(what_follows_a_refused_command_is_not_kept)
+TEST(a_failed_transaction_queues_nothing_more)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake_ask(fake, 1, "MULTI\r\nPUBLISH c 1\r\nSET a\r\nPUBLISH c 1\r\nSET a 1");
@@ -71,18 +71,18 @@ TEST(what_follows_a_refused_command_is_not_kept)
 }
 END_TEST
 
-TEST(what_depends_on_a_refused_watch_is_not_done)
+TEST(a_transaction_after_watch_is_aborted)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    const char *said = fake_ask(fake, 1, "WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC");
-    ck_assert_ptr_nonnull(strstr(said, "\r\n-EXECABORT"));
+    const char *reply = fake_ask(fake, 1, "WATCH a\r\nMULTI\r\nSET a 1\r\nEXEC");
+    ck_assert_ptr_nonnull(strstr(reply, "\r\n-EXECABORT"));
     ck_assert_uint_eq(fake->started, 0);
     expect(fake, "MULTI\r\nSET a 1\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
     fake_free(fake);
 }
 END_TEST
 
-TEST(who_goes_in_a_transaction_leaves_nothing)
+TEST(closing_a_connection_frees_its_transaction)
 {
     for (unsigned sent = 0; sent < 2; sent++) {
         struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -93,15 +93,15 @@ TEST(who_goes_in_a_transaction_leaves_nothing)
         }
         clients_on_closed(fake->clients, fake->now, 1);
         fake_answer_all(fake);
-        ck_assert(clients_idle(fake->clients));
+        ck_assert(clients_are_idle(fake->clients));
         ck_assert_uint_eq(fake->started, sent);
         fake_free(fake);
     }
 }
 END_TEST
 
-/* Cluster clients look for MOVED where a reply stands, and not within one. */
-TEST(a_transaction_of_a_node_that_stops_is_sent_on_as_a_whole)
+/* Cluster-mode clients recognize MOVED only as a whole reply. */
+TEST(a_stopping_node_redirects_the_whole_transaction)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->later = true;
@@ -115,7 +115,7 @@ TEST(a_transaction_of_a_node_that_stops_is_sent_on_as_a_whole)
 }
 END_TEST
 
-TEST(a_transaction_that_has_begun_is_not_sent_on)
+TEST(a_running_transaction_is_not_redirected)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake->later = true;
@@ -128,34 +128,34 @@ TEST(a_transaction_that_has_begun_is_not_sent_on)
 }
 END_TEST
 
-/* All are done in one go. */
+/* EXEC runs all commands without yielding, so their number is limited. */
 TEST(a_transaction_has_no_more_commands_than_a_pipeline)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    uint32_t most = fake->clients->options->client_pipeline_max;
-    for (uint32_t more = 0; more < 2; more++) {
+    uint32_t limit = fake->clients->options->client_pipeline_max;
+    for (uint32_t extra = 0; extra < 2; extra++) {
         fake_send(fake, 1, "MULTI\r\nSET a 1\r\n");
-        for (uint32_t i = 1; i < most + more; i++) {
+        for (uint32_t i = 1; i < limit + extra; i++) {
             fake_send(fake, 1, "PUBLISH c 1\r\n");
         }
         (void)fake_read(fake, 1);
-        expect_prefix(fake, "EXEC", more == 0 ? "*" : "-EXECABORT");
+        expect_prefix(fake, "EXEC", extra == 0 ? "*" : "-EXECABORT");
     }
     fake_free(fake);
 }
 END_TEST
 
-TEST(nothing_of_a_transaction_of_two_keys_is_done)
+TEST(a_transaction_with_two_keyed_commands_does_nothing)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     unsigned before = fake->started;
-    const char *said = fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nINCR a\r\nMULTI\r\nEXEC");
+    const char *reply = fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nINCR a\r\nMULTI\r\nEXEC");
     ck_assert_uint_eq(fake->started, before);
-    ck_assert_ptr_nonnull(strstr(said, "\r\n-EXECABORT Transaction discarded"));
-    ck_assert_int_eq(strncmp(said, "+OK\r\n+QUEUED\r\n-ERR transactions", 31), 0);
+    ck_assert_ptr_nonnull(strstr(reply, "\r\n-EXECABORT Transaction discarded"));
+    ck_assert_int_eq(strncmp(reply, "+OK\r\n+QUEUED\r\n-ERR transactions", 31), 0);
     expect(fake, "SET a 1", "+OK\r\n");
     expect(fake, "multi", "+OK\r\n");
-    expect_prefix(fake, "GET a", "-ERR transactions"); /* Others may follow, who knows. */
+    expect_prefix(fake, "GET a", "-ERR transactions"); /* MULTI was not pipelined. */
     expect(fake, "discard", "+OK\r\n");
     expect(fake, "GET a", "$1\r\n1\r\n");
     ck_assert_str_eq(fake_ask(fake, 1, "MULTI\r\nEXEC"), "+OK\r\n*0\r\n");
@@ -168,32 +168,31 @@ TEST(nothing_of_a_transaction_of_two_keys_is_done)
 }
 END_TEST
 
-TEST(who_gives_a_transaction_up_can_ask_what_needs_no_keys)
+TEST(an_abandoned_transaction_allows_commands_without_keys)
 {
-    static const char *const STILL[] = {"GET a", "SET a 1", "PUBLISH a 1", "SELECT 1",
-                                        "RF.WITH SET a 1"};
+    static const char *const REJECTED[] = {"GET a", "SET a 1", "PUBLISH a 1", "SELECT 1",
+                                           "RF.WITH SET a 1"};
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "MULTI", "+OK\r\n");
-    expect_prefix(fake, "PING", "-ERR transactions"); /* The first refusal tells him. */
+    expect_prefix(fake, "PING", "-ERR transactions"); /* The first command fails the transaction. */
     expect(fake, "PING", "+PONG\r\n");
     expect_prefix(fake, "FOO", "-ERR unknown command 'FOO'");
-    for (size_t i = 0; i < ARRAY_COUNT(STILL); i++) {
-        expect_prefix(fake, STILL[i], "-ERR transactions");
+    for (size_t i = 0; i < ARRAY_COUNT(REJECTED); i++) {
+        expect_prefix(fake, REJECTED[i], "-ERR transactions");
     }
-    expect_prefix(fake, "PING\r\nPING", "-ERR transactions"); /* Sent without awaiting a reply. */
+    expect_prefix(fake, "PING\r\nPING",
+                  "-ERR transactions"); /* A pipelined command is still rejected. */
     expect_prefix(fake, "EXEC", "-EXECABORT");
     ck_assert_uint_eq(fake->started, 0);
     fake_free(fake);
 }
 END_TEST
 
-UNIT_MAIN(one_write_and_the_message_that_tells_of_it_are_a_transaction,
-          a_transaction_waits_for_what_came_before_it,
-          who_listens_is_told_before_the_reply_of_its_transaction,
-          errors_of_a_transaction_are_those_of_redis, what_follows_a_refused_command_is_not_kept,
-          what_depends_on_a_refused_watch_is_not_done, who_goes_in_a_transaction_leaves_nothing,
-          a_transaction_of_a_node_that_stops_is_sent_on_as_a_whole,
-          a_transaction_that_has_begun_is_not_sent_on,
+UNIT_MAIN(a_write_and_a_publish_can_be_a_transaction, a_transaction_waits_for_earlier_commands,
+          a_push_message_precedes_the_reply_to_exec, errors_of_a_transaction_are_those_of_redis,
+          a_failed_transaction_queues_nothing_more, a_transaction_after_watch_is_aborted,
+          closing_a_connection_frees_its_transaction,
+          a_stopping_node_redirects_the_whole_transaction, a_running_transaction_is_not_redirected,
           a_transaction_has_no_more_commands_than_a_pipeline,
-          nothing_of_a_transaction_of_two_keys_is_done,
-          who_gives_a_transaction_up_can_ask_what_needs_no_keys)
+          a_transaction_with_two_keyed_commands_does_nothing,
+          an_abandoned_transaction_allows_commands_without_keys)

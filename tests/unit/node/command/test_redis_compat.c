@@ -1,5 +1,5 @@
-/* Replies byte for byte as redis-server 7.0.15 gave them: each line alone, as an inline command, to
- * an empty server on a fresh connection. */
+/* tests/unit/node/command/test_redis_compat.c - replies recorded from redis-server 7.0.15. Each
+ * line was sent as an inline command to an empty server on a new connection. */
 #include "tests/lib/clients_fake.h"
 
 static const struct {
@@ -273,7 +273,7 @@ static const struct {
         {"CLIENT LIST TYPE pubsub", "$0\r\n\r\n", false},
 },
   EXPECTED_3[] = {
-      /* The same after HELLO 3. */
+      /* Replies in RESP3. */
       {"CLIENT GETNAME", "_\r\n", false},
       {"CLIENT LIST TYPE master", "=4\r\ntxt:\r\n", false},
       {"COMMAND INFO get",
@@ -346,7 +346,7 @@ START_TEST(replies_are_those_of_redis)
     ck_assert_msg(strcmp(reply, EXPECTED[_i].reply) == 0, "%s\nours:  %s\nredis: %s", line, reply,
                   EXPECTED[_i].reply);
     ck_assert_msg(fake->of[1].closed == EXPECTED[_i].closes, "%s", line);
-    ck_assert(clients_idle(fake->clients));
+    ck_assert(clients_are_idle(fake->clients));
     fake_free(fake);
 }
 END_TEST

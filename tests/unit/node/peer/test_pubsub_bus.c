@@ -23,12 +23,12 @@ TEST(publishers_wait_for_room_at_other_nodes_and_nobody_else_does)
     fake_send(fake, 2, "PUBLISH c 1\r\nPUBLISH c 2\r\nPING\r\n");
     fake_send(fake, 3, "SPUBLISH c 3\r\n");
     ck_assert_str_eq(fake_ask(fake, 4, "SET k v"), "+OK\r\n");
-    clients_on_room(fake->clients, fake->now);
+    clients_on_peers_writable(fake->clients, fake->now);
     ck_assert_str_eq(fake_read(fake, 1), "");
     ck_assert_str_eq(fake_read(fake, 2), "");
     ck_assert_uint_eq(fake->published, 0);
     fake->full = false;
-    clients_on_room(fake->clients, fake->now);
+    clients_on_peers_writable(fake->clients, fake->now);
     ck_assert_str_eq(fake_read(fake, 2), ":1\r\n:1\r\n+PONG\r\n");
     ck_assert_str_eq(fake_read(fake, 3), ":0\r\n");
     buf_put_u8(&fake->other_nodes, 0);
@@ -45,7 +45,7 @@ TEST(a_publisher_that_waits_may_go)
     fake_send(fake, 3, "PUBLISH c 2\r\n");
     clients_on_closed(fake->clients, fake->now, 2);
     fake->full = false;
-    clients_on_room(fake->clients, fake->now);
+    clients_on_peers_writable(fake->clients, fake->now);
     ck_assert_str_eq(fake_read(fake, 3), ":0\r\n");
     ck_assert_uint_eq(fake->published, 1);
     fake_free(fake);
@@ -61,7 +61,7 @@ TEST(a_publisher_that_waits_is_not_idle)
     fake->now.ns += 5000000000;
     clients_on_timer(fake->clients, fake->now);
     fake->full = false;
-    clients_on_room(fake->clients, fake->now);
+    clients_on_peers_writable(fake->clients, fake->now);
     ck_assert_str_eq(fake_read(fake, 2), ":0\r\n");
     fake_free(fake);
 }
@@ -79,7 +79,7 @@ TEST(what_follows_a_large_message_of_a_client_does_not_overtake_it)
     ck_assert_str_eq(fake_ask(fake, 3, line), ""); /* One after the other. */
     ck_assert_str_eq(fake_read(fake, 2), "");
     fake->large_leaves = false;
-    clients_on_room(fake->clients, fake->now);
+    clients_on_peers_writable(fake->clients, fake->now);
     ck_assert_str_eq(fake_read(fake, 2), ":0\r\n");
     ck_assert_str_eq(fake_read(fake, 3), ":0\r\n");
     fake_free(fake);

@@ -1,11 +1,11 @@
-/* What a read or write is to wait for: R, W and consistency of node, database and request;
- * contexts. */
+/* tests/unit/node/session/test_consistency.c - consistency options of the node, database, session
+ * and request, and the causal commands. */
 #include "node/resp/causal_token.h"
 #include "tests/lib/clients_fake.h"
 #include "tests/lib/unit.h"
 
-static void expect_terms(struct fake *fake, const char *line, unsigned r, unsigned w,
-                         bool one_round)
+static void expect_options(struct fake *fake, const char *line, unsigned r, unsigned w,
+                           bool one_round)
 {
     unsigned before = fake->started;
     const char *reply = fake_ask(fake, 1, line);
@@ -18,79 +18,78 @@ static void expect_terms(struct fake *fake, const char *line, unsigned r, unsign
 TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    expect_terms(fake, "GET k", 2, 2, false);
-    expect_terms(fake, "RF.WITH R 1 GET k", 1, 2, true);
-    expect_terms(fake, "RF.WITH R 3 GET k", 3, 2, false);
-    expect_terms(fake, "RF.WITH W 3 SET k v", 2, 3, false);
-    expect_terms(fake, "RF.WITH w 1 r 3 SET k v", 3, 1, true);
-    expect_terms(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
-    expect_terms(fake, "RF.WITH CONSISTENCY linearizable R 3 GET k", 3, 2, false);
-    expect_terms(fake, "RF.WITH TIMEOUT 50 GET k", 2, 2, false);
+    expect_options(fake, "GET k", 2, 2, false);
+    expect_options(fake, "RF.WITH R 1 GET k", 1, 2, true);
+    expect_options(fake, "RF.WITH R 3 GET k", 3, 2, false);
+    expect_options(fake, "RF.WITH W 3 SET k v", 2, 3, false);
+    expect_options(fake, "RF.WITH w 1 r 3 SET k v", 3, 1, true);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
+    expect_options(fake, "RF.WITH CONSISTENCY linearizable R 3 GET k", 3, 2, false);
+    expect_options(fake, "RF.WITH TIMEOUT 50 GET k", 2, 2, false);
     ck_assert_uint_eq(fake->last.timeout_ms, 50);
-    fake->view.n = 2; /* A cluster of two: N, R and W are what they can be. */
+    fake->view.n = 2; /* A cluster of two members limits N, R and W. */
     expect(fake, "RF.CONSISTENCY GET",
            "*10\r\n$1\r\nn\r\n:2\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
            "$12\r\nlinearizable\r\n$6\r\nsloppy\r\n$2\r\nno\r\n");
     fake->view.n = 3;
     expect(fake, "RF.CONSISTENCY SET R 1 W 1", "+OK\r\n");
-    expect_terms(fake, "GET k", 1, 1, true);
-    expect_terms(fake, "RF.WITH R 2 W 2 GET k", 2, 2, false);
+    expect_options(fake, "GET k", 1, 1, true);
+    expect_options(fake, "RF.WITH R 2 W 2 GET k", 2, 2, false);
     expect(fake, "RF.CONSISTENCY SET default", "+OK\r\n");
     expect(fake, "RF.CONSISTENCY SET quorum", "+OK\r\n");
-    expect_terms(fake, "GET k", 2, 2, true);
+    expect_options(fake, "GET k", 2, 2, true);
     expect(fake, "RF.CONSISTENCY GET",
            "*10\r\n$1\r\nn\r\n:3\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
            "$6\r\nquorum\r\n$6\r\nsloppy\r\n$2\r\nno\r\n");
     expect(fake, "RESET", "+RESET\r\n");
-    expect_terms(fake, "GET k", 2, 2, false);
+    expect_options(fake, "GET k", 2, 2, false);
     fake_free(fake);
 }
 END_TEST
 
-/* Fallbacks count only where asked for and only in one round; a plain SET stays +OK. */
-TEST(sloppy_is_asked_for_by_request_connection_or_database)
+/* A sloppy quorum needs both an explicit request and the one-round mode. */
+TEST(sloppy_can_be_set_by_request_session_or_database)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     fake->options.databases[4].consistency_set = true;
     fake->options.databases[4].consistency = CONSISTENCY_QUORUM;
     fake->options.databases[4].sloppy = SLOPPY_YES;
-    expect_terms(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SET k v", 2, 2, true);
     ck_assert(!fake->last.sloppy);
-    expect_terms(fake, "RF.WITH CONSISTENCY quorum SLOPPY yes DEL k", 2, 2, true);
+    expect_options(fake, "RF.WITH CONSISTENCY quorum SLOPPY yes DEL k", 2, 2, true);
     ck_assert(fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET sloppy", "+OK\r\n");
-    expect_terms(fake, "SET k v", 2, 2, true);
+    expect_options(fake, "SET k v", 2, 2, true);
     ck_assert(fake->last.sloppy);
-    expect_terms(fake, "RF.WITH SLOPPY no SET k v", 2, 2, true);
+    expect_options(fake, "RF.WITH SLOPPY no SET k v", 2, 2, true);
     ck_assert(!fake->last.sloppy);
-    expect_terms(fake, "RF.WITH CONSISTENCY linearizable SET k v", 2, 2, false);
+    expect_options(fake, "RF.WITH CONSISTENCY linearizable SET k v", 2, 2, false);
     ck_assert(!fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET quorum SLOPPY no", "+OK\r\n");
-    expect_terms(fake, "SET k v", 2, 2, true);
+    expect_options(fake, "SET k v", 2, 2, true);
     ck_assert(!fake->last.sloppy);
     expect(fake, "RF.CONSISTENCY SET default", "+OK\r\n");
     expect(fake, "SELECT 4", "+OK\r\n");
-    expect_terms(fake, "SET k v", 2, 2, true);
+    expect_options(fake, "SET k v", 2, 2, true);
     ck_assert(fake->last.sloppy);
     expect(fake, "RF.FALLBACKS", ":0\r\n");
     fake_free(fake);
 }
 END_TEST
 
-TEST(what_cannot_be_promised_is_refused_in_words)
+TEST(invalid_consistency_options_are_rejected)
 {
     static const char *const LINES[][2] = {
-        {"RF.WITH R 4 GET k", "-ERR R must be from 1 to 3, the copies of every key, not 4\r\n"},
-        {"RF.WITH W 0 GET k", "-ERR W must be from 1 to 3, the copies of every key, not 0\r\n"},
+        {"RF.WITH R 4 GET k", "-ERR R must be from 1 to 3 (the replication factor N), not 4\r\n"},
+        {"RF.WITH W 0 GET k", "-ERR W must be from 1 to 3 (the replication factor N), not 0\r\n"},
         {"RF.WITH CONSISTENCY linearizable R 1 GET k",
-         "-ERR linearizable needs R >= 2 and W >= 2 in this database; a lower one is CONSISTENCY "
-         "quorum\r\n"},
+         "-ERR linearizable needs R >= 2 and W >= 2 in this database; use CONSISTENCY quorum for "
+         "lower values\r\n"},
         {"RF.CONSISTENCY SET linearizable W 1",
-         "-ERR linearizable needs R >= 2 and W >= 2 in this database; a lower one is CONSISTENCY "
-         "quorum\r\n"},
-        {"RF.WITH SLOPPY yes SET k v", "-ERR SLOPPY yes needs CONSISTENCY quorum: a write that "
-                                       "fallbacks acknowledged is not seen "
-                                       "by the next read\r\n"},
+         "-ERR linearizable needs R >= 2 and W >= 2 in this database; use CONSISTENCY quorum for "
+         "lower values\r\n"},
+        {"RF.WITH SLOPPY yes SET k v", "-ERR SLOPPY yes needs CONSISTENCY quorum: the next read "
+                                       "may miss a write that fallback nodes acknowledged\r\n"},
         {"RF.WITH SLOPPY maybe SET k v", "-ERR syntax error\r\n"},
         {"RF.WITH TIMEOUT 5 GET k", "-ERR TIMEOUT must be from 10 to 60000 ms, not 5\r\n"},
         {"RF.WITH R", "-ERR syntax error\r\n"},
@@ -119,18 +118,18 @@ TEST(databases_carry_their_own_r_w_and_consistency)
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "SELECT 1", "+OK\r\n");
-    expect_terms(fake, "GET k", 1, 1, true);
+    expect_options(fake, "GET k", 1, 1, true);
     expect(fake, "RF.WITH CONSISTENCY linearizable GET k",
            "-ERR linearizable needs R + W > N, not R 1 + W 1 with N 3\r\n");
-    expect_terms(fake, "RF.WITH CONSISTENCY linearizable R 2 W 2 GET k", 2, 2, false);
+    expect_options(fake, "RF.WITH CONSISTENCY linearizable R 2 W 2 GET k", 2, 2, false);
     expect(fake, "SELECT 2", "+OK\r\n");
-    expect_terms(fake, "GET k", 3, 2, false);
-    expect_terms(fake, "RF.WITH R 2 GET k", 2, 2, true);
+    expect_options(fake, "GET k", 3, 2, false);
+    expect_options(fake, "RF.WITH R 2 GET k", 2, 2, true);
     fake_free(fake);
 }
 END_TEST
 
-TEST(wait_tells_what_the_last_write_knew)
+TEST(wait_reports_the_acknowledgements_of_the_last_write)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "WAIT 1 100", ":1\r\n");
@@ -147,7 +146,7 @@ END_TEST
 
 /* ---- Causal commands ---- */
 
-/* The context of the last RF.GET k, which was just asked for in RESP2. */
+/* Copy the context out of a RESP2 reply to RF.GET. */
 static void context_in(const char *reply, char context[2048])
 {
     const char *at = strstr(reply, "context\r\n$");
@@ -206,7 +205,7 @@ TEST(rf_get_shows_siblings_and_a_context_that_rf_set_takes)
 }
 END_TEST
 
-TEST(rf_set_without_a_context_has_seen_nothing)
+TEST(rf_set_without_a_context_has_an_empty_context)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     expect(fake, "RF.SET k v", "+OK\r\n");
@@ -220,8 +219,8 @@ TEST(rf_set_without_a_context_has_seen_nothing)
 END_TEST
 
 UNIT_MAIN(lower_r_or_w_means_quorum_and_higher_stays_linearizable,
-          sloppy_is_asked_for_by_request_connection_or_database,
-          what_cannot_be_promised_is_refused_in_words,
-          databases_carry_their_own_r_w_and_consistency, wait_tells_what_the_last_write_knew,
+          sloppy_can_be_set_by_request_session_or_database,
+          invalid_consistency_options_are_rejected, databases_carry_their_own_r_w_and_consistency,
+          wait_reports_the_acknowledgements_of_the_last_write,
           rf_get_shows_siblings_and_a_context_that_rf_set_takes,
-          rf_set_without_a_context_has_seen_nothing)
+          rf_set_without_a_context_has_an_empty_context)

@@ -1,4 +1,5 @@
-/* What a session has seen: read your writes, monotonic reads, and their token. */
+/* tests/unit/node/session/test_guarantees.c - read-your-writes, monotonic reads and the session
+ * token. */
 #include "node/session/env.h"
 #include "node/session/guarantees.h"
 #include "quorum/record/key.h"
@@ -11,267 +12,289 @@ static const struct causal_token_binding CLUSTER = {
     .context_key = (const uint8_t *)"fedcba9876543210",
     .timestamp_max = UINT64_MAX};
 
-static struct seen_event event_of(uint64_t key, uint64_t timestamp, bool weak, unsigned flags)
+static struct observation observation_of(uint64_t key, uint64_t timestamp, bool weak,
+                                         unsigned flags)
 {
-    return (struct seen_event){.what = {.key = key,
-                                        .timestamp = timestamp,
-                                        .flags = (uint8_t)(flags | (weak ? SEEN_WEAK : 0U))}};
+    return (struct observation){
+        .version = {.key = key,
+                    .timestamp = timestamp,
+                    .flags = (uint8_t)(flags | (weak ? OBSERVED_WEAK : 0U))}};
 }
 
-static bool allows(const struct seen *seen, uint64_t key, uint64_t timestamp, bool weak, bool gone)
+static bool accepts(const struct guarantees *guarantees, uint64_t key, uint64_t timestamp,
+                    bool weak, bool absent)
 {
-    struct seen_event event = event_of(key, timestamp, weak, SEEN_PLAIN | (gone ? SEEN_GONE : 0U));
+    struct observation observation =
+        observation_of(key, timestamp, weak, OBSERVED_PLAIN | (absent ? OBSERVED_ABSENT : 0U));
 
-    return seen_judge(seen, &event) == SEEN_ENOUGH;
+    return guarantees_check_read(guarantees, &observation) == READ_ACCEPT;
 }
 
-static void note(struct seen *seen, uint64_t key, uint64_t timestamp, bool weak, bool settled)
+static void record(struct guarantees *guarantees, uint64_t key, uint64_t timestamp, bool weak,
+                   bool on_all_replicas)
 {
-    struct seen_event event = event_of(key, timestamp, weak, SEEN_PLAIN);
+    struct observation observation = observation_of(key, timestamp, weak, OBSERVED_PLAIN);
 
-    event.settled = settled;
-    seen_note(seen, &event);
+    observation.on_all_replicas = on_all_replicas;
+    guarantees_record(guarantees, &observation);
 }
 
-TEST(nothing_older_than_what_was_seen_may_be_shown)
+TEST(a_read_older_than_the_session_is_not_accepted)
 {
-    struct seen seen = {.count = 0};
+    struct guarantees guarantees = {.count = 0};
 
-    ck_assert(allows(&seen, 1, 0, true, true));
-    note(&seen, 1, 100, true, false);
-    ck_assert(!allows(&seen, 1, 99, true, false));
-    ck_assert(!allows(&seen, 1, 0, true, true));
-    ck_assert(allows(&seen, 1, 100, true, false));
-    ck_assert(allows(&seen, 2, 1, true, false));
-    note(&seen, 1, 50, true, false); /* Late. */
-    ck_assert(!allows(&seen, 1, 99, true, false));
-    struct seen_event deleted = event_of(1, 200, true, SEEN_GONE | SEEN_PLAIN);
-    seen_note(&seen, &deleted);
-    ck_assert(!allows(&seen, 1, 100, true, false));
-    ck_assert(allows(&seen, 1, 0, true, true)); /* Nothing is as new as a delete. */
+    ck_assert(accepts(&guarantees, 1, 0, true, true));
+    record(&guarantees, 1, 100, true, false);
+    ck_assert(!accepts(&guarantees, 1, 99, true, false));
+    ck_assert(!accepts(&guarantees, 1, 0, true, true));
+    ck_assert(accepts(&guarantees, 1, 100, true, false));
+    ck_assert(accepts(&guarantees, 2, 1, true, false));
+    record(&guarantees, 1, 50, true, false); /* A late result. */
+    ck_assert(!accepts(&guarantees, 1, 99, true, false));
+    struct observation deleted = observation_of(1, 200, true, OBSERVED_ABSENT | OBSERVED_PLAIN);
+    guarantees_record(&guarantees, &deleted);
+    ck_assert(!accepts(&guarantees, 1, 100, true, false));
+    ck_assert(accepts(&guarantees, 1, 0, true,
+                      true)); /* After a delete, any missing value is acceptable. */
 }
 
-TEST(a_clear_ends_what_was_seen_of_its_own_keys_only)
+TEST(a_range_tombstone_drops_only_the_keys_in_its_range)
 {
     struct arena arena;
-    struct seen seen = {.count = 0};
+    struct guarantees guarantees = {.count = 0};
 
     arena_init(&arena, 4096);
     struct bytes a = key_encode(&arena, 1, BYTES_LITERAL("a"));
     struct bytes b = key_encode(&arena, 1, BYTES_LITERAL("b"));
-    note(&seen, seen_hash(a), 100, true, false);
-    note(&seen, seen_hash(b), 100, true, false);
-    seen_note_clear(&seen, key_encode_clear(&arena, 0, key_slot(a)), SLOTS_COUNT, 200);
-    ck_assert_uint_eq(seen.count, 2); /* Of another database. */
-    seen_note_clear(&seen, key_encode_clear(&arena, KEY_DATABASE_ALL, key_slot(a)), SLOTS_COUNT,
-                    200);
-    ck_assert_uint_eq(seen.count, 1);
-    ck_assert(!allows(&seen, seen_hash(b), 50, false, false));
-    seen_note_clear(&seen, key_encode_clear(&arena, 1, 0), 1, 200);
-    ck_assert_uint_eq(seen.count, 0);
+    record(&guarantees, guarantees_key_hash(a), 100, true, false);
+    record(&guarantees, guarantees_key_hash(b), 100, true, false);
+    guarantees_record_range_delete(&guarantees, key_encode_clear(&arena, 0, key_slot(a)),
+                                   SLOTS_COUNT, 200);
+    ck_assert_uint_eq(guarantees.count, 2); /* The range tombstone is for another database. */
+    guarantees_record_range_delete(
+        &guarantees, key_encode_clear(&arena, KEY_DATABASE_ALL, key_slot(a)), SLOTS_COUNT, 200);
+    ck_assert_uint_eq(guarantees.count, 1);
+    ck_assert(!accepts(&guarantees, guarantees_key_hash(b), 50, false, false));
+    guarantees_record_range_delete(&guarantees, key_encode_clear(&arena, 1, 0), 1, 200);
+    ck_assert_uint_eq(guarantees.count, 0);
     arena_release(&arena);
 }
 
-TEST(overlapping_quorums_need_no_help)
+TEST(linearizable_operations_need_no_session_check)
 {
-    struct seen seen = {.count = 0};
+    struct guarantees guarantees = {.count = 0};
 
-    note(&seen, 1, 100, false /* weak */, false);
-    ck_assert(allows(&seen, 1, 50, false, false));
-    ck_assert(!allows(&seen, 1, 50, true, false)); /* A weak read does. */
-    note(&seen, 1, 101, true, false);
-    ck_assert(!allows(&seen, 1, 50, false, false)); /* So does what a weak one has seen. */
+    record(&guarantees, 1, 100, false /* weak */, false);
+    ck_assert(accepts(&guarantees, 1, 50, false, false));
+    ck_assert(!accepts(&guarantees, 1, 50, true, false)); /* A weak read is checked. */
+    record(&guarantees, 1, 101, true, false);
+    ck_assert(!accepts(&guarantees, 1, 50, false,
+                       false)); /* So is any read of a key that a weak operation has seen. */
 }
 
-TEST(what_all_owners_hold_is_forgotten)
+TEST(a_fully_replicated_key_is_dropped)
 {
-    struct seen seen = {.count = 0};
+    struct guarantees guarantees = {.count = 0};
 
-    note(&seen, 1, 100, true, false);
-    note(&seen, 1, 100, true, true /* settled */);
-    ck_assert_uint_eq(seen.count, 0);
-    note(&seen, 1, 100, true, false);
-    note(&seen, 1, 90, true, true); /* An older one is: that says nothing. */
-    ck_assert(!allows(&seen, 1, 99, true, false));
+    record(&guarantees, 1, 100, true, false);
+    record(&guarantees, 1, 100, true, true /* settled */);
+    ck_assert_uint_eq(guarantees.count, 0);
+    record(&guarantees, 1, 100, true, false);
+    record(&guarantees, 1, 90, true, true); /* A replicated older version proves nothing. */
+    ck_assert(!accepts(&guarantees, 1, 99, true, false));
 }
 
-TEST(who_knows_former_owners_only_asks_all)
+TEST(a_node_with_an_older_epoch_queries_all_replicas)
 {
-    struct seen seen = {.count = 0};
-    struct seen_event event = event_of(1, 100, true, SEEN_PLAIN);
+    struct guarantees guarantees = {.count = 0};
+    struct observation observation = observation_of(1, 100, true, OBSERVED_PLAIN);
 
-    event.settled = true;
-    event.epoch = 7;
-    seen_note(&seen, &event); /* All owners have it, and so it is forgotten. */
-    ck_assert_int_eq(seen_judge(&seen, &event), SEEN_ENOUGH);
-    ck_assert_int_eq(seen_asks(&seen, 1, true, 7), SEEN_ASKS_NOBODY);
-    event.epoch = 6;
-    ck_assert_int_eq(seen_judge(&seen, &event), SEEN_UNKNOWN);
-    ck_assert_int_eq(seen_asks(&seen, 1, true, 6), SEEN_ASKS_ALL);
-    event.what.flags = 0; /* Overlapping quorums do without. */
-    ck_assert_int_eq(seen_judge(&seen, &event), SEEN_ENOUGH);
+    observation.on_all_replicas = true;
+    observation.epoch = 7;
+    guarantees_record(&guarantees,
+                      &observation); /* The version is on all replicas, so the key is dropped. */
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &observation), READ_ACCEPT);
+    ck_assert_int_eq(guarantees_query_scope(&guarantees, 1, true, 7), QUERY_DEFAULT);
+    observation.epoch = 6;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &observation), READ_ALL);
+    ck_assert_int_eq(guarantees_query_scope(&guarantees, 1, true, 6), QUERY_ALL);
+    observation.version.flags = 0; /* A linearizable read needs no check. */
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &observation), READ_ACCEPT);
 }
 
-TEST(what_does_not_fit_raises_the_floor)
+TEST(an_evicted_key_raises_the_floor)
 {
-    struct seen seen = {.count = 0};
+    struct guarantees guarantees = {.count = 0};
 
-    for (uint64_t i = 1; i <= SEEN_KEYS_MAX + 2; i++) {
-        note(&seen, i, 1000 + i, i % 2 == 0, false);
+    for (uint64_t i = 1; i <= GUARANTEES_KEYS_MAX + 2; i++) {
+        record(&guarantees, i, 1000 + i, i % 2 == 0, false);
     }
-    ck_assert_uint_eq(seen.floor, 1002);
-    ck_assert_uint_eq(seen.floor_weak, 1002);
-    ck_assert(!allows(&seen, 1, 1001, true, false)); /* Perhaps that key was the second. */
-    ck_assert(allows(&seen, 999, 1002, true, false));
-    ck_assert(!allows(&seen, 3, 1002, true, false));
+    ck_assert_uint_eq(guarantees.floor, 1002);
+    ck_assert_uint_eq(guarantees.floor_weak, 1002);
+    ck_assert(!accepts(&guarantees, 1, 1001, true,
+                       false)); /* The floor does not tell which key raised it. */
+    ck_assert(accepts(&guarantees, 999, 1002, true, false));
+    ck_assert(!accepts(&guarantees, 3, 1002, true, false));
 }
 
-TEST(of_a_count_the_timestamp_is_not_enough)
+TEST(a_counter_is_compared_by_digest)
 {
-    struct seen seen = {.count = 0};
-    struct seen_event six = event_of(1, 100, true, SEEN_HELD);
-    struct seen_event five = event_of(1, 100, true, 0);
+    struct guarantees guarantees = {.count = 0};
+    struct observation six = observation_of(1, 100, true, OBSERVED_MAJORITY);
+    struct observation five = observation_of(1, 100, true, 0);
 
-    six.what.shown = seen_shown(BYTES_LITERAL("6"), 0);
-    five.what.shown = seen_shown(BYTES_LITERAL("5"), 0);
-    seen_note(&seen, &six);
-    ck_assert_int_eq(seen_judge(&seen, &six), SEEN_ENOUGH);
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_UNSURE);
-    five.what.timestamp++; /* A count of a key without value has one of its own. */
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_UNSURE);
-    five.most = true;
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_UNSURE); /* Perhaps one owner has it. */
-    five.what.flags |= SEEN_HELD;
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_ENOUGH);
-    for (uint64_t i = 2; i <= SEEN_KEYS_MAX + 1; i++) {
-        note(&seen, i, 100, true, false);
+    six.version.digest = guarantees_digest(BYTES_LITERAL("6"), 0);
+    five.version.digest = guarantees_digest(BYTES_LITERAL("5"), 0);
+    guarantees_record(&guarantees, &six);
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &six), READ_ACCEPT);
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_HALF_AND_REPAIR);
+    five.version.timestamp++; /* An increment of a missing key has its own timestamp. */
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_HALF_AND_REPAIR);
+    five.queried_half = true;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five),
+                     READ_HALF_AND_REPAIR); /* The result may be on only one replica. */
+    five.version.flags |= OBSERVED_MAJORITY;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_ACCEPT);
+    for (uint64_t i = 2; i <= GUARANTEES_KEYS_MAX + 1; i++) {
+        record(&guarantees, i, 100, true, false);
     }
-    five.most = false; /* What was left out may have been counted. */
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_UNSURE);
+    five.queried_half = false; /* An evicted key may have been a counter. */
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_HALF_AND_REPAIR);
 }
 
-TEST(what_few_owners_hold_needs_all_of_them)
+TEST(a_counter_on_a_minority_needs_all_replicas)
 {
-    struct seen seen = {.count = 0};
-    struct seen_event six = event_of(1, 100, true, 0); /* With W = 1. */
-    struct seen_event five = event_of(1, 100, true, SEEN_HELD);
+    struct guarantees guarantees = {.count = 0};
+    struct observation six = observation_of(1, 100, true, 0); /* With W = 1. */
+    struct observation five = observation_of(1, 100, true, OBSERVED_MAJORITY);
 
-    six.what.shown = seen_shown(BYTES_LITERAL("6"), 0);
-    five.what.shown = seen_shown(BYTES_LITERAL("5"), 0);
-    seen_note(&seen, &six);
-    ck_assert_int_eq(seen_judge(&seen, &six), SEEN_ENOUGH); /* The same needs nobody. */
-    five.most = true;
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_UNHELD);
-    five.all = true;
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_ENOUGH);
-    for (uint64_t i = 2; i <= SEEN_KEYS_MAX + 1; i++) {
-        note(&seen, i, 100, true, false);
+    six.version.digest = guarantees_digest(BYTES_LITERAL("6"), 0);
+    five.version.digest = guarantees_digest(BYTES_LITERAL("5"), 0);
+    guarantees_record(&guarantees, &six);
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &six),
+                     READ_ACCEPT); /* An equal digest needs no further read. */
+    five.queried_half = true;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_ALL_AND_REPAIR);
+    five.queried_all = true;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_ACCEPT);
+    for (uint64_t i = 2; i <= GUARANTEES_KEYS_MAX + 1; i++) {
+        record(&guarantees, i, 100, true, false);
     }
-    five.all = false; /* What was left out may be on one owner. */
-    ck_assert_int_eq(seen_judge(&seen, &five), SEEN_UNHELD);
+    five.queried_all = false; /* An evicted key may be on only one replica. */
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &five), READ_ALL_AND_REPAIR);
 }
 
-TEST(counts_alone_are_no_newer_than_a_value)
+TEST(increments_without_a_base_do_not_replace_a_value)
 {
-    struct seen seen = {.count = 0};
-    struct seen_event counts = event_of(1, 200, true, SEEN_HELD);
+    struct guarantees guarantees = {.count = 0};
+    struct observation counts = observation_of(1, 200, true, OBSERVED_MAJORITY);
 
-    note(&seen, 1, 100, true, false);
-    ck_assert_int_eq(seen_judge(&seen, &counts), SEEN_ENOUGH); /* On a newer value. */
-    counts.valueless = true;
-    ck_assert_int_eq(seen_judge(&seen, &counts), SEEN_UNHELD);
-    for (uint64_t i = 2; i <= SEEN_KEYS_MAX + 1; i++) {
-        note(&seen, i, 100, true, false);
+    record(&guarantees, 1, 100, true, false);
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &counts),
+                     READ_ACCEPT); /* The increments apply to a newer value. */
+    counts.increments_only = true;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &counts), READ_ALL_AND_REPAIR);
+    for (uint64_t i = 2; i <= GUARANTEES_KEYS_MAX + 1; i++) {
+        record(&guarantees, i, 100, true, false);
     }
-    ck_assert_int_eq(seen_judge(&seen, &counts), SEEN_UNKNOWN);
-    counts.all = true;
-    ck_assert_int_eq(seen_judge(&seen, &counts), SEEN_ENOUGH);
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &counts), READ_ALL);
+    counts.queried_all = true;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &counts), READ_ACCEPT);
 }
 
-TEST(a_count_is_not_shown_before_it_can_be_found_again)
+TEST(a_counter_is_returned_only_once_it_is_replicated)
 {
-    struct seen seen = {.count = 0};
-    struct seen_event read = event_of(1, 100, true, 0);
+    struct guarantees guarantees = {.count = 0};
+    struct observation read = observation_of(1, 100, true, 0);
 
-    ck_assert_int_eq(seen_judge(&seen, &read), SEEN_UNSURE);
-    read.settled = true;
-    ck_assert_int_eq(seen_judge(&seen, &read), SEEN_ENOUGH);
-    read.settled = false;
-    read.what.flags = SEEN_WEAK | SEEN_PLAIN; /* The timestamp tells all of it. */
-    ck_assert_int_eq(seen_judge(&seen, &read), SEEN_ENOUGH);
-    read.what.flags = 0;
-    ck_assert_int_eq(seen_judge(&seen, &read), SEEN_ENOUGH);
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &read), READ_HALF_AND_REPAIR);
+    read.on_all_replicas = true;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &read), READ_ACCEPT);
+    read.on_all_replicas = false;
+    read.version.flags =
+        OBSERVED_WEAK | OBSERVED_PLAIN; /* The timestamp identifies a plain value. */
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &read), READ_ACCEPT);
+    read.version.flags = 0;
+    ck_assert_int_eq(guarantees_check_read(&guarantees, &read), READ_ACCEPT);
 }
 
-TEST(what_most_owners_hold_needs_no_others)
+TEST(a_counter_on_a_majority_needs_half_the_replicas)
 {
-    struct seen seen = {.count = 0};
-    struct seen_event counted = event_of(1, 100, true, SEEN_HELD);
-    struct seen_event read = event_of(1, 100, true, 0);
+    struct guarantees guarantees = {.count = 0};
+    struct observation counted = observation_of(1, 100, true, OBSERVED_MAJORITY);
+    struct observation read = observation_of(1, 100, true, 0);
 
-    counted.what.shown = read.what.shown = 77;
-    seen_note(&seen, &counted);
-    ck_assert_int_eq(seen_asks(&seen, 1, true, 0), SEEN_ASKS_MOST);
-    seen_note(&seen, &read); /* The same again. */
-    ck_assert_int_eq(seen_asks(&seen, 1, true, 0), SEEN_ASKS_MOST);
-    struct seen_event touched = event_of(1, 100, true, 0); /* What it shows is not known: */
-    touched.what.flags |= SEEN_HELD | SEEN_PLAIN;
-    seen_note(&seen, &touched);
-    touched.what.flags = SEEN_WEAK; /* so a later one is not the same, */
-    seen_note(&seen, &touched);
-    ck_assert_int_eq(seen_asks(&seen, 1, true, 0), SEEN_ASKS_ALL); /* nor held as that was. */
-    seen_note(&seen, &counted);
-    read.what.shown = 78; /* Somebody has counted on, and perhaps only one owner has that. */
-    seen_note(&seen, &read);
-    ck_assert_int_eq(seen_asks(&seen, 1, true, 0), SEEN_ASKS_ALL);
+    counted.version.digest = read.version.digest = 77;
+    guarantees_record(&guarantees, &counted);
+    ck_assert_int_eq(guarantees_query_scope(&guarantees, 1, true, 0), QUERY_HALF);
+    guarantees_record(&guarantees, &read); /* An equal version keeps its flags. */
+    ck_assert_int_eq(guarantees_query_scope(&guarantees, 1, true, 0), QUERY_HALF);
+    struct observation touched = observation_of(1, 100, true, 0); /* The digest is unknown. */
+    touched.version.flags |= OBSERVED_MAJORITY | OBSERVED_PLAIN;
+    guarantees_record(&guarantees, &touched);
+    touched.version.flags = OBSERVED_WEAK; /* Two unknown digests are not equal. */
+    guarantees_record(&guarantees, &touched);
+    ck_assert_int_eq(guarantees_query_scope(&guarantees, 1, true, 0),
+                     QUERY_ALL); /* The flags of the earlier version are not inherited. */
+    guarantees_record(&guarantees, &counted);
+    read.version.digest = 78; /* A later increment, which may be on only one replica. */
+    guarantees_record(&guarantees, &read);
+    ck_assert_int_eq(guarantees_query_scope(&guarantees, 1, true, 0), QUERY_ALL);
 }
 
-TEST(a_token_holds_all_of_it_and_has_at_most_1_kb)
+TEST(a_full_session_fits_into_a_token_of_1_kb)
 {
-    struct seen seen = {
-        .floor = 12345, .floor_weak = 1, .epoch = UINT64_MAX / 2, .unshown = true, .unheld = true};
-    struct seen again = {.count = 0};
+    struct guarantees guarantees = {.floor = 12345,
+                                    .floor_weak = 1,
+                                    .epoch = UINT64_MAX / 2,
+                                    .evicted_modified = true,
+                                    .evicted_minority = true};
+    struct guarantees again = {.count = 0};
     struct arena arena;
     struct buf token;
 
     arena_init(&arena, 4096);
     buf_init(&token, 4096);
-    for (uint64_t i = 0; i < SEEN_KEYS_MAX; i++) { /* The longest numbers there are. */
-        struct seen_event event = event_of(UINT64_MAX - i * 977, UINT64_MAX - i, i % 2 == 0,
-                                           SEEN_HELD | SEEN_GONE | SEEN_PLAIN);
-        event.what.shown = UINT16_MAX;
-        seen_note(&seen, &event);
+    for (uint64_t i = 0; i < GUARANTEES_KEYS_MAX; i++) { /* The values with the longest encoding. */
+        struct observation observation =
+            observation_of(UINT64_MAX - i * 977, UINT64_MAX - i, i % 2 == 0,
+                           OBSERVED_MAJORITY | OBSERVED_ABSENT | OBSERVED_PLAIN);
+        observation.version.digest = UINT16_MAX;
+        guarantees_record(&guarantees, &observation);
     }
-    seen_encode(&seen, CLUSTER, &arena, &token);
+    guarantees_encode(&guarantees, CLUSTER, &arena, &token);
     ck_assert_uint_le(token.size, 1024);
-    ck_assert_int_eq(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CAUSAL_TOKEN_OK);
-    ck_assert_uint_eq(again.count, seen.count);
+    ck_assert_int_eq(guarantees_decode(CLUSTER, buf_bytes(&token), &arena, &again),
+                     CAUSAL_TOKEN_OK);
+    ck_assert_uint_eq(again.count, guarantees.count);
     ck_assert_uint_eq(again.floor, 12345);
     ck_assert_uint_eq(again.floor_weak, 1);
     ck_assert_uint_eq(again.epoch, UINT64_MAX / 2);
-    ck_assert(again.unshown);
-    ck_assert(again.unheld);
-    for (uint64_t i = 0; i < SEEN_KEYS_MAX; i++) {
-        ck_assert(!allows(&again, UINT64_MAX - i * 977, UINT64_MAX - i - 1, true, false));
-        ck_assert(allows(&again, UINT64_MAX - i * 977, UINT64_MAX - i, true, false));
-        ck_assert_uint_eq(again.keys[i].shown, UINT16_MAX);
+    ck_assert(again.evicted_modified);
+    ck_assert(again.evicted_minority);
+    for (uint64_t i = 0; i < GUARANTEES_KEYS_MAX; i++) {
+        ck_assert(!accepts(&again, UINT64_MAX - i * 977, UINT64_MAX - i - 1, true, false));
+        ck_assert(accepts(&again, UINT64_MAX - i * 977, UINT64_MAX - i, true, false));
+        ck_assert_uint_eq(again.keys[i].digest, UINT16_MAX);
     }
-    seen.unheld = false;
+    guarantees.evicted_minority = false;
     buf_clear(&token);
-    seen_encode(&seen, CLUSTER, &arena, &token);
-    ck_assert_int_eq(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CAUSAL_TOKEN_OK);
-    ck_assert_uint_eq(again.count, seen.count);
-    ck_assert(again.unshown);
-    ck_assert(!again.unheld);
+    guarantees_encode(&guarantees, CLUSTER, &arena, &token);
+    ck_assert_int_eq(guarantees_decode(CLUSTER, buf_bytes(&token), &arena, &again),
+                     CAUSAL_TOKEN_OK);
+    ck_assert_uint_eq(again.count, guarantees.count);
+    ck_assert(again.evicted_modified);
+    ck_assert(!again.evicted_minority);
     token.data[20] ^= 1;
-    ck_assert_int_ne(seen_decode(CLUSTER, buf_bytes(&token), &arena, &again), CAUSAL_TOKEN_OK);
+    ck_assert_int_ne(guarantees_decode(CLUSTER, buf_bytes(&token), &arena, &again),
+                     CAUSAL_TOKEN_OK);
     buf_release(&token);
     arena_release(&arena);
 }
 
-/* ---- Over connections ---- */
+/* ---- Through a connection ---- */
 
-TEST(an_old_answer_makes_a_read_ask_more_owners)
+TEST(a_stale_read_is_repeated_with_more_replicas)
 {
     struct fake *fake = fake_new(1);
     char line[2048];
@@ -285,10 +308,10 @@ TEST(an_old_answer_makes_a_read_ask_more_owners)
     fake_ask(fake, 1, "SET k v");
     const char *token = strchr(fake_ask(fake, 1, "RF.SESSION"), '\n') + 1;
     snprintf(line, sizeof(line), "RF.SESSION %.*s", (int)strcspn(token, "\r"), token);
-    fake->values[0].timestamp = 5; /* From now on the owners that answer first are behind. */
+    fake->values[0].timestamp = 5; /* From now on, reads return a stale version. */
     fake->started = 0;
     ck_assert_str_eq(fake_ask(fake, 2, "GET k"), "$1\r\nv\r\n");
-    ck_assert_uint_eq(fake->started, 1); /* Without a session nobody minds. */
+    ck_assert_uint_eq(fake->started, 1); /* Without a session the stale read is accepted. */
     ck_assert_str_eq(fake_ask(fake, 2, line), "+OK\r\n");
     ck_assert_str_eq(fake_ask(fake, 2, "GET k"), "$1\r\nv\r\n");
     ck_assert_uint_eq(fake->started, 4);
@@ -301,7 +324,7 @@ TEST(an_old_answer_makes_a_read_ask_more_owners)
     fake_free(fake);
 }
 
-TEST(a_count_that_one_owner_shows_is_read_from_most)
+TEST(a_counter_from_one_replica_is_read_again_from_a_quorum)
 {
     struct fake *fake = fake_new(1);
 
@@ -312,9 +335,9 @@ TEST(a_count_that_one_owner_shows_is_read_from_most)
     fake->counted = true;
     fake->started = 0;
     ck_assert_str_eq(fake_ask(fake, 1, "GET k"), "$1\r\n5\r\n");
-    ck_assert_uint_eq(fake->started, 1); /* With the default quorums it is free. */
+    ck_assert_uint_eq(fake->started, 1); /* The default quorums need no second read. */
     ck_assert_str_eq(fake_ask(fake, 1, "RF.WITH R 1 GET k"), "$1\r\n5\r\n");
-    ck_assert_uint_eq(fake->started, 2); /* The same as before. */
+    ck_assert_uint_eq(fake->started, 2); /* The digest is unchanged. */
     fake->values[0].timestamp++;
     fake->values[0].expiry_ms = INT64_MAX;
     ck_assert_str_eq(fake_ask(fake, 1, "RF.WITH R 1 GET k"), "$1\r\n5\r\n");
@@ -324,15 +347,16 @@ TEST(a_count_that_one_owner_shows_is_read_from_most)
     fake_free(fake);
 }
 
-TEST(what_is_no_session_is_refused_in_words)
+TEST(an_invalid_session_token_is_rejected)
 {
     struct fake *fake = fake_new(1);
     char line[2048];
 
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
-    ck_assert_str_eq(fake_ask(fake, 1, "RF.SESSION nonsense"),
-                     "-ERR the session is damaged: hand back exactly what RF.SESSION gave\r\n");
+    ck_assert_str_eq(
+        fake_ask(fake, 1, "RF.SESSION nonsense"),
+        "-ERR the session token is malformed: send it exactly as RF.SESSION returned it\r\n");
     ck_assert_str_eq(fake_ask(fake, 1, "RF.SESSION a b"),
                      "-ERR wrong number of arguments for 'rf.session' command\r\n");
     fake_ask(fake, 1, "SET k v");
@@ -340,7 +364,7 @@ TEST(what_is_no_session_is_refused_in_words)
     token = strchr(token, '\n') + 1;
     snprintf(line, sizeof(line), "RF.SESSION %.*s", (int)strcspn(token, "\r"), token);
     ck_assert_str_eq(fake_ask(fake, 1, line),
-                     "-ERR that is the context of a key, not a session\r\n");
+                     "-ERR this token is the context of a key, not a session token\r\n");
     fake_free(fake);
 }
 
@@ -371,8 +395,9 @@ TEST(a_signed_token_that_no_session_can_produce_is_refused)
         {{{0, 4}, 5}, {{0, 5}, 5}},       /* Two epochs. */
         {{{7, 1}, 5}, {{0, UINT64_MAX}, 5}},
     };
-    const char *damaged = "-ERR the session is damaged: hand back exactly what RF.SESSION gave\r\n";
-    struct seen_dot many[SEEN_KEYS_MAX + 1];
+    const char *damaged =
+        "-ERR the session token is malformed: send it exactly as RF.SESSION returned it\r\n";
+    struct seen_dot many[GUARANTEES_KEYS_MAX + 1];
     struct fake *fake = fake_new(1);
 
     fake_start(fake);
@@ -385,22 +410,28 @@ TEST(a_signed_token_that_no_session_can_produce_is_refused)
     for (uint32_t i = 0; i < ARRAY_COUNT(many); i++) {
         many[i] = (struct seen_dot){{i + 1, 1}, 5};
     }
-    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, SEEN_KEYS_MAX)), "+OK\r\n");
-    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, SEEN_KEYS_MAX + 1)), damaged);
+    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, GUARANTEES_KEYS_MAX)),
+                     "+OK\r\n");
+    ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, GUARANTEES_KEYS_MAX + 1)),
+                     damaged);
     many[0].timestamp = (uint64_t)(fake->now.wall_ms + 60 * 1000) << 16;
     ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, 1)), "+OK\r\n");
     many[0].timestamp = (uint64_t)(fake->now.wall_ms + 2 * 3600 * 1000) << 16;
     ck_assert_str_eq(fake_ask(fake, 1, signed_session(binding, many, 1)),
-                     "-ERR the session is far ahead of this node's clock\r\n");
+                     "-ERR the session token is too far ahead of this node's clock\r\n");
     fake_free(fake);
 }
 
 UNIT_MAIN(a_signed_token_that_no_session_can_produce_is_refused,
-          a_clear_ends_what_was_seen_of_its_own_keys_only, what_most_owners_hold_needs_no_others,
-          what_few_owners_hold_needs_all_of_them, counts_alone_are_no_newer_than_a_value,
-          a_count_is_not_shown_before_it_can_be_found_again,
-          nothing_older_than_what_was_seen_may_be_shown, overlapping_quorums_need_no_help,
-          what_all_owners_hold_is_forgotten, who_knows_former_owners_only_asks_all,
-          what_does_not_fit_raises_the_floor, of_a_count_the_timestamp_is_not_enough,
-          a_token_holds_all_of_it_and_has_at_most_1_kb, an_old_answer_makes_a_read_ask_more_owners,
-          a_count_that_one_owner_shows_is_read_from_most, what_is_no_session_is_refused_in_words)
+          a_range_tombstone_drops_only_the_keys_in_its_range,
+          a_counter_on_a_majority_needs_half_the_replicas,
+          a_counter_on_a_minority_needs_all_replicas,
+          increments_without_a_base_do_not_replace_a_value,
+          a_counter_is_returned_only_once_it_is_replicated,
+          a_read_older_than_the_session_is_not_accepted,
+          linearizable_operations_need_no_session_check, a_fully_replicated_key_is_dropped,
+          a_node_with_an_older_epoch_queries_all_replicas, an_evicted_key_raises_the_floor,
+          a_counter_is_compared_by_digest, a_full_session_fits_into_a_token_of_1_kb,
+          a_stale_read_is_repeated_with_more_replicas,
+          a_counter_from_one_replica_is_read_again_from_a_quorum,
+          an_invalid_session_token_is_rejected)

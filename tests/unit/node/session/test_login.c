@@ -68,7 +68,7 @@ TEST(unauthenticated_clients_lose_their_buffers_first_and_log_nothing)
         fake_send(fake, id, filler + 40000);
     }
     ck_assert(fake->of[2].closed && !fake->of[1].closed);
-    clients_on_blocked(fake->clients, fake->now, 39, 1); /* It reads no replies. */
+    clients_on_blocked(fake->clients, fake->now, 39, 1); /* The client does not read its replies. */
     fake_open(fake, 40, LISTENER_STANDALONE);
     fake_send(fake, 40, "POST / HTTP/1.1\r\n");
     ck_assert(fake->of[39].closed && fake->of[40].closed);
@@ -115,11 +115,11 @@ TEST(guesses_over_many_connections_share_one_rate)
     }
     ck_assert(count > 10 && count <= 10 + 21);
     pass_ms(fake, 62000);
-    expect(fake, "AUTH secret", "+OK\r\n"); /* The address is forgiven. */
+    expect(fake, "AUTH secret", "+OK\r\n"); /* The bucket of the address has emptied. */
     fake_free(fake);
 }
 
-TEST(nothing_claims_a_snapshot_or_a_reload)
+TEST(save_and_reload_commands_report_no_success)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
@@ -150,5 +150,5 @@ TEST(the_slow_log_shows_no_password)
 UNIT_MAIN(unauthenticated_clients_displace_only_each_other,
           unauthenticated_clients_lose_their_buffers_first_and_log_nothing,
           pipelined_guesses_are_slowed_and_other_clients_are_served,
-          guesses_over_many_connections_share_one_rate, nothing_claims_a_snapshot_or_a_reload,
+          guesses_over_many_connections_share_one_rate, save_and_reload_commands_report_no_success,
           the_slow_log_shows_no_password)

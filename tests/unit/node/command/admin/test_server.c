@@ -140,7 +140,7 @@ TEST(shutdown_ends_pauses_and_sleeps)
     clients_drain(fake->clients, fake->now, true);
     ck_assert_str_eq(fake_read(fake, 2), ""); /* Its connection ends with the process. */
     ck_assert_str_eq(fake_read(fake, 3), "+OK\r\n");
-    ck_assert(clients_idle(fake->clients));
+    ck_assert(clients_are_idle(fake->clients));
     fake_free(fake);
 }
 END_TEST
@@ -157,7 +157,7 @@ TEST(sleepers_wake_in_the_order_of_their_times)
     ck_assert_str_eq(fake_read(fake, 1), "");
     clients_on_closed(fake->clients, fake->now, 1); /* The sleeping client disconnects. */
     pass_ms(fake, 300);
-    ck_assert(clients_idle(fake->clients));
+    ck_assert(clients_are_idle(fake->clients));
     fake_free(fake);
 }
 END_TEST

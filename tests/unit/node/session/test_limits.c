@@ -1,0 +1,76 @@
+/* tests/unit/node/session/test_limits.c - limits on the number and the memory of connections. */
+#include "node/session/login.h"
+#include "tests/lib/clients_fake.h"
+
+/* Send `size` bytes of a request that is never completed. */
+static void send_incomplete(struct fake *fake, uint64_t client, size_t size)
+{
+    char *bytes = mem_alloc_zero(1, size);
+
+    fake_send(fake, client, "*3\r\n$4\r\nMSET\r\n$1\r\nk\r\n$1000000\r\n");
+    fake_send_bytes(fake, client, (struct bytes){(const uint8_t *)bytes, size});
+    mem_free(bytes);
+}
+
+TEST(the_largest_session_is_evicted_above_maxmemory_clients)
+{
+    struct fake *fake = fake_new(1);
+    fake->options.clients_max_bytes = 1000000;
+    fake_start(fake);
+    for (uint64_t client = 1; client <= 5; client++) {
+        fake_open(fake, client, LISTENER_STANDALONE);
+    }
+    send_incomplete(fake, 1, 100000);
+    send_incomplete(fake, 2, 300000);
+    send_incomplete(fake, 3, 500000);
+    ck_assert(!fake->of[3].closed);
+    ck_assert_str_eq(fake_ask(fake, 4, "CLIENT NO-EVICT on"), "+OK\r\n");
+    send_incomplete(fake, 4, 500000);
+    ck_assert(fake->of[3].closed);
+    ck_assert(!fake->of[1].closed);
+    ck_assert(!fake->of[2].closed);
+    ck_assert(!fake->of[4].closed);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 5, "INFO stats"), "evicted_clients:1\r\n"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_connection_beyond_max_clients_gets_an_error)
+{
+    struct fake *fake = fake_new(1);
+    fake->options.max_clients = 2;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_CLUSTER);
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    ck_assert_str_eq(fake_read(fake, 3), "-ERR max number of clients reached\r\n");
+    ck_assert(fake->of[3].closed);
+    clients_on_closed(fake->clients, fake->now, 2);
+    fake_open(fake, 4, LISTENER_STANDALONE);
+    ck_assert_str_eq(fake_ask(fake, 4, "PING"), "+PONG\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(the_cli_has_slots_beyond_max_clients)
+{
+    static const char *const OWN[] = {"127.255.82.70:50000", "[::ffff:127.255.82.70]:50000"};
+    static const char FULL[] = "-ERR max number of clients reached\r\n";
+    struct fake *fake = fake_new(1);
+    fake->options.max_clients = 1;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    for (unsigned i = 0; i < LOGIN_CLI_SLOTS; i++) {
+        clients_on_open(fake->clients, fake->now, 2 + i, LISTENER_STANDALONE, OWN[i % 2]);
+        ck_assert_str_eq(fake_ask(fake, 2 + i, "PING"), "+PONG\r\n");
+    }
+    clients_on_open(fake->clients, fake->now, 2 + LOGIN_CLI_SLOTS, LISTENER_STANDALONE, OWN[0]);
+    ck_assert_str_eq(fake_read(fake, 2 + LOGIN_CLI_SLOTS), FULL);
+    fake_open(fake, 3 + LOGIN_CLI_SLOTS, LISTENER_STANDALONE);
+    ck_assert_str_eq(fake_read(fake, 3 + LOGIN_CLI_SLOTS), FULL);
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(the_largest_session_is_evicted_above_maxmemory_clients,
+          a_connection_beyond_max_clients_gets_an_error, the_cli_has_slots_beyond_max_clients)
