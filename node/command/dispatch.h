@@ -1,9 +1,9 @@
 /* node/command/dispatch.h - takes a parsed request to its handler. Implements struct session_hooks.
  *
- *     check (name, arity, permissions, state of the node, keys)  -> error reply
- *     wait  (startup, pause, exclusivity, login, peers, admission) -> the session is blocked
- *     key in flight?                                             -> the call is deferred
- *     run the handler
+ *     1. Check the name, arity, permissions, node state and keys, or reply with an error.
+ *     2. Block the session if the request must wait (enum session_block).
+ *     3. Defer the call if its key is in flight.
+ *     4. Run the handler.
  *
  * A blocked or deferred request is checked again before it runs, because the node may have changed.
  * Pure. */

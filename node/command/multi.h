@@ -1,5 +1,4 @@
-/* node/command/multi.h - MULTI, EXEC and DISCARD, for transactions that need no atomicity across
- * keys.
+/* node/command/multi.h - MULTI, EXEC and DISCARD, without atomicity across keys.
  *
  * Ringfort cannot change two keys atomically, but many libraries wrap a single command, or a write
  * and a PUBLISH, in MULTI and EXEC. A transaction may therefore have one command with keys and any

@@ -75,12 +75,12 @@ static enum read_action check_listed(const struct observed_version *key,
         return READ_ONE_MORE;
     }
     /* A newer timestamp is no proof: increments of a missing key get their own timestamps. */
-    bool same = key->digest != 0 && key->digest == version->digest;
-    if (same && key->timestamp == version->timestamp) {
+    bool same_digest = key->digest != 0 && key->digest == version->digest;
+    if (same_digest && key->timestamp == version->timestamp) {
         return READ_ACCEPT;
     }
     bool replaces = (key->flags & OBSERVED_PLAIN) != 0 && !observation->increments_only;
-    if (!same && !replaces && !observation->queried_all) {
+    if (!same_digest && !replaces && !observation->queried_all) {
         bool on_majority = (key->flags & OBSERVED_MAJORITY) != 0;
         if (!on_majority || !observation->queried_half) {
             return on_majority ? READ_HALF_AND_REPAIR : READ_ALL_AND_REPAIR;

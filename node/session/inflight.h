@@ -1,5 +1,4 @@
-/* node/session/inflight.h - the table of operations that calls have started and that have not
- * ended.
+/* node/session/inflight.h - the table of operations that are in flight for calls.
  *
  * The table has requests-max entries. The replication layer identifies an entry by a token,
  * generation << 32 | index, so a repeated result cannot complete a later call. Admission control

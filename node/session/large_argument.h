@@ -1,5 +1,4 @@
-/* node/session/large_argument.h - stores the large value of a SET in chunks while it is still
- * arriving.
+/* node/session/large_argument.h - stores a large value in chunks while it is arriving.
  *
  * When a request announces a large value, its bytes bypass the input buffer and go to the store. A
  * reference takes their place in the request:

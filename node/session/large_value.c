@@ -22,8 +22,7 @@ struct large_value {
     uint32_t part;
     enum large_state state;
     struct arena arena;
-    struct blob_ref
-        *pinned; /* References whose chunks are protected from GC until this struct is freed. */
+    struct blob_ref *pinned; /* Values that are protected from GC while this struct exists. */
     uint32_t pinned_count;
     struct blob_ref ref; /* The value that is being written or read. */
     uint32_t next_chunk;

@@ -1,9 +1,8 @@
-/* node/session/large_value.h - writes and reads large values chunk by chunk, between other
- * requests.
+/* node/session/large_value.h - writes and reads large values chunk by chunk.
  *
- *     write       STORING (locally) -> REPLICATING (to W replicas) -> the operation, with a
- * reference GET         the operation -> STREAMING: each chunk is sent to the client when it is
- * read other read  the operation -> ASSEMBLING: the handler gets the value as if it were small
+ *     write       STORING locally -> REPLICATING to W replicas -> the operation
+ *     GET         the operation -> STREAMING: each chunk is sent as soon as it is read
+ *     other read  the operation -> ASSEMBLING: the handler gets the whole value
  *
  * The replication layer stores the chunks and sets the pace. All values that are held in memory as
  * a whole share the limit client-output-max-bytes. Pure. */

@@ -1,5 +1,4 @@
-/* node/session/lifecycle.h - opens, resets and closes a session in every module that has a part of
- * it.
+/* node/session/lifecycle.h - opens, resets and closes a session in all modules.
  *
  *     open --close_after_replies--> closing --last reply--> closed --end of the event--> freed
  *       \_________________________close, detach___________/

@@ -1,5 +1,4 @@
-/* node/session/operation.h - sends a call's operations to the replication layer and routes results
- * back.
+/* node/session/operation.h - starts a call's operations and routes their results back.
  *
  *     operation_start -> [large value: store the chunks] -> operation_submit -> clients_io.start
  *     operation_on_result -> operation_complete -> [large value: read the chunks] -> call->on_op

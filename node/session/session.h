@@ -47,7 +47,8 @@ struct arrival {
     uint64_t end, ns;
 };
 
-/* The request stream, written by pipeline.c. Offsets count bytes from the start of the stream. */
+/* The request stream, written by pipeline.c, except for drain_end (hold.c). Offsets count bytes
+ * from the start of the stream. */
 struct session_input {
     struct resp_parser parser;
     struct buf buf;             /* An incomplete or blocked request, and the bytes after it. */

@@ -1,5 +1,4 @@
-/* node/session/transaction.h - the commands that a session has queued since MULTI, and their
- * replies.
+/* node/session/transaction.h - the commands queued since MULTI, and their replies.
  *
  * node/command/multi.c decides what may be queued and runs EXEC. The session owns the struct. Pure.
  */
