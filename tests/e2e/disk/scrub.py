@@ -290,7 +290,7 @@ def names_of_the_past_leave_the_clocks(cluster, given):
 def a_node_alone_has_nobody_to_compare_with(binary):
     with Cluster(binary, 1, {"partitions": PARTITIONS}) as cluster:
         said = run([binary, "repair", "-p", str(cluster[0].port)])
-        check("0 differ, 0 are not known" in said, said)
+        check("0 differ, 0 could not be compared" in said, said)
 
 
 def body():
