@@ -80,7 +80,7 @@ static bool write_line(const struct log *log, enum log_level level, const char *
 
 static void write_or_count(struct log *log, enum log_level level, const char *text)
 {
-    char notice[64];
+    char notice[128];
 
     snprintf(notice, sizeof(notice),
              "%llu log lines were dropped because the output was not being read",

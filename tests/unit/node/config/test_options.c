@@ -332,7 +332,8 @@ static const struct refusal {
     {"node-name", "a b", "node-name must be 1 to 63 letters, digits, '.', '_' and '-', not 'a b'"},
     {"cluster-name", "", "cluster-name must be 1 to 63 letters, digits, '.', '_' and '-', not ''"},
     {"rack", "a,b",
-     "rack must be a path of at most 63 letters, digits, '.', '_' and '-', as dc1/r1, not 'a,b'"},
+     "rack must be a path of at most 63 letters, digits, '.', '_' and '-', such as dc1/r1, not "
+     "'a,b'"},
     {"data-dir", "", "data-dir must have 1 to 255 characters, not 0"},
     {"initial-members", "n1", "initial-members: 'n1' must be name@host:port"},
     {"initial-members", "n1@h:1,", "initial-members: '' must be name@host:port"},
@@ -347,7 +348,7 @@ static const struct refusal {
     {"initial-members", "n1@h:1 weight=1001",
      "initial-members: 'weight=1001' must be weight=NUMBER from 1 to 1000"},
     {"initial-members",
-     "n1@h:1 rack=", "initial-members: 'rack=' must be rack=PATH, as rack=dc1/r1"},
+     "n1@h:1 rack=", "initial-members: 'rack=' must be rack=PATH, such as rack=dc1/r1"},
     {"initial-members", "n1@h:1 zone=a",
      "initial-members: 'zone=a' is neither rack=PATH nor weight=NUMBER"},
     {"http-listen", "9001", "http-listen must be host:port or off, not '9001'"},
