@@ -1,14 +1,8 @@
-#include "node/command/admin/config_output.h"
+#include "node/command/admin/output_limits.h"
 
 #include "node/config/redis_settings.h"
 
 #include <string.h>
-
-/* Redis has one key for all limits of unread replies, four words for each class of clients:
- *
- *     client-output-buffer-limit "normal 256mb 0 0 pubsub 32mb 8mb 60"
- *
- * Here there is always a bound; who asks for none (0) gets the highest. Replicas do not exist. */
 
 enum class { NORMAL, REPLICA, PUBSUB, CLASSES };
 
@@ -66,13 +60,13 @@ static const char *set_option(struct options *options, const char *key, int64_t 
 {
     int64_t value = is_bytes && number == 0 ? (int64_t)OPTIONS_OUTPUT_MAX : number;
     const char *error = NULL;
-    struct buf words;
+    struct buf message;
 
-    buf_init(&words, 4096);
-    if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &words) != OK) {
-        error = arena_printf(arena, "%.*s", (int)words.size, (const char *)words.data);
+    buf_init(&message, 4096);
+    if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &message) != OK) {
+        error = arena_printf(arena, "%.*s", (int)message.size, (const char *)message.data);
     }
-    buf_release(&words);
+    buf_release(&message);
     return error;
 }
 
