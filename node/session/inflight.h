@@ -1,5 +1,4 @@
-/* node/session/inflight.h - the table of operations that calls have started and that have not
- * ended.
+/* node/session/inflight.h - the table of operations that are in flight for calls.
  *
  * The table has requests-max entries. The replication layer identifies an entry by a token,
  * generation << 32 | index, so a repeated result cannot complete a later call. Admission control
@@ -17,8 +16,8 @@ struct inflight_entry {
         /* An operation on one key. The pointers are owned and may be NULL. */
         struct {
             bool is_lookup; /* The result counts as a keyspace hit or miss. */
-            struct guard *guarded;
-            struct notice *event;
+            struct guarded_op *guarded;
+            struct keyspace_event *event;
             struct coalesce_group *group;
         } op;
         /* The callback of any other query. */

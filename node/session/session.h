@@ -47,7 +47,8 @@ struct arrival {
     uint64_t end, ns;
 };
 
-/* The request stream, written by pipeline.c. Offsets count bytes from the start of the stream. */
+/* The request stream, written by pipeline.c, except for drain_end (hold.c). Offsets count bytes
+ * from the start of the stream. */
 struct session_input {
     struct resp_parser parser;
     struct buf buf;             /* An incomplete or blocked request, and the bytes after it. */
@@ -121,7 +122,7 @@ struct session {
     struct session_routing routing;
     struct consistency_request consistency; /* RF.CONSISTENCY SET */
     struct transaction *transaction;        /* NULL outside MULTI. */
-    struct seen *guarantees;                /* NULL without RF.SESSION. */
+    struct guarantees *guarantees;          /* NULL without RF.SESSION. */
     struct large_argument *large_argument;  /* NULL unless the current request has one. */
 
     char address[64]; /* The client's host:port. */
