@@ -1,0 +1,81 @@
+/* quorum/txn/commit.h - reads records, and commits a set of reads and writes atomically.
+ *
+ * This is the interface of the commit protocol. It works on any node, for keys of any partitions.
+ * A caller reads records with txn_read, computes, and passes what it read and what it wants to
+ * write to txn_commit. The protocol never waits for another transaction and never retries: both
+ * are left to the caller. docs/internals/transactions.md describes the protocol, and the rule
+ * numbers in this folder are those of model/txn_model.py.
+ *
+ * Sources: Peng and Dabek, Percolator (OSDI 2010), for write intents; Burke, Cheng and Lloyd, Gryff
+ * (NSDI 2020), for ranks; Gray and Lamport, Consensus on Transaction Commit (TODS 2006). */
+#pragma once
+
+#include "quorum/txn/record.h"
+
+struct txn_protocol;
+
+enum txn_outcome {
+    TXN_COMMITTED,  /* For txn_read: the record was read. */
+    TXN_CONFLICT,   /* Not applied. A new attempt, with records that are read again, may succeed. */
+    TXN_NO_QUORUM,  /* Not applied: too few replicas are reachable, or the deadline has passed. */
+    TXN_NO_ROOM,    /* Not applied: too few replicas have free disk space. */
+    TXN_BUSY,       /* Not applied: a node is overloaded or stopping. */
+    TXN_UNREADABLE, /* Not applied: no replica can read its copy of a key. */
+    TXN_UNCERTAIN,  /* The writes may have been applied, or may still be: all of them or none. */
+};
+
+/* One key of a transaction. A key may occur only once in a transaction. */
+struct txn_access {
+    struct txn_record read; /* As txn_read returned it. Only `key`, `live` and `stamp` are used. */
+    bool blind;             /* The key was not read, so only `read.key` is used. Needs `writes`. */
+    bool writes;
+    /* The new state, if `writes`: `live` (false deletes), `type`, `large`, `value`, `expiry_ms`. A
+     * large value must be the key's current one, or must have been created for this key. */
+    struct txn_record write;
+};
+
+/* The result of txn_read. It is borrowed for the duration of the callback. */
+struct txn_read_result {
+    enum txn_outcome outcome; /* Never TXN_CONFLICT, TXN_NO_ROOM or TXN_UNCERTAIN. */
+    struct txn_record record; /* Only `key` is valid unless the outcome is TXN_COMMITTED. */
+    uint16_t blocker; /* The coordinator of an intent on the key, or QUORUM_MEMBER_NONE. */
+};
+
+/* The result of txn_commit. It is borrowed for the duration of the callback. */
+struct txn_commit_result {
+    enum txn_outcome outcome;
+    /* TXN_CONFLICT: the indexes of the accesses that were stale or met an intent. The list is not
+     * exhaustive, and is empty if the attempt failed because a replica or an epoch changed. */
+    const uint32_t *stale;
+    uint32_t stale_count;
+    uint16_t blocker;   /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
+    uint16_t partition; /* Any failure: the partition that caused it. */
+};
+
+/* `on_read` is called exactly once, possibly before txn_read returns. */
+struct txn_read_waiter {
+    void (*on_read)(void *context, uint64_t token, const struct txn_read_result *result);
+    void *context;
+    uint64_t token;
+};
+
+/* `on_done` is called exactly once, possibly before txn_commit returns. */
+struct txn_commit_waiter {
+    void (*on_done)(void *context, uint64_t token, const struct txn_commit_result *result);
+    void *context;
+    uint64_t token;
+};
+
+/* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the
+ * local one if this node is a ready replica. A conflict refreshes the copy that the next read
+ * returns. `key` is borrowed for the duration of the call. */
+void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
+              struct txn_read_waiter waiter);
+/* Apply all writes atomically if all records that were read are still current. A set without
+ * writes is validated, and an empty set commits at once. The accesses are copied. After
+ * TXN_COMMITTED, txn_read on this node normally returns the new records at once. */
+void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
+                uint64_t deadline_ns, struct txn_commit_waiter waiter);
+/* Return true if this node can commit writes, which requires it to be a ready replica of some
+ * partition that has a quorum. Otherwise txn_commit answers writes with TXN_NO_QUORUM. */
+bool txn_can_coordinate(const struct txn_protocol *protocol);

@@ -1,0 +1,77 @@
+/* quorum/txn/record.c - a key's state as a transaction sees it. */
+#include "quorum/txn/record.h"
+
+#include "base/hash.h"
+#include "quorum/record/counter.h"
+
+/* Return true if `version` is part of the key's value although it is not the winner. */
+static bool contributes(const struct object *object, const struct version *version,
+                        const struct version *winner, int64_t wall_ms)
+{
+    if (version->kind == VERSION_COUNTER) {
+        return !counter_is_hidden(object, version, wall_ms);
+    }
+    return (version->kind == VERSION_STRING || version->kind == VERSION_SPAN) &&
+           !version_is_gone(version, wall_ms) && !dot_equal(version->dot, winner->dot);
+}
+
+struct txn_record txn_record_of(struct bytes key, const struct object *object, int64_t wall_ms,
+                                struct arena *arena)
+{
+    struct txn_record record = {.key = key};
+    struct version shown;
+
+    if (!object_show(object, wall_ms, arena, &shown)) {
+        return record;
+    }
+    ASSERT(!shown.payload_absent);
+    record.live = true;
+    record.large = shown.kind == VERSION_STRING && (shown.flags & VERSION_LARGE) != 0;
+    record.value = shown.payload;
+    record.expiry_ms = shown.expiry_ms;
+    record.stamp = (struct txn_stamp){shown.timestamp, version_origin(&shown), shown.touches, 0};
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (contributes(object, version, &shown, wall_ms)) {
+            uint8_t dot[16];
+            be64_set(dot, version->dot.actor);
+            be64_set(dot + 8, version->dot.counter);
+            record.stamp.others += hash_xxh3((struct bytes){dot, sizeof(dot)});
+            record.has_siblings |= version->kind == VERSION_STRING &&
+                                   !dot_equal(version_origin(version), record.stamp.origin);
+        }
+    }
+    return record;
+}
+
+bool txn_record_same(const struct txn_record *a, const struct txn_record *b)
+{
+    return a->live == b->live && (!a->live || txn_stamp_equal(&a->stamp, &b->stamp));
+}
+
+bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)
+{
+    return a->timestamp == b->timestamp && dot_equal(a->origin, b->origin) &&
+           a->touches == b->touches && a->others == b->others;
+}
+
+void txn_stamp_encode(const struct txn_stamp *stamp, struct buf *out)
+{
+    buf_put_be64(out, stamp->timestamp);
+    buf_put_be64(out, stamp->origin.actor);
+    buf_put_be64(out, stamp->origin.counter);
+    buf_put_be64(out, stamp->touches);
+    buf_put_be64(out, stamp->others);
+}
+
+struct txn_stamp txn_stamp_decode(struct reader *in)
+{
+    struct txn_stamp stamp;
+
+    stamp.timestamp = reader_be64(in);
+    stamp.origin.actor = reader_be64(in);
+    stamp.origin.counter = reader_be64(in);
+    stamp.touches = reader_be64(in);
+    stamp.others = reader_be64(in);
+    return stamp;
+}

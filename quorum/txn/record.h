@@ -1,0 +1,46 @@
+/* quorum/txn/record.h - a key's state as a transaction sees it. */
+#pragma once
+
+#include "base/bytes.h"
+#include "quorum/record/dotset.h"
+
+struct arena;
+struct object;
+
+enum { TXN_TYPE_STRING = 0 };
+enum { TXN_STAMP_SIZE = 40 };
+
+/* The identity of a key's value. Every committed write changes it. All absent keys have the zero
+ * stamp, because tombstones are collected at different times on different replicas. */
+struct txn_stamp {
+    uint64_t timestamp; /* The rank of the value: timestamp, origin and touches. */
+    struct dot origin;
+    uint64_t touches;
+    uint64_t others; /* A hash of the dots of counters and siblings; 0 if there are none. */
+};
+
+struct txn_record {
+    struct bytes key; /* As key_encode makes it. */
+    /* False if the key is absent, deleted or expired. A caller that treats a live record as
+     * expired by its own clock must clear this field before it commits. */
+    bool live;
+    uint8_t type;       /* Always TXN_TYPE_STRING. */
+    bool large;         /* `value` is an encoded struct blob_ref. */
+    bool has_siblings;  /* Causal writes have left several values; `value` is the newest. */
+    struct bytes value; /* Convergent counters are returned as their sum. */
+    int64_t expiry_ms;  /* Unix ms; 0: never. */
+    struct txn_stamp stamp;
+};
+
+/* Return what `object`, the record of `key`, shows at `wall_ms`. Intents are ignored. The value is
+ * borrowed from the object or allocated from `arena`. */
+struct txn_record txn_record_of(struct bytes key, const struct object *object, int64_t wall_ms,
+                                struct arena *arena);
+/* Return true if both records are absent, or if both are live and have the same stamp. */
+bool txn_record_same(const struct txn_record *a, const struct txn_record *b);
+/* Return true if both stamps are equal. */
+bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b);
+/* Append the TXN_STAMP_SIZE bytes of a stamp. */
+void txn_stamp_encode(const struct txn_stamp *stamp, struct buf *out);
+/* Read a stamp. `in->failed` is set if the input is too short. */
+struct txn_stamp txn_stamp_decode(struct reader *in);
