@@ -21,7 +21,7 @@
     X(stale_response_accepted, "a response to a finished request is dropped")                      \
     X(request_ids_restart, "request ids start at a random value after a restart")                  \
     X(notfound_wins, "a replica that never saw a write does not cancel it")                        \
-    X(refused_though_applied, "-TRYAGAIN is sent only if nothing was applied")                     \
+    X(forward_lost_means_failed, "a forwarded write without a result returns -UNCERTAIN")          \
     X(timeout_means_failed, "a write that times out returns -UNCERTAIN")                           \
     X(w_ignored, "a write waits for W acknowledgements")                                           \
     X(blind_set, "SET runs the query phase before it writes")                                      \
@@ -32,7 +32,7 @@
     X(hlc_reset_on_restart, "a restart restores the HLC")                                          \
     X(unsynced_reads, "a read response waits until the data in it is durable")                     \
     X(ack_unsynced, "a replica acknowledges a write only after the sync")                          \
-    X(disk_space_checked_late, "free disk space is checked before a write is applied")             \
+    X(disk_space_not_rechecked, "free disk space is checked again after the query phase")          \
     X(not_found_on_error, "a disk read error is not treated as a missing key")                     \
     X(lost_load_waiter, "every operation that waits for a disk read is resumed")                   \
     X(hedge_unbounded, "hedged requests are limited by a budget")                                  \

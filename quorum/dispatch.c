@@ -2,11 +2,11 @@
 #include "quorum/dispatch.h"
 
 #include "quorum/blob/fetch.h"
+#include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/forward.h"
 #include "quorum/coordinator/query.h"
-#include "quorum/coordinator/refusal.h"
 #include "quorum/coordinator/replicate.h"
-#include "quorum/coordinator/start.h"
+#include "quorum/coordinator/reroute.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/modules.h"
@@ -25,7 +25,7 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
     } else if ((message->request & SYNC_ID) != 0) {
         transfer_on_refuse(&quorum->transfers, from, message);
     } else {
-        request_on_refuse(&quorum->coordinator, from, message);
+        reroute_on_refusal(&quorum->coordinator, from, message);
     }
 }
 
@@ -67,7 +67,7 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         replica_on_message(&quorum->replica, from, message);
         return;
     case MESSAGE_ANSWER:
-        request_on_answer(&quorum->coordinator, from, message);
+        query_on_response(&quorum->coordinator, from, message);
         return;
     case MESSAGE_ACKS:
         for (size_t i = 0; i + 8 <= message->acks.ids.size; i += 8) {
@@ -75,7 +75,7 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
             if (id >> 63 != 0) {
                 hint_on_ack(&quorum->hints, from, id);
             } else {
-                request_on_ack(&quorum->coordinator, from, id);
+                replicate_on_ack(&quorum->coordinator, from, id);
             }
         }
         return;
@@ -95,10 +95,10 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         pull_on_response(&quorum->anti_entropy, from, message);
         return;
     case MESSAGE_FORWARD:
-        request_on_forward(&quorum->coordinator, from, message);
+        coordinator_on_forward(&quorum->coordinator, from, message);
         return;
     case MESSAGE_RESULT:
-        request_on_result(&quorum->coordinator, from, message);
+        forward_on_result(&quorum->coordinator, from, message);
         return;
     case MESSAGE_LIST:
     case MESSAGE_LISTED:

@@ -25,7 +25,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live);
     reroute_on_member(&quorum->coordinator, member, live, fresh);
-    coordinator_end_stranded(&quorum->coordinator);
+    reroute_end_stranded(&quorum->coordinator);
     key_scans_on_member(&quorum->key_scans, member, live);
     dbsize_on_member(&quorum->dbsize, member, live);
     timestamps_on_member(&quorum->timestamps, member, live);
@@ -51,7 +51,7 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
     } else if (reach == REACH_GONE) { /* It was silent. */
         transfer_send_on_member(&quorum->transfers, member, false, false);
     }
-    coordinator_retry_suspect_waits(&quorum->coordinator);
+    reroute_retry_suspect_waits(&quorum->coordinator);
     env_leave(&quorum->env);
 }
 

@@ -1,9 +1,9 @@
 /* quorum/quorum.c - creates and wires the modules, and passes the node's events to them. */
 #include "quorum/quorum.h"
 
+#include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/coordinator/reroute.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/dispatch.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/hlc.h"
@@ -83,7 +83,7 @@ void quorum_on_sleep(struct quorum *quorum, struct now now, uint64_t slept_ns)
 {
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env);
-    coordinator_on_resume(&quorum->coordinator, slept_ns);
+    reroute_on_resume(&quorum->coordinator, slept_ns);
     key_scans_on_resume(&quorum->key_scans, slept_ns);
     dbsize_on_resume(&quorum->dbsize, slept_ns);
     timestamps_on_resume(&quorum->timestamps, slept_ns);
@@ -159,11 +159,11 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
 {
     env_enter(&quorum->env, now);
     env_drain(&quorum->env, until_ns);
-    coordinator_drain(&quorum->coordinator);
+    reroute_on_drain(&quorum->coordinator);
     key_scans_drain(&quorum->key_scans);
     dbsize_drain(&quorum->dbsize);
     timestamps_drain(&quorum->timestamps);
-    coordinator_end_stranded(&quorum->coordinator);
+    reroute_end_stranded(&quorum->coordinator);
     env_leave(&quorum->env);
 }
 

@@ -1,19 +1,32 @@
-/* quorum/coordinator/coordinator.h - the coordinator: runs each operation as a request to R or W
- * replicas.
+/* quorum/coordinator/coordinator.h - runs each operation as a request to R or W replicas.
  *
- * start.h begins a request, query.h and decide.h are its query phase, and replicate.h is its write
- * phase. request.h has the states. */
+ * The algorithm is the atomic register of Attiya, Bar-Noy and Dolev (JACM 1995) on the replicas of
+ * Dynamo (SOSP 2007, section 4.5). A write queries R replicas, and then stores on W replicas a
+ * version that supersedes all that it saw. A read queries R replicas, and writes the value back
+ * unless W replicas are known to hold it. model/quorum_model.py is the specification.
+ *
+ * A SET or a GET passes through these files, each of which reads from top to bottom:
+ *
+ *     coordinator.c   admit the request and load the local record
+ *     query.c         query phase: collect R responses
+ *     decide.c        merge the responses, and look the operation up in a table
+ *     get.c, put.c    build the result; apply the new version locally
+ *     replicate.c     write phase: collect W durable acknowledgements, and reply
+ *
+ * All other files are side cases. They are reached through the table in decide.c, through the
+ * hooks in hooks.h, or after a failure. request.h describes a request and its states. */
 #pragma once
 
 #include "base/list.h"
 #include "base/map.h"
+#include "quorum/coordinator/request.h"
 #include "quorum/env/hedge.h"
 
 struct blobs;
 struct commit;
+struct counter_compaction;
 struct env;
 struct fence;
-struct fold;
 struct health;
 struct orphan_set;
 struct store;
@@ -33,12 +46,12 @@ struct coordinator {
     struct blobs *blobs;
     struct fence *fence;
 
-    struct map requests;       /* By id. */
+    struct map requests;       /* The requests in flight, by id. Owned. */
     struct list requests_free; /* Finished requests, kept for reuse. */
     size_t requests_free_count;
-    uint32_t suspect_waits_count; /* The requests in state REQUEST_HOPING. */
+    uint32_t suspect_waits_count; /* The requests in state REQUEST_AWAITING_SUSPECTS. */
     struct hedge_budget hedges;
-    struct fold *compactions; /* Counter compactions that some replica may still lack. Owned. */
+    struct counter_compaction *compactions; /* Those that some replica may still lack. Owned. */
     uint32_t compactions_count;
 };
 
@@ -47,5 +60,21 @@ void coordinator_init(struct coordinator *coordinator, struct vnode_layer *layer
                       struct blobs *blobs, struct fence *fence);
 /* Free all memory. Requests in flight are dropped without a callback. */
 void coordinator_release(struct coordinator *coordinator);
-/* Requests that wait for members that have fallen silent; see quorum/coordinator/request.c. */
+/* Start an operation, which is borrowed. The waiter is called exactly once, possibly before this
+ * function returns. The outcome is OUTCOME_BUSY if too many requests are in flight, or if the
+ * deadline of a graceful shutdown has passed. */
+void coordinator_start(struct coordinator *coordinator, const struct op *op,
+                       struct op_waiter waiter);
+/* Start the operation that member `from` has forwarded. That member receives a result or a
+ * refusal. */
+void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
+                            const struct message *message);
+/* Load the local record, and continue with the query phase (`state` is REQUEST_LOADING) or with the
+ * decision (REQUEST_DECIDING). The request may have ended on return. */
+void coordinator_load(struct coordinator *coordinator, struct request *request,
+                      enum request_state state);
+/* Start a request from scratch, with the current replicas and its original deadline. The request
+ * must not be in its write phase, and may have ended on return. */
+void coordinator_restart(struct coordinator *coordinator, struct request *request);
+/* Return the number of requests that wait for suspect replicas to respond again. */
 uint32_t coordinator_suspect_waits(const struct coordinator *coordinator);

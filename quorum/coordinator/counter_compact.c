@@ -30,11 +30,11 @@
 
 #include <string.h>
 
-enum { FOLDS_MAX = 1024 };
+enum { COMPACTIONS_MAX = 1024 };
 
 /* A fold that some owner may lack. */
-struct fold {
-    struct fold *next;
+struct counter_compaction {
+    struct counter_compaction *next;
     uint16_t partition;
     struct dot dot; /* Its own, */
     uint32_t replaced_count;
@@ -43,32 +43,33 @@ struct fold {
     uint8_t key[];
 };
 
-static void fold_free(struct coordinator *coordinator, struct fold **at)
+static void compaction_free(struct coordinator *coordinator, struct counter_compaction **at)
 {
-    struct fold *fold = *at;
+    struct counter_compaction *compaction = *at;
 
-    *at = fold->next;
+    *at = compaction->next;
     coordinator->compactions_count--;
-    mem_free(fold->replaced);
-    mem_free(fold);
+    mem_free(compaction->replaced);
+    mem_free(compaction);
 }
 
 void counter_compact_release(struct coordinator *coordinator)
 {
     while (coordinator->compactions != NULL) {
-        fold_free(coordinator, &coordinator->compactions);
+        compaction_free(coordinator, &coordinator->compactions);
     }
 }
 
-static bool all_have(const struct coordinator *coordinator, const struct fold *fold)
+static bool is_on_all_replicas(const struct coordinator *coordinator,
+                               const struct counter_compaction *compaction)
 {
-    const struct partition *partition = &coordinator->vnodes->partitions[fold->partition];
+    const struct partition *partition = &coordinator->vnodes->partitions[compaction->partition];
     unsigned count;
-    const uint16_t *owners = replicas_of(coordinator->env, fold->partition, &count);
+    const uint16_t *owners = replicas_of(coordinator->env, compaction->partition, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] != coordinator->env->options.self &&
-            (!partition->seen_valid[i] || !clock_has(&partition->seen[i], fold->dot))) {
+            (!partition->seen_valid[i] || !clock_has(&partition->seen[i], compaction->dot))) {
             return false;
         }
     }
@@ -80,9 +81,9 @@ void counter_compact_prune(struct coordinator *coordinator)
     if (coordinator->compactions == NULL) {
         return;
     }
-    for (struct fold **at = &coordinator->compactions; *at != NULL;) {
-        if (all_have(coordinator, *at)) {
-            fold_free(coordinator, at);
+    for (struct counter_compaction **at = &coordinator->compactions; *at != NULL;) {
+        if (is_on_all_replicas(coordinator, *at)) {
+            compaction_free(coordinator, at);
         } else {
             at = &(*at)->next;
         }
@@ -92,25 +93,27 @@ void counter_compact_prune(struct coordinator *coordinator)
     }
 }
 
-void counter_compact_note(struct coordinator *coordinator, const struct request *request,
-                          struct dot dot)
+void counter_compact_record(struct coordinator *coordinator, const struct request *request,
+                            struct dot dot)
 {
     const struct counted *counted = request->counter.counted;
-    struct fold *fold = mem_alloc_zero(1, sizeof(*fold) + request->op.key.size);
+    struct counter_compaction *compaction =
+        mem_alloc_zero(1, sizeof(*compaction) + request->op.key.size);
 
     if (coordinator->compactions == NULL) {
         const struct bytes yes = BYTES_LITERAL("1");
         commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), &yes);
     }
-    fold->next = coordinator->compactions;
-    fold->partition = request->partition;
-    fold->dot = dot;
-    fold->replaced = mem_alloc_zero(counted->own_count, sizeof(fold->replaced[0]));
-    memcpy(fold->replaced, counted->own, counted->own_count * sizeof(fold->replaced[0]));
-    fold->replaced_count = counted->own_count;
-    fold->key_size = request->op.key.size;
-    memcpy(fold->key, request->op.key.data, fold->key_size);
-    coordinator->compactions = fold;
+    compaction->next = coordinator->compactions;
+    compaction->partition = request->partition;
+    compaction->dot = dot;
+    compaction->replaced = mem_alloc_zero(counted->own_count, sizeof(compaction->replaced[0]));
+    memcpy(compaction->replaced, counted->own,
+           counted->own_count * sizeof(compaction->replaced[0]));
+    compaction->replaced_count = counted->own_count;
+    compaction->key_size = request->op.key.size;
+    memcpy(compaction->key, request->op.key.data, compaction->key_size);
+    coordinator->compactions = compaction;
     coordinator->compactions_count++;
 }
 
@@ -124,19 +127,21 @@ const struct dot *counter_compact_replaced(struct coordinator *coordinator, stru
     if (counted->own_count == 0 || MUTANT(compacted_dots_dropped)) {
         return replaced;
     }
-    for (const struct fold *fold = coordinator->compactions; fold != NULL; fold = fold->next) {
-        if (!bytes_equal((struct bytes){fold->key, fold->key_size}, request->op.key)) {
+    for (const struct counter_compaction *compaction = coordinator->compactions; compaction != NULL;
+         compaction = compaction->next) {
+        if (!bytes_equal((struct bytes){compaction->key, compaction->key_size}, request->op.key)) {
             continue;
         }
-        struct dot *more = ARENA_ARRAY(&request->arena, struct dot, *count + fold->replaced_count);
+        struct dot *more =
+            ARENA_ARRAY(&request->arena, struct dot, *count + compaction->replaced_count);
         memcpy(more, replaced, *count * sizeof(more[0]));
-        for (uint32_t i = 0; i < fold->replaced_count; i++) {
+        for (uint32_t i = 0; i < compaction->replaced_count; i++) {
             bool there = false;
             for (uint32_t j = 0; j < *count; j++) {
-                there = there || dot_equal(more[j], fold->replaced[i]);
+                there = there || dot_equal(more[j], compaction->replaced[i]);
             }
             if (!there) {
-                more[(*count)++] = fold->replaced[i];
+                more[(*count)++] = compaction->replaced[i];
             }
         }
         replaced = more;
@@ -145,13 +150,13 @@ const struct dot *counter_compact_replaced(struct coordinator *coordinator, stru
 }
 
 /* Every other owner has answered, and holds it. */
-static bool all_hold(const struct request *request, struct dot dot)
+static bool all_replicas_hold(const struct request *request, struct dot dot)
 {
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        bool spoken = false;
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        bool reported = false;
         if (i != request->self &&
-            (!request->query.answers[i].answered ||
-             answer_status(&request->query.answers[i], dot, &spoken) != DOT_HELD)) {
+            (!request->query.responses[i].answered ||
+             answer_status(&request->query.responses[i], dot, &reported) != DOT_HELD)) {
             return false;
         }
     }
@@ -167,20 +172,21 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
     uint64_t actor = env->options.actor;
 
     counter_compact_prune(coordinator);
-    if (!orphan_set_is_quiet(coordinator->orphans) || coordinator->compactions_count == FOLDS_MAX ||
-        holders->old != 0 || env->replica_sets[request->partition].leaving_count > 0 ||
+    if (!orphan_set_is_quiet(coordinator->orphans) ||
+        coordinator->compactions_count == COMPACTIONS_MAX || holders->old != 0 ||
+        env->replica_sets[request->partition].leaving_count > 0 ||
         !object_fold(&merged->object, actor, request->wall_ms, &request->arena, counted) ||
         !disk_space_here(env, false)) {
         return false;
     }
     for (uint32_t i = 0; i < counted->own_count; i++) {
-        if (counted->own[i].actor != actor && !all_hold(request, counted->own[i]) &&
+        if (counted->own[i].actor != actor && !all_replicas_hold(request, counted->own[i]) &&
             !MUTANT(counter_compacted_early)) {
             return false;
         }
     }
     request->counter.counted = counted;
-    request->counter.folds = true;
+    request->counter.compacts = true;
     request->op.kind = OP_INCREMENT; /* By nothing. */
     env->stats.counters_compacted++;
     return true;

@@ -12,8 +12,8 @@ struct request;
 bool counter_compact_prepare(struct coordinator *coordinator, struct request *request,
                              const struct merged *merged);
 /* It is written, as `dot`: keep what it replaces until all owners have it. */
-void counter_compact_note(struct coordinator *coordinator, const struct request *request,
-                          struct dot dot);
+void counter_compact_record(struct coordinator *coordinator, const struct request *request,
+                            struct dot dot);
 /* What an increment replaces: counters of its own node, and those of folds that it goes on from. */
 const struct dot *counter_compact_replaced(struct coordinator *coordinator, struct request *request,
                                            uint32_t *count);

@@ -1,15 +1,14 @@
-/* quorum/coordinator/decide.h - between the two phases: merges the responses and decides what to
- * write. */
+/* quorum/coordinator/decide.h - between the two phases: merges the responses, and runs the
+ * operation on the result. Both functions may end the request. */
 #pragma once
 
-#include "base/base.h"
-#include "base/err.h"
-
 struct coordinator;
-struct object;
+struct local_record;
 struct request;
 
-void request_decide(struct coordinator *coordinator, struct request *request,
-                    const struct object *object, uint64_t sequence);
-void request_on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
-                       const struct object *object, uint64_t sequence);
+/* Continue a request whose query phase is complete: reply, repair, write, or query again. */
+void decide_request(struct coordinator *coordinator, struct request *request,
+                    const struct local_record *local);
+/* Start the write phase of a single-phase write, which is based on the local record alone. */
+void decide_single_phase(struct coordinator *coordinator, struct request *request,
+                         const struct local_record *local);

@@ -16,34 +16,42 @@
 #include "quorum/env/env.h"
 
 /* By any two clocks that are as near to each other as they should be. */
-static int64_t apart_ms(const struct coordinator *coordinator)
+static int64_t max_clock_gap_ms(const struct coordinator *coordinator)
 {
     return 2 * (int64_t)coordinator->env->options.max_clock_drift_ms;
 }
 
-bool expiry_is_near(const struct coordinator *coordinator, const struct version *version)
+void expiry_before_query(const struct coordinator *coordinator, struct request *request,
+                         const struct object *local)
 {
-    int64_t left_ms = version->expiry_ms - coordinator->env->now.wall_ms;
+    int64_t gap_ms = max_clock_gap_ms(coordinator);
 
-    return version->expiry_ms != 0 && left_ms <= apart_ms(coordinator) &&
-           -left_ms <= apart_ms(coordinator);
+    ASSERT(request->state == REQUEST_LOADING);
+    request->query.expires_soon = false;
+    for (uint32_t i = 0; i < local->versions_count; i++) {
+        int64_t expiry_ms = local->versions[i].expiry_ms;
+        int64_t left_ms = expiry_ms - coordinator->env->now.wall_ms;
+        request->query.expires_soon |= expiry_ms != 0 && left_ms <= gap_ms && -left_ms <= gap_ms;
+    }
 }
 
 /* Does it tell, in any way, whether the key is there? */
-static bool shows(const struct request *request)
+static bool reveals_existence(const struct request *request)
 {
-    return request_looks(request) && request->op.kind != OP_REAP && !request_asks_all(request) &&
-           !key_is_clear(request->op.key);
+    return request_reads_key(request) && request->op.kind != OP_REAP &&
+           !request_queries_all(request) && !key_is_clear(request->op.key);
 }
 
-bool expiry_asks_more(const struct request *request)
+bool expiry_needs_majority(const struct request *request)
 {
-    return request->query.ends && shows(request) && !MUTANT(expiry_small_quorum);
+    return request->query.expires_soon && reveals_existence(request) &&
+           !MUTANT(expiry_small_quorum);
 }
 
 /* It expires after we asked, and is over by now. */
-static bool is_over(const struct coordinator *coordinator, const struct request *request,
-                    const struct version *versions, uint32_t count)
+static bool expired_during_query(const struct coordinator *coordinator,
+                                 const struct request *request, const struct version *versions,
+                                 uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         if (versions[i].expiry_ms > request->wall_ms &&
@@ -57,8 +65,10 @@ static bool is_over(const struct coordinator *coordinator, const struct request 
 bool expiry_needs_restart(const struct coordinator *coordinator, const struct request *request,
                           const struct object *object)
 {
-    bool over = is_over(coordinator, request, object->versions, object->versions_count) ||
-                is_over(coordinator, request, request->query.known, request->query.known_count);
+    bool over =
+        expired_during_query(coordinator, request, object->versions, object->versions_count) ||
+        expired_during_query(coordinator, request, request->query.known,
+                             request->query.known_count);
 
-    return over && shows(request) && !MUTANT(expiry_not_rechecked);
+    return over && reveals_existence(request) && !MUTANT(expiry_not_rechecked);
 }

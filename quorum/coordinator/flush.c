@@ -1,49 +1,80 @@
-/* quorum/coordinator/flush.c - FLUSHDB and FLUSHALL: builds the range tombstone of one partition.
+/* quorum/coordinator/flush.c - FLUSHDB and FLUSHALL: writes the range tombstone of one partition.
  */
 #include "quorum/coordinator/flush.h"
 
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
+#include "quorum/coordinator/put.h"
+#include "quorum/coordinator/replicate.h"
+#include "quorum/vnode/commit.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-struct bytes flush_payload(struct coordinator *coordinator, const struct request *request,
-                           const struct merged *merged, struct arena *arena)
+/* Return true if W replicas have no key in the database, and have applied the same writes. */
+static bool is_empty_everywhere(const struct coordinator *coordinator,
+                                const struct request *request)
 {
-    struct clock gone;
+    const struct clock *applied = &coordinator->vnodes->partitions[request->partition].clock;
+    bool empty =
+        summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
+        request_has_quorum(request, request_responders(request), request->w);
+
+    for (unsigned i = 0; i < request->replicas_count && empty; i++) {
+        const struct answer *response = &request->query.responses[i];
+        empty = !response->answered || (response->empty && response->clock != NULL &&
+                                        clock_equal(response->clock, applied));
+    }
+    return empty;
+}
+
+enum decision flush_decide(struct coordinator *coordinator, struct request *request,
+                           const struct query_result *found)
+{
+    ASSERT(key_is_clear(request->op.key));
+    put_report_previous(coordinator, request, found);
+    if (!is_empty_everywhere(coordinator, request)) {
+        return DECISION_WRITE;
+    }
+    /* The deletes that emptied the partition must be durable before the reply. */
+    replicate_reply_when_durable(coordinator, request, commit_newest(coordinator->commit));
+    return DECISION_HANDLED;
+}
+
+/* Return the encoded union of the replicas' dot sets and of the earlier range tombstones. */
+static struct bytes deleted_dots(struct coordinator *coordinator, struct request *request,
+                                 const struct object *merged)
+{
+    struct clock deleted;
     struct clear earlier;
 
-    clock_init(&gone);
-    clock_copy(&gone, &coordinator->vnodes->partitions[request->partition].clock);
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        if (request->query.answers[i].answered && request->query.answers[i].clock != NULL) {
-            clock_join(&gone, request->query.answers[i].clock);
+    clock_init(&deleted);
+    clock_copy(&deleted, &coordinator->vnodes->partitions[request->partition].clock);
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        const struct answer *response = &request->query.responses[i];
+        if (response->answered && response->clock != NULL) {
+            clock_join(&deleted, response->clock);
         }
     }
-    for (uint32_t i = 0; i < merged->object.versions_count; i++) {
-        if (range_tombstone_decode(&merged->object.versions[i], 0, &earlier)) {
-            clock_join(&gone, &earlier.gone);
+    for (uint32_t i = 0; i < merged->versions_count; i++) {
+        if (range_tombstone_decode(&merged->versions[i], 0, &earlier)) {
+            clock_join(&deleted, &earlier.gone);
             clock_release(&earlier.gone);
         }
     }
-    struct bytes out = range_tombstone_encode(&gone, arena);
-    clock_release(&gone);
-    return out;
+    struct bytes encoded = range_tombstone_encode(&deleted, &request->arena);
+    clock_release(&deleted);
+    return encoded;
 }
 
-bool flush_is_idle(const struct coordinator *coordinator, const struct request *request)
+struct new_version flush_build(struct coordinator *coordinator, struct request *request,
+                               const struct query_result *found)
 {
-    const struct clock *clock = &coordinator->vnodes->partitions[request->partition].clock;
-    bool idle =
-        key_is_clear(request->op.key) &&
-        summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
-        request_met(request, request->query.answered | request_self_bit(request), request->w);
+    struct new_version write = put_build(coordinator, request, found);
 
-    for (unsigned i = 0; i < request->owners_count && idle; i++) {
-        const struct answer *answer = &request->query.answers[i];
-        idle = !answer->answered ||
-               (answer->empty && answer->clock != NULL && clock_equal(answer->clock, clock));
-    }
-    return idle;
+    ASSERT(key_is_clear(request->op.key));
+    write.version.kind = VERSION_CLEAR;
+    write.version.flags = VERSION_CAUSAL; /* Only a flush that includes its dots replaces it. */
+    write.version.payload = deleted_dots(coordinator, request, &found->merged.object);
+    write.version.payload_size = write.version.payload.size;
+    return write;
 }

@@ -1,16 +1,14 @@
-/* quorum/coordinator/flush.h - FLUSHDB and FLUSHALL: builds the range tombstone of one partition.
- */
+/* quorum/coordinator/flush.h - FLUSHDB and FLUSHALL: writes the range tombstone of one partition.
+ *
+ * The range tombstone is the value of a reserved key. It holds the dot set of the writes that it
+ * deletes (vnode/range_tombstone.h). */
 #pragma once
 
-#include "base/bytes.h"
+#include "quorum/coordinator/operation.h"
 
-struct arena;
-struct coordinator;
-struct merged;
-struct request;
-
-/* The value of the version that a clear writes. */
-struct bytes flush_payload(struct coordinator *coordinator, const struct request *request,
-                           const struct merged *merged, struct arena *arena);
-/* W owners agree that there is nothing to clear. */
-bool flush_is_idle(const struct coordinator *coordinator, const struct request *request);
+/* The `decide` step. Nothing is written if W replicas agree that there is nothing to delete. */
+enum decision flush_decide(struct coordinator *coordinator, struct request *request,
+                           const struct query_result *found);
+/* The `build` step: a range tombstone that covers every write known to a queried replica. */
+struct new_version flush_build(struct coordinator *coordinator, struct request *request,
+                               const struct query_result *found);

@@ -23,11 +23,12 @@ enum { FORWARD_LATE_MS = 2000 };
 
 /* So long after this process stood still it may read what was sent meanwhile. What its sender says
  * after it has answered a later PING is new. */
-static const uint64_t WOKE_NS = 200000000;
+static const uint64_t RESUME_GRACE_NS = 200000000;
 
 /* Who can coordinate, best first: owners that are ready, have not refused it, have room, and are
  * not slow. */
-static uint32_t coordinators(struct coordinator *coordinator, const struct request *request)
+static uint32_t eligible_coordinators(struct coordinator *coordinator,
+                                      const struct request *request)
 {
     struct env *env = coordinator->env;
     uint32_t ready = request_ready(coordinator, request),
@@ -37,8 +38,8 @@ static uint32_t coordinators(struct coordinator *coordinator, const struct reque
 
     /* Whoever has room; when nobody has, let one say so. */
     ready = ((writable & others) != 0 ? writable : ready) & others & ~request->failed;
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        bool stops = env->members[request->owners[i]].stops && !MUTANT(forward_to_stopping);
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        bool stops = env->members[request->replicas[i]].stops && !MUTANT(forward_to_stopping);
         ready &= ~((uint32_t)stops << i);
     }
     if (request->sets[1] != 0) {
@@ -51,7 +52,7 @@ static uint32_t coordinators(struct coordinator *coordinator, const struct reque
     return fast != 0 && !MUTANT(double_coordination) ? fast : ready;
 }
 
-static void forward_to(struct coordinator *coordinator, struct request *request, unsigned owner)
+static void forward_to(struct coordinator *coordinator, struct request *request, unsigned replica)
 {
     struct env *env = coordinator->env;
     bool reads = !op_is_write(request->op.kind);
@@ -65,46 +66,46 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
         .forward.sent_ms = env->now.ns / 1000000,
     };
 
-    request->state = REQUEST_FORWARDED;
-    request->forward.to = request->owners[owner];
+    request_move(coordinator, request, REQUEST_FORWARDED);
+    request->forward.to = request->replicas[replica];
     request->epoch = env->replicas[request->partition].epoch;
     message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
     env->stats.ops_forwarded++;
     latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT], request->id,
                  env->now.ns);
-    request_arm(coordinator, request, request->deadline_ns);
+    request_set_timer(coordinator, request, request->deadline_ns);
     if (reads && !request->query.hedged) { /* It asks another owner in its turn. */
         env->stats.hedgeable_requests++;
         hedge_earn(&coordinator->hedges);
-        uint64_t after_ns = 2 * hedge_delay_ns(coordinator, request->forward.to);
-        request_arm(coordinator, request, env->now.ns + after_ns);
+        uint64_t after_ns = 2 * hedging_delay_ns(coordinator, request->forward.to);
+        request_set_timer(coordinator, request, env->now.ns + after_ns);
     }
     send_message(env, request->forward.to, &message);
 }
 
-void request_forward(struct coordinator *coordinator, struct request *request)
+void forward_request(struct coordinator *coordinator, struct request *request)
 {
-    bool noted = request->op.kind == OP_SETTLE || request->op.kind == OP_REAP;
-    if (noted) { /* By another owner as well; or we try again. */
+    bool background = request->op.kind == OP_SETTLE || request->op.kind == OP_REAP;
+    if (background) { /* By another owner as well; or we try again. */
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
         return;
     }
-    unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->owners_count);
-    uint32_t able = coordinators(coordinator, request);
+    unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->replicas_count);
+    uint32_t able = eligible_coordinators(coordinator, request);
 
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        unsigned owner = (start + i) % request->owners_count;
-        if ((able >> owner & 1) == 0) {
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        unsigned replica = (start + i) % request->replicas_count;
+        if ((able >> replica & 1) == 0) {
             continue;
         }
-        forward_to(coordinator, request, owner);
+        forward_to(coordinator, request, replica);
         if (!MUTANT(double_coordination)) {
             return;
         }
     }
-    if (able == 0 && request->forward.before != QUORUM_MEMBER_NONE) {
-        request->forward.to = request->forward.before; /* It may answer yet. */
-        request->forward.before = QUORUM_MEMBER_NONE;
+    if (able == 0 && request->forward.first != QUORUM_MEMBER_NONE) {
+        request->forward.to = request->forward.first; /* It may answer yet. */
+        request->forward.first = QUORUM_MEMBER_NONE;
     } else if (able == 0 && request->stamped.stale) { /* That takes all owners. */
         uint32_t ready = request_ready(coordinator, request) & request->sets[0];
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, replica_count(request->sets[0]),
@@ -123,9 +124,9 @@ void forward_hedge(struct coordinator *coordinator, struct request *request)
         return;
     }
     request->failed |= 1U << slow;
-    if (coordinators(coordinator, request) != 0 && request_may_hedge(coordinator, request)) {
-        request->forward.before = request->forward.to;
-        request_forward(coordinator, request);
+    if (eligible_coordinators(coordinator, request) != 0 && hedging_acquire(coordinator, request)) {
+        request->forward.first = request->forward.to;
+        forward_request(coordinator, request);
     }
     request->failed = failed;
 }
@@ -135,17 +136,17 @@ void forward_hedge(struct coordinator *coordinator, struct request *request)
 static bool forward_elsewhere(struct coordinator *coordinator, struct request *request,
                               uint16_t from)
 {
-    int owner = replica_index(coordinator->env, request->partition, from);
+    int replica = replica_index(coordinator->env, request->partition, from);
 
-    request->failed |= owner < 0 ? 0 : 1U << owner;
-    if (owner < 0 || coordinators(coordinator, request) == 0) {
+    request->failed |= replica < 0 ? 0 : 1U << replica;
+    if (replica < 0 || eligible_coordinators(coordinator, request) == 0) {
         return false;
     }
-    request_forward(coordinator, request);
+    forward_request(coordinator, request);
     return true;
 }
 
-void request_on_result(struct coordinator *coordinator, uint16_t from,
+void forward_on_result(struct coordinator *coordinator, uint16_t from,
                        const struct message *message)
 {
     struct request *request = request_find(coordinator, message->request);
@@ -153,15 +154,15 @@ void request_on_result(struct coordinator *coordinator, uint16_t from,
     latency_heard(&coordinator->env->members[from].latencies[LATENCY_RESULT], message->request,
                   coordinator->env->now.ns);
     if (request == NULL || request->state != REQUEST_FORWARDED ||
-        (request->forward.to != from && request->forward.before != from)) {
+        (request->forward.to != from && request->forward.first != from)) {
         return;
     }
-    if (message->result.outcome != OUTCOME_DONE && request->forward.before != QUORUM_MEMBER_NONE) {
+    if (message->result.outcome != OUTCOME_DONE && request->forward.first != QUORUM_MEMBER_NONE) {
         /* The other one may do better. */
         if (request->forward.to == from) {
-            request->forward.to = request->forward.before;
+            request->forward.to = request->forward.first;
         }
-        request->forward.before = QUORUM_MEMBER_NONE;
+        request->forward.first = QUORUM_MEMBER_NONE;
         return;
     }
     bool no_room = message->result.outcome == OUTCOME_NO_ROOM;
@@ -174,8 +175,8 @@ void request_on_result(struct coordinator *coordinator, uint16_t from,
     request_finish(coordinator, request, message->result.outcome);
 }
 
-uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
-                          const struct message *message)
+uint64_t forward_start_by_ns(const struct coordinator *coordinator, uint16_t from,
+                             const struct message *message)
 {
     const struct env *env = coordinator->env;
     const struct lag *lag = &env->members[from].lag;
@@ -189,10 +190,10 @@ uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
     if (!op_is_write(message->forward.op.kind) || MUTANT(forward_age_ignored)) {
         return 0;
     }
-    if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + WOKE_NS) {
+    if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + RESUME_GRACE_NS) {
         return env->woke_ns - 1; /* Who still waits has another owner write. */
     }
-    if (known && clock + lag->least_ns > (int64_t)(now_ns + WOKE_NS)) {
+    if (known && clock + lag->least_ns > (int64_t)(now_ns + RESUME_GRACE_NS)) {
         return now_ns - 1; /* Sent later than now: our clock has stood still with its machine. */
     }
     if (message->forward.op.large) {
@@ -205,21 +206,23 @@ uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
     return MIN(MAX(sent_ns, after_ns), now_ns) + waits_ns;
 }
 
-void forward_lost(struct coordinator *coordinator, struct request *request)
+void forward_on_coordinator_lost(struct coordinator *coordinator, struct request *request)
 {
     if (op_is_write(request->op.kind)) {
-        request_fail(coordinator, request, OUTCOME_UNCERTAIN, request->w[0], 0);
+        request_fail(coordinator, request,
+                     MUTANT(forward_lost_means_failed) ? OUTCOME_NO_QUORUM : OUTCOME_UNCERTAIN,
+                     request->w[0], 0);
     } else {
-        request->forward.before = QUORUM_MEMBER_NONE;
-        request_forward(coordinator, request);
+        request->forward.first = QUORUM_MEMBER_NONE;
+        forward_request(coordinator, request);
     }
 }
 
-void request_leave(struct coordinator *coordinator, struct request *request,
-                   enum refuse_reason reason)
+void forward_or_refuse(struct coordinator *coordinator, struct request *request,
+                       enum refuse_reason reason)
 {
     if (request->origin.member == QUORUM_MEMBER_NONE) {
-        request_forward(coordinator, request);
+        forward_request(coordinator, request);
         return;
     }
     struct message message = {
@@ -229,6 +232,5 @@ void request_leave(struct coordinator *coordinator, struct request *request,
         .refusal.reason = reason,
     };
     send_message(coordinator->env, request->origin.member, &message);
-    request_unlink(coordinator, request);
-    request_free(coordinator, request);
+    request_discard(coordinator, request);
 }

@@ -1,64 +1,25 @@
-/* quorum/coordinator/get.c - the result of a read, once a round of answers has been merged. */
+/* quorum/coordinator/get.c - GET: builds the result of a read from the merged responses. */
 #include "quorum/coordinator/get.h"
 
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
 #include "quorum/vnode/vnodes.h"
 
-/* Newest first, as clients see siblings. */
-static void sort_siblings(struct version *versions, uint32_t count)
+enum decision get_decide(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found)
 {
-    for (uint32_t i = 1; i < count; i++) {
-        struct version version = versions[i];
-        uint32_t at = i;
-        while (at > 0 && version_compare_tag(&versions[at - 1], &version) < 0) {
-            versions[at] = versions[at - 1];
-            at--;
-        }
-        versions[at] = version;
-    }
+    (void)coordinator, (void)found;
+    ASSERT(!op_is_write(request->op.kind));
+    return DECISION_READ;
 }
 
-/* All live versions, and the context: every version there is, so that a write with it replaces the
- * tombstones too. */
-static void causal_result(struct request *request, const struct merged *merged)
-{
-    const struct object *object = &merged->object;
-    struct op_result *result = &request->result;
-    struct version *siblings = ARENA_ARRAY(&request->arena, struct version, object->versions_count);
-    struct seen_dot *context =
-        ARENA_ARRAY(&request->arena, struct seen_dot, object->versions_count);
-    uint32_t live = 0;
-
-    struct version shown;
-    bool found = object_show(object, request->wall_ms, &request->arena, &shown);
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *version = &object->versions[i];
-        bool winner = found && dot_equal(version->dot, shown.dot);
-        context[i] = (struct seen_dot){version->dot, version->timestamp};
-        if (winner ||
-            (version->kind <= VERSION_STRING && !version_is_gone(version, request->wall_ms))) {
-            siblings[live] = winner ? shown : *version; /* Counters are part of the winner. */
-            siblings[live].kind = VERSION_STRING;
-            siblings[live].payload = arena_copy_bytes(&request->arena, siblings[live].payload);
-            live++;
-        }
-    }
-    sort_siblings(siblings, live);
-    result->siblings = siblings;
-    result->siblings_count = live;
-    result->context = context;
-    result->context_count = object->versions_count;
-}
-
-/* All owners hold all of it: also what has been counted since the value was written. */
-static bool is_settled(const struct coordinator *coordinator, const struct request *request,
-                       const struct object *object)
+/* Return true if every replica is known to have applied every version of the object. */
+static bool is_fully_replicated(const struct coordinator *coordinator,
+                                const struct request *request, const struct object *object)
 {
     const struct partition *partition = &coordinator->vnodes->partitions[request->partition];
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!partition_settled(partition, object->versions[i].dot, request->owners_count,
+        if (!partition_settled(partition, object->versions[i].dot, request->replicas_count,
                                request->self)) {
             return false;
         }
@@ -66,7 +27,7 @@ static bool is_settled(const struct coordinator *coordinator, const struct reque
     return true;
 }
 
-/* Who holds any of it holds all. */
+/* Return true if the object is empty, or the result of a single SET or DEL. */
 static bool is_plain(const struct object *object)
 {
     const struct version *only = object->versions;
@@ -76,30 +37,29 @@ static bool is_plain(const struct object *object)
             (only->flags & (VERSION_CAUSAL | VERSION_TOUCHED)) == 0);
 }
 
-void get_result(struct coordinator *coordinator, struct request *request,
-                const struct merged *merged)
+void get_fill_result(struct coordinator *coordinator, struct request *request,
+                     const struct merged *merged)
 {
     struct op_result *result = &request->result;
-    const struct version *top = merged_winner(merged, request->wall_ms);
+    const struct version *winner = merged_winner(merged, request->wall_ms);
 
-    if (request->op.kind == OP_CAUSAL_GET) {
-        causal_result(request, merged);
-    }
-    result->found = top != NULL;
+    ASSERT(request->state == REQUEST_DECIDING);
+    result->found = winner != NULL;
     result->plain = is_plain(&merged->object);
-    result->valueless = top != NULL && top->kind == VERSION_COUNTER;
-    result->settled = request->op.one_round && is_settled(coordinator, request, &merged->object);
-    if (!result->found) {
+    result->valueless = winner != NULL && winner->kind == VERSION_COUNTER;
+    result->settled =
+        request->op.one_round && is_fully_replicated(coordinator, request, &merged->object);
+    if (winner == NULL) {
         for (uint32_t i = 0; i < merged->object.versions_count; i++) {
             result->timestamp = MAX(result->timestamp, merged->object.versions[i].timestamp);
         }
         return;
     }
-    result->expiry_ms = object_expiry(&merged->object, top);
-    result->timestamp = top->timestamp;
-    result->dot = top->dot;
+    result->expiry_ms = object_expiry(&merged->object, winner);
+    result->timestamp = winner->timestamp;
+    result->dot = winner->dot;
     if (request->op.kind == OP_GET || request->op.want_old) {
-        struct version shown = *top;
+        struct version shown = *winner;
         (void)object_show(&merged->object, request->wall_ms, &request->arena, &shown);
         result->value = arena_copy_bytes(&request->arena, shown.payload);
         result->large = shown.kind == VERSION_STRING && (shown.flags & VERSION_LARGE) != 0;

@@ -1,4 +1,4 @@
-/* quorum/coordinator/hedging.c - when a request may send one more read, because a replica is slow.
+/* quorum/coordinator/hedging.c - decides when a request may send an extra read to another replica.
  */
 #include "quorum/coordinator/hedging.h"
 
@@ -8,46 +8,64 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hedge.h"
 
-/* The time in which 95 % of its recent answers came; until that is known, hedge-ms. */
-uint64_t hedge_delay_ns(const struct coordinator *coordinator, uint16_t member)
+uint64_t hedging_delay_ns(const struct coordinator *coordinator, uint16_t member)
 {
-    uint64_t p95_ns = hedge_p95_ns(&coordinator->env->members[member].times);
+    const struct env *env = coordinator->env;
 
-    return MAX(p95_ns != 0 ? p95_ns : (uint64_t)coordinator->env->options.hedge_ms * 1000000,
-               (uint64_t)1000000);
+    ASSERT(member != QUORUM_MEMBER_NONE);
+    uint64_t p95_ns = hedge_p95_ns(&env->members[member].times);
+    return MAX(p95_ns != 0 ? p95_ns : (uint64_t)env->options.hedge_ms * 1000000, (uint64_t)1000000);
 }
 
-uint64_t request_half_time_ns(const struct request *request)
+uint64_t hedging_half_time_ns(const struct request *request)
 {
+    ASSERT(request->deadline_ns >= request->start_ns);
     return request->start_ns + (request->deadline_ns - request->start_ns) / 2;
 }
 
-uint64_t request_hedge_at_ns(const struct coordinator *coordinator, const struct request *request)
+void hedging_schedule(struct coordinator *coordinator, struct request *request)
 {
-    uint64_t after_ns = 0, half_ns = request_half_time_ns(request);
+    uint64_t now_ns = coordinator->env->now.ns, half_ns = hedging_half_time_ns(request);
+    uint64_t at_ns = now_ns;
 
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        if ((request->query.asked >> i & 1) != 0) {
-            after_ns = MAX(after_ns, hedge_delay_ns(coordinator, request->owners[i]));
+    ASSERT(request->query.queried != 0);
+    hedge_earn(&coordinator->hedges);
+    if (replica_count(request->query.queried) + 1 >= request->replicas_count &&
+        !request->stamped.queries_all) {
+        return; /* No replica is left to query. */
+    }
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        if ((request->query.queried >> i & 1) != 0) {
+            at_ns = MAX(at_ns, now_ns + hedging_delay_ns(coordinator, request->replicas[i]));
         }
     }
-    uint64_t at_ns = coordinator->env->now.ns + after_ns;
-    return half_ns > coordinator->env->now.ns ? MIN(at_ns, half_ns) : at_ns;
+    request_set_timer(coordinator, request, half_ns > now_ns ? MIN(at_ns, half_ns) : at_ns);
 }
 
-bool request_may_hedge(struct coordinator *coordinator, struct request *request)
+void hedging_on_response(struct coordinator *coordinator, const struct request *request,
+                         uint16_t from)
+{
+    struct env *env = coordinator->env;
+
+    if (request->query.sent_ns != 0 && !request->query.hedged) {
+        hedge_note(&env->members[from].times, env->now.ns - request->query.sent_ns);
+    }
+}
+
+bool hedging_acquire(struct coordinator *coordinator, struct request *request)
 {
     struct env *env = coordinator->env;
     bool overload = coordinator->requests.count > env->options.requests_max / 2;
     bool affordable = !overload && hedge_take(&coordinator->hedges);
-    /* The budget is for those who would be answered later; this one would fail. */
-    bool late = !overload && !affordable && env->now.ns >= request_half_time_ns(request);
+    /* After half of its timeout a request is likely to fail, so it may exceed the budget. */
+    bool late = !overload && !affordable && env->now.ns >= hedging_half_time_ns(request);
 
+    ASSERT(request->state == REQUEST_QUERYING || request->state == REQUEST_FORWARDED);
     if (!affordable && !late && !MUTANT(hedge_unbounded)) {
         env->stats.hedges_denied++;
-        if (!overload) { /* Perhaps there is some budget later. */
-            request_arm(coordinator, request,
-                        env->now.ns + (uint64_t)env->options.hedge_ms * 1000000);
+        if (!overload) {
+            request_set_timer(coordinator, request,
+                              env->now.ns + (uint64_t)env->options.hedge_ms * 1000000);
         }
         return false;
     }

@@ -1,19 +1,25 @@
-/* quorum/coordinator/increment.c - writes that depend on what is there: INCR and its kin, and the
- * end of expired counters. quorum/record/counter.h has the rules. */
+/* quorum/coordinator/increment.c - INCR and related commands, and the active expiry of counters. */
 #include "quorum/coordinator/increment.h"
 
-#include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/counter_compact.h"
-#include "quorum/coordinator/request.h"
+#include "quorum/coordinator/put.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/vnode/vnodes.h"
 
 #include <string.h>
 
-bool increment_prepare(struct coordinator *coordinator, struct request *request,
-                       const struct merged *merged)
+static struct dot next_dot(struct coordinator *coordinator, const struct request *request)
+{
+    return partition_next_dot(&coordinator->vnodes->partitions[request->partition],
+                              coordinator->env->options.actor);
+}
+
+/* -- Increments. */
+
+enum decision increment_decide(struct coordinator *coordinator, struct request *request,
+                               const struct query_result *found)
 {
     static const enum outcome OUTCOMES[] = {
         [NUMBER_OK] = OUTCOME_DONE,
@@ -29,157 +35,160 @@ bool increment_prepare(struct coordinator *coordinator, struct request *request,
         .wall_ms = request->wall_ms,
     };
     struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
-    enum number_error error =
-        object_increment(&merged->object, &increment, &request->arena, counted);
 
-    request->verdict = OUTCOMES[error];
+    ASSERT(request->op.kind == OP_INCREMENT);
+    put_report_previous(coordinator, request, found);
+    enum number_error error =
+        object_increment(&found->merged.object, &increment, &request->arena, counted);
+    request->outcome = OUTCOMES[error];
     request->counter.counted = counted;
     request->result.value = counted->value;
-    return error == NUMBER_OK;
+    return error == NUMBER_OK ? DECISION_WRITE : DECISION_REPLY;
 }
 
-/* By then every clock has seen the value expire. */
-static int64_t reap_wall_ms(const struct coordinator *coordinator)
+struct new_version increment_build(struct coordinator *coordinator, struct request *request,
+                                   const struct query_result *found)
+{
+    const struct counted *counted = request->counter.counted;
+
+    ASSERT(counted != NULL); /* The decision has computed it. */
+    struct new_version write = {
+        .version = {
+            .dot = next_dot(coordinator, request),
+            .kind = VERSION_COUNTER,
+            .flags = counted->folded ? VERSION_FOLDED : 0,
+            .expiry_ms = counted->expiry_ms,
+            .payload = counted->sum,
+            .payload_size = counted->sum.size,
+            .timestamp = counted->timestamp != 0
+                             ? counted->timestamp
+                             : hlc_next(coordinator->env, found->merged.timestamp_max),
+        }};
+    write.replaced = counter_compact_replaced(coordinator, request, &write.replaced_count);
+    if (request->counter.compacts) {
+        counter_compact_record(coordinator, request, write.version.dot);
+    }
+    return write;
+}
+
+static bool write_replaces(const struct message_write *write, struct dot dot)
+{
+    for (uint32_t i = 0; i < write->replaced_count; i++) {
+        if (dot_equal(write->replaced[i], dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A replica that missed a counter compaction still holds the compacted counters. It would count
+ * them twice beside the attached sum, so the write replaces them. Return how many were added. */
+static uint32_t replace_obsolete_counters(struct request *request, const struct merged *merged,
+                                          const struct object *local)
+{
+    struct message_write *write = &request->write.message->write;
+    uint32_t count = write->replaced_count;
+    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, count + merged->lost_count + 1);
+
+    if (count > 0) {
+        memcpy(dots, write->replaced, count * sizeof(dots[0]));
+    }
+    for (uint32_t i = 0; i < merged->lost_count; i++) {
+        const struct version *version = request_find_version(request, local, merged->lost[i]);
+        if (version != NULL && version->kind == VERSION_COUNTER &&
+            !write_replaces(write, merged->lost[i])) {
+            dots[count++] = merged->lost[i];
+        }
+    }
+    uint32_t added = count - write->replaced_count;
+    write->replaced = dots;
+    write->replaced_count = count;
+    return added;
+}
+
+void increment_amend(struct coordinator *coordinator, struct request *request,
+                     const struct query_result *found, struct object *updated)
+{
+    const struct merged *merged = &found->merged;
+    struct message_write *write = &request->write.message->write;
+
+    ASSERT(write->versions_count == 1);
+    ASSERT(request_wants_payloads(request)); /* The attached versions must carry their values. */
+    if (merged->same && request_has_quorum(request, request_responders(request), request->w)) {
+        return;
+    }
+    struct version *versions =
+        ARENA_ARRAY(&request->arena, struct version, merged->object.versions_count + 1);
+    versions[0] = write->versions[0];
+    write->versions = versions;
+    for (uint32_t i = 0; i < merged->object.versions_count; i++) {
+        struct version version = merged->object.versions[i];
+        if (!write_replaces(write, version.dot)) {
+            version.payload = arena_copy_bytes(&request->arena, version.payload);
+            versions[write->versions_count++] = version;
+        }
+    }
+    uint32_t added = replace_obsolete_counters(request, merged, updated);
+    (void)partition_repair(&coordinator->vnodes->partitions[request->partition], updated,
+                           versions + 1, write->versions_count - 1,
+                           write->replaced + write->replaced_count - added, added,
+                           &coordinator->env->step);
+}
+
+/* -- Active expiry. */
+
+/* Return a time that the wall clock of every member has passed. */
+static int64_t slowest_clock_ms(const struct coordinator *coordinator)
 {
     return wall_clock_ms(coordinator->env) - coordinator->env->options.max_clock_drift_ms;
 }
 
-bool reap_is_idle(const struct coordinator *coordinator, const struct merged *merged)
+enum decision increment_decide_expiry(struct coordinator *coordinator, struct request *request,
+                                      const struct query_result *found)
 {
-    return !object_has_hidden(&merged->object, reap_wall_ms(coordinator));
+    ASSERT(request->op.kind == OP_REAP);
+    put_report_previous(coordinator, request, found);
+    bool expired = object_has_hidden(&found->merged.object, slowest_clock_ms(coordinator));
+    return expired ? DECISION_WRITE : DECISION_REPLY;
 }
 
-/* A tombstone that ranks right above what has expired, as a touch of it would: whatever was written
- * since outranks it, and it outranks all that had yielded to what it ends. */
-static const struct dot *reap_version(struct coordinator *coordinator, struct request *request,
-                                      const struct object *object, struct version *version,
-                                      uint32_t *replaced_count)
+static bool is_expired(const struct object *object, const struct version *version, int64_t wall_ms)
 {
+    if (version->kind == VERSION_COUNTER) {
+        return counter_is_hidden(object, version, wall_ms);
+    }
+    if (version->kind == VERSION_SPAN) {
+        return counter_span_is_over(object, version, wall_ms);
+    }
+    return version_is_gone(version, wall_ms) && (version->flags & VERSION_CAUSAL) == 0;
+}
+
+/* The tombstone ranks directly above the newest expired version, like a TTL update of that version.
+ * Any later write therefore wins over the tombstone. */
+struct new_version increment_build_expiry(struct coordinator *coordinator, struct request *request,
+                                          const struct query_result *found)
+{
+    const struct object *object = &found->merged.object;
     struct dot *replaced = ARENA_ARRAY(&request->arena, struct dot, object->versions_count);
-    int64_t wall_ms = reap_wall_ms(coordinator);
-    const struct version *last = NULL;
+    struct new_version write = {.replaced = replaced};
+    int64_t wall_ms = slowest_clock_ms(coordinator);
+    const struct version *newest = NULL;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *held = &object->versions[i];
-        bool hidden = held->kind == VERSION_COUNTER ? counter_is_hidden(object, held, wall_ms)
-                      : held->kind == VERSION_SPAN
-                          ? counter_span_is_over(object, held, wall_ms)
-                          : version_is_gone(held, wall_ms) && !(held->flags & VERSION_CAUSAL);
-        if (hidden) {
-            last = last == NULL || version_compare_tag(held, last) > 0 ? held : last;
-            replaced[(*replaced_count)++] = held->dot;
+        const struct version *version = &object->versions[i];
+        if (is_expired(object, version, wall_ms)) {
+            newest = newest == NULL || version_compare_tag(version, newest) > 0 ? version : newest;
+            replaced[write.replaced_count++] = version->dot;
         }
     }
-    ASSERT(last != NULL); /* reap_is_idle */
-    version->kind = VERSION_TOMBSTONE;
-    version->flags = VERSION_TOUCHED;
-    version->timestamp = last->timestamp;
-    version->origin = version_origin(last);
-    version->touches = last->touches + 1;
-    return replaced;
-}
-
-const struct dot *increment_version(struct coordinator *coordinator, struct request *request,
-                                    const struct merged *merged, struct version *version,
-                                    uint32_t *replaced_count)
-{
-    const struct counted *counted = request->counter.counted;
-
-    *replaced_count = 0;
-    *version = (struct version){
-        .dot = partition_next_dot(&coordinator->vnodes->partitions[request->partition],
-                                  coordinator->env->options.actor)};
-    if (request->op.kind == OP_REAP) {
-        return reap_version(coordinator, request, &merged->object, version, replaced_count);
-    }
-    version->kind = VERSION_COUNTER;
-    version->flags = counted->folded ? VERSION_FOLDED : 0;
-    version->expiry_ms = counted->expiry_ms;
-    version->payload = counted->sum;
-    version->payload_size = counted->sum.size;
-    version->timestamp = counted->timestamp != 0
-                             ? counted->timestamp
-                             : hlc_next(coordinator->env, merged->timestamp_max);
-    const struct dot *replaced = counter_compact_replaced(coordinator, request, replaced_count);
-    if (request->counter.folds) {
-        counter_compact_note(coordinator, request, version->dot);
-    }
-    return replaced;
-}
-
-/* Somebody holds it, it is a counter, and the message does not replace it yet. */
-static bool is_lost_counter(const struct request *request, const struct object *own,
-                            const struct message *message, struct dot dot)
-{
-    const struct version *version = object_find(own, dot);
-
-    for (uint32_t i = 0; i < message->write.replaced_count; i++) {
-        if (dot_equal(message->write.replaced[i], dot)) {
-            return false;
-        }
-    }
-    for (unsigned i = 0; i < request->owners_count && version == NULL; i++) {
-        const struct answer *answer = &request->query.answers[i];
-        for (uint32_t j = 0; j < answer->versions_count && version == NULL; j++) {
-            version = dot_equal(answer->versions[j].dot, dot) ? &answer->versions[j] : NULL;
-        }
-    }
-    return version != NULL && version->kind == VERSION_COUNTER;
-}
-
-/* Counters that are gone, and that an owner still holds since it lacks the fold that has them in
- * its sum: beside that sum, which is taken along, they would count twice. Return how many. */
-static uint32_t replace_lost(struct request *request, const struct merged *merged,
-                             const struct object *own, struct message *message)
-{
-    uint32_t room = message->write.replaced_count + merged->lost_count,
-             count = message->write.replaced_count;
-    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, room + 1);
-
-    if (count > 0) {
-        memcpy(dots, message->write.replaced, count * sizeof(dots[0]));
-    }
-    for (uint32_t i = 0; i < merged->lost_count; i++) {
-        dots[count] = merged->lost[i];
-        count += is_lost_counter(request, own, message, merged->lost[i]);
-    }
-    uint32_t lost = count - message->write.replaced_count;
-    message->write.replaced = dots;
-    message->write.replaced_count = count;
-    return lost;
-}
-
-void write_take_along(struct coordinator *coordinator, struct request *request,
-                      const struct merged *merged, struct object *object, struct message *message)
-{
-    bool touches =
-        request->op.kind == OP_TOUCH && !request_ends(request) && !MUTANT(ttl_update_omits_counts);
-    uint32_t count = merged->object.versions_count;
-    bool known =
-        merged->same &&
-        request_met(request, request->query.answered | request_self_bit(request), request->w);
-
-    if ((request->op.kind != OP_INCREMENT && !touches) || known) {
-        return;
-    }
-    struct version *versions = ARENA_ARRAY(&request->arena, struct version, count + 1);
-    versions[0] = message->write.versions[0];
-    message->write.versions = versions;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct version *seen = &merged->object.versions[i];
-        bool replaced = false;
-        for (uint32_t j = 0; j < message->write.replaced_count; j++) {
-            replaced = replaced || dot_equal(message->write.replaced[j], seen->dot);
-        }
-        if (!replaced) {
-            versions[message->write.versions_count] = *seen;
-            versions[message->write.versions_count++].payload =
-                arena_copy_bytes(&request->arena, seen->payload);
-        }
-    }
-    uint32_t lost = replace_lost(request, merged, object, message);
-    (void)partition_repair(&coordinator->vnodes->partitions[request->partition], object,
-                           versions + 1, message->write.versions_count - 1,
-                           message->write.replaced + message->write.replaced_count - lost, lost,
-                           &coordinator->env->step);
+    ASSERT(newest != NULL); /* increment_decide_expiry has found one. */
+    write.version = (struct version){
+        .dot = next_dot(coordinator, request),
+        .kind = VERSION_TOMBSTONE,
+        .flags = VERSION_TOUCHED,
+        .timestamp = newest->timestamp,
+        .origin = version_origin(newest),
+        .touches = newest->touches + 1,
+    };
+    return write;
 }

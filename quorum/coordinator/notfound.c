@@ -27,31 +27,31 @@
 
 #include <string.h>
 
-enum { ANSWER_MS = 100 };
+enum { EXTENSION_MS = 100 };
 
 /* It would be a read of this node alone, which holds nothing. */
-static bool asks_more(struct coordinator *coordinator, const struct request *request)
+static bool needs_confirmation(struct coordinator *coordinator, const struct request *request)
 {
-    return !request->query.held && request_wants_payloads(request) &&
-           !key_is_clear(request->op.key) && !request_asks_all(request) &&
+    return !request->query.had_version && request_wants_payloads(request) &&
+           !key_is_clear(request->op.key) && !request_queries_all(request) &&
            replica_count(request_ready(coordinator, request)) > 1 &&
            !health_is_unverified(coordinator->health, request->partition) &&
-           request_met(request, request_self_bit(request), request->r) &&
+           request_has_quorum(request, request_self_bit(request), request->r) &&
            !MUTANT(not_found_unconfirmed);
 }
 
 void notfound_extend_query(struct coordinator *coordinator, struct request *request)
 {
-    bool ends = expiry_asks_more(request);
-    bool two = request_is_causal(request) || asks_more(coordinator, request);
+    bool ends = expiry_needs_majority(request);
+    bool two = request_is_causal(request) || needs_confirmation(coordinator, request);
     uint8_t wanted[2];
 
-    notfound_end(request);
+    notfound_restore_quorum(request);
     for (unsigned i = 0; i < 2; i++) {
         unsigned owners = replica_count(request->sets[i]);
         unsigned more = ends ? owners / 2 + 1 : two ? 2 : 0;
         wanted[i] = (uint8_t)MAX(MIN(more, owners), request->r[i]);
-        request->query.alone_r[i] =
+        request->query.base_r[i] =
             request_is_causal(request) ? MIN(request->r[i], (uint8_t)1) : request->r[i];
     }
     if (memcmp(wanted, request->r, sizeof(wanted)) == 0 && !request_is_causal(request)) {
@@ -59,10 +59,10 @@ void notfound_extend_query(struct coordinator *coordinator, struct request *requ
     }
     /* Half of a shorter time: who waited for all of it would not answer at all. */
     uint64_t left_ns = request->deadline_ns - MIN(coordinator->env->now.ns, request->deadline_ns);
-    request->query.alone_at_ns =
-        coordinator->env->now.ns + MIN((uint64_t)ANSWER_MS * 1000000, left_ns / 2);
+    request->query.extended_until_ns =
+        coordinator->env->now.ns + MIN((uint64_t)EXTENSION_MS * 1000000, left_ns / 2);
     memcpy(request->r, wanted, sizeof(wanted));
-    request_arm(coordinator, request, request->query.alone_at_ns);
+    request_set_timer(coordinator, request, request->query.extended_until_ns);
 }
 
 bool notfound_must_query(struct coordinator *coordinator, struct request *request,
@@ -86,11 +86,11 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
 void notfound_on_responses(struct coordinator *coordinator, const struct request *request,
                            const struct object *object)
 {
-    bool heard = false;
+    bool confirmed = false;
 
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        const struct answer *answer = &request->query.answers[i];
-        heard = heard || (answer->answered && !answer->doubts);
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        const struct answer *answer = &request->query.responses[i];
+        confirmed = confirmed || (answer->answered && !answer->doubts);
         /* Who has applied all that we have would not hold what has been ended: record/merge.c. */
         bool sure =
             answer->clock != NULL &&
@@ -98,31 +98,31 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
         lost_record_check(coordinator->health, request->partition, object, answer->versions,
                           answer->versions_count, sure);
     }
-    if (!heard && object->versions_count == 0) {
+    if (!confirmed && object->versions_count == 0) {
         health_suspect_loss(coordinator->health, request->partition, false);
     }
 }
 
-bool notfound_end(struct request *request)
+bool notfound_restore_quorum(struct request *request)
 {
-    bool asked = request->query.alone_at_ns != 0;
+    bool asked = request->query.extended_until_ns != 0;
 
     if (asked) {
-        memcpy(request->r, request->query.alone_r, sizeof(request->r));
+        memcpy(request->r, request->query.base_r, sizeof(request->r));
     }
-    request->query.alone_at_ns = 0;
+    request->query.extended_until_ns = 0;
     return asked;
 }
 
 bool notfound_on_timer(struct coordinator *coordinator, struct request *request)
 {
-    if (request->query.alone_at_ns == 0 || request->state != REQUEST_ASKING) {
+    if (request->query.extended_until_ns == 0 || request->state != REQUEST_QUERYING) {
         return false;
     }
-    if (coordinator->env->now.ns < request->query.alone_at_ns) {
-        request_arm(coordinator, request, request->query.alone_at_ns);
+    if (coordinator->env->now.ns < request->query.extended_until_ns) {
+        request_set_timer(coordinator, request, request->query.extended_until_ns);
         return false;
     }
-    (void)notfound_end(request);
+    (void)notfound_restore_quorum(request);
     return true;
 }

@@ -18,6 +18,6 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
 void notfound_on_responses(struct coordinator *coordinator, const struct request *request,
                            const struct object *object);
 /* Be content with R again. Return false when that was so already. */
-bool notfound_end(struct request *request);
+bool notfound_restore_quorum(struct request *request);
 /* Return true if the wait for additional replicas has just ended, so that R responses suffice. */
 bool notfound_on_timer(struct coordinator *coordinator, struct request *request);

@@ -1,31 +1,32 @@
-/* quorum/coordinator/orphan.c - the last step of orphan resolution (vnode/orphan_set.c): adopts
- * dots that no replica has. */
+/* quorum/coordinator/orphan.c - the last step of orphan resolution (vnode/orphan_set.h). */
 #include "quorum/coordinator/orphan.h"
 
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
+#include "quorum/coordinator/counter_compact.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
-/* Every owner has answered, and nobody's clock has it. */
-static bool nobody_has(const struct coordinator *coordinator, const struct request *request,
-                       struct dot dot)
+/* Return true if every replica has reported its dot set, and none of the sets contains `dot`. */
+static bool is_orphan(const struct coordinator *coordinator, const struct request *request,
+                      struct dot dot)
 {
     bool known = clock_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
 
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        const struct clock *clock = request->query.answers[i].clock;
-        known = known || (i != request->self && (clock == NULL || clock_has(clock, dot)));
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        const struct clock *dots = request->query.responses[i].clock;
+        known = known || (i != request->self && (dots == NULL || clock_has(dots, dot)));
     }
     return !known;
 }
 
-static bool adopt(struct coordinator *coordinator, const struct request *request, struct dot dot)
+/* Return true if `dot` was an orphan, and is now in the local dot set. */
+static bool resolve_dot(struct coordinator *coordinator, const struct request *request,
+                        struct dot dot)
 {
-    if (!nobody_has(coordinator, request, dot) ||
+    if (!is_orphan(coordinator, request, dot) ||
         !vnode_add_dot(coordinator->vnodes, request->partition, dot, request->op.key)) {
         return false;
     }
@@ -33,30 +34,43 @@ static bool adopt(struct coordinator *coordinator, const struct request *request
     return true;
 }
 
-void orphan_decide(struct coordinator *coordinator, struct request *request,
-                   const struct object *before)
+static void resolve_record(struct coordinator *coordinator, struct request *request,
+                           const struct object *local)
 {
     struct env *env = coordinator->env;
     struct partition *partition = &coordinator->vnodes->partitions[request->partition];
-    const struct holders *holders = &env->replicas[request->partition];
-    struct object object = object_clone(before, &env->step);
-    bool moves = holders->old != 0 || env->replica_sets[request->partition].leaving_count > 0;
-    bool adopted = false;
+    struct object updated = object_clone(local, &env->step);
+    bool moving = env->replicas[request->partition].old != 0 ||
+                  env->replica_sets[request->partition].leaving_count > 0;
+    bool changed = false;
 
-    orphan_set_prune(coordinator->orphans, request->op.key, before);
-    if (moves || MUTANT(orphans_not_recorded)) {
-        return; /* Who owns it no more may still bring what it knows. */
+    ASSERT(request->self != REQUEST_NOT_REPLICA);
+    orphan_set_prune(coordinator->orphans, request->op.key, local);
+    if (moving || MUTANT(orphans_not_recorded)) {
+        return; /* A former replica may still hand off the dot. */
     }
-    for (uint32_t i = 0; i < object.versions_count; i++) {
-        bool implied = (object.versions[i].flags & VERSION_IMPLIED) != 0;
-        adopted = (!implied && adopt(coordinator, request, object.versions[i].dot)) || adopted;
+    for (uint32_t i = 0; i < updated.versions_count; i++) {
+        bool implied = (updated.versions[i].flags & VERSION_IMPLIED) != 0;
+        changed =
+            (!implied && resolve_dot(coordinator, request, updated.versions[i].dot)) || changed;
     }
-    for (uint32_t i = 0; i < object.residual_count; i++) {
-        adopted = adopt(coordinator, request, object.residual[i]) || adopted;
+    for (uint32_t i = 0; i < updated.residual_count; i++) {
+        changed = resolve_dot(coordinator, request, updated.residual[i]) || changed;
     }
-    if (adopted) {
+    if (changed) {
         partition_recheck_tombstones(partition);
-        object_tidy(&object, &partition->clock);
-        store_save(coordinator->store, request->op.key, &object, before);
+        object_tidy(&updated, &partition->clock);
+        store_save(coordinator->store, request->op.key, &updated, local);
     }
+}
+
+enum decision orphan_decide(struct coordinator *coordinator, struct request *request,
+                            const struct query_result *found)
+{
+    ASSERT(request_queries_all(request));
+    if (found->merged.same) {
+        resolve_record(coordinator, request, found->local.object);
+    }
+    bool compacts = counter_compact_prepare(coordinator, request, &found->merged);
+    return compacts ? DECISION_WRITE_ADMITTED : DECISION_READ;
 }

@@ -1,13 +1,12 @@
-/* quorum/coordinator/orphan.h - the last step of orphan resolution (vnode/orphan_set.c): adopts
- * dots that no replica has. */
+/* quorum/coordinator/orphan.h - the last step of orphan resolution (vnode/orphan_set.h).
+ *
+ * An orphan is a dot that a record holds but that is in no replica's dot set, so anti-entropy does
+ * not spread it. The operation queries all replicas, and repairs them until they agree. */
 #pragma once
 
-#include "base/base.h"
+#include "quorum/coordinator/operation.h"
 
-struct coordinator;
-struct object;
-struct request;
-
-/* Owners hold the same of the key: put into clock and log what is in nobody's. */
-void orphan_decide(struct coordinator *coordinator, struct request *request,
-                   const struct object *before);
+/* The `decide` step. If all replicas agree, the key's orphans are added to the local dot set and
+ * log. The request then continues as a counter compaction if one is due, or else as a read. */
+enum decision orphan_decide(struct coordinator *coordinator, struct request *request,
+                            const struct query_result *found);

@@ -1,22 +1,34 @@
-/* quorum/coordinator/put.h - applies a write or a read repair to our own replica, and prepares its
- * message. */
+/* quorum/coordinator/put.h - SET and DEL: creates a version and applies it to the local replica.
+ *
+ * Other kinds of write reuse these steps. Everything returned lives in the request's arena. */
 #pragma once
 
-#include "base/base.h"
+#include "quorum/coordinator/operation.h"
 
-struct coordinator;
-struct merged;
-struct object;
-struct request;
+/* The `decide` step of SET, which always writes. */
+enum decision put_decide_set(struct coordinator *coordinator, struct request *request,
+                             const struct query_result *found);
+/* The `decide` step of DEL. Nothing is written if W replicas agree that the key has no value. */
+enum decision put_decide_delete(struct coordinator *coordinator, struct request *request,
+                                const struct query_result *found);
+/* The `build` step of SET and DEL: a value or a tombstone that replaces every version found. */
+struct new_version put_build(struct coordinator *coordinator, struct request *request,
+                             const struct query_result *found);
+/* Build the operation's version, add it to the local record and to the open batch, and prepare
+ * `request->write.message`. The request can no longer be refused afterwards. */
+void put_apply(struct coordinator *coordinator, struct request *request,
+               const struct operation *operation, const struct query_result *found);
 
-/* Write at the coordinator: apply to our own copy, prepare the delta. `merged` is NULL for one
- * round. */
-void put_write(struct coordinator *coordinator, struct request *request,
-               const struct object *before, const struct merged *merged);
-/* A causal write would leave more siblings than allowed. */
-bool put_too_many_siblings(const struct coordinator *coordinator, const struct request *request,
-                           const struct object *object);
-/* Read repair at the coordinator: our own copy first; prepare the message. Return the sequence that
- * must be durable before anyone else may see it. */
-uint64_t put_back(struct coordinator *coordinator, struct request *request,
-                  const struct object *before, uint64_t sequence, const struct merged *merged);
+/* Describe the previous value in `request->result`, if the operation reports it. */
+void put_report_previous(struct coordinator *coordinator, struct request *request,
+                         const struct query_result *found);
+/* Return the operation's value, or a tombstone, with a new dot. The timestamp is above `after`,
+ * unless the operation has its own. */
+struct version put_new_version(struct coordinator *coordinator, const struct request *request,
+                               uint64_t after);
+/* Return the dots of all versions found that the write may replace, and set `count`. */
+struct dot *put_replaced_dots(struct request *request, const struct query_result *found,
+                              uint32_t *count);
+/* Return false for a version that a write must not list as replaced: a tombstone implied by a range
+ * tombstone, or a version that is newer than the operation's own timestamp. */
+bool put_may_replace(const struct request *request, const struct object *local, struct dot dot);

@@ -1,4 +1,4 @@
-/* quorum/coordinator/replicate.c - the write phase: sends a write to the replicas and waits for W
+/* quorum/coordinator/replicate.c - the write phase: sends a write to the replicas, and waits for W
  * durable acknowledgements. */
 #include "quorum/coordinator/replicate.h"
 
@@ -12,89 +12,54 @@
 #include "quorum/env/send.h"
 #include "quorum/vnode/commit.h"
 
-void request_send_to(struct coordinator *coordinator, struct request *request, unsigned owner)
-{
-    struct env *env = coordinator->env;
-    struct message *round = request->write.round;
+static void wait_until_durable(struct coordinator *coordinator, struct request *request,
+                               uint64_t sequence);
+static void count_ack(struct coordinator *coordinator, struct request *request, unsigned replica);
 
-    latency_sent(&env->members[request->owners[owner]].latencies[LATENCY_ACK], request->id,
-                 env->now.ns);
-    if (round->type != MESSAGE_DELTA || round->write.versions_count > 1 ||
-        (round->write.versions[0].flags & VERSION_TOUCHED) == 0 ||
-        round->write.versions[0].kind == VERSION_TOMBSTONE) {
-        send_message(env, request->owners[owner], round);
-        return;
+/* -- Sending. */
+
+void replicate_start(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->write.message->type == MESSAGE_DELTA);
+    ASSERT(request->write.acked == 0);
+    request_move(coordinator, request, REQUEST_WRITING);
+    request_set_timer(coordinator, request, request->deadline_ns);
+    wait_until_durable(coordinator, request, coordinator->commit->sequence);
+    replicate_send_all(coordinator, request);
+    if (MUTANT(ack_unsynced)) {
+        count_ack(coordinator, request, request->self);
     }
-    /* An EXPIRE alone does not carry the value about: see REFUSE_VALUE. */
-    struct message message = *round;
-    struct version version = round->write.versions[0];
-    version.payload = (struct bytes){NULL, 0};
-    version.payload_absent = true;
-    message.write.versions = &version;
-    send_message(env, request->owners[owner], &message);
 }
 
-void request_send_round(struct coordinator *coordinator, struct request *request)
+void replicate_send_all(struct coordinator *coordinator, struct request *request)
 {
-    uint32_t live = request_live(coordinator, request) & request_room(coordinator, request);
+    uint32_t targets =
+        request_live(coordinator, request) & request_with_space(coordinator, request);
 
-    request->state = REQUEST_WRITING;
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        if (i != request->self && (live >> i & 1) != 0) {
-            request->write.sent |= 1U << i;
-            request_send_to(coordinator, request, i);
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        if (i != request->self && (targets >> i & 1) != 0) {
+            replicate_send(coordinator, request, i);
         }
     }
     sloppy_send(coordinator, request);
 }
 
-void request_replicate(struct coordinator *coordinator, struct request *request)
+void replicate_send(struct coordinator *coordinator, struct request *request, unsigned replica)
 {
-    request_arm(coordinator, request, request->deadline_ns);
-    request->wait_sequence = coordinator->commit->sequence;
-    request_wait_durable(coordinator, request, coordinator->commit->sequence);
-    request_send_round(coordinator, request);
-    if (MUTANT(ack_unsynced)) {
-        request_on_durable(coordinator, request->id, coordinator->commit->sequence);
-    }
+    struct env *env = coordinator->env;
+    struct request_write *write = &request->write;
+
+    ASSERT(request->state == REQUEST_WRITING);
+    ASSERT(replica < request->replicas_count);
+    uint16_t member = request->replicas[replica];
+    write->sent |= 1U << replica;
+    latency_sent(&env->members[member].latencies[LATENCY_ACK], request->id, env->now.ns);
+    send_message(env, member, write->short_form != NULL ? write->short_form : write->message);
 }
 
-void request_reveal(struct coordinator *coordinator, struct request *request, uint64_t sequence)
-{
-    if (sequence <= coordinator->commit->durable || MUTANT(unsynced_reads)) {
-        request_finish(coordinator, request, request->verdict);
-        return;
-    }
-    request->state = REQUEST_REVEALING;
-    request->wait_sequence = sequence;
-    request_wait_durable(coordinator, request, sequence);
-}
+/* -- Acknowledgements. */
 
-void request_count_acks(struct coordinator *coordinator, struct request *request)
-{
-    uint32_t held = request->write.acked | request->write.hinted;
-
-    if (request_met(request, held, request->w) || (MUTANT(w_ignored) && held != 0)) {
-        request->result.needed = request->w[0];
-        request->result.got = (uint8_t)replica_count(held & request->sets[0]);
-        uint32_t instead = request->write.hinted & ~request->write.acked & request->sets[0];
-        request->result.fallbacks = (uint8_t)replica_count(instead);
-        request->result.held = request->result.fallbacks == 0;
-        coordinator->env->stats.sloppy_writes += request->result.fallbacks > 0;
-        request_finish(coordinator, request, OUTCOME_DONE);
-    }
-}
-
-static void request_acked(struct coordinator *coordinator, struct request *request, unsigned owner)
-{
-    if (MUTANT(ack_twice) && (request->write.acked >> owner & 1) != 0) {
-        request->write.acked |= 1U << ((owner + 1) % request->owners_count);
-    }
-    request->write.acked |= 1U << owner;
-    request_count_acks(coordinator, request);
-}
-
-void request_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t id)
+void replicate_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t id)
 {
     struct env *env = coordinator->env;
     struct request *request = request_find(coordinator, id & ~HINT_ID);
@@ -103,48 +68,106 @@ void request_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t id)
     if (request == NULL || request->state != REQUEST_WRITING) {
         return;
     }
-    int owner = replica_index(env, request->partition, from);
+    int replica = replica_index(env, request->partition, from);
     if ((id & HINT_ID) != 0) {
         sloppy_on_ack(coordinator, request, from);
-    } else if (owner >= 0) {
-        request_acked(coordinator, request, (unsigned)owner);
+    } else if (replica >= 0) {
+        count_ack(coordinator, request, (unsigned)replica);
     }
 }
 
-void request_on_durable(struct coordinator *coordinator, uint64_t id, uint64_t sequence)
+static void count_ack(struct coordinator *coordinator, struct request *request, unsigned replica)
 {
-    struct request *request = request_find(coordinator, id);
-
-    if (request == NULL || sequence < request->wait_sequence) {
-        return; /* It has started over since. */
+    ASSERT(replica < request->replicas_count || replica == REQUEST_NOT_REPLICA);
+    if (MUTANT(ack_twice) && (request->write.acked >> replica & 1) != 0) {
+        request->write.acked |= 1U << ((replica + 1) % request->replicas_count);
     }
-    if (request->state == REQUEST_REVEALING) {
-        request_finish(coordinator, request, request->verdict);
-    } else if (request->state == REQUEST_REPAIRING) {
-        request_send_round(coordinator, request);
-        if (request->op.one_round) {
-            request_finish(coordinator, request,
-                           OUTCOME_DONE); /* Repair goes on behind the answer. */
-        } else {
-            request_acked(coordinator, request, request->self);
-        }
-    } else if (request->state == REQUEST_WRITING) {
-        request_acked(coordinator, request, request->self);
+    request->write.acked |= 1U << replica;
+    replicate_count_acks(coordinator, request);
+}
+
+void replicate_count_acks(struct coordinator *coordinator, struct request *request)
+{
+    uint32_t durable = request->write.acked | request->write.hinted;
+    uint32_t only_hinted = durable & ~request->write.acked;
+    struct op_result *result = &request->result;
+
+    ASSERT(request->state == REQUEST_WRITING);
+    if (durable == 0 || (!request_has_quorum(request, durable, request->w) && !MUTANT(w_ignored))) {
+        return;
+    }
+    result->needed = request->w[0];
+    result->got = (uint8_t)replica_count(durable & request->sets[0]);
+    result->fallbacks = (uint8_t)replica_count(only_hinted & request->sets[0]);
+    result->held = result->fallbacks == 0;
+    coordinator->env->stats.sloppy_writes += result->fallbacks > 0;
+    request_finish(coordinator, request, OUTCOME_DONE);
+}
+
+/* -- The local sync. */
+
+/* A read that need not be linearizable replies while its repair is still in flight. */
+static void send_repair(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->write.message->type == MESSAGE_REPAIR);
+    request_move(coordinator, request, REQUEST_WRITING);
+    replicate_send_all(coordinator, request);
+    if (request->op.one_round) {
+        request_finish(coordinator, request, OUTCOME_DONE);
+    } else {
+        count_ack(coordinator, request, request->self);
     }
 }
 
 static void on_durable(void *context, const struct durable_waiter *waiter)
 {
     struct coordinator *coordinator = context;
+    struct request *request = request_find(coordinator, waiter->id);
 
-    request_on_durable(coordinator, waiter->id, coordinator->commit->durable);
+    if (request == NULL || coordinator->commit->durable < request->wait_sequence) {
+        return; /* The request has ended, or has restarted and waits for a later batch. */
+    }
+    if (request->state == REQUEST_WRITING) {
+        count_ack(coordinator, request, request->self);
+    } else if (request->state == REQUEST_REPLYING) {
+        request_finish(coordinator, request, request->outcome);
+    } else if (request->state == REQUEST_REPAIRING) {
+        send_repair(coordinator, request);
+    }
 }
 
-void request_wait_durable(struct coordinator *coordinator, const struct request *request,
-                          uint64_t sequence)
+static void wait_until_durable(struct coordinator *coordinator, struct request *request,
+                               uint64_t sequence)
 {
     struct durable_waiter waiter = {
         .on_durable = on_durable, .context = coordinator, .id = request->id};
 
+    ASSERT(sequence > coordinator->commit->durable);
+    request->wait_sequence = sequence;
     commit_wait(coordinator->commit, sequence, waiter);
+}
+
+void replicate_reply_when_durable(struct coordinator *coordinator, struct request *request,
+                                  uint64_t sequence)
+{
+    ASSERT(request->state == REQUEST_DECIDING);
+    if (sequence <= coordinator->commit->durable || MUTANT(unsynced_reads)) {
+        request_finish(coordinator, request, request->outcome);
+        return;
+    }
+    request_move(coordinator, request, REQUEST_REPLYING);
+    wait_until_durable(coordinator, request, sequence);
+}
+
+void replicate_repair_when_durable(struct coordinator *coordinator, struct request *request,
+                                   uint64_t sequence)
+{
+    request_move(coordinator, request, REQUEST_REPAIRING);
+    request_set_timer(coordinator, request, request->deadline_ns);
+    if (sequence <= coordinator->commit->durable) {
+        request->wait_sequence = sequence;
+        send_repair(coordinator, request);
+    } else {
+        wait_until_durable(coordinator, request, sequence);
+    }
 }

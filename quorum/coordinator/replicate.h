@@ -1,5 +1,8 @@
-/* quorum/coordinator/replicate.h - the write phase: sends a write to the replicas and waits for W
- * durable acknowledgements. */
+/* quorum/coordinator/replicate.h - the write phase: sends a write to the replicas, and waits for W
+ * durable acknowledgements.
+ *
+ * The write goes to every live replica. The sync of the local batch counts as this node's
+ * acknowledgement. A `sequence` is the number of a batch of the group commit (vnode/commit.h). */
 #pragma once
 
 #include "base/base.h"
@@ -7,21 +10,21 @@
 struct coordinator;
 struct request;
 
-/* Begin the write phase after put_write. The write is sent at once, in parallel with our own sync.
- */
-void request_replicate(struct coordinator *coordinator, struct request *request);
-/* Show the result once our own copy of it is durable. */
-void request_reveal(struct coordinator *coordinator, struct request *request, uint64_t sequence);
-/* Send an owner the message of round two. */
-void request_send_to(struct coordinator *coordinator, struct request *request, unsigned owner);
-/* Send the round's message to every other owner that is live; our own ack comes with the sync. */
-void request_send_round(struct coordinator *coordinator, struct request *request);
-/* An ack was noted: W of them end the request. */
-void request_count_acks(struct coordinator *coordinator, struct request *request);
-/* Continue request `id`, now that our batches up to `sequence` are durable. */
-void request_on_durable(struct coordinator *coordinator, uint64_t id, uint64_t sequence);
+/* Start the write phase after put_apply. The write is sent in parallel with the local sync. */
+void replicate_start(struct coordinator *coordinator, struct request *request);
+/* Send the request's write to every live replica with free disk space, and to fallbacks. */
+void replicate_send_all(struct coordinator *coordinator, struct request *request);
+/* Send the request's write to one other replica, given as an index into `request->replicas`. */
+void replicate_send(struct coordinator *coordinator, struct request *request, unsigned replica);
 /* Count the acknowledgement of request `id` by member `from`. An unknown id is ignored. */
-void request_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t id);
-/* Call request_on_durable once `sequence`, which is not durable yet, is durable. */
-void request_wait_durable(struct coordinator *coordinator, const struct request *request,
-                          uint64_t sequence);
+void replicate_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t id);
+/* Finish the request with OUTCOME_DONE if it has W acknowledgements in each replica set. */
+void replicate_count_acks(struct coordinator *coordinator, struct request *request);
+/* Finish the request with `request->outcome` once batch `sequence` is durable, possibly at once. A
+ * result must not show data that a crash could still undo. */
+void replicate_reply_when_durable(struct coordinator *coordinator, struct request *request,
+                                  uint64_t sequence);
+/* Start the write phase of a read repair once batch `sequence` is durable, possibly at once. The
+ * request may have ended on return. */
+void replicate_repair_when_durable(struct coordinator *coordinator, struct request *request,
+                                   uint64_t sequence);

@@ -1,10 +1,4 @@
-/* quorum/coordinator/request.c - one operation at its coordinator: its life, its time, and who
- * passes it on.
- *
- * Attiya, Bar-Noy, Dolev 1995: a read asks R owners and writes back what it found where fewer than
- * W hold it; a write asks R owners, then writes one version above all that they hold to W of them.
- * The rounds are in coordinator/query.c and coordinator/decide.c, what is passed on in
- * coordinator/forward.c. */
+/* quorum/coordinator/request.c - one operation in flight at its coordinator. */
 #include "quorum/coordinator/request.h"
 
 #include "base/mutant.h"
@@ -16,53 +10,211 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/vnode/status.h"
+#include "quorum/vnode/store.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 enum { REQUEST_ARENA_SIZE = 1024, REQUESTS_FREE_MAX = 4096 };
 
-/* -- Life. */
+_Static_assert((int)QUORUM_OWNERS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica has its own bit");
 
-struct request *request_new(struct coordinator *coordinator)
+/* -- States.
+ *
+ *                      R = 1, or a single-phase write
+ *                  +-----------------------------------+
+ *                  |                                   v       nothing to write
+ *     start --> LOADING ----> QUERYING <---------> DECIDING ----------------------> REPLYING
+ *                  |             |                  |  |  |     read repair
+ *                  +-------------+------------------+  |  +-------------------> REPAIRING
+ *                  | this node cannot coordinate       |                            |
+ *                  v                                   |        write               v
+ *              FORWARDED ----> AWAITING_EPOCH          +----------------------> WRITING
+ *
+ * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
+ * AWAITING_SUSPECTS. WRITING has no way back, because the write would then be applied twice. */
+
+#define TO(state) (1U << REQUEST_##state)
+
+enum { RETRY = TO(LOADING) | TO(AWAITING_SUSPECTS) };
+
+static const unsigned TRANSITIONS[] = {
+    [REQUEST_LOADING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
+    [REQUEST_QUERYING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
+    [REQUEST_DECIDING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | TO(REPLYING) |
+                         TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
+    [REQUEST_REPLYING] = RETRY | TO(DONE),
+    [REQUEST_REPAIRING] = TO(WRITING) | RETRY | TO(DONE),
+    [REQUEST_WRITING] = TO(DONE),
+    [REQUEST_FORWARDED] = TO(FORWARDED) | TO(AWAITING_EPOCH) | RETRY | TO(DONE),
+    [REQUEST_AWAITING_EPOCH] = RETRY | TO(DONE),
+    [REQUEST_AWAITING_SUSPECTS] = RETRY | TO(DONE),
+    [REQUEST_DONE] = 0,
+};
+
+void request_move(struct coordinator *coordinator, struct request *request,
+                  enum request_state state)
 {
-    struct request *request;
+    ASSERT((TRANSITIONS[request->state] >> state & 1) != 0);
+    if (state == REQUEST_REPAIRING || state == REQUEST_WRITING) {
+        ASSERT(request->write.message != NULL);
+    }
+    if (request->state == REQUEST_AWAITING_SUSPECTS) {
+        ASSERT(coordinator->suspect_waits_count > 0);
+        coordinator->suspect_waits_count--;
+    }
+    coordinator->suspect_waits_count += state == REQUEST_AWAITING_SUSPECTS;
+    request->state = state;
+}
 
+/* -- Creation. */
+
+/* Return a zeroed request, apart from its arena and its responses. */
+static struct request *allocate(struct coordinator *coordinator)
+{
     if (list_empty(&coordinator->requests_free)) {
-        request = mem_alloc_zero(1, sizeof(*request));
+        struct request *request = mem_alloc_zero(1, sizeof(*request));
+        ASSERT(coordinator->requests_free_count == 0);
         arena_init(&request->arena, REQUEST_ARENA_SIZE);
-    } else {
-        struct list *link = coordinator->requests_free.next;
-        list_remove(link);
-        coordinator->requests_free_count--;
-        request = CONTAINER_OF(link, struct request, free_link);
-        struct arena arena = request->arena;
-        memset(request, 0, offsetof(struct request, query.answers));
-        request->arena = arena;
+        return request;
     }
-    request->id = env_next_id(coordinator->env);
-    request->forward.to = request->forward.before = QUORUM_MEMBER_NONE;
-    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
-        request->write.fallbacks[i] = QUORUM_MEMBER_NONE;
-    }
-    (void)map_set(&coordinator->requests, request->id, request);
-    env_set_requests_in_flight(coordinator->env, coordinator->requests.count);
+    struct request *request =
+        CONTAINER_OF(coordinator->requests_free.next, struct request, free_link);
+    struct arena arena = request->arena;
+
+    ASSERT(request->state == REQUEST_DONE);
+    list_remove(&request->free_link);
+    coordinator->requests_free_count--;
+    memset(request, 0, offsetof(struct request, query.responses));
+    request->arena = arena;
     return request;
 }
 
-static void request_unpin_blobs(struct coordinator *coordinator, struct request *request)
+/* Keep the chunks of a large value until the request ends, because the request may write it. */
+static void pin_blob(struct coordinator *coordinator, struct request *request,
+                     const struct blob_ref *ref)
 {
-    for (uint32_t i = 0; i < request->kept_count; i++) {
-        blob_unpin(coordinator->blobs, &request->kept[i]);
+    if (!blob_pin(coordinator->blobs, ref)) {
+        return;
+    }
+    struct blob_ref *pinned =
+        ARENA_ARRAY(&request->arena, struct blob_ref, request->pinned_count + 1);
+    for (uint32_t i = 0; i < request->pinned_count; i++) {
+        pinned[i] = request->pinned[i];
+    }
+    pinned[request->pinned_count++] = *ref;
+    request->pinned = pinned;
+}
+
+static void keep_op(struct coordinator *coordinator, struct request *request, const struct op *op)
+{
+    struct blob_ref ref;
+
+    request->op = *op;
+    request->op.key = arena_copy_bytes(&request->arena, op->key);
+    request->op.value = arena_copy_bytes(&request->arena, op->value);
+    request->op.context =
+        arena_copy(&request->arena, op->context, op->context_count * sizeof(struct seen_dot));
+    if (op->large && blob_ref_decode(op->value, &ref)) {
+        pin_blob(coordinator, request, &ref);
     }
 }
 
-void request_free(struct coordinator *coordinator, struct request *request)
+struct version *request_keep_versions(struct coordinator *coordinator, struct request *request,
+                                      const struct version *versions, uint32_t count)
 {
-    request_unpin_blobs(coordinator, request);
+    struct version *copy = arena_copy(&request->arena, versions, count * sizeof(*copy));
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct blob_ref ref;
+        copy[i].payload = arena_copy_bytes(&request->arena, copy[i].payload);
+        if (version_blob(&copy[i], &ref)) {
+            pin_blob(coordinator, request, &ref);
+        }
+    }
+    return copy;
+}
+
+struct request *request_new(struct coordinator *coordinator, const struct op *op,
+                            void (*on_timer)(void *context, struct timer *timer))
+{
+    struct env *env = coordinator->env;
+    struct request *request = allocate(coordinator);
+
+    ASSERT(coordinator->requests.count < env->options.requests_max);
+    ASSERT(request->state == REQUEST_LOADING);
+    request->id = env_next_id(env);
+    (void)map_set(&coordinator->requests, request->id, request);
+    env_set_requests_in_flight(env, coordinator->requests.count);
+    env->stats.ops[op->kind]++;
+
+    keep_op(coordinator, request, op);
+    request->key_hash = cache_hash(&coordinator->store->cache, op->key);
+    request->partition = partition_of_key(env, op->key);
+    request_set_replicas(coordinator, request);
+    request_clear_responses(request);
+    request->origin.member = request->forward.to = QUORUM_MEMBER_NONE;
+    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+        request->write.fallbacks[i] = QUORUM_MEMBER_NONE;
+    }
+
+    request->start_ns = env->now.ns;
+    request->deadline_ns = env->now.ns + (uint64_t)op->timeout_ms * 1000000;
+    request->timer.fire = on_timer;
+    request->timer.context = coordinator;
+    request_set_timer(coordinator, request, request->deadline_ns);
+    return request;
+}
+
+void request_clear_responses(struct request *request)
+{
+    struct request_query *query = &request->query;
+
+    ASSERT(request->state != REQUEST_WRITING);
+    memset(query->responses, 0, request->replicas_count * sizeof(query->responses[0]));
+    query->queried = query->responded = request->failed = request->write.acked = 0;
+    query->known_count = 0;
+    query->hedged = false;
+    request->forward.first = QUORUM_MEMBER_NONE;
+}
+
+void request_reset(struct coordinator *coordinator, struct request *request)
+{
+    request_move(coordinator, request, REQUEST_LOADING);
+    request_set_replicas(coordinator, request);
+    request_clear_responses(request);
+    request->query.sent_ns = 0;
+    request->read_only = request->stamped.queries_all = request->stamped.stale = false;
+    request->outcome = OUTCOME_DONE;
+    request->counter.counted = NULL;
+    request->result = (struct op_result){0};
+}
+
+/* -- Completion. */
+
+static void unregister(struct coordinator *coordinator, struct request *request)
+{
+    request_move(coordinator, request, REQUEST_DONE);
+    timer_cancel(&coordinator->env->timers, &request->timer);
+    (void)map_remove(&coordinator->requests, request->id);
+    env_set_requests_in_flight(coordinator->env, coordinator->requests.count);
+    ASSERT(coordinator->suspect_waits_count <= coordinator->requests.count);
+}
+
+static void destroy(struct request *request)
+{
+    arena_release(&request->arena);
+    mem_free(request);
+}
+
+static void recycle(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->state == REQUEST_DONE);
+    for (uint32_t i = 0; i < request->pinned_count; i++) {
+        blob_unpin(coordinator->blobs, &request->pinned[i]);
+    }
     if (coordinator->requests_free_count >= REQUESTS_FREE_MAX) {
-        arena_release(&request->arena);
-        mem_free(request);
+        destroy(request);
         return;
     }
     arena_reset(&request->arena);
@@ -70,21 +222,207 @@ void request_free(struct coordinator *coordinator, struct request *request)
     coordinator->requests_free_count++;
 }
 
-void requests_release(struct coordinator *coordinator)
+void op_waiter_notify(const struct op_waiter *waiter, const struct op_result *result)
+{
+    if (waiter->on_done != NULL) {
+        waiter->on_done(waiter->context, waiter->token, result);
+    }
+}
+
+static void deliver_result(struct env *env, const struct request *request)
+{
+    const struct op_result *result = &request->result;
+
+    ASSERT(request->state == REQUEST_DONE); /* The callback may start other requests. */
+    if (request->origin.member != QUORUM_MEMBER_NONE) {
+        struct message message = {
+            .type = MESSAGE_RESULT,
+            .partition = request->partition,
+            .request = request->origin.id,
+            .key = request->op.key,
+            .result = *result,
+        };
+        send_message(env, request->origin.member, &message);
+    } else if (request->op.kind != OP_REAP) {
+        op_waiter_notify(&request->waiter, result);
+    } else if (result->outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
+        env->stats.versions_expired++;
+        env->options.io.expired(env->options.io.context, request->op.key);
+    }
+}
+
+void request_finish(struct coordinator *coordinator, struct request *request, enum outcome outcome)
+{
+    struct env *env = coordinator->env;
+    struct op_result *result = &request->result;
+
+    if (request->stamped.overtaken) { /* The client sent a write, and expects no value. */
+        result->value = (struct bytes){NULL, 0};
+        result->large = false;
+    }
+    unregister(coordinator, request);
+    result->outcome = outcome;
+    result->stale = request->stamped.stale && outcome == OUTCOME_NO_QUORUM;
+    result->slot = key_slot(request->op.key);
+    result->epoch = env->replicas[request->partition].epoch;
+    result->partition = request->partition;
+    result->waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000);
+    env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
+    env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
+    env->stats.outcome_busy += outcome == OUTCOME_BUSY;
+    deliver_result(env, request);
+    recycle(coordinator, request);
+}
+
+void request_discard(struct coordinator *coordinator, struct request *request)
+{
+    ASSERT(request->origin.member != QUORUM_MEMBER_NONE); /* A local waiter needs a result. */
+    ASSERT(request->state != REQUEST_WRITING);            /* A refusal means "not applied". */
+    unregister(coordinator, request);
+    recycle(coordinator, request);
+}
+
+void request_release_all(struct coordinator *coordinator)
 {
     MAP_FOR (i, &coordinator->requests) {
-        struct request *request = coordinator->requests.slots[i].value;
-        arena_release(&request->arena);
-        mem_free(request);
+        destroy(coordinator->requests.slots[i].value);
     }
     while (!list_empty(&coordinator->requests_free)) {
         struct list *link = coordinator->requests_free.next;
         list_remove(link);
-        struct request *request = CONTAINER_OF(link, struct request, free_link);
-        arena_release(&request->arena);
-        mem_free(request);
+        destroy(CONTAINER_OF(link, struct request, free_link));
+        coordinator->requests_free_count--;
+    }
+    ASSERT(coordinator->requests_free_count == 0);
+}
+
+/* -- Failure. */
+
+/* The time that the command has spent queued counts against this wait. Otherwise each command of a
+ * pipeline would wait for the full timeout, one after the other. */
+static uint64_t suspect_wait_deadline_ns(const struct coordinator *coordinator,
+                                         const struct request *request)
+{
+    uint32_t waited_ms = MIN(request->op.waited_ms, request->op.timeout_ms);
+
+    return MIN(request->deadline_ns - waited_ms * 1000000ULL, coordinator->env->drain_ns);
+}
+
+/* A replica whose connection is open but silent is usually only paused or overloaded. If such
+ * replicas would complete the quorum, the request waits for them, and true is returned. The request
+ * restarts when one of them responds again (reroute_retry_suspect_waits). */
+static bool wait_for_suspects(struct coordinator *coordinator, struct request *request)
+{
+    struct env *env = coordinator->env;
+    uint32_t suspects = 0;
+    int need = op_is_write(request->op.kind) ? NEED_R | NEED_W : NEED_R;
+    unsigned needed, got;
+
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        suspects |= (uint32_t)env->members[request->replicas[i]].silent << i;
+    }
+    uint32_t possible = request_ready(coordinator, request) | suspects;
+    if (suspects == 0 || request->stamped.stale || request->state == REQUEST_WRITING ||
+        env->now.ns >= suspect_wait_deadline_ns(coordinator, request) ||
+        !request_check_quorum(request, possible, 0, need, &needed, &got)) {
+        return false;
+    }
+    request_move(coordinator, request, REQUEST_AWAITING_SUSPECTS);
+    request_set_timer(coordinator, request, request->deadline_ns);
+    env->stats.suspect_replica_waits++;
+    return true;
+}
+
+void request_fail(struct coordinator *coordinator, struct request *request, enum outcome outcome,
+                  unsigned needed, unsigned got)
+{
+    ASSERT(outcome != OUTCOME_DONE);
+    if (outcome == OUTCOME_UNCERTAIN) {
+        ASSERT(request->state == REQUEST_WRITING || request->state == REQUEST_FORWARDED);
+        ASSERT(op_is_write(request->op.kind));
+    }
+    if (outcome == OUTCOME_NO_QUORUM && wait_for_suspects(coordinator, request)) {
+        return;
+    }
+    request->result.needed = (uint8_t)needed;
+    request->result.got = (uint8_t)got;
+    request_finish(coordinator, request, outcome);
+}
+
+void request_fail_quorum(struct coordinator *coordinator, struct request *request,
+                         enum outcome outcome, int need, uint32_t mask)
+{
+    unsigned needed, got;
+
+    (void)request_check_quorum(request, mask, 0, need, &needed, &got);
+    request_fail(coordinator, request, outcome, needed, got);
+}
+
+void request_time_out(struct coordinator *coordinator, struct request *request)
+{
+    bool writes = request_writes(request), uncertain = false;
+    int need = writes ? NEED_W : NEED_R;
+    uint32_t reached = 0;
+
+    ASSERT(request->state != REQUEST_DONE);
+    switch (request->state) {
+    case REQUEST_LOADING:
+    case REQUEST_QUERYING:
+    case REQUEST_DECIDING:
+        need = NEED_R;
+        reached = request_responders(request);
+        break;
+    case REQUEST_REPLYING:
+    case REQUEST_REPAIRING: /* No new version exists in these states. */
+        need = NEED_W;
+        reached = request_responders(request);
+        break;
+    case REQUEST_WRITING:
+        uncertain = writes && !MUTANT(timeout_means_failed);
+        need = NEED_W;
+        reached = request->write.acked | request->write.hinted;
+        break;
+    case REQUEST_FORWARDED:
+        uncertain = writes && !MUTANT(forward_lost_means_failed);
+        break;
+    case REQUEST_AWAITING_SUSPECTS:
+        need |= NEED_R;
+        reached = request_ready(coordinator, request);
+        break;
+    case REQUEST_AWAITING_EPOCH:
+    case REQUEST_DONE:
+        break;
+    }
+    request_fail_quorum(coordinator, request, uncertain ? OUTCOME_UNCERTAIN : OUTCOME_NO_QUORUM,
+                        need, reached);
+}
+
+/* -- Time. */
+
+uint64_t request_deadline_ns(const struct coordinator *coordinator, const struct request *request)
+{
+    return request->state == REQUEST_AWAITING_SUSPECTS
+               ? suspect_wait_deadline_ns(coordinator, request)
+               : MIN(request->deadline_ns, coordinator->env->drain_ns);
+}
+
+void request_set_timer(struct coordinator *coordinator, struct request *request, uint64_t at_ns)
+{
+    ASSERT(request->state != REQUEST_DONE);
+    timer_set(&coordinator->env->timers, &request->timer,
+              MIN(at_ns, request_deadline_ns(coordinator, request)));
+}
+
+void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
+{
+    struct request *request = request_find(context, id);
+
+    if (request != NULL) { /* The timer reads the deadline again when it fires. */
+        request->deadline_ns = MAX(request->deadline_ns, until_ns);
     }
 }
+
+/* -- Lookup. */
 
 struct request *request_find(struct coordinator *coordinator, uint64_t id)
 {
@@ -93,12 +431,65 @@ struct request *request_find(struct coordinator *coordinator, uint64_t id)
     if (MUTANT(stale_response_accepted) && request == NULL) {
         request = map_get(&coordinator->requests, coordinator->env->id_last);
     }
+    ASSERT(request == NULL || request->state != REQUEST_DONE);
     return request;
 }
 
+static int compare_ids(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+struct request_iterator request_iterate(struct coordinator *coordinator)
+{
+    uint64_t *ids = ARENA_ARRAY(&coordinator->env->step, uint64_t, coordinator->requests.count);
+    size_t count = 0;
+
+    MAP_FOR (i, &coordinator->requests) {
+        ids[count++] = coordinator->requests.slots[i].key;
+    }
+    ASSERT(count == coordinator->requests.count);
+    qsort(ids, count, sizeof(ids[0]), compare_ids); /* Hash order must not affect behaviour. */
+    return (struct request_iterator){.ids = ids, .count = count};
+}
+
+struct request *request_next(struct coordinator *coordinator, struct request_iterator *iterator)
+{
+    struct request *request = NULL;
+
+    while (request == NULL && iterator->at < iterator->count) {
+        request = request_find(coordinator, iterator->ids[iterator->at++]);
+    }
+    return request;
+}
+
+const struct version *request_find_version(const struct request *request,
+                                           const struct object *local, struct dot dot)
+{
+    const struct version *version = object_find(local, dot);
+
+    for (unsigned i = 0; i < request->replicas_count && version == NULL; i++) {
+        const struct answer *response = &request->query.responses[i];
+        for (uint32_t j = 0; j < response->versions_count && version == NULL; j++) {
+            version = dot_equal(response->versions[j].dot, dot) ? &response->versions[j] : NULL;
+        }
+    }
+    return version;
+}
+
+/* -- Properties of the operation. */
+
 bool request_writes(const struct request *request)
 {
-    return op_is_write(request->op.kind) && !request->idle;
+    return op_is_write(request->op.kind) && !request->read_only;
+}
+
+bool request_deletes(const struct request *request)
+{
+    return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
+           request->op.kind == OP_REAP || key_is_clear(request->op.key);
 }
 
 bool request_is_causal(const struct request *request)
@@ -106,35 +497,113 @@ bool request_is_causal(const struct request *request)
     return request->op.kind == OP_CAUSAL_SET || request->op.kind == OP_CAUSAL_DEL;
 }
 
-bool request_ends(const struct request *request)
+/* TTL updates and increments always query, because they are computed from the stored value. */
+bool request_is_single_phase(const struct request *request)
 {
-    return request->op.kind == OP_TOUCH && (request->op.touch & TOUCH_ENDS) != 0;
+    if (request->op.kind == OP_SET) {
+        return request->op.one_round || MUTANT(blind_set);
+    }
+    if (request->op.kind == OP_DEL) {
+        return request->op.one_round || MUTANT(blind_del);
+    }
+    return request_is_causal(request);
 }
 
-bool request_looks(const struct request *request)
+bool request_reads_key(const struct request *request)
 {
     const struct op *op = &request->op;
 
     return op->kind != OP_SET || op->want_old || op->keep_expiry;
 }
 
-/* A write that takes part in the total order of its key: two rounds. */
-bool request_two_rounds(const struct request *request)
+bool request_wants_payloads(const struct request *request)
 {
     enum op_kind kind = request->op.kind;
+    bool metadata_only = (kind == OP_SET && !request->op.want_old) || kind == OP_DEL ||
+                         kind == OP_EXPLAIN || kind == OP_REAP || request_is_causal(request);
 
-    if ((kind == OP_SET && MUTANT(blind_set)) || (kind == OP_DEL && MUTANT(blind_del))) {
-        return false;
-    }
-    if (kind == OP_TOUCH || kind == OP_INCREMENT || kind == OP_REAP) {
-        return true; /* They go by what there is, and one owner alone may not know that. */
-    }
-    return (kind == OP_SET || kind == OP_DEL) && !request->op.one_round;
+    return !metadata_only || key_is_clear(request->op.key);
 }
 
-bool request_suffices(const struct request *request, uint32_t mask, unsigned spare, int need,
-                      unsigned *needed, unsigned *got)
+/* -- Replicas and quorums. */
+
+/* Set R and W for replica set `index`. A linearizable operation uses at least the set's own R and
+ * W, because the size of the set may have changed since the operation was created. */
+static void set_quorum_sizes(const struct coordinator *coordinator, struct request *request,
+                             unsigned index, const struct owner_set *set)
 {
+    bool below_n = set->count < coordinator->env->options.n;
+    uint8_t r = request->op.r, w = request->op.w;
+
+    if (!request->op.one_round) {
+        r = MAX(r, set->r);
+        w = MAX(w, set->w);
+    }
+    request->r[index] = r == 0 || below_n ? set->r : MIN(r, set->count);
+    request->w[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
+}
+
+void request_set_replicas(struct coordinator *coordinator, struct request *request)
+{
+    struct env *env = coordinator->env;
+    const struct holders *current = &env->replicas[request->partition];
+
+    request->replicas = replicas_of(env, request->partition, &request->replicas_count);
+    ASSERT(request->replicas_count <= QUORUM_OWNERS_MAX);
+    ASSERT(current->self < (int)request->replicas_count);
+    request->self = current->self >= 0 ? (unsigned)current->self : (unsigned)REQUEST_NOT_REPLICA;
+    request->sets[0] = current->new;
+    request->sets[1] = MUTANT(no_joint) ? 0 : current->old;
+    request->query.extended_until_ns = 0; /* R returns to its normal value below. */
+    set_quorum_sizes(coordinator, request, 0, &env->replica_sets[request->partition].new);
+    if (current->old != 0) {
+        set_quorum_sizes(coordinator, request, 1, &env->replica_sets[request->partition].old);
+        request->r[0] = MUTANT(joint_reads_old) ? 0 : request->r[0];
+        request->w[0] = MUTANT(joint_writes_old) ? 0 : request->w[0];
+    }
+}
+
+uint32_t request_live(const struct coordinator *coordinator, const struct request *request)
+{
+    uint32_t live = 0;
+
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        live |= (uint32_t)member_is_live(coordinator->env, request->replicas[i]) << i;
+    }
+    return live;
+}
+
+uint32_t request_ready(const struct coordinator *coordinator, const struct request *request)
+{
+    uint32_t ready = 0;
+
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        ready |= (uint32_t)replica_is_ready(coordinator->vnodes, request->partition, i) << i;
+    }
+    return ready;
+}
+
+uint32_t request_with_space(const struct coordinator *coordinator, const struct request *request)
+{
+    uint32_t mask = 0;
+    /* Read repair is small, so it has the same lower threshold as a delete. */
+    bool small = request_deletes(request) || !request_writes(request);
+
+    for (unsigned i = 0; i < request->replicas_count; i++) {
+        mask |= (uint32_t)disk_space_at(coordinator->env, request->replicas[i], small) << i;
+    }
+    return mask;
+}
+
+uint32_t request_writable(const struct coordinator *coordinator, const struct request *request)
+{
+    return request_ready(coordinator, request) & request_with_space(coordinator, request);
+}
+
+bool request_check_quorum(const struct request *request, uint32_t mask, unsigned spare, int need,
+                          unsigned *needed, unsigned *got)
+{
+    ASSERT(need == NEED_R || need == NEED_W || need == (NEED_R | NEED_W));
     *needed = *got = 0;
     for (unsigned i = 0; i < 2 && request->sets[i] != 0; i++) {
         unsigned r = (need & NEED_R) != 0 ? request->r[i] : 0;
@@ -146,326 +615,4 @@ bool request_suffices(const struct request *request, uint32_t mask, unsigned spa
         }
     }
     return true;
-}
-
-void request_finish(struct coordinator *coordinator, struct request *request, enum outcome outcome)
-{
-    struct env *env = coordinator->env;
-    struct op_result *result = &request->result;
-
-    if (request->stamped.overtaken) { /* As a write: it shows nothing of what it read. */
-        result->value = (struct bytes){NULL, 0};
-        result->large = false;
-    }
-    request_unlink(coordinator, request);
-    coordinator->suspect_waits_count -= request->state == REQUEST_HOPING;
-    result->outcome = outcome;
-    result->stale = request->stamped.stale && outcome == OUTCOME_NO_QUORUM;
-    result->slot = key_slot(request->op.key);
-    result->epoch = env->replicas[request->partition].epoch;
-    result->partition = request->partition;
-    result->waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000);
-    env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
-    env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
-    env->stats.outcome_busy += outcome == OUTCOME_BUSY;
-    if (request->origin.member != QUORUM_MEMBER_NONE) {
-        struct message message = {
-            .type = MESSAGE_RESULT,
-            .partition = request->partition,
-            .request = request->origin.id,
-            .key = request->op.key,
-            .result = *result,
-        };
-        send_message(env, request->origin.member, &message);
-    } else if (request->op.kind == OP_REAP) {
-        if (outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
-            env->stats.versions_expired++;
-            env->options.io.expired(env->options.io.context, request->op.key);
-        }
-    } else {
-        op_waiter_notify(&request->waiter, result);
-    }
-    request_free(coordinator, request);
-}
-
-/* until then at most. */
-static uint64_t suspect_wait_until_ns(const struct coordinator *coordinator,
-                                      const struct request *request)
-{
-    uint32_t waited_ms = MIN(request->op.waited_ms, request->op.timeout_ms);
-
-    return MIN(request->deadline_ns - waited_ms * 1000000ULL, coordinator->env->drain_ns);
-}
-
-/* A connection that is up and says nothing for a second mostly means a process that was stopped for
- * a moment, a full disk queue or a machine with too much to do. Where others suffice nobody waits
- * for it. Where they do not, and nothing was written yet, the request begins again as soon as an
- * owner is heard; its deadline says when that has taken too long. Who has waited for its turn has
- * waited for them already: else of many commands that a client sends at once each would take that
- * long, one after the other. */
-static bool request_waits_for_suspects(struct coordinator *coordinator, struct request *request)
-{
-    struct env *env = coordinator->env;
-    uint32_t hoped = request_ready(coordinator, request);
-    int need = op_is_write(request->op.kind) ? NEED_R | NEED_W : NEED_R;
-    unsigned needed, got;
-    bool silent = false;
-
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        if (env->members[request->owners[i]].silent) {
-            silent = true;
-            hoped |= 1U << i;
-        }
-    }
-    if (!silent || request->stamped.stale || request->state == REQUEST_WRITING ||
-        env->now.ns >= suspect_wait_until_ns(coordinator, request) ||
-        !request_suffices(request, hoped, 0, need, &needed, &got)) {
-        return false;
-    }
-    coordinator->suspect_waits_count += request->state != REQUEST_HOPING;
-    request->state = REQUEST_HOPING;
-    request_arm(coordinator, request, suspect_wait_until_ns(coordinator, request));
-    env->stats.suspect_replica_waits++;
-    return true;
-}
-
-void request_fail(struct coordinator *coordinator, struct request *request, enum outcome outcome,
-                  unsigned needed, unsigned got)
-{
-    if (outcome == OUTCOME_NO_QUORUM && request_waits_for_suspects(coordinator, request)) {
-        return;
-    }
-    request->result.needed = (uint8_t)needed;
-    request->result.got = (uint8_t)got;
-    request_finish(coordinator, request, outcome);
-}
-
-void request_fail_short(struct coordinator *coordinator, struct request *request,
-                        enum outcome outcome, int need, uint32_t mask)
-{
-    unsigned needed, got;
-
-    (void)request_suffices(request, mask, 0, need, &needed, &got);
-    request_fail(coordinator, request, outcome, needed, got);
-}
-
-/* Bit i: owner i is this node or connected. */
-uint32_t request_live(const struct coordinator *coordinator, const struct request *request)
-{
-    uint32_t live = 0;
-
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        live |= (uint32_t)member_is_live(coordinator->env, request->owners[i]) << i;
-    }
-    return live;
-}
-
-uint32_t request_ready(const struct coordinator *coordinator, const struct request *request)
-{
-    uint32_t ready = 0;
-
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        ready |= (uint32_t)replica_is_ready(coordinator->vnodes, request->partition, i) << i;
-    }
-    return ready;
-}
-
-uint32_t request_self_bit(const struct request *request)
-{
-    return 1U << request->self;
-}
-
-uint64_t request_until_ns(const struct coordinator *coordinator, const struct request *request)
-{
-    return request->state == REQUEST_HOPING ? suspect_wait_until_ns(coordinator, request)
-                                            : MIN(request->deadline_ns, coordinator->env->drain_ns);
-}
-
-void request_arm(struct coordinator *coordinator, struct request *request, uint64_t at_ns)
-{
-    timer_set(&coordinator->env->timers, &request->timer,
-              MIN(at_ns, request_until_ns(coordinator, request)));
-}
-
-/* -- Start. */
-
-/* Defaults where the operation says 0; never more than there are owners. What is linearizable needs
- * the set's own R and W at least: it may have another size than when the operation was made. */
-static void request_shape(const struct coordinator *coordinator, struct request *request,
-                          unsigned i, const struct owner_set *set)
-{
-    bool shrunk = set->count < coordinator->env->options.n;
-    uint8_t r = request->op.r, w = request->op.w;
-
-    if (!request->op.one_round) {
-        r = MAX(r, set->r);
-        w = MAX(w, set->w);
-    }
-    request->r[i] = r == 0 || shrunk ? set->r : MIN(r, set->count);
-    request->w[i] = w == 0 || shrunk ? set->w : MIN(w, set->count);
-}
-
-void request_take_owners(struct coordinator *coordinator, struct request *request)
-{
-    struct env *env = coordinator->env;
-    const struct holders *holders = &env->replicas[request->partition];
-
-    request->owners = replicas_of(env, request->partition, &request->owners_count);
-    request->self = holders->self >= 0 ? (unsigned)holders->self : (unsigned)REQUEST_NO_OWNER;
-    request->sets[0] = holders->new;
-    request->sets[1] = MUTANT(no_joint) ? 0 : holders->old;
-    request->query.alone_at_ns = 0; /* Its R is the owners' again. */
-    request_shape(coordinator, request, 0, &env->replica_sets[request->partition].new);
-    if (holders->old != 0) {
-        request_shape(coordinator, request, 1, &env->replica_sets[request->partition].old);
-        request->r[0] = MUTANT(joint_reads_old) ? 0 : request->r[0];
-        request->w[0] = MUTANT(joint_writes_old) ? 0 : request->w[0];
-    }
-}
-
-/* -- Time. */
-
-void request_give_up(struct coordinator *coordinator, struct request *request)
-{
-    bool write = request_writes(request);
-    uint32_t answered = request->query.answered | request_self_bit(request);
-
-    switch (request->state) {
-    case REQUEST_BEGINNING:
-    case REQUEST_ASKING:
-    case REQUEST_DECIDING:
-        request_fail_short(coordinator, request, OUTCOME_NO_QUORUM, NEED_R, answered);
-        return;
-    case REQUEST_REVEALING:
-    case REQUEST_REPAIRING:
-        /* Only reads, and deletes of what is not there, come here: nothing was applied. */
-        request_fail_short(coordinator, request, OUTCOME_NO_QUORUM, NEED_W, answered);
-        return;
-    case REQUEST_WRITING:
-        request_fail_short(coordinator, request,
-                           write && !MUTANT(timeout_means_failed) ? OUTCOME_UNCERTAIN
-                                                                  : OUTCOME_NO_QUORUM,
-                           NEED_W, request->write.acked | request->write.hinted);
-        return;
-    case REQUEST_FORWARDED:
-        request_fail_short(coordinator, request, write ? OUTCOME_UNCERTAIN : OUTCOME_NO_QUORUM,
-                           write ? NEED_W : NEED_R, 0);
-        return;
-    case REQUEST_WAITING:
-        request_fail_short(coordinator, request, OUTCOME_NO_QUORUM, write ? NEED_W : NEED_R, 0);
-        return;
-    case REQUEST_HOPING:
-        request_fail_short(coordinator, request, OUTCOME_NO_QUORUM,
-                           write ? NEED_R | NEED_W : NEED_R, request_ready(coordinator, request));
-        return;
-    }
-}
-
-void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
-{
-    struct coordinator *coordinator = context;
-    struct request *request = request_find(coordinator, id);
-
-    if (request != NULL) { /* Its timer looks at the deadline anew. */
-        request->deadline_ns = MAX(request->deadline_ns, until_ns);
-    }
-}
-
-static int id_compare(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
-struct request_walk request_walk(struct coordinator *coordinator)
-{
-    uint64_t *ids = ARENA_ARRAY(&coordinator->env->step, uint64_t, coordinator->requests.count);
-    size_t count = 0;
-
-    MAP_FOR (i, &coordinator->requests) {
-        ids[count++] = coordinator->requests.slots[i].key;
-    }
-    qsort(ids, count, sizeof(ids[0]), id_compare); /* No order may depend on the table. */
-    return (struct request_walk){.ids = ids, .count = count};
-}
-
-struct request *request_next(struct coordinator *coordinator, struct request_walk *walk)
-{
-    struct request *request = NULL;
-
-    while (request == NULL && walk->at < walk->count) {
-        request = request_find(coordinator, walk->ids[walk->at++]);
-    }
-    return request;
-}
-
-void request_forget_answers(struct request *request)
-{
-    memset(request->query.answers, 0, request->owners_count * sizeof(request->query.answers[0]));
-    request->query.asked = request->query.answered = request->failed = request->write.acked = 0;
-    request->query.known_count = 0;
-    request->query.hedged = false;
-    request->forward.before = QUORUM_MEMBER_NONE;
-}
-
-bool request_wants_payloads(const struct request *request)
-{
-    bool set = request->op.kind == OP_SET && !request->op.want_old;
-
-    return (!set && request->op.kind != OP_DEL && request->op.kind != OP_EXPLAIN &&
-            request->op.kind != OP_REAP && !request_is_causal(request)) ||
-           key_is_clear(request->op.key);
-}
-
-bool request_deletes(const struct request *request)
-{
-    return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
-           request->op.kind == OP_REAP || key_is_clear(request->op.key);
-}
-
-uint32_t request_room(const struct coordinator *coordinator, const struct request *request)
-{
-    uint32_t room = 0;
-    /* The other half of a read, writing back, is small: it goes on for as long as a delete. */
-    bool small = request_deletes(request) || !request_writes(request);
-
-    for (unsigned i = 0; i < request->owners_count; i++) {
-        room |= (uint32_t)disk_space_at(coordinator->env, request->owners[i], small) << i;
-    }
-    return room;
-}
-
-uint32_t request_writable(const struct coordinator *coordinator, const struct request *request)
-{
-    return request_ready(coordinator, request) & request_room(coordinator, request);
-}
-
-void request_unlink(struct coordinator *coordinator, struct request *request)
-{
-    timer_cancel(&coordinator->env->timers, &request->timer);
-    (void)map_remove(&coordinator->requests, request->id);
-    env_set_requests_in_flight(coordinator->env, coordinator->requests.count);
-}
-
-void op_waiter_notify(const struct op_waiter *waiter, const struct op_result *result)
-{
-    if (waiter->on_done != NULL) {
-        waiter->on_done(waiter->context, waiter->token, result);
-    }
-}
-
-void request_pin_blob(struct coordinator *coordinator, struct request *request,
-                      const struct blob_ref *ref)
-{
-    if (blob_pin(coordinator->blobs, ref)) {
-        uint32_t count = request->kept_count;
-        struct blob_ref *kept = ARENA_ARRAY(&request->arena, struct blob_ref, count + 1);
-        for (uint32_t i = 0; i < count; i++) {
-            kept[i] = request->kept[i];
-        }
-        kept[count] = *ref;
-        request->kept = kept;
-        request->kept_count++;
-    }
 }

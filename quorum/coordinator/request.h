@@ -1,17 +1,11 @@
 /* quorum/coordinator/request.h - one operation in flight at its coordinator.
  *
- *            start
- *              | not an owner ------------> FORWARDED ----> done
- *              v
- *         BEGINNING (own record) --one round--> WRITING
- *              v
- *           ASKING (R-1 others; again where an answer did not speak of a dot)
- *              v
- *          DECIDING (own record) --same, W hold it--> REVEALING (own copy durable) -> done
- *              |                 --read, differs----> REPAIRING (own copy durable) -> WRITING
- *              v
- *           WRITING (W durable acks) --------------> done
- */
+ * The coordinator owns every request. A request ends in request_finish, request_fail or
+ * request_discard, so a pointer to it is invalid after any call that "may end the request".
+ * request_move in request.c has a drawing of the states.
+ *
+ * A replica mask has bit i set for `request->replicas[i]`. While a partition moves, it has a new
+ * and an old replica set, and a quorum is needed in both. */
 #pragma once
 
 #include "base/arena.h"
@@ -27,208 +21,257 @@
 
 struct coordinator;
 
+/* What a request is waiting for. */
 enum request_state {
-    REQUEST_BEGINNING,
-    REQUEST_ASKING,
-    REQUEST_DECIDING,
-    REQUEST_REVEALING,
-    REQUEST_REPAIRING,
-    REQUEST_WRITING,
-    REQUEST_FORWARDED,
-    REQUEST_WAITING, /* Whom we passed it to knows newer owners: it begins again with them. */
-    REQUEST_HOPING,  /* Too few owners, but some are only silent: see coordinator/request.c. */
+    REQUEST_LOADING,           /* The local record, before the query phase. */
+    REQUEST_QUERYING,          /* R read responses. */
+    REQUEST_DECIDING,          /* The local record, after the query phase. */
+    REQUEST_REPLYING,          /* The local sync of the data that the result shows. */
+    REQUEST_REPAIRING,         /* The local sync of a read repair, before it is sent. */
+    REQUEST_WRITING,           /* W durable acknowledgements. */
+    REQUEST_FORWARDED,         /* The result from the replica that coordinates. */
+    REQUEST_AWAITING_EPOCH,    /* A newer placement, which that replica already has. */
+    REQUEST_AWAITING_SUSPECTS, /* A message from suspect replicas that the quorum needs. */
+    REQUEST_DONE,              /* Nothing: the request is about to be freed. */
 };
 
-/* Our place among the owners when we are none any more: a bit that is in no set. */
-enum { REQUEST_NO_OWNER = 31 };
+/* The value of `request->self` on a node that is not a replica. Its bit is in no replica set. */
+enum { REQUEST_NOT_REPLICA = 31 };
 
-/* Which of R and W is asked for. */
+/* Flags that select the read quorum, the write quorum, or both. */
 enum { NEED_R = 1, NEED_W = 2 };
 
-/* Goes through all requests that there are now, oldest first, whatever ends or begins meanwhile:
+/* Visits the requests that exist at its creation, oldest first. Requests may end meanwhile.
  *
- *     struct request_walk walk = request_walk(quorum);
- *     for (struct request *request; (request = request_next(quorum, &walk)) != NULL;) */
-struct request_walk {
+ *     struct request_iterator all = request_iterate(coordinator);
+ *     for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) */
+struct request_iterator {
     const uint64_t *ids;
     size_t count, at;
 };
 
-/* `on_done` is called once with `context` and `token`; the result is borrowed. NULL: no callback.
- */
+/* The receiver of a result. `on_done`, unless NULL, is called once; the result is borrowed. */
 struct op_waiter {
     void (*on_done)(void *context, uint64_t token, const struct op_result *result);
     void *context;
     uint64_t token;
 };
 
+/* The coordinator's own copy of the key. It is valid during the current step only. */
+struct local_record {
+    const struct object *object;
+    uint64_t sequence; /* The batch that must be durable before the record may be shown. */
+};
+
 /* The member that forwarded the request to this node. */
 struct request_origin {
-    uint16_t member;          /* QUORUM_MEMBER_NONE: the request began on this node. */
-    uint64_t id;              /* The id of the request on that member. */
-    uint64_t begins_until_ns; /* A forwarded write must begin by then; 0: no limit. */
+    uint16_t member;      /* QUORUM_MEMBER_NONE: the request began on this node. */
+    uint64_t id;          /* The id of the request on that member. */
+    uint64_t start_by_ns; /* A forwarded write must be applied by then; 0: no limit. */
 };
 
-/* The replicas to which this node has forwarded the request. */
+/* The members to which this node has forwarded the request. */
 struct request_forward {
     uint16_t to;
-    uint16_t before; /* The first one, if a read was hedged; else QUORUM_MEMBER_NONE. */
+    uint16_t first; /* The earlier target of a hedged read; else QUORUM_MEMBER_NONE. */
 };
 
-/* The query phase. Masks have bit i set for replica i. */
+/* The state of the query phase. */
 struct request_query {
-    uint32_t asked, answered;
-    uint16_t questions; /* The number of read requests sent so far. */
+    uint32_t queried, responded; /* Replica masks. */
+    uint16_t sent_count;         /* The number of read requests so far, which numbers the next. */
     bool hedged;
-    uint64_t asked_ns;    /* When the first read requests were sent; 0: others have followed. */
-    uint64_t alone_at_ns; /* Until then more than R replicas are awaited (notfound.h); 0: never. */
-    uint8_t alone_r[2];   /* The number that suffices afterwards, for each replica set. */
+    uint64_t sent_ns; /* When the first read requests were sent; 0 once others have followed. */
+    uint64_t extended_until_ns; /* Until then `r` is raised (notfound.h); 0: it is not raised. */
+    uint8_t base_r[2];          /* The value of `r` after that time. */
 
-    /* Our own record when the phase began. */
-    struct dot *mine;
-    uint32_t mine_count;
-    bool held;       /* It had a version. */
-    bool held_value; /* It had a version other than a tombstone. */
-    bool ends;       /* A version expires about now, by some member's clock. */
+    /* The local record at the start of the phase. */
+    struct dot *dots; /* The dots that read requests carry. */
+    uint32_t dots_count;
+    bool had_version;
+    bool had_value;    /* It had a version other than a tombstone. */
+    bool expires_soon; /* A version is within the clock drift of its expiry time. */
 
     const struct version *known; /* Every version that any response has carried. */
     uint32_t known_count;
-    struct answer answers[QUORUM_OWNERS_MAX]; /* Last: only the entries in use are cleared. */
+    struct answer responses[QUORUM_OWNERS_MAX]; /* Last: only the entries in use are cleared. */
 };
 
-/* The write phase. Masks have bit i set for replica i. */
+/* The state of the write phase. */
 struct request_write {
-    struct message *round; /* The replicated write or read repair, kept for resending. */
-    uint32_t sent;         /* It was sent over the current connection. */
-    uint32_t acked;
+    struct message *message;    /* The replicated write or read repair, kept for resending. */
+    struct message *short_form; /* If not NULL, it is sent until a replica asks for `message`. */
+    uint32_t sent;              /* Replica mask: sent over the current connection. */
+    uint32_t acked;             /* Replica mask: the write is durable there. */
     /* Sloppy quorum. */
-    uint32_t hinted;                       /* A hint for the replica is durable. */
+    uint32_t hinted;                       /* Replica mask: a hint for the replica is durable. */
     uint32_t offered;                      /* Bit k: fallback k was sent a hint. */
     uint16_t fallbacks[QUORUM_OWNERS_MAX]; /* The member that stores the hint for replica i. */
 };
 
-/* A write whose timestamp was chosen in advance: write_at.h. */
+/* The state of a write whose timestamp was chosen in advance (write_at.h). */
 struct request_stamped {
-    bool overtaken;   /* A newer write exists, so the request only reads. */
-    bool asks_owners; /* All replicas are queried. */
-    bool stale;       /* A replica has refused the timestamp as too old. */
-    uint64_t floor;   /* The GC watermark when the query phase began. */
-    uint64_t top;     /* The highest timestamp in our record at that time. */
+    bool overtaken;     /* A newer write exists, so the request only reads. */
+    bool queries_all;   /* All replicas are queried. */
+    bool stale;         /* A replica has refused the timestamp as too old. */
+    uint64_t watermark; /* The GC watermark at the start of the query phase. */
+    uint64_t newest;    /* The highest timestamp in the local record at that time. */
 };
 
-/* An increment, or a counter compaction. */
+/* The state of an increment or a counter compaction. */
 struct request_counter {
-    const struct counted *counted; /* What the request writes. */
-    bool folds;                    /* The request is a compaction: an increment by zero. */
+    const struct counted *counted; /* The counter that the request writes. */
+    bool compacts;                 /* The request is a compaction: an increment by zero. */
 };
 
 struct request {
-    struct timer timer;
+    struct timer timer; /* Always set, to the deadline at the latest. */
     struct list free_link;
     uint64_t id;
-    enum request_state state;
-    struct op op; /* Its pointers are into `arena`. */
+    enum request_state state; /* Only request_move changes it. */
+    struct op op;             /* Its pointers are into `arena`. */
     struct op_waiter waiter;
-    struct arena arena;
-    uint64_t key_hash; /* The cache_hash of the key, for prefetching. */
+    struct arena arena; /* Freed when the request ends. */
+    uint64_t key_hash;  /* The cache_hash of the key, for prefetching. */
 
-    /* The replicas. While the partition moves, index 1 of each pair is for the old set. */
+    /* The replicas. Index 0 of each pair is for the new set, and index 1 for the old one. */
     uint16_t partition;
-    uint64_t epoch; /* The partition's epoch when the request began or was forwarded. */
-    const uint16_t *owners;
-    unsigned owners_count, self;
-    uint16_t sets[2];   /* Bit i: replica i is in the set. */
+    uint64_t epoch;           /* The partition's epoch when the request began or was forwarded. */
+    const uint16_t *replicas; /* Member numbers, borrowed from the placement. */
+    unsigned replicas_count;
+    unsigned self;      /* The index of this node in `replicas`, or REQUEST_NOT_REPLICA. */
+    uint16_t sets[2];   /* Replica masks. The old set is empty unless the partition moves. */
     uint8_t r[2], w[2]; /* The quorum sizes. */
-    uint32_t failed;    /* Bit i: replica i has refused the request, or is unreachable. */
+    uint32_t failed;    /* Replica mask: has refused the request, or is unreachable. */
 
     uint64_t start_ns, deadline_ns;
-    int64_t wall_ms;        /* When the query phase began; versions expire by this time. */
+    int64_t wall_ms;        /* The start of the query phase. TTLs are compared with this time. */
     uint64_t wait_sequence; /* The batch that must be durable before the request proceeds. */
 
-    bool idle;            /* A write has found nothing to change, and only reads. */
-    enum outcome verdict; /* The outcome to report in state REQUEST_REVEALING. */
+    bool read_only;       /* A write has found nothing to change, and continues as a read. */
+    enum outcome outcome; /* The outcome to report in state REQUEST_REPLYING. */
     struct op_result result;
-    const struct blob_ref *kept; /* The large values that are pinned until the request ends. */
-    uint32_t kept_count;
+    const struct blob_ref *pinned; /* The large values that are pinned until the request ends. */
+    uint32_t pinned_count;
 
     struct request_origin origin;
     struct request_forward forward;
     struct request_stamped stamped;
     struct request_counter counter;
     struct request_write write;
-    struct request_query query; /* Last, because of its `answers`. */
+    struct request_query query; /* Last, because of its `responses`. */
 };
 
-/* Return an empty request with a new id, registered in the coordinator's table. */
-struct request *request_new(struct coordinator *coordinator);
-/* Unpin the large values of an unlinked request, and recycle its memory. */
-void request_free(struct coordinator *coordinator, struct request *request);
-/* Return the time at which the request is given up. */
-uint64_t request_until_ns(const struct coordinator *coordinator, const struct request *request);
-/* It may write this large value: keep the pieces until it ends, however long it waits. */
-void request_pin_blob(struct coordinator *coordinator, struct request *request,
-                      const struct blob_ref *ref);
-struct request *request_find(struct coordinator *coordinator, uint64_t id);
-/* It changes the key, as far as is known. */
-bool request_writes(const struct request *request);
-/* A touch that lets the value end now: it deletes, as in Redis, and ranks as a delete. */
-bool request_ends(const struct request *request);
-/* RF.SET and RF.DEL: they replace what their context names, and nothing else. */
-bool request_is_causal(const struct request *request);
-/* It goes by what was there: all but a SET that says nothing of it. */
-bool request_looks(const struct request *request);
-/* A write that takes part in the total order of its key. */
-bool request_two_rounds(const struct request *request);
-/* The same with `spare` others that may stand in for any owner. False: *needed and *got say what
- * the first set lacks. */
-bool request_suffices(const struct request *request, uint32_t mask, unsigned spare, int need,
-                      unsigned *needed, unsigned *got);
-/* Bit i: owner i is this node or live. */
-uint32_t request_live(const struct coordinator *coordinator, const struct request *request);
-/* Of these, the ones that are not SYNCING: they answer and acknowledge. */
-uint32_t request_ready(const struct coordinator *coordinator, const struct request *request);
-bool request_deletes(const struct request *request);
-/* Bit i: owner i has room for what the request writes, as far as is known. */
-uint32_t request_room(const struct coordinator *coordinator, const struct request *request);
-/* Those of request_ready that have room for what the request writes. */
-uint32_t request_writable(const struct coordinator *coordinator, const struct request *request);
-/* End as at the deadline. */
-void request_give_up(struct coordinator *coordinator, struct request *request);
-uint32_t request_self_bit(const struct request *request);
-/* The one outcome; the request is gone afterwards. */
+/* -- Life cycle. */
+
+/* Return a registered request in state REQUEST_LOADING, with a copy of `op` and a new id. Its timer
+ * calls `on_timer` with the coordinator as the context. */
+struct request *request_new(struct coordinator *coordinator, const struct op *op,
+                            void (*on_timer)(void *context, struct timer *timer));
+/* Change the state of a request. The transition must be in the table in request.c. */
+void request_move(struct coordinator *coordinator, struct request *request,
+                  enum request_state state);
+/* Return a request to state REQUEST_LOADING, with the current replicas and no responses. */
+void request_reset(struct coordinator *coordinator, struct request *request);
+/* Discard all responses, failures and acknowledgements. The write phase must not have begun. */
+void request_clear_responses(struct request *request);
+/* Deliver the result to the waiter or to the forwarding member, and free the request. */
 void request_finish(struct coordinator *coordinator, struct request *request, enum outcome outcome);
+/* Finish a request that reached only `got` of `needed` replicas. For OUTCOME_NO_QUORUM before the
+ * write phase, the request waits instead if suspect replicas could complete the quorum. */
 void request_fail(struct coordinator *coordinator, struct request *request, enum outcome outcome,
                   unsigned needed, unsigned got);
-/* Fail because the owners in `mask` are too few for R or W (`need`). */
-void request_fail_short(struct coordinator *coordinator, struct request *request,
-                        enum outcome outcome, int need, uint32_t mask);
-/* Take the partition's owners as they are now. */
-void request_take_owners(struct coordinator *coordinator, struct request *request);
-/* Wake the request at `at_ns`, at its deadline at the latest. */
-void request_arm(struct coordinator *coordinator, struct request *request, uint64_t at_ns);
-struct request_walk request_walk(struct coordinator *coordinator);
-struct request *request_next(struct coordinator *coordinator, struct request_walk *walk);
-/* Nothing has been shown or written yet: forget all answers. */
-void request_forget_answers(struct request *request);
-/* A write that shows nothing of the old value needs dots and timestamps only. */
-bool request_wants_payloads(const struct request *request);
-/* An answer is here and waits for a large value: the request does so too, until then at least. */
-void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns);
-void requests_release(struct coordinator *coordinator);
-/* Take a request out of the table and stop its timer. The caller then calls request_free. */
-void request_unlink(struct coordinator *coordinator, struct request *request);
+/* Call request_fail, because the replicas in `mask` are too few for the quorums in `need`. */
+void request_fail_quorum(struct coordinator *coordinator, struct request *request,
+                         enum outcome outcome, int need, uint32_t mask);
+/* Fail a request as at its deadline: with OUTCOME_UNCERTAIN if it may have applied a write, and
+ * otherwise with OUTCOME_NO_QUORUM. */
+void request_time_out(struct coordinator *coordinator, struct request *request);
+/* Free a forwarded request without a result. The caller has sent a refusal to its origin. */
+void request_discard(struct coordinator *coordinator, struct request *request);
+/* Free all requests, in flight or kept for reuse, without a callback. */
+void request_release_all(struct coordinator *coordinator);
 /* Pass `result` to the waiter, if it has a callback. */
 void op_waiter_notify(const struct op_waiter *waiter, const struct op_result *result);
+/* Return a copy of `versions` that lasts as long as the request. Large values are pinned. */
+struct version *request_keep_versions(struct coordinator *coordinator, struct request *request,
+                                      const struct version *versions, uint32_t count);
 
-/* All owners are asked, and everyone who is there is waited for. */
-static inline bool request_asks_all(const struct request *request)
+/* -- Lookup. */
+
+/* Return the request with this id, or NULL if it has ended. */
+struct request *request_find(struct coordinator *coordinator, uint64_t id);
+/* Return an iterator over all requests. It is valid during the current step. */
+struct request_iterator request_iterate(struct coordinator *coordinator);
+/* Return the next request that is still in flight, or NULL after the last. */
+struct request *request_next(struct coordinator *coordinator, struct request_iterator *iterator);
+/* Return the version with this dot from `local` or from a read response, or NULL. */
+const struct version *request_find_version(const struct request *request,
+                                           const struct object *local, struct dot dot);
+
+/* -- Time. */
+
+/* Return the time at which the request fails. A graceful shutdown can make it earlier. */
+uint64_t request_deadline_ns(const struct coordinator *coordinator, const struct request *request);
+/* Set the request's timer to `at_ns`, or to its deadline if that is earlier. */
+void request_set_timer(struct coordinator *coordinator, struct request *request, uint64_t at_ns);
+/* Postpone the deadline of request `id` to `until_ns`, while a response waits for a large value.
+ * `context` is the coordinator. An unknown id is ignored. */
+void request_extend_deadline(void *context, uint64_t id, uint64_t until_ns);
+
+/* -- Properties of the operation. */
+
+/* Return true if the request changes the key, as far as is known yet. */
+bool request_writes(const struct request *request);
+/* Return true if the operation removes data. Such an operation needs less free disk space. */
+bool request_deletes(const struct request *request);
+/* Return true for RF.SET and RF.DEL, which replace exactly the versions in their context. */
+bool request_is_causal(const struct request *request);
+/* Return true for a write that skips the query phase. Such a write is not linearizable. */
+bool request_is_single_phase(const struct request *request);
+/* Return true if the result depends on the stored versions: for everything but a plain SET. */
+bool request_reads_key(const struct request *request);
+/* Return true if read responses must carry values, and not only dots and timestamps. */
+bool request_wants_payloads(const struct request *request);
+
+/* Return true if the request queries all replicas, and waits for every ready one. */
+static inline bool request_queries_all(const struct request *request)
 {
     return request->op.kind == OP_EXPLAIN || request->op.kind == OP_SETTLE;
 }
 
-/* The owners in `mask` are `needed` of every set: request->r or request->w. */
-static inline bool request_met(const struct request *request, uint32_t mask,
-                               const uint8_t needed[2])
+/* -- Replicas and quorums. */
+
+/* Take the replicas, R and W from the current placement. Replica masks are not adjusted. */
+void request_set_replicas(struct coordinator *coordinator, struct request *request);
+/* Return the mask of the replicas that are reachable, including this node. */
+uint32_t request_live(const struct coordinator *coordinator, const struct request *request);
+/* Return the mask of the live replicas that count in quorums, because they are not catching up. */
+uint32_t request_ready(const struct coordinator *coordinator, const struct request *request);
+/* Return the mask of the replicas that last reported enough free disk space for this request. */
+uint32_t request_with_space(const struct coordinator *coordinator, const struct request *request);
+/* Return the mask of the replicas that are ready and have enough free disk space. */
+uint32_t request_writable(const struct coordinator *coordinator, const struct request *request);
+/* Return true if the replicas in `mask`, plus `spare` fallbacks, form the quorums in `need`.
+ * `needed` and `got` receive the counts of the first set that falls short, or of the last set. */
+bool request_check_quorum(const struct request *request, uint32_t mask, unsigned spare, int need,
+                          unsigned *needed, unsigned *got);
+
+/* Return the mask that contains only this node. */
+static inline uint32_t request_self_bit(const struct request *request)
+{
+    return 1U << request->self;
+}
+
+/* Return the mask of the replicas whose record is known: this node, and those that responded. */
+static inline uint32_t request_responders(const struct request *request)
+{
+    return request->query.responded | request_self_bit(request);
+}
+
+/* Return true if `mask` has enough replicas of each set. `needed` is request->r or request->w. */
+static inline bool request_has_quorum(const struct request *request, uint32_t mask,
+                                      const uint8_t needed[2])
 {
     return replica_count(mask & request->sets[0]) >= needed[0] &&
            (request->sets[1] == 0 || replica_count(mask & request->sets[1]) >= needed[1]);

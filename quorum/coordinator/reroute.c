@@ -12,16 +12,19 @@
 #include "quorum/coordinator/replicate.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/coordinator/sloppy.h"
-#include "quorum/coordinator/start.h"
+#include "quorum/env/conditions.h"
 #include "quorum/env/env.h"
+#include "quorum/env/latency.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
 
 #include <string.h>
 
 /* The same members in another order of owners; who is none any more is left out. */
-static uint32_t mask_moved(uint32_t mask, const struct holders *before, const struct holders *now)
+static uint32_t remap_mask(uint32_t mask, const struct holders *before, const struct holders *now)
 {
     uint32_t moved = 0;
 
@@ -35,12 +38,12 @@ static uint32_t mask_moved(uint32_t mask, const struct holders *before, const st
 
 /* Who stands in for the same owners as before. One that is an owner now counts by its own copy, and
  * for nobody else: its disk is one. */
-static void fallbacks_moved(struct request *request, const struct holders *before,
+static void remap_fallbacks(struct request *request, const struct holders *before,
                             const struct holders *now)
 {
     uint16_t fallbacks[QUORUM_OWNERS_MAX];
 
-    request->write.hinted = mask_moved(request->write.hinted, before, now);
+    request->write.hinted = remap_mask(request->write.hinted, before, now);
 
     for (unsigned j = 0; j < QUORUM_OWNERS_MAX; j++) {
         fallbacks[j] = QUORUM_MEMBER_NONE;
@@ -61,41 +64,43 @@ static void fallbacks_moved(struct request *request, const struct holders *befor
     memcpy(request->write.fallbacks, fallbacks, sizeof(fallbacks));
 }
 
-static void write_on(struct coordinator *coordinator, struct request *request,
-                     const struct holders *before)
+static void continue_write(struct coordinator *coordinator, struct request *request,
+                           const struct holders *before)
 {
     const struct holders *now = &coordinator->env->replicas[request->partition];
 
-    request->write.acked = mask_moved(request->write.acked, before, now);
-    fallbacks_moved(request, before, now);
-    request->query.asked = request->query.answered = request->failed = request->write.sent =
+    request->write.acked = remap_mask(request->write.acked, before, now);
+    remap_fallbacks(request, before, now);
+    request->query.queried = request->query.responded = request->failed = request->write.sent =
         request->write.offered = 0;
-    request_take_owners(coordinator, request);
+    request_set_replicas(coordinator, request);
     if (request->state == REQUEST_WRITING) {
-        request_send_round(coordinator, request);
-        request_count_acks(coordinator, request);
+        replicate_send_all(coordinator, request);
+        replicate_count_acks(coordinator, request);
     }
 }
 
-static void follow(struct coordinator *coordinator, struct request *request,
-                   const struct holders *before)
+static void reroute_request(struct coordinator *coordinator, struct request *request,
+                            const struct holders *before)
 {
     switch (request->state) {
-    case REQUEST_BEGINNING:
-    case REQUEST_ASKING:
+    case REQUEST_LOADING:
+    case REQUEST_QUERYING:
     case REQUEST_DECIDING:
-    case REQUEST_WAITING:
-    case REQUEST_HOPING:
-        request_begin_again(coordinator, request);
+    case REQUEST_AWAITING_EPOCH:
+    case REQUEST_AWAITING_SUSPECTS:
+        coordinator_restart(coordinator, request);
         return;
-    case REQUEST_REVEALING: /* What it shows was true, and stays true. */
+    case REQUEST_REPLYING:  /* What it shows was true, and stays true. */
     case REQUEST_FORWARDED: /* Its coordinator follows, or refuses it. */
-        request_take_owners(coordinator, request);
-        request->query.asked = request->query.answered = request->failed = 0;
+        request_set_replicas(coordinator, request);
+        request->query.queried = request->query.responded = request->failed = 0;
         return;
     case REQUEST_REPAIRING:
     case REQUEST_WRITING:
-        write_on(coordinator, request, before);
+        continue_write(coordinator, request, before);
+        return;
+    case REQUEST_DONE:
         return;
     }
 }
@@ -103,36 +108,36 @@ static void follow(struct coordinator *coordinator, struct request *request,
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
                          const struct holders *before)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         if (request->partition == partition) {
-            follow(coordinator, request, before);
+            reroute_request(coordinator, request, before);
         }
     }
 }
 
 void reroute_on_rebuild(struct coordinator *coordinator, uint16_t partition)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
     ASSERT(vnode_is_syncing(coordinator->vnodes, partition));
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         /* What a request shows was true, and stays true; what it writes is in the log that the
          * others are sent; and what was passed on is no matter of this copy. */
-        bool stays = request->state == REQUEST_REVEALING || request->state == REQUEST_WRITING ||
+        bool stays = request->state == REQUEST_REPLYING || request->state == REQUEST_WRITING ||
                      request->state == REQUEST_FORWARDED;
         if (request->partition == partition && !stays) {
-            request_begin_again(coordinator, request);
+            coordinator_restart(coordinator, request);
         }
     }
 }
 
 void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         if (request->partition == partition && request->state == REQUEST_WRITING) {
             request_fail(coordinator, request,
                          request_writes(request) ? OUTCOME_UNCERTAIN : OUTCOME_NO_QUORUM,
@@ -141,80 +146,76 @@ void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition)
     }
 }
 
-static void request_member_changed(struct coordinator *coordinator, struct request *request,
-                                   uint16_t member, bool live, bool fresh)
+static void on_member_changed(struct coordinator *coordinator, struct request *request,
+                              uint16_t member, bool live, bool reconnected)
 {
-    int owner = replica_index(coordinator->env, request->partition, member);
+    int replica = replica_index(coordinator->env, request->partition, member);
 
     if (!live && request->state == REQUEST_FORWARDED && request->forward.to == member) {
-        forward_lost(coordinator, request);
+        forward_on_coordinator_lost(coordinator, request);
         return;
     }
-    sloppy_on_member(coordinator, request, member, live && fresh, false);
-    if (owner < 0 || request->state == REQUEST_FORWARDED || request->state == REQUEST_HOPING) {
+    sloppy_on_member(coordinator, request, member, live && reconnected, false);
+    if (replica < 0 || request->state == REQUEST_FORWARDED ||
+        request->state == REQUEST_AWAITING_SUSPECTS) {
         return;
     }
-    uint32_t bit = 1U << owner;
+    uint32_t bit = 1U << replica;
     if (live) {
         request->failed &= ~bit;
-        request->write.sent &= fresh ? ~bit : UINT32_MAX;
+        request->write.sent &= reconnected ? ~bit : UINT32_MAX;
         if (request->state == REQUEST_WRITING &&
             ((request->write.acked | request->write.sent) & bit) == 0) {
-            request->write.sent |= bit;
-            request_send_to(coordinator, request, (unsigned)owner); /* It may not have got it. */
+            replicate_send(coordinator, request, (unsigned)replica); /* It may not have got it. */
         }
-    } else if ((request->query.asked & bit) != 0 && (request->query.answered & bit) == 0) {
-        request_owner_failed(coordinator, request, (unsigned)owner, OUTCOME_NO_QUORUM);
+    } else if ((request->query.queried & bit) != 0 && (request->query.responded & bit) == 0) {
+        query_on_replica_failed(coordinator, request, (unsigned)replica, OUTCOME_NO_QUORUM);
     }
 }
 
-void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live, bool fresh)
+void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live,
+                       bool reconnected)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
     if (live) {
         member_reset_latencies(coordinator->env, member);
     }
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
-        request_member_changed(coordinator, request, member, live, fresh);
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
+        on_member_changed(coordinator, request, member, live, reconnected);
     }
 }
 
-/* Start over: nothing has been shown or written yet. */
-static void request_again(struct coordinator *coordinator, struct request *request)
+static void on_store_epoch(struct coordinator *coordinator, struct request *request,
+                           unsigned replica)
 {
-    request_forget_answers(request);
-    request_load(coordinator, request, REQUEST_BEGINNING);
-}
-
-static void request_epoch_passed(struct coordinator *coordinator, struct request *request,
-                                 unsigned owner)
-{
-    uint32_t bit = 1U << owner;
-    bool counted = (request->query.answered & bit) != 0;
+    uint32_t bit = 1U << replica;
+    bool counted = (request->query.responded & bit) != 0;
 
     switch (request->state) {
-    case REQUEST_BEGINNING:
+    case REQUEST_LOADING:
     case REQUEST_FORWARDED:
-    case REQUEST_WAITING:
-    case REQUEST_HOPING:
+    case REQUEST_AWAITING_EPOCH:
+    case REQUEST_AWAITING_SUSPECTS:
+    case REQUEST_DONE:
         return;
     case REQUEST_WRITING:
         request->write.acked &= ~bit; /* What was acknowledged may be gone. */
         return;
-    case REQUEST_ASKING:
+    case REQUEST_QUERYING:
     case REQUEST_DECIDING:
-        if (counted || (request->query.asked & bit) != 0) {
-            request->query.answers[owner] = (struct answer){0};
-            request->query.answered &= ~bit;
-            request->state = REQUEST_ASKING;
-            request_owner_failed(coordinator, request, owner, OUTCOME_NO_QUORUM);
+        if (counted || (request->query.queried & bit) != 0) {
+            request->query.responses[replica] = (struct answer){0};
+            request->query.responded &= ~bit;
+            request_move(coordinator, request, REQUEST_QUERYING);
+            query_on_replica_failed(coordinator, request, replica, OUTCOME_NO_QUORUM);
         }
         return;
-    case REQUEST_REVEALING:
+    case REQUEST_REPLYING:
     case REQUEST_REPAIRING:
         if (counted) {
-            request_again(coordinator, request);
+            request_clear_responses(request);
+            coordinator_load(coordinator, request, REQUEST_LOADING);
         }
         return;
     }
@@ -222,12 +223,12 @@ static void request_epoch_passed(struct coordinator *coordinator, struct request
 
 void reroute_on_store_epoch(struct coordinator *coordinator, uint16_t member)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
-        int owner = replica_index(coordinator->env, request->partition, member);
-        if (owner >= 0) {
-            request_epoch_passed(coordinator, request, (unsigned)owner);
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
+        int replica = replica_index(coordinator->env, request->partition, member);
+        if (replica >= 0) {
+            on_store_epoch(coordinator, request, (unsigned)replica);
         } else {
             sloppy_on_member(coordinator, request, member, false, true);
         }
@@ -236,9 +237,9 @@ void reroute_on_store_epoch(struct coordinator *coordinator, uint16_t member)
 
 void reroute_on_data_loss(struct coordinator *coordinator)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         if (request->state != REQUEST_FORWARDED) {
             bool written = request->state == REQUEST_WRITING && op_is_write(request->op.kind);
             request_fail(coordinator, request, written ? OUTCOME_UNCERTAIN : OUTCOME_NO_QUORUM,
@@ -247,22 +248,22 @@ void reroute_on_data_loss(struct coordinator *coordinator)
     }
 }
 
-void coordinator_on_resume(struct coordinator *coordinator, uint64_t slept_ns)
+void reroute_on_resume(struct coordinator *coordinator, uint64_t slept_ns)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         request->deadline_ns += slept_ns; /* Its timer looks at the deadline anew. */
     }
 }
 
-void coordinator_retry_suspect_waits(struct coordinator *coordinator)
+void reroute_retry_suspect_waits(struct coordinator *coordinator)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
-        if (request->state == REQUEST_HOPING) {
-            request_begin_again(coordinator, request);
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
+        if (request->state == REQUEST_AWAITING_SUSPECTS) {
+            coordinator_restart(coordinator, request);
         }
     }
 }
@@ -272,33 +273,132 @@ void coordinator_retry_suspect_waits(struct coordinator *coordinator)
  * way ends as soon as too few owners are left. */
 static bool is_stranded(const struct coordinator *coordinator, const struct request *request)
 {
-    uint32_t hoped =
+    uint32_t possible =
         request->write.acked | request->write.hinted | request_ready(coordinator, request);
     unsigned needed, got;
 
     return request->state == REQUEST_WRITING &&
-           !request_suffices(request, hoped, sloppy_spare(coordinator, request), NEED_W, &needed,
-                             &got);
+           !request_check_quorum(request, possible, sloppy_usable_fallbacks(coordinator, request),
+                                 NEED_W, &needed, &got);
 }
 
-void coordinator_end_stranded(struct coordinator *coordinator)
+void reroute_end_stranded(struct coordinator *coordinator)
 {
     if (coordinator->env->drain_ns == UINT64_MAX) {
         return;
     }
-    struct request_walk walk = request_walk(coordinator);
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
+    struct request_iterator all = request_iterate(coordinator);
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         if (is_stranded(coordinator, request)) {
-            request_give_up(coordinator, request);
+            request_time_out(coordinator, request);
         }
     }
 }
 
-void coordinator_drain(struct coordinator *coordinator)
+void reroute_on_drain(struct coordinator *coordinator)
 {
-    struct request_walk walk = request_walk(coordinator);
+    struct request_iterator all = request_iterate(coordinator);
 
-    for (struct request *request; (request = request_next(coordinator, &walk)) != NULL;) {
-        request_arm(coordinator, request, request->timer.item.key);
+    for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
+        request_set_timer(coordinator, request, request->timer.item.key);
     }
+}
+
+/* -- Refusals. */
+
+/* It has answered: that it is not slow, or that it has too much to do. */
+static void record_refusal_latency(struct member *member, const struct message *refuse,
+                                   uint64_t now_ns)
+{
+    for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
+        latency_heard(&member->latencies[kind], refuse->request & ~HINT_ID, now_ns);
+    }
+    if (refuse->refusal.reason == REFUSE_BUSY) {
+        latency_busy(&member->latencies[LATENCY_ANSWER], now_ns);
+    }
+}
+
+/* A REFUSE that says REFUSE_EPOCH: its sender knows newer owners than the message did. */
+static void on_newer_epoch(struct coordinator *coordinator, struct request *request, uint16_t from,
+                           const struct message *refuse)
+{
+    uint64_t epoch = coordinator->env->replicas[refuse->partition].epoch;
+
+    /* A question has a number: what refuses one that was asked before the request was passed on
+     * does not say that the operation was not begun. */
+    if (request == NULL || request->state != REQUEST_FORWARDED || request->forward.to != from ||
+        refuse->question != 0) {
+        return; /* It has begun again with the new owners, or will once we know them. */
+    }
+    if (request->epoch < epoch) {
+        coordinator_restart(coordinator, request); /* We have learnt of them since. */
+    } else {
+        request_move(coordinator, request, REQUEST_AWAITING_EPOCH);
+    }
+}
+
+/* An owner does not take the round's message: end when W cannot be reached any more. */
+static void on_write_refused(struct coordinator *coordinator, struct request *request,
+                             unsigned replica)
+{
+    ASSERT(request->state == REQUEST_WRITING);
+    request->failed |= 1U << replica;
+    uint32_t left = request_ready(coordinator, request) & ~request->failed;
+    if (!sloppy_allowed(request) &&
+        !request_has_quorum(request, left | request->write.acked, request->w)) {
+        request_time_out(coordinator, request);
+    }
+}
+
+void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
+                        const struct message *message)
+{
+    struct env *env = coordinator->env;
+    struct request *request = request_find(coordinator, message->request & ~HINT_ID);
+    int replica = replica_index(env, message->partition, from);
+
+    record_refusal_latency(&env->members[from], message, env->now.ns);
+    if (message->refusal.reason == REFUSE_EPOCH) {
+        on_newer_epoch(coordinator, request, from, message);
+        return;
+    }
+    if (message->refusal.reason == REFUSE_SYNCING) {
+        health_note_peer_syncing(coordinator->health, message->partition, from, true);
+    }
+    if (request != NULL && request->state == REQUEST_FORWARDED && request->forward.to == from &&
+        message->question == 0) { /* For any reason, also one of a newer version. */
+        request->failed |= replica >= 0 ? 1U << replica : 0;
+        request->stamped.stale = request->stamped.stale || message->refusal.reason == REFUSE_STAMP;
+        forward_request(coordinator, request); /* Nothing was applied there: another coordinates. */
+        return;
+    }
+    if (message->refusal.reason == REFUSE_NO_ROOM && env->members[from].room == ROOM_ENOUGH) {
+        member_set_disk_space(env, from, ROOM_SHORT); /* Until its next ping says more. */
+    }
+    bool round =
+        message->refusal.reason == REFUSE_NO_ROOM || message->refusal.reason == REFUSE_BUSY;
+    bool lacks = message->refusal.reason == REFUSE_VALUE && replica >= 0;
+    if (request != NULL && request->state == REQUEST_WRITING && lacks) {
+        send_message(env, from, request->write.message); /* Whole, this time. */
+        return;
+    }
+    if (request != NULL && request->state == REQUEST_WRITING) {
+        if (round && replica >= 0 && request->partition == message->partition) {
+            on_write_refused(coordinator, request, (unsigned)replica);
+        } else {
+            sloppy_on_refuse(coordinator, request, from);
+        }
+        return;
+    }
+    if (request == NULL || request->partition != message->partition || replica < 0 ||
+        (request->query.queried >> replica & 1) == 0 ||
+        (request->query.responded >> replica & 1) != 0 ||
+        (message->question != 0 &&
+         message->question != request->query.responses[replica].question)) {
+        return;
+    }
+    query_on_replica_failed(coordinator, request, (unsigned)replica,
+                            message->refusal.reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
+                            : message->refusal.reason == REFUSE_BUSY     ? OUTCOME_BUSY
+                                                                         : OUTCOME_NO_QUORUM);
 }

@@ -6,6 +6,7 @@
 
 struct coordinator;
 struct holders;
+struct message;
 
 /* Our copy is healed and coordinates nothing: what has written nothing goes to another owner. */
 void reroute_on_rebuild(struct coordinator *coordinator, uint16_t partition);
@@ -13,17 +14,20 @@ void reroute_on_rebuild(struct coordinator *coordinator, uint16_t partition);
  * replaced by now, and nobody here could tell. */
 void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition);
 /* It is heard again, or given up. */
-void coordinator_retry_suspect_waits(struct coordinator *coordinator);
+void reroute_retry_suspect_waits(struct coordinator *coordinator);
 /* The owners of a partition have changed; `before` says who they were. */
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
                          const struct holders *before);
-void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live, bool fresh);
+void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live,
+                       bool reconnected);
 /* While an orderly stop drains: end what too few owners are left for. */
-void coordinator_end_stranded(struct coordinator *coordinator);
+void reroute_end_stranded(struct coordinator *coordinator);
 /* What a member said in an older store epoch counts no more. */
 void reroute_on_store_epoch(struct coordinator *coordinator, uint16_t member);
 /* This node forgot: what it coordinates ends. */
 void reroute_on_data_loss(struct coordinator *coordinator);
-void coordinator_on_resume(struct coordinator *coordinator, uint64_t slept_ns);
+void reroute_on_resume(struct coordinator *coordinator, uint64_t slept_ns);
 /* Shorten all requests to the deadline of the graceful shutdown. */
-void coordinator_drain(struct coordinator *coordinator);
+void reroute_on_drain(struct coordinator *coordinator);
+void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
+                        const struct message *message);

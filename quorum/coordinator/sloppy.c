@@ -27,12 +27,13 @@ static const uint16_t *fallbacks_of(const struct coordinator *coordinator, uint1
 bool sloppy_allowed(const struct request *request)
 {
     bool touch = request->op.kind == OP_TOUCH && request->op.one_round; /* Its second round. */
-    bool one_round = request->op.sloppy && (touch || !request_two_rounds(request));
+    bool one_round = request->op.sloppy && (touch || request_is_single_phase(request));
 
     return op_is_write(request->op.kind) && (one_round || MUTANT(hint_counts_in_strict));
 }
 
-unsigned sloppy_spare(const struct coordinator *coordinator, const struct request *request)
+unsigned sloppy_usable_fallbacks(const struct coordinator *coordinator,
+                                 const struct request *request)
 {
     const struct env *env = coordinator->env;
     unsigned live = 0, count;
@@ -45,9 +46,9 @@ unsigned sloppy_spare(const struct coordinator *coordinator, const struct reques
     return live;
 }
 
-static bool stands_in(const struct request *request, uint16_t member)
+static bool is_in_use(const struct request *request, uint16_t member)
 {
-    for (unsigned i = 0; i < request->owners_count; i++) {
+    for (unsigned i = 0; i < request->replicas_count; i++) {
         if (request->write.fallbacks[i] == member) {
             return true;
         }
@@ -71,7 +72,7 @@ static uint32_t fallback_bit(const struct coordinator *coordinator, const struct
 
 /* The next live fallback that stands in for nobody and was not sent a hint yet. One that was may
  * have refused it, or its queue was full for a moment: the hint itself can fill it. */
-static uint16_t sloppy_next(const struct coordinator *coordinator, const struct request *request)
+static uint16_t next_fallback(const struct coordinator *coordinator, const struct request *request)
 {
     unsigned count;
     const uint16_t *fallbacks = fallbacks_of(coordinator, request->partition, &count);
@@ -79,16 +80,16 @@ static uint16_t sloppy_next(const struct coordinator *coordinator, const struct 
     for (unsigned k = 0; k < count; k++) {
         if (fallbacks[k] != coordinator->env->options.self && /* Who has just left may be one. */
             member_is_live(coordinator->env, fallbacks[k]) &&
-            (request->write.offered >> k & 1) == 0 && !stands_in(request, fallbacks[k])) {
+            (request->write.offered >> k & 1) == 0 && !is_in_use(request, fallbacks[k])) {
             return fallbacks[k];
         }
     }
     return QUORUM_MEMBER_NONE;
 }
 
-static void sloppy_send_to(struct coordinator *coordinator, struct request *request, unsigned owner)
+static void send_hint(struct coordinator *coordinator, struct request *request, unsigned replica)
 {
-    const struct message *round = request->write.round;
+    const struct message *round = request->write.message;
     const struct message hint = {
         .type = MESSAGE_HINT,
         .partition = round->partition,
@@ -102,43 +103,43 @@ static void sloppy_send_to(struct coordinator *coordinator, struct request *requ
                 .replaced_count = round->write.replaced_count,
                 .beside = round->write.beside,
                 .beside_count = round->write.beside_count,
-                .target = request->owners[owner],
+                .target = request->replicas[replica],
             },
     };
 
     if (MUTANT(delete_leaves_no_hint) && hint.hint.versions[0].kind == VERSION_TOMBSTONE) {
-        request->write.hinted |= 1U << owner;
+        request->write.hinted |= 1U << replica;
         return;
     }
-    send_when_durable(coordinator->commit, request->write.fallbacks[owner], &hint,
+    send_when_durable(coordinator->commit, request->write.fallbacks[replica], &hint,
                       MUTANT(hint_before_durable) ? 0 : request->wait_sequence);
 }
 
 void sloppy_send(struct coordinator *coordinator, struct request *request)
 {
-    if (!sloppy_allowed(request) || request->write.round->type != MESSAGE_DELTA) {
+    if (!sloppy_allowed(request) || request->write.message->type != MESSAGE_DELTA) {
         return;
     }
     uint32_t settled = request_ready(coordinator, request) | request->write.acked |
                        request->write.hinted | request_self_bit(request);
-    for (unsigned i = 0; i < request->owners_count; i++) {
+    for (unsigned i = 0; i < request->replicas_count; i++) {
         uint16_t *fallback = &request->write.fallbacks[i];
         if ((settled >> i & 1) != 0 ||
             (*fallback != QUORUM_MEMBER_NONE && member_is_live(coordinator->env, *fallback))) {
             continue;
         }
-        uint16_t next = sloppy_next(coordinator, request);
+        uint16_t next = next_fallback(coordinator, request);
         if (next != QUORUM_MEMBER_NONE) {
             *fallback = next; /* Else who was asked may answer yet. */
             request->write.offered |= fallback_bit(coordinator, request, next);
-            sloppy_send_to(coordinator, request, i);
+            send_hint(coordinator, request, i);
         }
     }
 }
 
-static int owner_of_fallback(const struct request *request, uint16_t member)
+static int replica_of_fallback(const struct request *request, uint16_t member)
 {
-    for (unsigned i = 0; i < request->owners_count; i++) {
+    for (unsigned i = 0; i < request->replicas_count; i++) {
         if (request->write.fallbacks[i] == member) {
             return (int)i;
         }
@@ -148,39 +149,39 @@ static int owner_of_fallback(const struct request *request, uint16_t member)
 
 void sloppy_on_ack(struct coordinator *coordinator, struct request *request, uint16_t from)
 {
-    int owner = owner_of_fallback(request, from);
+    int replica = replica_of_fallback(request, from);
 
-    if (owner >= 0) {
-        request->write.hinted |= 1U << owner;
-        request_count_acks(coordinator, request);
+    if (replica >= 0) {
+        request->write.hinted |= 1U << replica;
+        replicate_count_acks(coordinator, request);
     }
 }
 
 void sloppy_on_refuse(struct coordinator *coordinator, struct request *request, uint16_t from)
 {
-    int owner = owner_of_fallback(request, from);
+    int replica = replica_of_fallback(request, from);
 
-    if (owner >= 0) {
-        request->write.fallbacks[owner] = QUORUM_MEMBER_NONE;
+    if (replica >= 0) {
+        request->write.fallbacks[replica] = QUORUM_MEMBER_NONE;
     }
     sloppy_send(coordinator, request);
 }
 
 void sloppy_on_member(struct coordinator *coordinator, struct request *request, uint16_t member,
-                      bool fresh, bool forgot)
+                      bool reconnected, bool lost_data)
 {
-    int owner = owner_of_fallback(request, member);
+    int replica = replica_of_fallback(request, member);
 
     if (request->state != REQUEST_WRITING || !sloppy_allowed(request)) {
         return;
     }
-    if (forgot && owner >= 0) {
-        request->write.hinted &= ~(1U << owner);
+    if (lost_data && replica >= 0) {
+        request->write.hinted &= ~(1U << replica);
     }
-    if (forgot || fresh) {
+    if (lost_data || reconnected) {
         request->write.offered &= ~fallback_bit(coordinator, request, member);
-        if (owner >= 0 && (request->write.hinted >> owner & 1) == 0) {
-            request->write.fallbacks[owner] = QUORUM_MEMBER_NONE;
+        if (replica >= 0 && (request->write.hinted >> replica & 1) == 0) {
+            request->write.fallbacks[replica] = QUORUM_MEMBER_NONE;
         }
     }
     sloppy_send(coordinator, request);

@@ -14,7 +14,8 @@ static const uint64_t HINT_ID = 1ULL << 61;
 /* The request's write may count fallbacks. */
 bool sloppy_allowed(const struct request *request);
 /* How many fallbacks could acknowledge it now in the place of owners that are not ready. */
-unsigned sloppy_spare(const struct coordinator *coordinator, const struct request *request);
+unsigned sloppy_usable_fallbacks(const struct coordinator *coordinator,
+                                 const struct request *request);
 /* Find a fallback for every owner that is not ready and has none yet. The hint leaves once our own
  * copy is durable. */
 void sloppy_send(struct coordinator *coordinator, struct request *request);
@@ -24,4 +25,4 @@ void sloppy_on_refuse(struct coordinator *coordinator, struct request *request, 
 /* A member went or came, over another connection (`fresh`) or not, or what it acknowledged may be
  * gone (`forgot`). For every request. */
 void sloppy_on_member(struct coordinator *coordinator, struct request *request, uint16_t member,
-                      bool fresh, bool forgot);
+                      bool reconnected, bool lost_data);

@@ -15,19 +15,18 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/forward.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/vnodes.h"
 #include "quorum/vnode/watermark.h"
 
-void write_at_note(const struct coordinator *coordinator, struct request *request,
-                   const struct object *object)
+void write_at_before_query(const struct coordinator *coordinator, struct request *request,
+                           const struct object *object)
 {
-    request->stamped.floor = coordinator->vnodes->partitions[request->partition].floor;
-    request->stamped.top = request->op.stamp != 0 ? object_top_timestamp(object) : 0;
+    request->stamped.watermark = coordinator->vnodes->partitions[request->partition].floor;
+    request->stamped.newest = request->op.stamp != 0 ? object_top_timestamp(object) : 0;
 }
 
-static bool any_hides(const struct version *versions, uint32_t count, uint64_t stamp)
+static bool any_supersedes(const struct version *versions, uint32_t count, uint64_t stamp)
 {
     for (uint32_t i = 0; i < count; i++) {
         if (version_hides(&versions[i], stamp)) {
@@ -41,20 +40,21 @@ static bool is_overtaken(const struct request *request, const struct object *obj
 {
     uint64_t stamp = request->op.stamp;
     /* Who was asked about what we held then does not tell its rank, and here it may be gone. */
-    bool overtaken = request->stamped.top >= stamp ||
-                     any_hides(object->versions, object->versions_count, stamp) ||
-                     any_hides(request->query.known, request->query.known_count, stamp);
+    bool overtaken = request->stamped.newest >= stamp ||
+                     any_supersedes(object->versions, object->versions_count, stamp) ||
+                     any_supersedes(request->query.known, request->query.known_count, stamp);
 
-    for (unsigned i = 0; i < request->owners_count && !overtaken; i++) {
-        const struct answer *answer = &request->query.answers[i];
-        overtaken = answer->answered && any_hides(answer->versions, answer->versions_count, stamp);
+    for (unsigned i = 0; i < request->replicas_count && !overtaken; i++) {
+        const struct answer *answer = &request->query.responses[i];
+        overtaken =
+            answer->answered && any_supersedes(answer->versions, answer->versions_count, stamp);
     }
     return overtaken && !MUTANT(mset_writes_below);
 }
 
 /* Nothing that ranks above the stamp has gone from this key. */
-static bool is_above_floor(const struct coordinator *coordinator, const struct request *request,
-                           const struct object *object)
+static bool is_above_watermark(const struct coordinator *coordinator, const struct request *request,
+                               const struct object *object)
 {
     bool holds = false;
 
@@ -67,7 +67,8 @@ static bool is_above_floor(const struct coordinator *coordinator, const struct r
 }
 
 /* Those that may still hold something: who was given up for good does not come back. */
-static uint32_t all_owners(const struct coordinator *coordinator, const struct request *request)
+static uint32_t surviving_replicas(const struct coordinator *coordinator,
+                                   const struct request *request)
 {
     uint32_t all = (uint32_t)request->sets[0] | request->sets[1];
 
@@ -75,18 +76,19 @@ static uint32_t all_owners(const struct coordinator *coordinator, const struct r
 }
 
 /* All owners have said that they do not hold it, and nothing has gone since. */
-static bool is_gone(const struct coordinator *coordinator, const struct request *request)
+static bool all_replicas_responded(const struct coordinator *coordinator,
+                                   const struct request *request)
 {
-    uint32_t told = request->query.answered | request_self_bit(request);
+    uint32_t responded = request_responders(request);
 
-    return (all_owners(coordinator, request) & ~told) == 0 &&
-           request->stamped.floor == coordinator->vnodes->partitions[request->partition].floor;
+    return (surviving_replicas(coordinator, request) & ~responded) == 0 &&
+           request->stamped.watermark == coordinator->vnodes->partitions[request->partition].floor;
 }
 
 /* Ask all owners. False: one of them is not there. */
-static bool ask_all(struct coordinator *coordinator, struct request *request)
+static bool query_all(struct coordinator *coordinator, struct request *request)
 {
-    uint32_t all = all_owners(coordinator, request);
+    uint32_t all = surviving_replicas(coordinator, request);
 
     if ((all & ~request_ready(coordinator, request)) != 0) {
         return false;
@@ -94,9 +96,9 @@ static bool ask_all(struct coordinator *coordinator, struct request *request)
     for (unsigned i = 0; i < 2; i++) {
         request->r[i] = MAX(request->r[i], (uint8_t)replica_count(request->sets[i] & all));
     }
-    request_forget_answers(request);
-    request->stamped.asks_owners = true;
-    request_load(coordinator, request, REQUEST_BEGINNING);
+    request_clear_responses(request);
+    request->stamped.queries_all = true;
+    coordinator_load(coordinator, request, REQUEST_LOADING);
     return true;
 }
 
@@ -104,16 +106,16 @@ static bool ask_all(struct coordinator *coordinator, struct request *request)
 static void refuse(struct coordinator *coordinator, struct request *request)
 {
     request->failed |=
-        request->query.asked & ~request->query.answered; /* Nor would they coordinate it. */
-    request->stamped.asks_owners = false;
+        request->query.queried & ~request->query.responded; /* Nor would they coordinate it. */
+    request->stamped.queries_all = false;
     request->stamped.stale = true;
     coordinator->env->stats.stamps_refused++;
-    request_leave(coordinator, request, REFUSE_STAMP);
+    forward_or_refuse(coordinator, request, REFUSE_STAMP);
 }
 
 bool write_at_refuses(struct coordinator *coordinator, struct request *request)
 {
-    if (request->stamped.asks_owners) {
+    if (request->stamped.queries_all) {
         refuse(coordinator, request);
         return true;
     }
@@ -127,20 +129,21 @@ bool write_at_allows(struct coordinator *coordinator, struct request *request,
         request->op.kind = OP_GET;
         request->op.stamp = 0;
         request->stamped.overtaken = true;
-        request_begin_again(coordinator, request);
+        coordinator_restart(coordinator, request);
         return false;
     }
-    if (is_above_floor(coordinator, request, object) || is_gone(coordinator, request)) {
+    if (is_above_watermark(coordinator, request, object) ||
+        all_replicas_responded(coordinator, request)) {
         return true;
     }
-    if (!ask_all(coordinator, request)) {
+    if (!query_all(coordinator, request)) {
         refuse(coordinator, request);
     }
     return false;
 }
 
-bool write_at_allows_blind(struct coordinator *coordinator, struct request *request,
-                           const struct object *object)
+bool write_at_allows_single_phase(struct coordinator *coordinator, struct request *request,
+                                  const struct object *object)
 {
     bool lasting = true;
     unsigned needed, got;
@@ -150,14 +153,15 @@ bool write_at_allows_blind(struct coordinator *coordinator, struct request *requ
         bool lasts = version->kind == VERSION_STRING && version->expiry_ms == 0;
         lasting = lasting && (lasts || !version_hides(version, request->op.stamp));
     }
-    if ((lasting || MUTANT(mset_below_tombstone)) && is_above_floor(coordinator, request, object)) {
+    if ((lasting || MUTANT(mset_below_tombstone)) &&
+        is_above_watermark(coordinator, request, object)) {
         return true;
     }
     request->op.one_round = false;
-    request_take_owners(coordinator, request);
-    if (request_suffices(request, request_ready(coordinator, request), 0, NEED_R | NEED_W, &needed,
-                         &got)) {
-        request_begin_again(coordinator, request);
+    request_set_replicas(coordinator, request);
+    if (request_check_quorum(request, request_ready(coordinator, request), 0, NEED_R | NEED_W,
+                             &needed, &got)) {
+        coordinator_restart(coordinator, request);
     } else {
         request->op.one_round = true;
         refuse(coordinator, request);

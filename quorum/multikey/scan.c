@@ -14,7 +14,6 @@
 
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/multikey/listing.h"

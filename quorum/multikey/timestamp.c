@@ -5,7 +5,6 @@
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"

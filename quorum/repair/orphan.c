@@ -12,7 +12,6 @@
 
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/env/env.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/vnode/layer.h"

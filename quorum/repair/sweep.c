@@ -11,7 +11,6 @@
 #include "quorum/blob/refs.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"

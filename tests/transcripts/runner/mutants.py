@@ -89,7 +89,7 @@ KILLED_BY = {
     "session_guarantee_off": "a_session_goes_to_another_node",
     "session_counts_unchecked": "a_session_reads_its_counts",
     "session_queries_all": "a_session_costs_nothing_at_default_quorums",
-    "disk_space_checked_late": "a_disk_that_is_full_before_a_write_begins",
+    "disk_space_not_rechecked": "a_disk_that_is_full_before_a_write_begins",
     "slow_replica_selected": "a_sick_node_slows_nobody_else",
 }
 

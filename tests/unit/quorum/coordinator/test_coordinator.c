@@ -5,7 +5,6 @@
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/replicate.h"
-#include "quorum/coordinator/start.h"
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
@@ -128,7 +127,7 @@ static void answer_not_found(struct fixture *fixture)
         .read_response = {0},
     };
 
-    request_on_answer(&fixture->coordinator, PEER, &answer);
+    query_on_response(&fixture->coordinator, PEER, &answer);
     ck_assert_int_eq(fixture->sent->type, MESSAGE_DELTA);
 }
 
@@ -148,7 +147,7 @@ TEST(a_set_succeeds_only_after_the_local_sync)
     fixture_init(&fixture);
     start_set(&fixture);
     answer_not_found(&fixture);
-    request_on_ack(&fixture.coordinator, PEER, fixture.sent->request);
+    replicate_on_ack(&fixture.coordinator, PEER, fixture.sent->request);
     ck_assert_uint_eq(fixture.results_count, 0);
     commit_on_durable(&fixture.layer.commit, commit_close(&fixture.layer.commit));
     ck_assert_uint_eq(fixture.results_count, 1);

@@ -41,7 +41,7 @@ static bool begins(uint64_t now_ns, uint64_t clock_ns, uint64_t after_ns)
     };
 
     env.now.ns = now_ns;
-    return forward_until_ns(&coordinator, SENDER, &message) >= now_ns;
+    return forward_start_by_ns(&coordinator, SENDER, &message) >= now_ns;
 }
 
 START_TEST(a_write_is_begun_until_its_sender_has_given_it_up)

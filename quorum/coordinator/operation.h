@@ -1,0 +1,42 @@
+/* quorum/coordinator/operation.h - the interface between the coordinator and one kind of operation.
+ *
+ * Each kind of operation is one row of the table in decide.c. */
+#pragma once
+
+#include "quorum/coordinator/request.h"
+
+/* The input of a decision. It is valid during the current step only. */
+struct query_result {
+    struct local_record local;
+    struct merged merged; /* The local record, merged with the read responses. */
+};
+
+/* How a request continues after the query phase. */
+enum decision {
+    DECISION_READ,           /* Return the merged value, after read repair if that is needed. */
+    DECISION_WRITE,          /* Write a new version, if W replicas can accept it. */
+    DECISION_WRITE_ADMITTED, /* Write a new version. The operation has checked the replicas. */
+    DECISION_REPLY,          /* Return `request->result` and `request->outcome` without writing. */
+    DECISION_HANDLED,        /* The operation has replied by itself. The request may have ended. */
+};
+
+/* A version to write, and the dots that it replaces. Both point into the request's arena. */
+struct new_version {
+    struct version version;
+    const struct dot *replaced;
+    uint32_t replaced_count;
+};
+
+struct operation {
+    /* Choose how the request continues, and fill in the operation's part of the result. */
+    enum decision (*decide)(struct coordinator *coordinator, struct request *request,
+                            const struct query_result *found);
+    /* Return the version to write, with a new dot. NULL for an operation that never writes. */
+    struct new_version (*build)(struct coordinator *coordinator, struct request *request,
+                                const struct query_result *found);
+    /* Optional: add to `request->write.message`. `updated` is the local record with the new version
+     * applied, and is saved afterwards. */
+    void (*amend)(struct coordinator *coordinator, struct request *request,
+                  const struct query_result *found, struct object *updated);
+    bool unmerged; /* `decide` gets the raw responses, and `found->merged` is empty. */
+};
