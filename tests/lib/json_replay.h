@@ -287,11 +287,11 @@ static inline void act_join(struct replay *replay, struct replica *replica, cons
 
 static inline void act_collect(struct replay *replay, struct replica *replica, const json_t *line)
 {
-    const json_t *owners = member(line, "owners");
-    unsigned count = (unsigned)json_array_size(owners), self = count;
+    const json_t *nodes = member(line, "owners");
+    unsigned count = (unsigned)json_array_size(nodes), self = count;
 
     for (unsigned i = 0; i < count; i++) {
-        unsigned node = node_of(json_array_get(owners, i));
+        unsigned node = node_of(json_array_get(nodes, i));
         self = replica == &replay->replicas[node] ? i : self;
         partition_unsee(&replica->partition, i);
         if (replica->reported_valid[node]) {

@@ -288,10 +288,10 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         it->older = true;
         return true;
     }
-    if (line_is(line, "learn", 2) && up && world->owners.epoch > 0) {
-        print_line(world, "%s learns of epoch %u", it->name, (unsigned)world->owners.epoch);
+    if (line_is(line, "learn", 2) && up && world->replicas.epoch > 0) {
+        print_line(world, "%s learns of epoch %u", it->name, (unsigned)world->replicas.epoch);
         it->deaf = false;
-        world_set_replicas(world, node, &world->owners);
+        world_set_replicas(world, node, &world->replicas);
         return true;
     }
     if (line_is(line, "wipe", 2)) {
@@ -517,12 +517,12 @@ static size_t read_set(struct world *world, const struct line *line, size_t at, 
 }
 
 /* Make all other nodes fallbacks. */
-static void add_fallbacks(const struct world *world, struct owners *owners)
+static void add_fallbacks(const struct world *world, struct owners *replicas)
 {
     for (uint16_t i = 0; i < world->nodes_count; i++) {
-        if (owner_set_index(&owners->old, i) < 0 && owner_set_index(&owners->new, i) < 0 &&
-            owners->fallbacks_count < OWNERS_FALLBACKS_MAX) {
-            owners->fallbacks[owners->fallbacks_count++] = i;
+        if (owner_set_index(&replicas->old, i) < 0 && owner_set_index(&replicas->new, i) < 0 &&
+            replicas->fallbacks_count < OWNERS_FALLBACKS_MAX) {
+            replicas->fallbacks[replicas->fallbacks_count++] = i;
         }
     }
 }
@@ -530,33 +530,34 @@ static void add_fallbacks(const struct world *world, struct owners *owners)
 /* Run the `owners` command, which sets the replicas of partition 0. */
 static bool do_replicas(struct world *world, const struct line *line)
 {
-    struct owners owners = {.epoch = MAX(world->owners.epoch, (uint64_t)1) + 1};
+    struct owners replicas = {.epoch = MAX(world->replicas.epoch, (uint64_t)1) + 1};
     struct options *options = world->options;
-    size_t at = read_set(world, line, 1, owners.new.members, OWNERS_SET_MAX, &owners.new.count);
+    size_t at = read_set(world, line, 1, replicas.new.members, OWNERS_SET_MAX, &replicas.new.count);
 
     if (at < line->count && bytes_equal(line->words[at], BYTES_LITERAL("+"))) {
-        owners.old = owners.new;
-        at = read_set(world, line, at + 1, owners.new.members, OWNERS_SET_MAX, &owners.new.count);
-        owner_set_shape(&owners.old, options->n, options->r, options->w);
+        replicas.old = replicas.new;
+        at = read_set(world, line, at + 1, replicas.new.members, OWNERS_SET_MAX,
+                      &replicas.new.count);
+        owner_set_shape(&replicas.old, options->n, options->r, options->w);
     }
     if (at < line->count && bytes_equal(line->words[at], BYTES_LITERAL("-"))) {
-        at = read_set(world, line, at + 1, owners.leaving, OWNERS_LEAVING_MAX,
-                      &owners.leaving_count);
+        at = read_set(world, line, at + 1, replicas.leaving, OWNERS_LEAVING_MAX,
+                      &replicas.leaving_count);
     }
-    if (at < line->count || owners.new.count == 0) {
+    if (at < line->count || replicas.new.count == 0) {
         return false;
     }
-    owner_set_shape(&owners.new, options->n, options->r, options->w);
-    add_fallbacks(world, &owners);
-    if (!owners_are_sound(&owners, world->nodes_count)) {
+    owner_set_shape(&replicas.new, options->n, options->r, options->w);
+    add_fallbacks(world, &replicas);
+    if (!owners_are_sound(&replicas, world->nodes_count)) {
         return false;
     }
-    print_line(world, "epoch %u: %s", (unsigned)owners.epoch,
-               owners.old.count > 0 ? "old and new owners count" : "the new owners are alone");
-    world->owners = owners;
+    print_line(world, "epoch %u: %s", (unsigned)replicas.epoch,
+               replicas.old.count > 0 ? "old and new owners count" : "the new owners are alone");
+    world->replicas = replicas;
     for (unsigned i = 0; i < world->nodes_count; i++) {
         if (world->nodes[i].core != NULL && !world->nodes[i].deaf) {
-            world_set_replicas(world, i, &owners);
+            world_set_replicas(world, i, &replicas);
         }
     }
     return true;
@@ -565,21 +566,21 @@ static bool do_replicas(struct world *world, const struct line *line)
 /* Run `lost NODE`: mark a replica as removed on all running nodes. */
 static bool do_lost(struct world *world, const struct line *line)
 {
-    struct owners *owners = &world->owners;
+    struct owners *replicas = &world->replicas;
     unsigned node;
 
     if (line->count != 2 || !node_of(world, line->words[1], &node)) {
         return false;
     }
-    int place = owner_set_index(owners_knowing(owners), (uint16_t)node);
+    int place = owner_set_index(owners_knowing(replicas), (uint16_t)node);
     if (place < 0) {
         return false;
     }
     print_line(world, "%s is given up for good", world->nodes[node].name);
-    owners->lost |= (uint8_t)(1U << place);
+    replicas->lost |= (uint8_t)(1U << place);
     for (unsigned i = 0; i < world->nodes_count; i++) {
         if (world->nodes[i].core != NULL) {
-            world_set_replicas(world, i, owners);
+            world_set_replicas(world, i, replicas);
         }
     }
     return true;

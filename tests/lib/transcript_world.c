@@ -192,14 +192,14 @@ void world_deliver(struct world *world, unsigned index, struct event *event)
     after_step(world, index, event->type == EVENT_BATCH_END, &effects);
 }
 
-void world_set_replicas(struct world *world, unsigned index, const struct owners *owners)
+void world_set_replicas(struct world *world, unsigned index, const struct owners *replicas)
 {
     struct world_node *node = &world->nodes[index];
     struct now now = {world->now_ns,
                       WORLD_WALL_START_MS + (int64_t)(world->now_ns / MS) + node->skew_ms};
     struct effects effects;
 
-    replicas_step(node->core, now, 0, owners, &effects);
+    replicas_step(node->core, now, 0, replicas, &effects);
     after_step(world, index, false, &effects);
 }
 

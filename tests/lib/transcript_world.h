@@ -100,10 +100,10 @@ struct world {
         struct bytes token;
     } saved[WORLD_SAVED_MAX];
     unsigned saved_count;
-    struct owners owners; /* The last `owners` command; epoch 0 if there was none. */
-    struct bytes context; /* The last context in a reply. */
-    struct arena memory;  /* Lives as long as the world. */
-    struct arena step;    /* Reset after each transcript line. */
+    struct owners replicas; /* The last `owners` command; epoch 0 if there was none. */
+    struct bytes context;   /* The last context in a reply. */
+    struct arena memory;    /* Lives as long as the world. */
+    struct arena step;      /* Reset after each transcript line. */
     struct buf *out;
     struct load *load; /* The running load, or NULL. */
 };
@@ -124,7 +124,7 @@ void world_pause(struct world *world, unsigned node, uint64_t until_ns);
 /* Set the times of `event`, pass it to a running node, and execute the effects. */
 void world_deliver(struct world *world, unsigned node, struct event *event);
 /* Give a running node the replica set of partition 0. */
-void world_set_replicas(struct world *world, unsigned node, const struct owners *owners);
+void world_set_replicas(struct world *world, unsigned node, const struct owners *replicas);
 /* Run all events up to virtual time `at_ns`. */
 void world_run(struct world *world, uint64_t at_ns);
 /* Run the next event or timer. */

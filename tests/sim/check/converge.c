@@ -21,13 +21,13 @@ enum {
 };
 
 /* Return whether the replicas of `partition` are ready and have equal version vectors. If not,
- * describe the problem in `detail`. Bit i of `*owners` is set if node i is a replica. */
-static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, char *detail,
+ * describe the problem in `detail`. Bit i of `*replicas` is set if node i is a replica. */
+static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas, char *detail,
                          size_t size)
 {
     const struct clock *first = NULL;
     unsigned first_node = 0;
-    *owners = 0;
+    *replicas = 0;
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (member_has_left(sim, i)) {
             continue;
@@ -48,7 +48,7 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
         if (clock == NULL || clock->count == 0 || owner_set_index(&now->new, (uint16_t)i) < 0) {
             continue; /* A former replica may keep its version vector. */
         }
-        *owners |= 1U << i;
+        *replicas |= 1U << i;
         if (!invariants_clock_is_true(sim, partition, clock)) {
             sim_fail(sim, CHECK_UNISSUED_DOT,
                      "the version vector of partition %u on n%u has unissued dots", partition,
@@ -64,10 +64,10 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
     }
     unsigned wanted = MIN(sim->swarm.shape.n, sim->swarm.shape.nodes - sim->swarm.leavers);
     wanted = replica_moves_enabled(sim) ? replica_moves_count(sim, partition) : wanted;
-    if (first != NULL && (unsigned)__builtin_popcount(*owners) != wanted) {
+    if (first != NULL && (unsigned)__builtin_popcount(*replicas) != wanted) {
         (void)snprintf(detail, size,
                        "partition %u is stored on nodes %x (bit mask), expected %u nodes",
-                       partition, *owners, wanted);
+                       partition, *replicas, wanted);
         return false;
     }
     return true;
@@ -279,7 +279,7 @@ static bool quorums_are_reported(const struct sim *sim, char *detail, size_t det
 
 bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
 {
-    unsigned owners[PARTITIONS_MAX];
+    unsigned replicas[PARTITIONS_MAX];
     struct contents contents[SIM_NODES_MAX];
     if (!members_settled(sim, detail, detail_size) ||
         !replica_moves_settled(sim, detail, detail_size) ||
@@ -287,7 +287,7 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
         return false;
     }
     for (unsigned partition = 0; partition < sim->swarm.partitions; partition++) {
-        if (!clocks_agree(sim, partition, &owners[partition], detail, detail_size)) {
+        if (!clocks_agree(sim, partition, &replicas[partition], detail, detail_size)) {
             return false;
         }
     }
@@ -297,10 +297,10 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
         }
     }
     for (unsigned partition = 0; partition < sim->swarm.partitions; partition++) {
-        unsigned first = (unsigned)__builtin_ctz(owners[partition] | 1U << SIM_NODES_MAX);
+        unsigned first = (unsigned)__builtin_ctz(replicas[partition] | 1U << SIM_NODES_MAX);
         for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-            bool owner = (owners[partition] >> i & 1) != 0;
-            uint64_t wanted = owner ? contents[first].hashes[partition] : 0;
+            bool is_replica = (replicas[partition] >> i & 1) != 0;
+            uint64_t wanted = is_replica ? contents[first].hashes[partition] : 0;
             if (!member_has_left(sim, i) && contents[i].hashes[partition] != wanted) {
                 (void)snprintf(detail, detail_size, "records of partition %u differ on n%u and n%u",
                                partition, first + 1, i + 1);

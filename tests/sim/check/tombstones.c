@@ -103,16 +103,17 @@ static void note_known(struct sim *sim, unsigned node, unsigned partition, uint6
 static void check_collection(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
                              const struct key_state *state, const struct object *object)
 {
-    const struct owners *owners =
+    const struct owners *replicas =
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
-        bool owns = owner_set_index(&owners->old, i) >= 0 || owner_set_index(&owners->new, i) >= 0;
+        bool is_replica =
+            owner_set_index(&replicas->old, i) >= 0 || owner_set_index(&replicas->new, i) >= 0;
         /* The report may have come from the other process. */
-        owns = owns && !clone_is_duplicated(sim, i);
-        const struct clock *clock = owns ? clock_of(sim, i, partition) : NULL;
+        is_replica = is_replica && !clone_is_duplicated(sim, i);
+        const struct clock *clock = is_replica ? clock_of(sim, i, partition) : NULL;
         if (clock != NULL && !clock_has(clock, state->dot) &&
             quorum_owners(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
-                owners->epoch) {
+                replicas->epoch) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
                      node + 1, i + 1U);
         }
@@ -200,12 +201,12 @@ static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint6
         sim->workload.value_msets[value] == 0) {
         return false;
     }
-    const struct owners *owners =
+    const struct owners *replicas =
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     const struct clock *own = clock_of(sim, node, partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes && dot->node == node && own != NULL; i++) {
         const struct key_state *state = state_of(sim, i, key_hash);
-        if (owner_set_index(&owners->new, i) >= 0 && state->held && clock_has(own, state->dot) &&
+        if (owner_set_index(&replicas->new, i) >= 0 && state->held && clock_has(own, state->dot) &&
             is_below(version->timestamp, version->dot, state->timestamp, state->dot)) {
             return false;
         }

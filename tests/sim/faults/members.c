@@ -319,12 +319,13 @@ static void check_replica_sets(struct sim *sim, unsigned index)
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        const struct owners *owners = quorum_owners(core->quorum, (uint16_t)p);
-        if (partition->epoch == owners->epoch && !(is_set(known, &partition->old, &owners->old) &&
-                                                   is_set(known, &partition->new, &owners->new))) {
+        const struct owners *replicas = quorum_owners(core->quorum, (uint16_t)p);
+        if (partition->epoch == replicas->epoch &&
+            !(is_set(known, &partition->old, &replicas->old) &&
+              is_set(known, &partition->new, &replicas->new))) {
             sim_fail(sim, CHECK_CONFIGURATION,
                      "n%u: the replicas of partition %u in epoch %u differ from configuration %u",
-                     index + 1, p, (unsigned)owners->epoch, (unsigned)known->number);
+                     index + 1, p, (unsigned)replicas->epoch, (unsigned)known->number);
         }
     }
 }

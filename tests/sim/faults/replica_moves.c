@@ -72,62 +72,63 @@ static void put_set(struct buf *out, const struct owner_set *set)
 }
 
 /* Add a change of the replica set to the trace. */
-static void trace_change(struct sim *sim, unsigned partition, const struct owners *owners,
+static void trace_change(struct sim *sim, unsigned partition, const struct owners *replicas,
                          const char *what)
 {
     struct buf text;
     buf_init(&text, 1024);
-    if (owners->old.count > 0) {
-        put_set(&text, &owners->old);
+    if (replicas->old.count > 0) {
+        put_set(&text, &replicas->old);
         buf_printf(&text, " -> ");
     }
-    put_set(&text, &owners->new);
+    put_set(&text, &replicas->new);
     trace_line(&sim->trace, sim->now_ns, "partition %u, epoch %u: %s: %.*s", partition,
-               (unsigned)owners->epoch, what, (int)text.size, (const char *)text.data);
+               (unsigned)replicas->epoch, what, (int)text.size, (const char *)text.data);
     buf_release(&text);
 }
 
 /* -- Choosing replica sets. */
 
 /* Make the other nodes fallbacks, up to the limit. */
-static void draw_fallbacks(struct owners *owners, unsigned nodes)
+static void draw_fallbacks(struct owners *replicas, unsigned nodes)
 {
-    owners->fallbacks_count = 0;
-    for (uint16_t node = 0; node < nodes && owners->fallbacks_count < OWNERS_FALLBACKS_MAX;
+    replicas->fallbacks_count = 0;
+    for (uint16_t node = 0; node < nodes && replicas->fallbacks_count < OWNERS_FALLBACKS_MAX;
          node++) {
-        if (owner_set_index(&owners->old, node) < 0 && owner_set_index(&owners->new, node) < 0) {
-            owners->fallbacks[owners->fallbacks_count++] = node;
+        if (owner_set_index(&replicas->old, node) < 0 &&
+            owner_set_index(&replicas->new, node) < 0) {
+            replicas->fallbacks[replicas->fallbacks_count++] = node;
         }
     }
 }
 
-static struct owners *choose(struct sim *sim, unsigned partition, const struct owners *owners)
+static struct owners *choose(struct sim *sim, unsigned partition, const struct owners *replicas)
 {
     struct chosen *chosen = &sim->moves->partitions[partition];
     if (chosen->count == CHOSEN_MAX) {
         memmove(chosen->list, chosen->list + 1, (CHOSEN_MAX - 1) * sizeof(chosen->list[0]));
         chosen->count--;
     }
-    chosen->list[chosen->count++] = *owners;
+    chosen->list[chosen->count++] = *replicas;
     draw_fallbacks(newest(sim, partition), sim->swarm.shape.nodes);
     ASSERT(owners_are_sound(newest(sim, partition), sim->swarm.shape.nodes));
     return newest(sim, partition);
 }
 
 /* Mark as leaving every node that held the partition in `before` and is no longer a replica. */
-static void settle_leaving(struct owners *owners, const struct owners *before, unsigned nodes)
+static void settle_leaving(struct owners *replicas, const struct owners *before, unsigned nodes)
 {
     uint8_t count = 0;
     for (uint16_t node = 0; node < nodes; node++) {
         bool had = owner_set_index(&before->old, node) >= 0 ||
                    owner_set_index(&before->new, node) >= 0 || owners_leaves(before, node);
-        bool has =
-            owner_set_index(&owners->old, node) >= 0 || owner_set_index(&owners->new, node) >= 0;
+        bool has = owner_set_index(&replicas->old, node) >= 0 ||
+                   owner_set_index(&replicas->new, node) >= 0;
         if (had && !has) {
-            owners->leaving[count++] = node;
+            replicas->leaving[count++] = node;
         }
     }
-    owners->leaving_count = count;
+    replicas->leaving_count = count;
 }
 
 /* Choose a random replica set in random order. */
@@ -218,13 +219,14 @@ static void end_move(struct sim *sim, unsigned partition, bool cancel)
 /* Return whether every new replica has reported that it has caught up. */
 static bool have_joined(struct sim *sim, unsigned partition)
 {
-    const struct owners *owners = newest(sim, partition);
+    const struct owners *replicas = newest(sim, partition);
     uint32_t *joined = &sim->moves->partitions[partition].joined;
     bool all = true;
-    for (unsigned i = 0; i < owners->new.count; i++) {
-        uint16_t node = owners->new.members[i];
+    for (unsigned i = 0; i < replicas->new.count; i++) {
+        uint16_t node = replicas->new.members[i];
         const struct quorum *quorum = serving(sim, node);
-        if (quorum != NULL && quorum_owners(quorum, (uint16_t)partition)->epoch == owners->epoch &&
+        if (quorum != NULL &&
+            quorum_owners(quorum, (uint16_t)partition)->epoch == replicas->epoch &&
             quorum_joined(quorum, (uint16_t)partition)) {
             *joined |= 1U << node;
         }
@@ -256,10 +258,10 @@ static void release_leavers(struct sim *sim, unsigned partition)
 
 static void advance(struct sim *sim, unsigned partition)
 {
-    const struct owners *owners = newest(sim, partition);
+    const struct owners *replicas = newest(sim, partition);
     struct prng *prng = &sim->moves->prng;
     release_leavers(sim, partition);
-    if (owners->old.count == 0) {
+    if (replicas->old.count == 0) {
         if (!sim->faults_ended) {
             begin_move(sim, partition);
         }
@@ -273,18 +275,18 @@ static void advance(struct sim *sim, unsigned partition)
 /* -- Delivering replica sets. */
 
 static void deliver_set(struct sim *sim, unsigned node, unsigned partition,
-                        const struct owners *owners)
+                        const struct owners *replicas)
 {
     const struct quorum *quorum = serving(sim, node);
     if (quorum == NULL) {
         return;
     }
     const struct owners *known = quorum_owners(quorum, (uint16_t)partition);
-    if (known->epoch < owners->epoch ||
-        (known->epoch == owners->epoch && known->leaving_count > owners->leaving_count)) {
+    if (known->epoch < replicas->epoch ||
+        (known->epoch == replicas->epoch && known->leaving_count > replicas->leaving_count)) {
         trace_line(&sim->trace, sim->now_ns, "n%u learns of epoch %u of partition %u", node + 1,
-                   (unsigned)owners->epoch, partition);
-        node_set_replicas(sim, node, partition, owners);
+                   (unsigned)replicas->epoch, partition);
+        node_set_replicas(sim, node, partition, replicas);
     }
 }
 
@@ -340,10 +342,10 @@ void replica_moves_begin(struct sim *sim)
     sim->moves->event.run = moves_run;
     sim->moves->fetch.run = fetch_run;
     for (unsigned p = 0; p < sim->swarm.partitions; p++) {
-        const uint16_t *owners = place_owners(sim->invariants.place, p);
+        const uint16_t *replicas = place_owners(sim->invariants.place, p);
         struct owners first = {.epoch = 1};
         first.new.count = (uint8_t)place_owners_count(sim->invariants.place);
-        memcpy(first.new.members, owners, first.new.count * sizeof(owners[0]));
+        memcpy(first.new.members, replicas, first.new.count * sizeof(replicas[0]));
         owner_set_shape(&first.new, sim->swarm.shape.n, sim->swarm.shape.r, sim->swarm.shape.w);
         (void)choose(sim, p, &first);
     }
@@ -361,12 +363,12 @@ unsigned replica_moves_count(const struct sim *sim, unsigned partition)
 bool replica_moves_settled(const struct sim *sim, char *detail, size_t size)
 {
     for (unsigned p = 0; p < sim->swarm.partitions && replica_moves_enabled(sim); p++) {
-        const struct owners *owners = newest(sim, p);
+        const struct owners *replicas = newest(sim, p);
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
             const struct quorum *quorum = serving(sim, node);
             const struct owners *known = quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
-            if (owners->old.count > 0 || owners->leaving_count > 0 || known == NULL ||
-                known->epoch != owners->epoch || known->leaving_count > 0) {
+            if (replicas->old.count > 0 || replicas->leaving_count > 0 || known == NULL ||
+                known->epoch != replicas->epoch || known->leaving_count > 0) {
                 (void)snprintf(detail, size, "the handoff of partition %u has not finished on n%u",
                                p, node + 1);
                 return false;

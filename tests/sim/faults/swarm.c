@@ -262,9 +262,9 @@ static void draw_flush(struct swarm *swarm, enum profile profile)
 /* Allow silent loss only if a majority of the replicas can always identify the faulty one. */
 static void limit_silent_loss(struct swarm *swarm)
 {
-    unsigned owners = MIN(swarm->shape.n, swarm->shape.nodes);
-    swarm->faults[FAULT_SILENT_LOSS] = swarm->faults[FAULT_SILENT_LOSS] && owners % 2 == 1 &&
-                                       owners > 1 && swarm->late + swarm->leavers == 0 &&
+    unsigned replicas = MIN(swarm->shape.n, swarm->shape.nodes);
+    swarm->faults[FAULT_SILENT_LOSS] = swarm->faults[FAULT_SILENT_LOSS] && replicas % 2 == 1 &&
+                                       replicas > 1 && swarm->late + swarm->leavers == 0 &&
                                        !swarm->faults[FAULT_DATA_LOSS] &&
                                        !swarm->faults[FAULT_CORRUPTION];
 }

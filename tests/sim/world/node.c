@@ -353,13 +353,13 @@ void node_deliver(struct sim *sim, unsigned index, struct event *event)
 }
 
 void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
-                       const struct owners *owners)
+                       const struct owners *replicas)
 {
     struct sim_node *node = &sim->nodes[index];
     struct event event = {.type = EVENT_STATS, .now_ns = node_mono_ns(sim, node)};
     struct now now = {event.now_ns, node_wall_ms(sim, index)};
     struct effects effects;
-    replicas_step(node->core, now, (uint16_t)partition, owners, &effects);
+    replicas_step(node->core, now, (uint16_t)partition, replicas, &effects);
     after_step(sim, index, &event, &effects);
 }
 

@@ -33,18 +33,18 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
 static void print_partition(const struct quorum *quorum, unsigned node, uint16_t index, FILE *out)
 {
     const struct partition *partition = &quorum->vnode.vnodes.partitions[index];
-    const struct owners *owners = &quorum->env.replica_sets[index];
+    const struct owners *replicas = &quorum->env.replica_sets[index];
     const struct suspect *suspect = &quorum->vnode.health.suspects[index];
     const struct move *move = &quorum->vnode.vnodes.moves[index];
 
     if (quorum->transfers.by_partition[index] == NULL && !suspect->damaged && !suspect->doubted &&
-        owners->old.count + owners->leaving_count == 0 && !move->keeps) {
+        replicas->old.count + replicas->leaving_count == 0 && !move->keeps) {
         return;
     }
-    (void)fprintf(out, "n%u partition %u, epoch %u", node + 1, index, (unsigned)owners->epoch);
-    print_members(out, "old", owners->old.members, owners->old.count);
-    print_members(out, "new", owners->new.members, owners->new.count);
-    print_members(out, "leaving", owners->leaving, owners->leaving_count);
+    (void)fprintf(out, "n%u partition %u, epoch %u", node + 1, index, (unsigned)replicas->epoch);
+    print_members(out, "old", replicas->old.members, replicas->old.count);
+    print_members(out, "new", replicas->new.members, replicas->new.count);
+    print_members(out, "leaving", replicas->leaving, replicas->leaving_count);
     if (quorum->transfers.by_partition[index] != NULL) {
         print_transfer(out, quorum->transfers.by_partition[index]);
     }
