@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/refbuf.h"
 #include "quorum/maintenance.h"
+#include "quorum/transaction.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -176,6 +177,19 @@ static void io_piece(void *context, uint64_t token, enum err err, struct bytes p
     clients_on_chunk(node->clients, node->now, token, err, piece);
 }
 
+static void io_txn_done(void *context, uint64_t token, const struct txn_result *result)
+{
+    struct node *node = node_of(context);
+    clients_on_txn(node->clients, node->now, token, result);
+}
+
+static enum txn_execution io_txn_execute(void *context, struct bytes program, struct txn_view *view,
+                                         struct buf *output)
+{
+    struct node *node = node_of(context);
+    return clients_txn_execute(node->clients, node->now, program, view, output);
+}
+
 static void io_listed(void *context, uint64_t token, const struct list_result *result)
 {
     struct node *node = node_of(context);
@@ -214,6 +228,8 @@ struct quorum_io io_of_quorum(struct node *node)
         .log = io_log,
         .rotten = io_rotten,
         .done = io_done,
+        .txn_done = io_txn_done,
+        .txn_execute = io_txn_execute,
         .behind = topology_behind,
         .listed = io_listed,
         .counted = io_counted,
@@ -307,6 +323,12 @@ static void client_start(void *context, const struct op *op, uint64_t token)
 {
     struct node *node = node_of(context);
     quorum_start(node->quorum, node->now, op, token);
+}
+
+static void client_txn_start(void *context, const struct txn_request *request, uint64_t token)
+{
+    struct node *node = node_of(context);
+    quorum_txn_start(node->quorum, node->now, request, token);
 }
 
 static struct quorum *client_quorum(void *context)
@@ -421,6 +443,7 @@ struct clients_io io_of_clients(struct node *node)
         .close = client_close,
         .pause = client_pause,
         .start = client_start,
+        .txn_start = client_txn_start,
         .quorum = client_quorum,
         .list = client_list,
         .count = client_count,

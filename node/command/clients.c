@@ -277,6 +277,20 @@ void clients_on_stamped(struct clients *clients, struct now now, uint64_t token,
     }
 }
 
+void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
+                    const struct txn_result *result)
+{
+    (void)clients, (void)now, (void)token, (void)result;
+}
+
+enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
+                                       struct bytes program, struct txn_view *view,
+                                       struct buf *output)
+{
+    (void)clients, (void)now, (void)program, (void)view, (void)output;
+    return TXN_EXECUTION_ABORT;
+}
+
 void clients_on_subscriber_counts(struct clients *clients, struct now now, uint64_t token,
                                   const uint64_t *counts)
 {

@@ -57,6 +57,14 @@ void clients_on_closed(struct clients *clients, struct now now, uint64_t client)
 /* Deliver the result of clients_io.start. */
 void clients_on_op(struct clients *clients, struct now now, uint64_t token,
                    const struct op_result *result);
+/* Deliver the result of clients_io.txn_start. */
+void clients_on_txn(struct clients *clients, struct now now, uint64_t token,
+                    const struct txn_result *result);
+/* Run a transaction's program, which may come from any node: see quorum_io.txn_execute. The call
+ * may be nested in clients_io.txn_start, and uses no session. */
+enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
+                                       struct bytes program, struct txn_view *view,
+                                       struct buf *output);
 /* Deliver a chunk of a large value that was read, or report the end of its replication. */
 void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
                       struct bytes chunk);

@@ -162,6 +162,8 @@ struct clients_io {
     void (*pause)(void *context, uint64_t client, bool on);
     /* Start an operation on one key. The quorum layer forwards it to a replica if necessary. */
     void (*start)(void *context, const struct op *op, uint64_t token);
+    /* Start a transaction. The answer is clients_on_txn. */
+    void (*txn_start)(void *context, const struct txn_request *request, uint64_t token);
     /* Return the quorum layer, for access to large values. If NULL, every value is small. */
     struct quorum *(*quorum)(void *context);
     /* Fetch a page of keys. */

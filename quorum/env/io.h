@@ -4,12 +4,14 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "quorum/record/txn_request.h"
 
 struct count_result;
 struct list_result;
 struct message;
 struct op_result;
 struct stamp_result;
+struct txn_view;
 
 enum {
     QUORUM_FAMILY_DATA = 0, /* As enum storage_family. */
@@ -56,6 +58,12 @@ struct quorum_io {
      * aside and begin with an empty one, as an amnesiac. */
     void (*rotten)(void *context);
     void (*done)(void *context, uint64_t token, const struct op_result *result);
+    /* Deliver the result of quorum_txn_start. */
+    void (*txn_done)(void *context, uint64_t id, const struct txn_result *result);
+    /* Run a transaction's program against `view`, and append its output to `output`, which has no
+     * size limit. The program may come from a peer. The function must not call the quorum. */
+    enum txn_execution (*txn_execute)(void *context, struct bytes program, struct txn_view *view,
+                                      struct buf *output);
     void (*listed)(void *context, uint64_t token, const struct list_result *result);
     void (*counted)(void *context, uint64_t token, const struct count_result *result);
     void (*stamped)(void *context, uint64_t token, const struct stamp_result *result);

@@ -1,0 +1,65 @@
+/* quorum/record/txn_request.h - a transaction as its caller submits it, and its result.
+ *
+ * A transaction is an opaque program. Any node may execute the program, several times if necessary,
+ * through quorum_io.txn_execute. The writes of at most one execution are applied, and the caller
+ * receives the output of that execution. The quorum layer knows nothing about Redis commands. */
+#pragma once
+
+#include "base/bytes.h"
+
+enum { TXN_TOKEN_SIZE_MAX = 1024 };
+
+/* The request is borrowed for the duration of quorum_txn_start. */
+struct txn_request {
+    struct bytes program;
+    /* The declared keys, as key_encode makes them. They select the coordinator and the batch, and
+     * are loaded in parallel. Duplicates are allowed, and the program may use other keys too. */
+    const struct bytes *keys;
+    uint32_t keys_count;
+    /* If not empty: the idempotency token, of at most TXN_TOKEN_SIZE_MAX bytes. A later request
+     * with the same token is not executed and returns the output of the first one. */
+    struct bytes token;
+    /* If not 0: identifies a connection. Requests with the same stream and the same single declared
+     * key are applied in the order in which they were started, and share their rounds. Any other
+     * requests that are in flight together may be applied in any order. */
+    uint64_t stream;
+    uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
+    bool read_only;      /* The program never writes, so its outcome is never UNCERTAIN. */
+    bool local;          /* The program must run on this node, and is never forwarded. */
+};
+
+/* The numbers are on the wire. Only DONE and UNCERTAIN can have applied anything. */
+enum txn_status {
+    TXN_STATUS_DONE,       /* The output is valid: the program committed, or aborted itself. */
+    TXN_STATUS_UNCERTAIN,  /* All writes may have been applied, or may still be, or none. */
+    TXN_STATUS_NO_QUORUM,  /* Too few replicas are reachable. */
+    TXN_STATUS_NO_ROOM,    /* Too few replicas have free disk space. */
+    TXN_STATUS_BUSY,       /* A queue is full, or a node is stopping. */
+    TXN_STATUS_UNREADABLE, /* No replica can read its copy of a key. */
+    TXN_STATUS_SIBLINGS,   /* The program would update a value that has causal siblings. */
+    TXN_STATUS_KEYS_LIMIT, /* The program exceeds txn-max-keys. */
+    TXN_STATUS_SIZE_LIMIT, /* The program exceeds txn-max-bytes. */
+    TXN_STATUS_TIME_LIMIT, /* The transaction did not commit within txn-max-time-ms. */
+    TXN_STATUS_END,        /* One past the last status. */
+};
+
+/* The result is borrowed for the duration of quorum_io.txn_done. */
+struct txn_result {
+    enum txn_status status;
+    struct bytes output; /* DONE: what the execution appended to its buffer. */
+    bool replayed;       /* DONE: the token was known. The side effects must not be repeated. */
+    uint16_t partition;  /* NO_QUORUM, NO_ROOM, UNREADABLE, UNCERTAIN: a partition involved. */
+};
+
+/* How one call of quorum_io.txn_execute ended. After the view has reported TXN_GET_FAILED, or has
+ * refused a write, every value discards the writes and the output. */
+enum txn_execution {
+    TXN_EXECUTION_DONE,  /* Commit the writes, and return the output. */
+    TXN_EXECUTION_ABORT, /* Discard the writes, validate the reads, and return the output. */
+    /* The view reported TXN_GET_NOT_LOADED. Discard the writes and the output, load the missing
+     * records, and execute the program from its start. */
+    TXN_EXECUTION_NEEDS_RECORDS,
+    /* Keep the writes, the output and the view's continuation. Call again on a later turn of the
+     * event loop, once the records that were reported as TXN_GET_NOT_LOADED have arrived. */
+    TXN_EXECUTION_YIELD,
+};
