@@ -43,7 +43,7 @@ void *mem_resize(void *old, size_t size);
 /* Free a block from mem_alloc, mem_alloc_zero or mem_resize. NULL is allowed. */
 void mem_free(void *memory);
 /* Prefetch `size` bytes into the CPU cache. The address need not be valid. */
-static inline void mem_ahead(const void *memory, size_t size)
+static inline void mem_prefetch(const void *memory, size_t size)
 {
     for (size_t at = 0; at < size; at += 64) {
         __builtin_prefetch((const void *)((uintptr_t)memory + at));

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { BUF_CAPACITY_MIN = 64, BUF_AHEAD_SIZE = 128 };
+enum { BUF_CAPACITY_MIN = 64, BUF_PREFETCH_SIZE = 128 };
 
 struct bytes bytes_of(const char *text)
 {
@@ -213,10 +213,10 @@ void buf_consume(struct buf *buf, size_t size)
     }
 }
 
-void buf_ahead(const struct buf *buf)
+void buf_prefetch(const struct buf *buf)
 {
     if (buf->data != NULL) {
-        mem_ahead(buf->data + buf->size, BUF_AHEAD_SIZE);
+        mem_prefetch(buf->data + buf->size, BUF_PREFETCH_SIZE);
     }
 }
 

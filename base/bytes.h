@@ -70,7 +70,7 @@ uint8_t *buf_reserve(struct buf *buf, size_t size);
 /* Remove the first `size` bytes and move the rest to the front. */
 void buf_consume(struct buf *buf, size_t size);
 /* Prefetch the memory that the next append will write. */
-void buf_ahead(const struct buf *buf);
+void buf_prefetch(const struct buf *buf);
 /* Return the contents, borrowed until the buffer changes. */
 struct bytes buf_bytes(const struct buf *buf);
 

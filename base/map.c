@@ -36,10 +36,10 @@ void *map_get(const struct map *map, uint64_t key)
     return map->count == 0 ? NULL : map->slots[map_place(map, key)].value;
 }
 
-void map_ahead(const struct map *map, uint64_t key)
+void map_prefetch(const struct map *map, uint64_t key)
 {
     if (map->count > 0) {
-        mem_ahead(&map->slots[map_home(map, key)], sizeof(map->slots[0]));
+        mem_prefetch(&map->slots[map_home(map, key)], sizeof(map->slots[0]));
     }
 }
 

@@ -28,7 +28,7 @@ void *map_set(struct map *map, uint64_t key, void *value);
 void *map_remove(struct map *map, uint64_t key);
 
 /* Prefetch the slot of `key` for a later map_get. */
-void map_ahead(const struct map *map, uint64_t key);
+void map_prefetch(const struct map *map, uint64_t key);
 
 #define MAP_FOR(index, map)                                                                        \
     for (size_t index = 0; index < (map)->capacity; index++)                                       \

@@ -97,7 +97,7 @@ static void hear_clock(struct node *node, const struct frame *frame)
 static bool on_member_frame(struct node *node, struct connection *connection,
                             const struct frame *frame)
 {
-    bool is_message = frame->type >= MESSAGE_ASK && frame->type < MESSAGE_END;
+    bool is_message = frame->type >= MESSAGE_READ && frame->type < MESSAGE_END;
     bool fits = true;
 
     if (is_message && inbox_add(node, connection->member, frame)) {

@@ -146,7 +146,7 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         load_hlc_bound(node, reader_be64(&in));
     } else if (bytes_equal(name, BYTES_LITERAL("clean"))) {
         node->clean = true;
-    } else if (bytes_equal(name, BYTES_LITERAL(QUORUM_FOLDING_RECORD))) {
+    } else if (bytes_equal(name, BYTES_LITERAL(QUORUM_COMPACTION_RECORD))) {
         node->folding = true;
     }
 }

@@ -33,23 +33,23 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
 static void dispatch_other(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_STAMP:
-    case MESSAGE_STAMPED:
+    case MESSAGE_TIMESTAMP:
+    case MESSAGE_TIMESTAMP_RESPONSE:
         timestamps_on_message(&quorum->timestamps, from, message);
         return;
-    case MESSAGE_EPOCHS:
+    case MESSAGE_STORE_EPOCHS:
         store_epochs_on_message(&quorum->store_epochs, from, message);
         return;
     case MESSAGE_SCRUB:
         scrub_on_ask(&quorum->scrub, from, message);
         return;
-    case MESSAGE_SCRUBBED:
+    case MESSAGE_SCRUB_RESPONSE:
         scrub_on_told(&quorum->scrub, from, message);
         return;
-    case MESSAGE_LIST:
+    case MESSAGE_SCAN:
         key_scan_on_request(&quorum->key_scans, from, message);
         return;
-    case MESSAGE_LISTED:
+    case MESSAGE_SCAN_PAGE:
         key_scan_on_page(&quorum->key_scans, from, message);
         return;
     default:
@@ -61,12 +61,12 @@ static void dispatch_other(struct quorum *quorum, uint16_t from, const struct me
 static void dispatch(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_ASK:
-    case MESSAGE_DELTA:
+    case MESSAGE_READ:
+    case MESSAGE_WRITE:
     case MESSAGE_REPAIR:
         replica_on_message(&quorum->replica, from, message);
         return;
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         request_on_answer(&quorum->coordinator, from, message);
         return;
     case MESSAGE_ACKS:
@@ -85,13 +85,13 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_HINT:
         hint_on_message(&quorum->hints, from, message);
         return;
-    case MESSAGE_CLOCKS:
+    case MESSAGE_REPORT:
         anti_entropy_on_report(&quorum->anti_entropy, from, message);
         return;
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         missed_writes_on_request(&quorum->vnode.store, from, message);
         return;
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         pull_on_response(&quorum->anti_entropy, from, message);
         return;
     case MESSAGE_FORWARD:
@@ -100,27 +100,27 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_RESULT:
         request_on_result(&quorum->coordinator, from, message);
         return;
-    case MESSAGE_LIST:
-    case MESSAGE_LISTED:
+    case MESSAGE_SCAN:
+    case MESSAGE_SCAN_PAGE:
     case MESSAGE_COUNT:
-    case MESSAGE_COUNTED:
-    case MESSAGE_STAMP:
-    case MESSAGE_STAMPED:
-    case MESSAGE_EPOCHS:
+    case MESSAGE_COUNT_RESPONSE:
+    case MESSAGE_TIMESTAMP:
+    case MESSAGE_TIMESTAMP_RESPONSE:
+    case MESSAGE_STORE_EPOCHS:
     case MESSAGE_SCRUB:
-    case MESSAGE_SCRUBBED:
+    case MESSAGE_SCRUB_RESPONSE:
         dispatch_other(quorum, from, message);
         return;
-    case MESSAGE_SYNC_ASK:
+    case MESSAGE_CHUNK_REQUEST:
         transfer_on_ask(&quorum->transfers, from, message);
         return;
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         transfer_on_chunk(&quorum->transfers, from, message);
         return;
-    case MESSAGE_BLOB_ASK:
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_REQUEST:
+    case MESSAGE_BLOB_CHUNK:
     case MESSAGE_BLOB_OFFER:
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         blob_on_message(&quorum->blobs, from, message);
         return;
     case MESSAGE_END:
@@ -147,11 +147,11 @@ static bool message_is_sound(const struct quorum *quorum, const struct message *
         return false;
     }
     switch (message->type) {
-    case MESSAGE_ASK:
+    case MESSAGE_READ:
     case MESSAGE_REPAIR:
     case MESSAGE_FORWARD:
         return partition_of_key(&quorum->env, message->key) == message->partition;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         return message->write.versions_count >= 1 &&
                partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_HINT:

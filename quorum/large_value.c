@@ -5,11 +5,11 @@
 #include "quorum/blob/fetch.h"
 #include "quorum/modules.h"
 
-bool quorum_blob_new(struct quorum *quorum, struct now now, uint64_t size, uint32_t piece_size,
+bool quorum_blob_new(struct quorum *quorum, struct now now, uint64_t size, uint32_t chunk_size,
                      struct bytes key, struct blob_ref *out)
 {
     env_set_now(&quorum->env, now);
-    return blob_create(&quorum->blobs, size, piece_size, key, out);
+    return blob_create(&quorum->blobs, size, chunk_size, key, out);
 }
 
 bool quorum_blob_has_room(const struct quorum *quorum)

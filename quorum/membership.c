@@ -41,14 +41,14 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
 
     env_set_now(&quorum->env, now);
     ASSERT(member < quorum->env.options.members_count);
-    if (!changed && it->silent == (reach == REACH_SILENT)) {
+    if (!changed && it->silent == (reach == REACH_SUSPECT)) {
         return;
     }
     env_enter(&quorum->env, now);
     member_set_reach(&quorum->env, member, reach, fresh);
     if (changed) {
         member_changed(quorum, member, live, fresh);
-    } else if (reach == REACH_GONE) { /* It was silent. */
+    } else if (reach == REACH_DOWN) { /* It was silent. */
         transfer_send_on_member(&quorum->transfers, member, false, false);
     }
     coordinator_retry_suspect_waits(&quorum->coordinator);
@@ -96,20 +96,21 @@ enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partit
     return vnode_sync_reason(&quorum->vnode.vnodes, partition);
 }
 
-void quorum_begin_owners(struct quorum *quorum, uint16_t partition, const struct owners *owners)
+void quorum_begin_owners(struct quorum *quorum, uint16_t partition,
+                         const struct replica_sets *owners)
 {
     placement_set_initial(&quorum->env, partition, owners);
 }
 
 void quorum_set_owners(struct quorum *quorum, struct now now, uint16_t partition,
-                       const struct owners *owners)
+                       const struct replica_sets *owners)
 {
     env_enter(&quorum->env, now);
     handoff_set_replicas(&quorum->transfers, partition, owners);
     env_leave(&quorum->env);
 }
 
-const struct owners *quorum_owners(const struct quorum *quorum, uint16_t partition)
+const struct replica_sets *quorum_owners(const struct quorum *quorum, uint16_t partition)
 {
     return placement_replica_sets(&quorum->env, partition);
 }
@@ -134,7 +135,7 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition)
     return handoff_is_released(&quorum->vnode.vnodes, partition);
 }
 
-void quorum_set_room(struct quorum *quorum, uint16_t member, enum room room)
+void quorum_set_room(struct quorum *quorum, uint16_t member, enum disk_space room)
 {
     member_set_disk_space(&quorum->env, member, room);
 }

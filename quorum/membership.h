@@ -13,7 +13,7 @@
 #include "quorum/env/io.h"
 #include "quorum/record/sync_reason.h"
 
-struct owners;
+struct replica_sets;
 struct quorum;
 
 /* A member's store epoch, as its hello says it; our own after a start. It is noted durably. */
@@ -23,16 +23,17 @@ uint32_t quorum_epoch_of(const struct quorum *quorum, uint16_t member);
 enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partition);
 /* Before anything is loaded: the owners of a partition that has had the same ones ever since the
  * cluster was formed, though other partitions have others. `place` cannot tell that. */
-void quorum_begin_owners(struct quorum *quorum, uint16_t partition, const struct owners *owners);
+void quorum_begin_owners(struct quorum *quorum, uint16_t partition,
+                         const struct replica_sets *owners);
 /* Obey a chosen configuration. An older epoch than the one obeyed changes nothing; the same epoch
  * changes only `leaving`, which shrinks, and the fallbacks. After a start the quorum remembers the
  * last epoch it obeyed: call it again with what is known, in any order. The members exist. */
 void quorum_set_owners(struct quorum *quorum, struct now now, uint16_t partition,
-                       const struct owners *owners);
+                       const struct replica_sets *owners);
 /* The newest of any partition: who knows an older one may take former owners for today's. */
 uint64_t quorum_newest_epoch(const struct quorum *quorum);
 /* What is obeyed; borrowed until the next call. */
-const struct owners *quorum_owners(const struct quorum *quorum, uint16_t partition);
+const struct replica_sets *quorum_owners(const struct quorum *quorum, uint16_t partition);
 /* There are more members: the indexes of those so far stay theirs for ever. */
 void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_count);
 /* The configured n, r and w, and how many owners the partition with most has: fewer than n while
@@ -49,8 +50,9 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition);
  * what was sent over that one may be lost. */
 void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, enum reach reach,
                       bool fresh);
-/* What is known of the disk of a member, this node included. Until the first call: ROOM_ENOUGH. */
-void quorum_set_room(struct quorum *quorum, uint16_t member, enum room room);
+/* What is known of the disk of a member, this node included. Until the first call: DISK_SPACE_OK.
+ */
+void quorum_set_room(struct quorum *quorum, uint16_t member, enum disk_space room);
 /* Partitions are sent or joined here, and the loop comes late to its timers: clients wait. */
 bool quorum_is_late(const struct quorum *quorum);
 /* A member stops in good order: nothing more is passed on to it. */

@@ -20,16 +20,16 @@ enum { ACKS_AHEAD_MAX = 32, REQUEST_HEAD_SIZE = 256 };
 struct ahead {
     uint64_t hash;
     const struct request *request; /* Of an ANSWER. */
-    const struct partition *partition;
+    const struct vnode *partition;
 };
 
 static bool is_keyed(const struct message *message)
 {
-    return message->type == MESSAGE_ASK || message->type == MESSAGE_DELTA ||
+    return message->type == MESSAGE_READ || message->type == MESSAGE_WRITE ||
            message->type == MESSAGE_REPAIR;
 }
 
-static const struct partition *partition_at(const struct quorum *quorum, uint16_t partition)
+static const struct vnode *partition_at(const struct quorum *quorum, uint16_t partition)
 {
     bool known = partition < quorum->env.options.partitions_count; /* Not checked yet. */
 
@@ -42,12 +42,12 @@ static void acks_ahead(const struct quorum *quorum, struct bytes acks)
     size_t size = MIN(acks.size, (size_t)ACKS_AHEAD_MAX * 8);
 
     for (size_t i = 0; i + 8 <= size; i += 8) {
-        map_ahead(&quorum->coordinator.requests, be64_at(acks.data + i));
+        map_prefetch(&quorum->coordinator.requests, be64_at(acks.data + i));
     }
     for (size_t i = 0; i + 8 <= size; i += 8) {
         const struct request *request =
             map_get(&quorum->coordinator.requests, be64_at(acks.data + i));
-        mem_ahead(request, sizeof(*request));
+        mem_prefetch(request, sizeof(*request));
     }
 }
 
@@ -57,10 +57,10 @@ static void pass_slots(const struct quorum *quorum, const struct message *messag
     if (is_keyed(message)) {
         ahead->hash = cache_hash(&quorum->vnode.store.cache, message->key);
         ahead->partition = partition_at(quorum, message->partition);
-        cache_ahead_slot(&quorum->vnode.store.cache, ahead->hash);
-        mem_ahead(ahead->partition, offsetof(struct partition, seen));
-    } else if (message->type == MESSAGE_ANSWER) {
-        map_ahead(&quorum->coordinator.requests, message->request);
+        cache_prefetch_slot(&quorum->vnode.store.cache, ahead->hash);
+        mem_prefetch(ahead->partition, offsetof(struct vnode, seen));
+    } else if (message->type == MESSAGE_READ_RESPONSE) {
+        map_prefetch(&quorum->coordinator.requests, message->request);
     }
 }
 
@@ -68,15 +68,15 @@ static void pass_entries(const struct quorum *quorum, const struct message *mess
                          struct ahead *ahead)
 {
     if (is_keyed(message)) {
-        cache_ahead_entry(&quorum->vnode.store.cache, ahead->hash);
-        mem_ahead(ahead->partition->clock.intervals, 64);
-        if (message->type == MESSAGE_DELTA) {
-            buf_ahead(&ahead->partition->log.entries);
+        cache_prefetch_entry(&quorum->vnode.store.cache, ahead->hash);
+        mem_prefetch(ahead->partition->clock.intervals, 64);
+        if (message->type == MESSAGE_WRITE) {
+            buf_prefetch(&ahead->partition->log.entries);
             summary_prefetch(&quorum->vnode.summary, message->key);
         }
-    } else if (message->type == MESSAGE_ANSWER) {
+    } else if (message->type == MESSAGE_READ_RESPONSE) {
         ahead->request = map_get(&quorum->coordinator.requests, message->request);
-        mem_ahead(ahead->request, sizeof(*ahead->request));
+        mem_prefetch(ahead->request, sizeof(*ahead->request));
     }
 }
 
@@ -85,19 +85,19 @@ static void pass_request_slots(const struct quorum *quorum, struct ahead *ahead)
 {
     if (ahead->request != NULL) {
         ahead->partition = partition_at(quorum, ahead->request->partition);
-        cache_ahead_slot(&quorum->vnode.store.cache, ahead->request->key_hash);
-        mem_ahead(ahead->request->op.key.data, REQUEST_HEAD_SIZE);
-        mem_ahead(ahead->partition, offsetof(struct partition, seen));
+        cache_prefetch_slot(&quorum->vnode.store.cache, ahead->request->key_hash);
+        mem_prefetch(ahead->request->op.key.data, REQUEST_HEAD_SIZE);
+        mem_prefetch(ahead->partition, offsetof(struct vnode, seen));
     }
 }
 
 static void pass_request_entries(const struct quorum *quorum, const struct ahead *ahead)
 {
     if (ahead->request != NULL) {
-        cache_ahead_entry(&quorum->vnode.store.cache, ahead->request->key_hash);
-        mem_ahead(ahead->partition->clock.intervals, 64);
+        cache_prefetch_entry(&quorum->vnode.store.cache, ahead->request->key_hash);
+        mem_prefetch(ahead->partition->clock.intervals, 64);
         if (op_is_write(ahead->request->op.kind)) {
-            buf_ahead(&ahead->partition->log.entries);
+            buf_prefetch(&ahead->partition->log.entries);
             summary_prefetch(&quorum->vnode.summary, ahead->request->op.key);
         }
     }

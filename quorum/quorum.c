@@ -114,7 +114,7 @@ bool quorum_idle(const struct quorum *quorum)
            quorum->dbsize.all.count == 0 && quorum->timestamps.all.count == 0;
 }
 
-const struct clock *quorum_clock(const struct quorum *quorum, uint16_t partition)
+const struct dotset *quorum_clock(const struct quorum *quorum, uint16_t partition)
 {
     return &quorum->vnode.vnodes.partitions[partition].clock;
 }
@@ -144,7 +144,7 @@ void quorum_serve(struct quorum *quorum, struct now now)
     }
     env_serve(&quorum->env);
     sweep_serve(&quorum->sweep);
-    hints_drop_damaged(&quorum->hints);
+    hints_drop_corrupt(&quorum->hints);
     for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
         watermark_raise(&quorum->vnode.vnodes, (uint16_t)p);
         handoff_next(&quorum->transfers, (uint16_t)p);
@@ -263,9 +263,9 @@ void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence)
     env_leave(&quorum->env);
 }
 
-void quorum_set_strain(struct quorum *quorum, enum strain strain)
+void quorum_set_strain(struct quorum *quorum, enum write_stall write_stall)
 {
-    write_stall_set(&quorum->env, strain);
+    write_stall_set(&quorum->env, write_stall);
 }
 
 void quorum_hear_wall(struct quorum *quorum, struct now now, int64_t common_ms)

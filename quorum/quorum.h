@@ -60,7 +60,7 @@ void quorum_on_timer(struct quorum *quorum, struct now now);
 void quorum_on_sleep(struct quorum *quorum, struct now now, uint64_t slept_ns);
 /* Return when quorum_on_timer must be called next, in ns; UINT64_MAX: never. */
 uint64_t quorum_deadline_ns(const struct quorum *quorum);
-void quorum_set_strain(struct quorum *quorum, enum strain strain);
+void quorum_set_strain(struct quorum *quorum, enum write_stall write_stall);
 /* The sequence that the writes of this turn will carry; they are durable once it is. */
 uint64_t quorum_sequence(const struct quorum *quorum);
 /* The highest hybrid timestamp issued, applied or heard of. */
@@ -80,4 +80,4 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns);
 /* Nothing in flight: no request, load or waiter. */
 bool quorum_idle(const struct quorum *quorum);
 /* For the simulator's checkers. */
-const struct clock *quorum_clock(const struct quorum *quorum, uint16_t partition);
+const struct dotset *quorum_clock(const struct quorum *quorum, uint16_t partition);

@@ -44,7 +44,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
                                                             : 0;
     out->records_quarantined = quorum->vnode.quarantine.records.count;
     out->disk_reads_in_flight = quorum->vnode.store.loads_count;
-    out->scrub_rebuilds_pending = quorum->vnode.health.damaged_count;
+    out->scrub_rebuilds_pending = quorum->vnode.health.corrupt_count;
     out->waiting_for_fsync = quorum->vnode.commit.waiters_count;
     out->large_values = quorum->blobs.all.count;
     out->large_messages_waiting = quorum->blobs.parked.count;

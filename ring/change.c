@@ -279,10 +279,10 @@ static unsigned newcomers(const struct configured_set *set, const uint16_t *want
 static unsigned copies_left(const struct configured_set *set, const struct place *target,
                             uint32_t partition)
 {
-    const struct configured_set wanted = {.count = (uint8_t)place_owners_count(target)};
+    const struct configured_set wanted = {.count = (uint8_t)place_replicas_count(target)};
 
     return same_replication(set, &wanted)
-               ? newcomers(set, place_owners(target, partition), wanted.count)
+               ? newcomers(set, place_replicas(target, partition), wanted.count)
                : wanted.count;
 }
 
@@ -309,11 +309,11 @@ static bool same_set(const struct configured_set *a, const struct configured_set
 static bool begin_move(struct configuration *next, const struct place *target, uint32_t p)
 {
     struct configured_partition *partition = &next->partitions[p];
-    struct configured_set wanted = {.count = (uint8_t)place_owners_count(target)};
+    struct configured_set wanted = {.count = (uint8_t)place_replicas_count(target)};
 
     ASSERT(wanted.count > 0);
     ASSERT(wanted.count <= CONFIGURATION_REPLICAS_MAX);
-    memcpy(wanted.members, place_owners(target, p), wanted.count * sizeof(wanted.members[0]));
+    memcpy(wanted.members, place_replicas(target, p), wanted.count * sizeof(wanted.members[0]));
     if ((is_moving(partition) && !MUTANT(moves_overlap)) || same_set(&partition->new, &wanted)) {
         return false;
     }
@@ -405,10 +405,10 @@ static void count_incoming(const struct configuration *configuration, uint32_t *
 static bool has_disk_space(const struct change_facts *facts, const struct configured_set *now,
                            const struct place *target, uint32_t p, const uint32_t *incoming)
 {
-    const uint16_t *wanted = place_owners(target, p);
+    const uint16_t *wanted = place_replicas(target, p);
     bool found = true;
 
-    for (unsigned i = 0; i < place_owners_count(target) && facts->partitions_fit != NULL; i++) {
+    for (unsigned i = 0; i < place_replicas_count(target) && facts->partitions_fit != NULL; i++) {
         found = found && (wanted[i] >= facts->members_count || configured_set_has(now, wanted[i]) ||
                           incoming[wanted[i]] < facts->partitions_fit[wanted[i]]);
     }
@@ -635,7 +635,7 @@ void change_incoming(const struct configuration *configuration, uint32_t *counts
         const struct configured_partition *partition = &configuration->partitions[p];
         const struct configured_set *now =
             partition->old.count > 0 ? &partition->old : &partition->new;
-        count_newcomers(now, place_owners(&target, p), place_owners_count(&target), counts);
+        count_newcomers(now, place_replicas(&target, p), place_replicas_count(&target), counts);
     }
     place_release(&target);
 }

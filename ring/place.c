@@ -61,12 +61,12 @@ void place_release(struct place *place)
     *place = (struct place){0};
 }
 
-unsigned place_owners_count(const struct place *place)
+unsigned place_replicas_count(const struct place *place)
 {
     return place->replicas_count;
 }
 
-const uint16_t *place_owners(const struct place *place, uint32_t partition)
+const uint16_t *place_replicas(const struct place *place, uint32_t partition)
 {
     ASSERT(partition < place->partitions_count);
     return &place->replicas[(size_t)partition * place->replicas_count];
@@ -81,7 +81,7 @@ const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, u
 
 int place_index_of(const struct place *place, uint32_t partition, unsigned member)
 {
-    const uint16_t *replicas = place_owners(place, partition);
+    const uint16_t *replicas = place_replicas(place, partition);
 
     for (unsigned i = 0; i < place->replicas_count; i++) {
         if (replicas[i] == member) {
@@ -103,7 +103,7 @@ void place_loads(const struct place *place, uint32_t *loads, uint32_t *primaries
         memset(primaries, 0, place->members_count * sizeof(primaries[0]));
     }
     for (uint32_t p = 0; p < place->partitions_count; p++) {
-        const uint16_t *replicas = place_owners(place, p);
+        const uint16_t *replicas = place_replicas(place, p);
         ASSERT(place->replicas_count > 0);
         for (unsigned i = 0; i < place->replicas_count; i++) {
             ASSERT(replicas[i] < place->members_count);
@@ -125,7 +125,7 @@ uint32_t place_moves(const struct place *old, const struct place *new)
         of[m] = place_find(old, new->names[m]);
     }
     for (uint32_t p = 0; p < new->partitions_count; p++) {
-        const uint16_t *replicas = place_owners(new, p);
+        const uint16_t *replicas = place_replicas(new, p);
         for (unsigned i = 0; i < new->replicas_count; i++) {
             int before = of[replicas[i]];
             moves += before < 0 || !place_is_replica(old, p, (unsigned)before);

@@ -43,9 +43,9 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
 void place_release(struct place *place);
 
 /* Return the number of replicas per partition: min(N, members). */
-unsigned place_owners_count(const struct place *place);
+unsigned place_replicas_count(const struct place *place);
 /* Return the replicas of `partition` in preference order, borrowed from the table. */
-const uint16_t *place_owners(const struct place *place, uint32_t partition);
+const uint16_t *place_replicas(const struct place *place, uint32_t partition);
 /* Return the fallbacks of `partition` for hinted handoff (Dynamo, section 4.6), borrowed from the
  * table, and set *count to min(8, members - replicas). Fallbacks are the next non-replica members
  * clockwise. Members of racks that hold no replica and no earlier fallback come first. */

@@ -143,9 +143,9 @@ void plan_keep(struct plan *plan, const struct place *current)
         of[c] = found != NULL ? (uint16_t)(found - plan->members) : PLAN_VACANT;
     }
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
-        const uint16_t *replicas = place_owners(current, p);
+        const uint16_t *replicas = place_replicas(current, p);
         unsigned kept = 0;
-        for (unsigned i = 0; i < place_owners_count(current); i++) {
+        for (unsigned i = 0; i < place_replicas_count(current); i++) {
             unsigned m = of[replicas[i]];
             if (m == PLAN_VACANT) {
                 continue;

@@ -18,27 +18,27 @@ enum {
         3000, /* So long at least: a store that merges its files takes space and gives it back. */
 };
 
-enum room room_of(enum room before, uint64_t free_bytes, uint64_t reserve)
+enum disk_space room_of(enum disk_space before, uint64_t free_bytes, uint64_t reserve)
 {
     uint64_t more = reserve + reserve / 8;
 
-    if (free_bytes < reserve / 4 || (before == ROOM_NONE && free_bytes < more / 4)) {
-        return reserve == 0 ? ROOM_ENOUGH : ROOM_NONE;
+    if (free_bytes < reserve / 4 || (before == DISK_SPACE_FULL && free_bytes < more / 4)) {
+        return reserve == 0 ? DISK_SPACE_OK : DISK_SPACE_FULL;
     }
-    if (free_bytes < reserve || (before != ROOM_ENOUGH && free_bytes < more)) {
-        return ROOM_SHORT;
+    if (free_bytes < reserve || (before != DISK_SPACE_OK && free_bytes < more)) {
+        return DISK_SPACE_LOW;
     }
-    return ROOM_ENOUGH;
+    return DISK_SPACE_OK;
 }
 
-static void room_log(struct node *node, enum room room)
+static void room_log(struct node *node, enum disk_space room)
 {
     static const char *const WORDS[] = {
-        [ROOM_ENOUGH] = "writes are taken again",
-        [ROOM_SHORT] = "no values are written here; reads and deletes go on",
-        [ROOM_NONE] = "nothing is written here; reads go on",
+        [DISK_SPACE_OK] = "writes are taken again",
+        [DISK_SPACE_LOW] = "no values are written here; reads and deletes go on",
+        [DISK_SPACE_FULL] = "nothing is written here; reads go on",
     };
-    node_log_change(node, room == ROOM_ENOUGH ? LOG_INFO : LOG_ERROR,
+    node_log_change(node, room == DISK_SPACE_OK ? LOG_INFO : LOG_ERROR,
                     "%llu MB free%s on %s, disk-reserve is %llu MB: %s",
                     (unsigned long long)node->shell.disk_free_bytes / MEGABYTE,
                     node->shell.disk_free_bytes == 0 ? " (or no inodes)" : "",
@@ -49,27 +49,29 @@ static void room_log(struct node *node, enum room room)
 static void strain_on_stats(struct node *node)
 {
     static const char *const WORDS[] = {
-        [STRAIN_NONE] = "the store keeps up again",
-        [STRAIN_DELAYED] = "the store is behind with its compactions and slows writes down: some "
-                           "are answered -BUSY",
-        [STRAIN_STOPPED] = "the store is far behind with its compactions: writes are answered "
-                           "-BUSY until it has caught up",
+        [WRITE_STALL_NONE] = "the store keeps up again",
+        [WRITE_STALL_DELAYED] =
+            "the store is behind with its compactions and slows writes down: some "
+            "are answered -BUSY",
+        [WRITE_STALL_STOPPED] = "the store is far behind with its compactions: writes are answered "
+                                "-BUSY until it has caught up",
     };
     const struct storage_stats *storage = &node->shell.storage;
-    enum strain strain = storage->write_stopped             ? STRAIN_STOPPED
-                         : storage->write_delayed_rate != 0 ? STRAIN_DELAYED
-                                                            : STRAIN_NONE;
+    enum write_stall write_stall = storage->write_stopped             ? WRITE_STALL_STOPPED
+                                   : storage->write_delayed_rate != 0 ? WRITE_STALL_DELAYED
+                                                                      : WRITE_STALL_NONE;
 
-    if (strain != node->strain) {
-        node->strain = strain;
-        node_log(node, strain == STRAIN_NONE ? LOG_INFO : LOG_WARNING, "%s", WORDS[strain]);
+    if (write_stall != node->write_stall) {
+        node->write_stall = write_stall;
+        node_log(node, write_stall == WRITE_STALL_NONE ? LOG_INFO : LOG_WARNING, "%s",
+                 WORDS[write_stall]);
     }
-    quorum_set_strain(node->quorum, strain);
+    quorum_set_strain(node->quorum, write_stall);
 }
 
 void room_on_stats(struct node *node)
 {
-    enum room room =
+    enum disk_space room =
         room_of(node->room, node->shell.disk_free_bytes, node->options.disk_reserve_bytes);
 
     strain_on_stats(node);
@@ -93,16 +95,16 @@ void room_on_stats(struct node *node)
 void room_on_flags(struct node *node, uint16_t member, uint16_t flags)
 {
     static const char *const WORDS[] = {
-        [ROOM_ENOUGH] = "has room on its disk again",
-        [ROOM_SHORT] = "takes no writes: its disk is nearly full",
-        [ROOM_NONE] = "takes no writes and no deletes: its disk is full but for a rest",
+        [DISK_SPACE_OK] = "has room on its disk again",
+        [DISK_SPACE_LOW] = "takes no writes: its disk is nearly full",
+        [DISK_SPACE_FULL] = "takes no writes and no deletes: its disk is full but for a rest",
     };
-    enum room room = (enum room)MIN(flags >> ROOM_SHIFT, (int)ROOM_NONE);
+    enum disk_space room = (enum disk_space)MIN(flags >> ROOM_SHIFT, (int)DISK_SPACE_FULL);
 
     if (room != node->members[member].room) {
         node->members[member].room = room;
         node->view_dirty = node->topology.look = true; /* Partitions may go back from it. */
-        node_log_change(node, room == ROOM_ENOUGH ? LOG_INFO : LOG_WARNING, "%s %s",
+        node_log_change(node, room == DISK_SPACE_OK ? LOG_INFO : LOG_WARNING, "%s %s",
                         node->members[member].ring.name, WORDS[room]);
     }
     quorum_set_room(node->quorum, member, room);

@@ -310,7 +310,7 @@ static bool propose_next(struct node *node, const struct change_request *wish)
         live[i] = i == node->self || (member->live && member->phase == PHASE_SERVING);
         epochs[i] = quorum_epoch_of(node->quorum, i);
         dead[i] = is_dead(node, i);
-        full[i] = (i == node->self ? node->room : member->room) == ROOM_NONE;
+        full[i] = (i == node->self ? node->room : member->room) == DISK_SPACE_FULL;
     }
     struct generation_facts renewal;
     retire_facts(node, &renewal);

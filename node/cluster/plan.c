@@ -71,8 +71,8 @@ static void look_ahead(const struct configuration *now, const struct change_requ
         for (unsigned i = 0; i < set->count; i++) {
             outlook->owned[set->members[i]]++;
         }
-        for (unsigned i = 0; i < place_owners_count(&outlook->target); i++) {
-            outlook->wanted[place_owners(&outlook->target, p)[i]]++;
+        for (unsigned i = 0; i < place_replicas_count(&outlook->target); i++) {
+            outlook->wanted[place_replicas(&outlook->target, p)[i]]++;
         }
     }
     fair_shares(now, outlook->fair_now);
@@ -119,9 +119,9 @@ static uint32_t crowded(const struct outlook *outlook)
     uint32_t count = 0;
 
     for (uint32_t p = 0; p < outlook->then.partitions_count; p++) {
-        const uint16_t *owners = place_owners(&outlook->target, p);
+        const uint16_t *owners = place_replicas(&outlook->target, p);
         bool same = false;
-        for (unsigned i = 1; i < place_owners_count(&outlook->target); i++) {
+        for (unsigned i = 1; i < place_replicas_count(&outlook->target); i++) {
             for (unsigned j = 0; j < i; j++) {
                 same = same ||
                        rack_of(&outlook->then, owners[i]) == rack_of(&outlook->then, owners[j]);

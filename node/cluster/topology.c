@@ -116,8 +116,8 @@ void topology_from_options(struct node *node)
     for (uint32_t p = 0; p < options->partitions; p++) {
         struct configured_set *set = &first->partitions[p].new;
         first->partitions[p].epoch = 1;
-        set->count = (uint8_t)place_owners_count(&node->place);
-        memcpy(set->members, place_owners(&node->place, p), set->count * sizeof(uint16_t));
+        set->count = (uint8_t)place_replicas_count(&node->place);
+        memcpy(set->members, place_replicas(&node->place, p), set->count * sizeof(uint16_t));
     }
     configuration_set_baseline(first);
     buf_init(&topology->encoded, SIZE_MAX);
@@ -162,7 +162,7 @@ void topology_complete(struct node *node)
 /* -- Owners. */
 
 static void set_of(const struct configuration *known, const struct configured_set *from,
-                   struct owner_set *to)
+                   struct replica_set *to)
 {
     to->count = from->count;
     memcpy(to->members, from->members, sizeof(to->members));
@@ -171,7 +171,7 @@ static void set_of(const struct configuration *known, const struct configured_se
     }
 }
 
-static bool rack_is_used(const struct configuration *known, const struct owners *owners,
+static bool rack_is_used(const struct configuration *known, const struct replica_sets *owners,
                          uint16_t member)
 {
     for (unsigned i = 0; i < owners->new.count; i++) {
@@ -184,12 +184,13 @@ static bool rack_is_used(const struct configuration *known, const struct owners 
 }
 
 /* Who is no owner stands in, those of other racks first; beginning elsewhere for each partition. */
-static void set_fallbacks(const struct configuration *known, uint32_t p, struct owners *owners)
+static void set_fallbacks(const struct configuration *known, uint32_t p,
+                          struct replica_sets *owners)
 {
     for (unsigned round = 0; round < 2; round++) {
         for (unsigned i = 0; i < known->members_count; i++) {
             uint16_t member = (uint16_t)((p + i) % known->members_count);
-            if (owners->fallbacks_count < OWNERS_FALLBACKS_MAX &&
+            if (owners->fallbacks_count < REPLICAS_FALLBACKS_MAX &&
                 known->members[member].status == MEMBER_ACTIVE &&
                 !configured_partition_has(&known->partitions[p], member) &&
                 rack_is_used(known, owners, member) == (round == 1)) {
@@ -221,11 +222,13 @@ static uint8_t lost_of(const struct configuration *known, const struct configure
     return lost;
 }
 
-static void owners_as_known(const struct configuration *known, uint32_t p, struct owners *owners)
+static void owners_as_known(const struct configuration *known, uint32_t p,
+                            struct replica_sets *owners)
 {
     const struct configured_partition *partition = &known->partitions[p];
 
-    *owners = (struct owners){.epoch = partition->epoch, .leaving_count = partition->leaving_count};
+    *owners =
+        (struct replica_sets){.epoch = partition->epoch, .leaving_count = partition->leaving_count};
     set_of(known, &partition->old, &owners->old);
     set_of(known, &partition->new, &owners->new);
     memcpy(owners->leaving, partition->leaving, sizeof(owners->leaving));
@@ -236,7 +239,7 @@ static void owners_as_known(const struct configuration *known, uint32_t p, struc
 void topology_begin(struct node *node)
 {
     const struct configuration *known = &node->topology.known;
-    struct owners owners;
+    struct replica_sets owners;
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         if (known->partitions[p].epoch == 1) {
@@ -250,7 +253,7 @@ void topology_begin(struct node *node)
 void topology_obey(struct node *node)
 {
     const struct configuration *known = &node->topology.known;
-    struct owners owners;
+    struct replica_sets owners;
 
     node->options.n = known->n;
     node->options.r = known->r;

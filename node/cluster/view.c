@@ -117,7 +117,7 @@ static const char *amnesiac_words(struct node *node)
     struct quorum_stats stats;
 
     quorum_stats(node->quorum, &stats);
-    uint64_t left = stats.syncing[SYNC_AMNESIAC];
+    uint64_t left = stats.syncing[SYNC_DATA_LOSS];
     uint64_t all = left + stats.syncing[SYNC_TRUNCATED] + stats.syncing[SYNC_NONE];
     if (node->memory.lost) {
         return arena_printf(&node->step, "amnesiac: %s; see `ringfort help recover`",
@@ -183,10 +183,10 @@ static void count_reachable(struct node *node)
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     node->view_map = mem_resize(node->view_map, node->options.partitions + 1);
     for (uint32_t p = 0; p < node->options.partitions; p++) {
-        const struct owners *owners = quorum_owners(node->quorum, (uint16_t)p);
+        const struct replica_sets *owners = quorum_owners(node->quorum, (uint16_t)p);
         bool reachable = quorum_partition_reachable(node->quorum, (uint16_t)p);
         bool moves = owners->old.count > 0 || owners->leaving_count > 0;
-        if (owner_set_index(&owners->new, node->self) >= 0) {
+        if (replica_set_index(&owners->new, node->self) >= 0) {
             view->partitions_count++;
             view->partitions_reachable += reachable;
         }

@@ -150,9 +150,9 @@ static bool check_session(struct invocation *in)
     return true;
 }
 
-static bool has_space(enum room space, bool is_delete)
+static bool has_space(enum disk_space space, bool is_delete)
 {
-    return space == ROOM_ENOUGH || (space == ROOM_SHORT && is_delete);
+    return space == DISK_SPACE_OK || (space == DISK_SPACE_LOW && is_delete);
 }
 
 /* Return true if another member could coordinate the write. The coordinator checks for each key
@@ -175,7 +175,7 @@ static bool check_disk_space(struct invocation *in, const struct view *view)
     bool is_delete = has_trait(in, COMMAND_DELETE);
     bool discarded = large_argument_was_discarded(in->session);
 
-    if (view->room == ROOM_ENOUGH && discarded) {
+    if (view->room == DISK_SPACE_OK && discarded) {
         reply_error(&in->reply, "MISCONF free disk space fell below disk-reserve while this value "
                                 "was being received; nothing was applied");
         return false;

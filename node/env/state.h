@@ -236,7 +236,7 @@ struct node_member {
     char cluster_ip[48];           /* Where advertise[1] names a host; "" while unknown. */
     struct connection *connection; /* Established, or NULL. */
     bool live, dialing;
-    enum room room;           /* As it last said; */
+    enum disk_space room;     /* As it last said; */
     uint64_t share_room;      /* the same: how many bytes of partitions find room on its disk. 0
                                  until it says so; */
     uint64_t share_held;      /* and how many it holds. */
@@ -333,11 +333,11 @@ struct node {
     bool knocked;          /* While we waited for those who may know us. */
 
     struct shell_stats shell;
-    uint64_t (*clock_ns)(void); /* See node_set_clock. */
-    enum room room;             /* On our own disk. */
-    uint64_t room_ns;           /* When it last became less. */
-    enum share_fit fit;         /* What the log says of it. */
-    enum strain strain;         /* Of our own store. */
+    uint64_t (*clock_ns)(void);   /* See node_set_clock. */
+    enum disk_space room;         /* On our own disk. */
+    uint64_t room_ns;             /* When it last became less. */
+    enum share_fit fit;           /* What the log says of it. */
+    enum write_stall write_stall; /* Of our own store. */
     struct view view;
     bool view_dirty;
     bool was_reachable; /* Some partition of ours, since the start. */
@@ -380,7 +380,7 @@ void node_init_quorum(struct node *node);
 
 /* -- node/cluster/disk_space.c */
 /* What there is room for with so much free, given what there was before. Pure. */
-enum room room_of(enum room before, uint64_t free_bytes, uint64_t reserve);
+enum disk_space room_of(enum disk_space before, uint64_t free_bytes, uint64_t reserve);
 void room_on_stats(struct node *node);
 /* What a member says of its disk. */
 void room_on_flags(struct node *node, uint16_t member, uint16_t flags);
@@ -520,7 +520,7 @@ enum {
     SAYS_AMNESIAC = 0x100,
     SAYS_STOPPING = 0x200,
     SAYS_LATE = 0x400, /* It has much to do beside its transfers. */
-    ROOM_SHIFT = 12,   /* From this bit on: enum room. */
+    ROOM_SHIFT = 12,   /* From this bit on: enum disk_space. */
 };
 void peers_on_open(struct node *node, const struct event_peer_open *event);
 void peers_on_failed(struct node *node, const struct event_peer_failed *event);

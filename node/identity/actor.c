@@ -109,7 +109,7 @@ void start_identify(struct node *node)
     meta_put(node, BYTES_LITERAL("name"), node->options.node_name, strlen(node->options.node_name));
     meta_put_u64(node, BYTES_LITERAL("boot"), node->boot);
     quorum_put_meta(node->quorum, BYTES_LITERAL("clean"), NULL);
-    quorum_put_meta(node->quorum, BYTES_LITERAL(QUORUM_FOLDING_RECORD), NULL);
+    quorum_put_meta(node->quorum, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
     form_save_key(node);
     if (node->topology.stored == 0) {
         topology_store(node);

@@ -81,13 +81,13 @@ static void put_syncing(struct clients *clients, struct buf *out)
 
     clients->io.quorum_stats(clients->io.context, &s);
     uint64_t syncing =
-        s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED];
+        s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_DATA_LOSS] + s.syncing[SYNC_CORRUPT];
     if (syncing > 0) {
         buf_printf(
             out,
             "syncing:%llu partitions on this node are catching up (%llu after data loss) and "
             "do not count toward quorums; %llu keys received",
-            (ull)syncing, (ull)s.syncing[SYNC_AMNESIAC], (ull)s.sync_keys);
+            (ull)syncing, (ull)s.syncing[SYNC_DATA_LOSS], (ull)s.sync_keys);
         put_eta(s.sync_eta_s, out);
     }
 }
@@ -317,7 +317,7 @@ void status_put_json(struct clients *clients, struct buf *out)
         ",\"paused\":%s,\"copies_left\":%u,\"partitions_moving\":%u,"
         "\"partitions_syncing\":%llu",
         json_bool(view->agreed->paused), view->copies_left, view->moving,
-        (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_AMNESIAC] + s.syncing[SYNC_DAMAGED]));
+        (ull)(s.syncing[SYNC_TRUNCATED] + s.syncing[SYNC_DATA_LOSS] + s.syncing[SYNC_CORRUPT]));
     put_json_health(clients, view, out);
     buf_printf(out, ",\"partitions_without_quorum\":%u,\"map\":\"%s\",\"members\":[", view->lost,
                view->map);

@@ -24,12 +24,12 @@ enum {
     PATH_SIZE = OPTIONS_TEXT_MAX + 64,
     NICE = 10, /* Small requests get the CPU before this thread. */
     WRITEBACK = 1024 * 1024,
-    POOL_MAX = BLOB_OWED_MAX / BLOB_PIECE_MAX,
+    POOL_MAX = BLOB_OWED_MAX / BLOB_CHUNK_MAX,
     POOL_IDLE_S = 1,
     FILE_MODE = 0600,
 };
 
-_Static_assert((int)BLOB_FILE_KEY_SIZE == (int)BLOB_PIECE_KEY_SIZE, "the core builds the keys");
+_Static_assert((int)BLOB_FILE_KEY_SIZE == (int)BLOB_CHUNK_KEY_SIZE, "the core builds the keys");
 
 enum job_kind { JOB_WRITE, JOB_SYNC, JOB_REMOVE };
 
@@ -495,10 +495,10 @@ static bool is_known(struct storage *storage, const uint8_t *id)
 /* Return the file size of a complete value. */
 static off_t size_of(const struct blob_ref *ref)
 {
-    uint32_t last = (uint32_t)((ref->size - 1) / ref->piece_size);
+    uint32_t last = (uint32_t)((ref->size - 1) / ref->chunk_size);
 
-    return (off_t)last * BLOB_FILE_STRIDE + BLOB_FILE_STRIDE - (off_t)BLOB_PIECE_MAX +
-           (off_t)blob_piece_size(ref, last);
+    return (off_t)last * BLOB_FILE_STRIDE + BLOB_FILE_STRIDE - (off_t)BLOB_CHUNK_MAX +
+           (off_t)blob_chunk_size(ref, last);
 }
 
 /* Return whether the store records the value as complete but its file is short or missing. */

@@ -30,7 +30,7 @@ enum {
     BLOB_FILE_NAME_SIZE = 2 * BLOB_ID_SIZE + 1,
     BLOB_FILE_KEY_SIZE = BLOB_ID_SIZE + 4, /* The value id and the chunk index. */
     BLOB_FILES_OPEN_MAX = 64,
-    BLOB_FILE_STRIDE = 8 + BLOB_PIECE_MAX, /* A checksum precedes each chunk. */
+    BLOB_FILE_STRIDE = 8 + BLOB_CHUNK_MAX, /* A checksum precedes each chunk. */
 };
 
 /* A file that the thread has open. */

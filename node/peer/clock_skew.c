@@ -130,9 +130,9 @@ int64_t wall_now_ms(struct node *node, const struct event *event)
 
 void wall_on_message(struct node *node, const struct message *message)
 {
-    if (message->type == MESSAGE_ASK || message->type == MESSAGE_ANSWER) {
+    if (message->type == MESSAGE_READ || message->type == MESSAGE_READ_RESPONSE) {
         uint64_t wall_ms =
-            message->type == MESSAGE_ASK ? message->read.wall_ms : message->read_response.wall_ms;
+            message->type == MESSAGE_READ ? message->read.wall_ms : message->read_response.wall_ms;
         hear(node, (int64_t)MIN(wall_ms, (uint64_t)INT64_MAX / 4), 0);
     }
 }

@@ -79,11 +79,11 @@ void peers_send(void *context, uint16_t member, const struct message *message)
     ASSERT(member != node->self);
     struct connection *connection = node->members[member].connection;
     if (connection == NULL || connection->blocked) {
-        node->deltas_dropped += message->type == MESSAGE_DELTA;
+        node->deltas_dropped += message->type == MESSAGE_WRITE;
         return;
     }
     size_t before = connection->out.size;
-    if (message->type == MESSAGE_DELTA) {
+    if (message->type == MESSAGE_WRITE) {
         put_delta(node, connection, message);
     } else {
         wire_put_message(&connection->out, message);
@@ -149,10 +149,10 @@ static enum reach reach_of(const struct node *node, const struct node_member *me
 
     if (connection == NULL || member->phase < PHASE_STORED ||
         node->now.ns < member->refuses_until_ns) {
-        return node->now.ns < member->expected_until_ns ? REACH_SILENT : REACH_GONE;
+        return node->now.ns < member->expected_until_ns ? REACH_SUSPECT : REACH_DOWN;
     }
     uint64_t silence_ns = node->now.ns - connection->heard_ns;
-    return !connection->blocked && silence_ns < alive_ns ? REACH_LIVE : REACH_SILENT;
+    return !connection->blocked && silence_ns < alive_ns ? REACH_LIVE : REACH_SUSPECT;
 }
 
 void peers_set_live(struct node *node, uint16_t index)

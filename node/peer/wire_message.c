@@ -57,18 +57,18 @@ enum { FIELDS_MAX = 6 };
 
 /* The fields of each message type, in ascending order. */
 static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
-    [MESSAGE_ASK] = {VALUE(FIELD_KEY, key),
+    [MESSAGE_READ] = {VALUE(FIELD_KEY, key),
                      ARRAY(FIELD_DOTS, read.dots),
                      VALUE(FIELD_PAYLOADS, read.want_payloads),
                      VALUE(FIELD_COMPLETE, read.want_clock),
                      VALUE(FIELD_POSITION, read.wall_ms)},
-    [MESSAGE_ANSWER] = {VALUE(FIELD_STATUSES, read_response.statuses),
+    [MESSAGE_READ_RESPONSE] = {VALUE(FIELD_STATUSES, read_response.statuses),
                         ARRAY(FIELD_VERSIONS, read_response.versions),
                         VALUE(FIELD_CLOCKS, read_response.clock),
                         VALUE(FIELD_COMPLETE, read_response.nothing_to_flush),
                         VALUE(FIELD_TRUNCATED, read_response.may_lack),
                         VALUE(FIELD_POSITION, read_response.wall_ms)},
-    [MESSAGE_DELTA] = {VALUE(FIELD_KEY, key),
+    [MESSAGE_WRITE] = {VALUE(FIELD_KEY, key),
                        ARRAY(FIELD_DOTS, write.replaced),
                        ARRAY(FIELD_VERSIONS, write.versions),
                        VALUE(FIELD_COMPLETE, write.beside_lasting),
@@ -80,11 +80,11 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                         VALUE(FIELD_COMPLETE, repair.loss_detected)},
     [MESSAGE_ACKS] = {VALUE(FIELD_ACKS, acks.ids)},
     [MESSAGE_REFUSE] = {VALUE(FIELD_REASON, refusal.reason)},
-    [MESSAGE_CLOCKS] = {ARRAY(FIELD_CLOCKS, report.clocks),
+    [MESSAGE_REPORT] = {ARRAY(FIELD_CLOCKS, report.clocks),
                         VALUE(FIELD_PARTITIONS, report.syncing),
                         VALUE(FIELD_DIGESTS, report.digests)},
-    [MESSAGE_MISSING] = {VALUE(FIELD_CLOCKS, pull.clock)},
-    [MESSAGE_STATE] = {VALUE(FIELD_PAYLOADS, pull_response.may_lack),
+    [MESSAGE_PULL] = {VALUE(FIELD_CLOCKS, pull.clock)},
+    [MESSAGE_PULL_RESPONSE] = {VALUE(FIELD_PAYLOADS, pull_response.may_lack),
                        VALUE(FIELD_CLOCKS, pull_response.clock),
                        ARRAY(FIELD_LOGGED, pull_response.logged),
                        ARRAY(FIELD_KEYS, pull_response.keys),
@@ -96,24 +96,24 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                          VALUE(FIELD_STAMP, forward.op.stamp)},
     [MESSAGE_RESULT] = {VALUE(FIELD_KEY, key),
                         VALUE(FIELD_RESULT, result)},
-    [MESSAGE_LIST] = {VALUE(FIELD_KEY, scan.after),
+    [MESSAGE_SCAN] = {VALUE(FIELD_KEY, scan.after),
                       VALUE(FIELD_POSITION, scan.position),
                       VALUE(FIELD_POSITION_END, scan.position_end),
                       VALUE(FIELD_COUNT_MAX, scan.count_max),
                       VALUE(FIELD_DATABASE, scan.database)},
-    [MESSAGE_LISTED] = {VALUE(FIELD_KEY, scan_page.last),
+    [MESSAGE_SCAN_PAGE] = {VALUE(FIELD_KEY, scan_page.last),
                         VALUE(FIELD_REASON, scan_page.reason),
                         VALUE(FIELD_POSITION_END, scan_page.position_end),
                         ARRAY(FIELD_LISTED, scan_page.listed)},
     [MESSAGE_COUNT] = {VALUE(FIELD_PARTITIONS, count.partitions)},
-    [MESSAGE_COUNTED] = {VALUE(FIELD_REASON, count_response.reason),
+    [MESSAGE_COUNT_RESPONSE] = {VALUE(FIELD_REASON, count_response.reason),
                          VALUE(FIELD_COUNTS, count_response.counts)},
-    [MESSAGE_EPOCHS] = {VALUE(FIELD_EPOCHS, store_epochs.entries)},
-    [MESSAGE_SYNC_ASK] = {VALUE(FIELD_KEY, chunk_request.after),
+    [MESSAGE_STORE_EPOCHS] = {VALUE(FIELD_EPOCHS, store_epochs.entries)},
+    [MESSAGE_CHUNK_REQUEST] = {VALUE(FIELD_KEY, chunk_request.after),
                           VALUE(FIELD_COMPLETE, chunk_request.drained),
                           VALUE(FIELD_TRUNCATED, chunk_request.rebuilding),
                           VALUE(FIELD_STORE_EPOCH, chunk_request.store_epoch)},
-    [MESSAGE_SYNC_CHUNK] = {VALUE(FIELD_KEY, chunk.last),
+    [MESSAGE_CHUNK] = {VALUE(FIELD_KEY, chunk.last),
                             VALUE(FIELD_CLOCKS, chunk.clock),
                             ARRAY(FIELD_KEYS, chunk.keys),
                             VALUE(FIELD_COMPLETE, chunk.complete)},
@@ -125,21 +125,21 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
     [MESSAGE_SCRUB] = {VALUE(FIELD_COMPLETE, scrub.wants_rebuild),
                        VALUE(FIELD_TRUNCATED, scrub.no_majority),
                        VALUE(FIELD_POSITION_END, scrub.wall_ms)},
-    [MESSAGE_SCRUBBED] = {VALUE(FIELD_REASON, scrub_response.reason),
+    [MESSAGE_SCRUB_RESPONSE] = {VALUE(FIELD_REASON, scrub_response.reason),
                           VALUE(FIELD_CLOCKS, scrub_response.clock),
                           VALUE(FIELD_POSITION, scrub_response.digest),
                           VALUE(FIELD_POSITION_END, scrub_response.wall_ms),
                           VALUE(FIELD_COUNTS, scrub_response.checksums)},
-    [MESSAGE_BLOB_ASK] = {VALUE(FIELD_REASON, blob_request.reason),
+    [MESSAGE_BLOB_REQUEST] = {VALUE(FIELD_REASON, blob_request.reason),
                           VALUE(FIELD_POSITION, blob_request.index),
                           VALUE(FIELD_BLOB, blob_request.ref)},
-    [MESSAGE_BLOB] = {VALUE(FIELD_POSITION, blob_chunk.index),
+    [MESSAGE_BLOB_CHUNK] = {VALUE(FIELD_POSITION, blob_chunk.index),
                       VALUE(FIELD_BLOB, blob_chunk.ref),
                       VALUE(FIELD_PIECE, blob_chunk.stored)},
     [MESSAGE_BLOB_OFFER] = {VALUE(FIELD_BLOB, blob_offer.ref)},
-    [MESSAGE_BLOB_HAVE] = {VALUE(FIELD_REASON, blob_offer_response.reason),
+    [MESSAGE_BLOB_OFFER_RESPONSE] = {VALUE(FIELD_REASON, blob_offer_response.reason),
                            VALUE(FIELD_BLOB, blob_offer_response.ref)},
-    [MESSAGE_STAMPED] = {VALUE(FIELD_REASON, timestamp_response.reason),
+    [MESSAGE_TIMESTAMP_RESPONSE] = {VALUE(FIELD_REASON, timestamp_response.reason),
                          VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
 };
 /* clang-format on */
@@ -154,7 +154,7 @@ static void put_clocks(struct buf *out, const struct message_clock *clocks, uint
     pack_array(out, count * 2);
     for (uint32_t i = 0; i < count; i++) {
         buf_clear(&encoded);
-        clock_encode(&clocks[i].clock, &encoded);
+        dotset_encode(&clocks[i].clock, &encoded);
         pack_u64(out, clocks[i].partition);
         pack_bin(out, buf_bytes(&encoded));
     }
@@ -351,19 +351,19 @@ static const struct message_clock *get_clocks(struct unpack *in, struct arena *a
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         uint64_t partition = unpack_u64(in);
         struct reader reader = reader_of(unpack_bin(in));
-        struct clock clock;
-        clock_init(&clock);
+        struct dotset clock;
+        dotset_init(&clock);
         bool bad = partition > UINT16_MAX ||
-                   clock_decode(&clock, &reader, WIRE_CLOCK_INTERVALS_MAX) != OK ||
+                   dotset_decode(&clock, &reader, WIRE_CLOCK_INTERVALS_MAX) != OK ||
                    !reader_done(&reader);
         clocks[i].partition = (uint16_t)partition;
-        clocks[i].clock = (struct clock){
+        clocks[i].clock = (struct dotset){
             .intervals =
                 arena_copy(arena, clock.intervals, clock.count * sizeof(clock.intervals[0])),
             .count = clock.count,
             .capacity = clock.count,
         };
-        clock_release(&clock);
+        dotset_release(&clock);
         in->failed = in->failed || bad;
     }
     *count_out = count;
@@ -540,7 +540,7 @@ static const struct binding *find_binding(enum message_type type, uint64_t field
 
 enum err wire_get_message(const struct frame *frame, struct arena *arena, struct message *message)
 {
-    if (frame->type < MESSAGE_ASK || frame->type >= MESSAGE_END) {
+    if (frame->type < MESSAGE_READ || frame->type >= MESSAGE_END) {
         return ERR_UNSUPPORTED;
     }
     memset(message, 0, sizeof(*message)); /* An initializer need not clear the whole union. */
@@ -561,7 +561,7 @@ enum err wire_get_message(const struct frame *frame, struct arena *arena, struct
             unpack_skip(&in); /* A newer version may have added the field. */
         }
     }
-    if (!unpack_done(&in) || !message_is_whole(message)) {
+    if (!unpack_done(&in) || !message_is_complete(message)) {
         return ERR_MALFORMED;
     }
     return OK;

@@ -36,7 +36,7 @@ struct dot wire_get_dot(struct unpack *in)
     struct dot dot = {unpack_u64(in), 0};
 
     dot.counter = unpack_u64(in);
-    in->failed = in->failed || dot.counter == 0 || dot.counter > CLOCK_COUNTER_MAX;
+    in->failed = in->failed || dot.counter == 0 || dot.counter > DOT_COUNTER_MAX;
     return dot;
 }
 
@@ -55,7 +55,7 @@ void wire_put_versions(struct buf *out, const struct version *versions, uint32_t
     pack_array(out, count);
     for (uint32_t i = 0; i < count; i++) {
         const struct version *version = &versions[i];
-        bool touched = (version->flags & VERSION_TOUCHED) != 0;
+        bool touched = (version->flags & VERSION_TTL_UPDATE) != 0;
         pack_array(out, touched ? 12 : 9);
         pack_u64(out, version->dot.actor);
         pack_u64(out, version->dot.counter);
@@ -93,16 +93,16 @@ const struct version *wire_get_versions(struct unpack *in, struct arena *arena, 
         version->payload = unpack_bin(in);
         bool fits = version->payload_absent ? version->payload.size == 0
                                             : version->payload.size == version->payload_size;
-        bool touched = (flags & VERSION_TOUCHED) != 0;
+        bool touched = (flags & VERSION_TTL_UPDATE) != 0;
         if (touched) {
             version->origin = wire_get_dot(in);
             version->touches = unpack_u64(in);
             fits = fits && version->touches > 0;
         }
-        bool known = (kind <= VERSION_SPAN || kind == VERSION_CLEAR) &&
+        bool known = (kind <= VERSION_COUNTER_TTL || kind == VERSION_RANGE_TOMBSTONE) &&
                      (flags & ~(uint64_t)VERSION_FLAGS) == 0;
         bool large = (flags & VERSION_LARGE) != 0 && kind == VERSION_STRING;
-        fits = fits && (version->payload_absent || blob_ref_fits(large, version->payload));
+        fits = fits && (version->payload_absent || blob_ref_is_valid(large, version->payload));
         in->failed = in->failed || items != (touched ? 12 : 9) || !known || !fits;
     }
     return versions;
@@ -169,8 +169,8 @@ void wire_get_op(struct unpack *in, struct arena *arena, struct op *op)
     op->large = (touch & OP_LARGE) != 0;
     op->waited_ms = (touch & OP_WAITED) != 0 ? op->timeout_ms : 0;
     op->is_float = unpack_bool(in);
-    in->failed = in->failed || !blob_ref_fits(op->large, op->value);
-    in->failed = in->failed || kind > OP_EXPLAIN || r > OWNERS_SET_MAX || w > OWNERS_SET_MAX ||
+    in->failed = in->failed || !blob_ref_is_valid(op->large, op->value);
+    in->failed = in->failed || kind > OP_EXPLAIN || r > REPLICA_SET_MAX || w > REPLICA_SET_MAX ||
                  touch > UINT8_MAX || timeout_ms > 3600 * 1000;
 }
 
@@ -192,7 +192,7 @@ void wire_put_result(struct buf *out, const struct op_result *result)
     put_context(out, result->context, result->context_count);
     pack_array(out, result->owners_count);
     for (uint32_t i = 0; i < result->owners_count; i++) {
-        const struct owner_view *owner = &result->owners[i];
+        const struct replica_view *owner = &result->owners[i];
         pack_array(out, 5);
         pack_u64(out, owner->member);
         pack_bool(out, owner->live);
@@ -209,7 +209,7 @@ void wire_put_result(struct buf *out, const struct op_result *result)
 static void get_owners(struct unpack *in, struct arena *arena, struct op_result *result)
 {
     uint32_t count = unpack_array(in);
-    struct owner_view *owners = ARENA_ARRAY(arena, struct owner_view, count);
+    struct replica_view *owners = ARENA_ARRAY(arena, struct replica_view, count);
 
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         in->failed = unpack_array(in) != 5 || in->failed;
@@ -250,6 +250,6 @@ void wire_get_result(struct unpack *in, struct arena *arena, struct op_result *r
     result->held = (fallbacks & RESULT_HELD) != 0;
     result->plain = (fallbacks & RESULT_PLAIN) != 0;
     result->valueless = (fallbacks & RESULT_VALUELESS) != 0;
-    in->failed =
-        in->failed || !blob_ref_fits(result->large, result->value) || outcome > OUTCOME_NOT_FINITE;
+    in->failed = in->failed || !blob_ref_is_valid(result->large, result->value) ||
+                 outcome > OUTCOME_NOT_FINITE;
 }

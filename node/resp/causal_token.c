@@ -246,7 +246,7 @@ static bool get_group(struct reader *in, uint64_t newest, struct seen_dot *dots,
     for (uint64_t i = 0; i < size; i++) {
         uint64_t step = reader_varint(in);
         uint64_t age = reader_varint(in);
-        if (in->failed || step == 0 || step > CLOCK_COUNTER_MAX - counter || age > newest) {
+        if (in->failed || step == 0 || step > DOT_COUNTER_MAX - counter || age > newest) {
             return false;
         }
         counter += step;

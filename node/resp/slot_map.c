@@ -9,7 +9,7 @@ static bool is_available(const struct view_member *member)
 
 static const uint16_t *replicas_of(const struct place *place, unsigned slot)
 {
-    return place_owners(place, slot_partition((uint16_t)slot, place->partitions_count));
+    return place_replicas(place, slot_partition((uint16_t)slot, place->partitions_count));
 }
 
 unsigned slot_map_primary(const struct view *view, unsigned slot)
@@ -21,7 +21,7 @@ unsigned slot_map_primary(const struct view *view, unsigned slot)
         return QUORUM_MEMBER_NONE;
     }
     const uint16_t *replicas = replicas_of(place, slot);
-    for (unsigned i = 0; i < place_owners_count(place); i++) {
+    for (unsigned i = 0; i < place_replicas_count(place); i++) {
         if (is_available(&view->members[replicas[i]])) {
             return replicas[i];
         }
@@ -33,7 +33,7 @@ unsigned slot_map_primary(const struct view *view, unsigned slot)
             return other;
         }
     }
-    for (unsigned i = 0; i < place_owners_count(place); i++) {
+    for (unsigned i = 0; i < place_replicas_count(place); i++) {
         if (view->members[replicas[i]].cluster_port != 0) {
             return replicas[i];
         }
@@ -52,7 +52,7 @@ int slot_map_unreachable_primary(const struct view *view, unsigned slot)
         return -1;
     }
     const uint16_t *replicas = replicas_of(place, slot);
-    for (unsigned i = place_owners_count(place); i-- > 0;) {
+    for (unsigned i = place_replicas_count(place); i-- > 0;) {
         const struct view_member *member = view->members + replicas[i];
         bool may_serve = !member->live && !member->ended && !member->stops && !member->rebuilding;
         if (may_serve && member->cluster_port != 0) {
@@ -73,7 +73,7 @@ unsigned slot_map_advertised(const struct view *view, unsigned slot)
 int slot_map_successor(const struct view *view, unsigned slot)
 {
     const uint16_t *replicas = replicas_of(view->place, slot);
-    unsigned replicas_count = place_owners_count(view->place);
+    unsigned replicas_count = place_replicas_count(view->place);
 
     for (unsigned i = 0; i < replicas_count + view->members_count; i++) {
         unsigned index = i < replicas_count ? replicas[i] : i - replicas_count;

@@ -243,7 +243,7 @@ void guarantees_encode(const struct guarantees *guarantees, struct causal_token_
             (struct seen_dot){{0, COUNTER_EVICTED}, guarantees->evicted_minority ? newest : 0};
     }
     if (guarantees->epoch > 0) {
-        uint64_t epoch = MIN(guarantees->epoch, CLOCK_COUNTER_MAX - COUNTER_EPOCH);
+        uint64_t epoch = MIN(guarantees->epoch, DOT_COUNTER_MAX - COUNTER_EPOCH);
         dots[count++] = (struct seen_dot){{0, COUNTER_EPOCH + epoch}, newest};
     }
     for (uint32_t i = 0; i < guarantees->count; i++) {

@@ -48,7 +48,7 @@ static struct observation observation_of(const struct call *call, const struct g
     const struct op *op = &guarded->op;
     const struct view *view = clients_view(call->clients);
     bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
-    bool only_reads = reads || (op->kind == OP_TOUCH && result->removed == 0);
+    bool only_reads = reads || (op->kind == OP_EXPIRE && result->removed == 0);
     bool absent = only_reads ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;
     bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
     bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
@@ -97,7 +97,7 @@ struct guarded_op *guarantees_op_begin(const struct call *call, struct op *op)
     memcpy(guarded->key, op->key.data, op->key.size);
     guarded->op.key = (struct bytes){guarded->key, op->key.size};
 
-    bool modifies = op->kind == OP_TOUCH || op->kind == OP_INCREMENT ||
+    bool modifies = op->kind == OP_EXPIRE || op->kind == OP_INCREMENT ||
                     (op->kind == OP_SET && (op->want_old || op->keep_expiry));
     unsigned replicas = modifies ? replicas_to_query(call, op) : 0;
     if (replicas > op->r || (replicas > 0 && op->one_round)) {
@@ -124,7 +124,7 @@ bool guarantees_op_accept(const struct guarded_op *guarded, const struct call *c
         widen_read(call, retry, action);
         return false;
     }
-    if (key_is_clear(op->key)) {
+    if (key_is_range_tombstone(op->key)) {
         const struct place *place = clients_view(call->clients)->place;
         guarantees_record_range_delete(guarantees, op->key, place->partitions_count,
                                        result->timestamp);

@@ -137,7 +137,7 @@ static void publish_result(struct call *call, const struct keyspace_event *event
             publish(clients, NOTIFY_GENERIC, "del", database, key);
         }
         return;
-    case OP_TOUCH:
+    case OP_EXPIRE:
         if (result->removed > 0) {
             publish(clients, NOTIFY_GENERIC,
                     (event->touch & TOUCH_ENDS) != 0      ? "del"
@@ -154,9 +154,9 @@ static void publish_result(struct call *call, const struct keyspace_event *event
         return;
     case OP_GET:
     case OP_CAUSAL_GET:
-    case OP_REAP:
+    case OP_DELETE_EXPIRED:
     case OP_EXPLAIN:
-    case OP_SETTLE:
+    case OP_RESOLVE_ORPHANS:
         return;
     }
 }

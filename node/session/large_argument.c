@@ -37,7 +37,7 @@ uint32_t large_argument_chunk_size(const struct clients *clients, uint64_t size)
 {
     uint64_t wanted = MAX(clients->options->large_value_bytes / 4, size / 64);
 
-    return (uint32_t)MAX((uint64_t)1, MIN(wanted, (uint64_t)BLOB_PIECE_MAX));
+    return (uint32_t)MAX((uint64_t)1, MIN(wanted, (uint64_t)BLOB_CHUNK_MAX));
 }
 
 /* ---- Receiving ---- */
@@ -62,7 +62,7 @@ struct bytes large_argument_take(struct session *session, struct bytes bytes)
     struct large_argument *argument = session->large_argument;
 
     while (argument != NULL && argument->remaining_bytes > 0 && bytes.size > 0) {
-        size_t space = argument->ref.piece_size - argument->chunk.size;
+        size_t space = argument->ref.chunk_size - argument->chunk.size;
         size_t size = (size_t)MIN(argument->remaining_bytes, (uint64_t)MIN(space, bytes.size));
         buf_put(&argument->chunk, bytes.data, size);
         bytes = (struct bytes){bytes.data + size, bytes.size - size};
@@ -138,10 +138,10 @@ void large_argument_try_begin(struct session *session)
     }
     uint32_t index = args->count;
     struct bytes key = key_encode(&clients->arena, session->database, args->items[1]);
-    struct blob_ref ref = {.size = size, .piece_size = large_argument_chunk_size(clients, size)};
+    struct blob_ref ref = {.size = size, .chunk_size = large_argument_chunk_size(clients, size)};
     bool allowed =
         acl_check(session->user, command, args->items, args->count, &denied_index) == ACL_ALLOWED;
-    if (allowed && !quorum_blob_new(quorum, clients->now, size, ref.piece_size, key, &ref)) {
+    if (allowed && !quorum_blob_new(quorum, clients->now, size, ref.chunk_size, key, &ref)) {
         return; /* The request is buffered instead, and gets its error when it is complete. */
     }
     struct large_argument *argument = mem_alloc(sizeof(*argument));
@@ -152,7 +152,7 @@ void large_argument_try_begin(struct session *session)
         .index = index,
         .discarded = !allowed,
     };
-    buf_init(&argument->chunk, ref.piece_size);
+    buf_init(&argument->chunk, ref.chunk_size);
     list_push_back(&clients->large_arguments->list, &argument->link);
     session->large_argument = argument;
     substitute_reference(session);

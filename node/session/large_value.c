@@ -192,13 +192,13 @@ static void store_chunks(struct clients *clients, struct large_value *value)
     uint64_t end = 0;
 
     if (!quorum_blob_has_room(clients_quorum(clients))) {
-        fail_write(value_detach(value), value->part, &value->op, OUTCOME_NO_ROOM);
+        fail_write(value_detach(value), value->part, &value->op, OUTCOME_DISK_FULL);
         value_free(clients, value);
         return;
     }
     while (end < value->ref.size && value->next_chunk_ns <= clients->now.ns) {
-        uint64_t begin = (uint64_t)value->next_chunk++ * value->ref.piece_size;
-        end = MIN(begin + value->ref.piece_size, value->ref.size);
+        uint64_t begin = (uint64_t)value->next_chunk++ * value->ref.chunk_size;
+        end = MIN(begin + value->ref.chunk_size, value->ref.size);
         struct bytes chunk = {value->op.value.data + begin, (size_t)(end - begin)};
         value->next_chunk_ns =
             quorum_blob_put(clients_quorum(clients), clients->now, &value->ref, chunk);
@@ -236,7 +236,7 @@ bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
         bool is_full = fits && !quorum_blob_has_room(quorum); /* Otherwise the store is busy. */
         (void)value_detach(value);
         value_free(clients, value);
-        fail_write(call, part, op, is_full ? OUTCOME_NO_ROOM : OUTCOME_BUSY);
+        fail_write(call, part, op, is_full ? OUTCOME_DISK_FULL : OUTCOME_BUSY);
         return true;
     }
     copy_op(value, op);
@@ -270,7 +270,7 @@ static void stream_chunk(struct clients *clients, struct large_value *value, str
     }
     buf_put_bytes(reply.buf, chunk);
     value->next_chunk++;
-    if ((uint64_t)value->next_chunk * value->ref.piece_size >= value->ref.size) {
+    if ((uint64_t)value->next_chunk * value->ref.chunk_size >= value->ref.size) {
         buf_put_bytes(reply.buf, BYTES_LITERAL("\r\n"));
         end_stream(clients, value, NULL);
     }
@@ -301,7 +301,7 @@ static void select_chunks(struct large_value *value)
     value->end = value->ref.size;
     if (call->value_use == VALUE_RANGE) {
         bool is_nonempty = invocation_clamp_range(&first, &last, (int64_t)value->ref.size);
-        value->next_chunk = is_nonempty ? (uint32_t)((uint64_t)first / value->ref.piece_size) : 0;
+        value->next_chunk = is_nonempty ? (uint32_t)((uint64_t)first / value->ref.chunk_size) : 0;
         value->end = is_nonempty ? (uint64_t)last + 1 : 1;
     }
 }
@@ -454,7 +454,7 @@ void large_value_on_chunk(struct clients *clients, uint64_t token, enum err err,
     } else if (value->state == LARGE_STREAMING) {
         stream_chunk(clients, value, chunk);
     } else {
-        uint64_t begin = (uint64_t)value->next_chunk++ * value->ref.piece_size;
+        uint64_t begin = (uint64_t)value->next_chunk++ * value->ref.chunk_size;
         ASSERT(begin + chunk.size <= value->ref.size);
         memcpy(value->data + begin, chunk.data, chunk.size);
         if (begin + chunk.size >= value->end && !assemble_next(value)) {

@@ -16,7 +16,7 @@ void large_value_init(struct clients *clients);
 void large_value_release(struct clients *clients);
 
 /* Return false unless `op` writes a large value. Otherwise copy `op`, submit it once the chunks are
- * replicated, and return true. On failure call->on_op gets OUTCOME_BUSY or OUTCOME_NO_ROOM. */
+ * replicated, and return true. On failure call->on_op gets OUTCOME_BUSY or OUTCOME_DISK_FULL. */
 bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op);
 /* Return false unless `result` refers to chunks that the call needs (call->value_use). Otherwise
  * read the chunks and return true. A streamed value finishes the call. In all other cases

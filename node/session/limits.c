@@ -81,7 +81,7 @@ size_t limits_session_memory(const struct session *session)
            session->calls.count * sizeof(struct call) + large_value_session_memory(session) +
            transaction_memory(session->transaction) + (size_t)session->subscriptions.bytes +
            (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
-           (session->large_argument != NULL ? (size_t)BLOB_PIECE_MAX : 0);
+           (session->large_argument != NULL ? (size_t)BLOB_CHUNK_MAX : 0);
 }
 
 /* ---- Idle connections ---- */

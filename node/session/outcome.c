@@ -65,7 +65,7 @@ bool outcome_check(struct reply *reply, const struct op_result *result, bool is_
             reply, "TRYAGAIN unreadable: slot %u needs %u of its replicas, %u can read the key",
             result->slot, result->needed, result->got);
         return false;
-    case OUTCOME_NO_ROOM:
+    case OUTCOME_DISK_FULL:
         if (result->needed == 0) {
             reply_error(reply, "MISCONF writes are refused: less than disk-reserve is free on this "
                                "node; nothing was applied");

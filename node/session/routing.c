@@ -94,9 +94,9 @@ static bool may_be_primary(const struct routing *routing, const struct view *vie
     if (routing->primaries[partition] == member) {
         return true;
     }
-    const uint16_t *replicas = place_owners(view->place, partition);
+    const uint16_t *replicas = place_replicas(view->place, partition);
     bool is_replica = false;
-    for (unsigned i = 0; i < place_owners_count(view->place); i++) {
+    for (unsigned i = 0; i < place_replicas_count(view->place); i++) {
         is_replica = is_replica || replicas[i] == member;
     }
     return is_replica && went_down(routing, view, member);

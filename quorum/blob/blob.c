@@ -47,7 +47,7 @@ struct blob *blob_find(const struct blobs *blobs, const struct blob_ref *ref)
 {
     struct blob *blob = map_get(&blobs->all, map_key(ref));
     bool same = blob != NULL && memcmp(blob->ref.id, ref->id, BLOB_ID_SIZE) == 0 &&
-                blob->ref.size == ref->size && blob->ref.piece_size == ref->piece_size;
+                blob->ref.size == ref->size && blob->ref.chunk_size == ref->chunk_size;
 
     return same ? blob : NULL;
 }
@@ -70,7 +70,7 @@ static struct blob *blob_new(struct blobs *blobs, const struct blob_ref *ref, ui
 
     blob->ref = *ref;
     blob->partition = partition;
-    blob->pieces = (uint32_t)((ref->size - 1) / ref->piece_size) + 1;
+    blob->pieces = (uint32_t)((ref->size - 1) / ref->chunk_size) + 1;
     blob->sender = QUORUM_MEMBER_NONE;
     list_init(&blob->busy_link);
     (void)map_set(&blobs->all, map_key(ref), blob);
@@ -103,19 +103,19 @@ void blob_wake(struct blobs *blobs, struct blob *blob, uint64_t at_ns)
 /* -- Pieces. */
 
 static struct bytes piece_key(const struct blob_ref *ref, uint32_t index,
-                              uint8_t key[BLOB_PIECE_KEY_SIZE])
+                              uint8_t key[BLOB_CHUNK_KEY_SIZE])
 {
     memcpy(key, ref->id, BLOB_ID_SIZE);
     be32_set(key + BLOB_ID_SIZE, index);
-    return (struct bytes){key, BLOB_PIECE_KEY_SIZE};
+    return (struct bytes){key, BLOB_CHUNK_KEY_SIZE};
 }
 
 bool blob_piece_check(const struct blob_ref *ref, uint32_t index, struct bytes stored,
                       struct bytes *piece)
 {
-    uint8_t key[BLOB_PIECE_KEY_SIZE];
+    uint8_t key[BLOB_CHUNK_KEY_SIZE];
 
-    if (stored.size != CHECKSUM_SIZE + (size_t)blob_piece_size(ref, index)) {
+    if (stored.size != CHECKSUM_SIZE + (size_t)blob_chunk_size(ref, index)) {
         return false;
     }
     *piece = (struct bytes){stored.data + CHECKSUM_SIZE, stored.size - CHECKSUM_SIZE};
@@ -129,10 +129,10 @@ static void put_stored(struct blobs *blobs, const struct blob *blob, uint32_t in
     const struct quorum_io *io = &blobs->env->options.io;
     struct bytes checksum = {stored.data, CHECKSUM_SIZE};
     struct bytes piece = {stored.data + CHECKSUM_SIZE, stored.size - CHECKSUM_SIZE};
-    uint8_t key[BLOB_PIECE_KEY_SIZE];
+    uint8_t key[BLOB_CHUNK_KEY_SIZE];
 
-    ASSERT(stored.size == CHECKSUM_SIZE + blob_piece_size(&blob->ref, index));
-    io->put_piece(io->context, piece_key(&blob->ref, index, key), checksum, piece);
+    ASSERT(stored.size == CHECKSUM_SIZE + blob_chunk_size(&blob->ref, index));
+    io->put_chunk(io->context, piece_key(&blob->ref, index, key), checksum, piece);
 }
 
 void blob_put_at(struct blobs *blobs, const struct blob *blob, uint32_t index, struct bytes stored)
@@ -181,7 +181,7 @@ static void note_put(struct blobs *blobs, struct blob *blob, uint32_t index)
 {
     ASSERT(index >= blob->have && index < blob->pieces);
     ASSERT(index - blob->have < 64);
-    keep_now_and_then(blobs, blob, CHECKSUM_SIZE + (size_t)blob_piece_size(&blob->ref, index));
+    keep_now_and_then(blobs, blob, CHECKSUM_SIZE + (size_t)blob_chunk_size(&blob->ref, index));
     blob->sequence = blobs->commit->sequence;
     blob->filled = MAX(blob->filled, index + 1);
     blob->ahead |= (uint64_t)1 << (index - blob->have);
@@ -222,7 +222,7 @@ static void on_kept(struct blobs *blobs, uint64_t id, const struct blob_reading 
  * when nothing is left. */
 static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
 {
-    uint8_t key[BLOB_PIECE_KEY_SIZE], name[BLOB_NAME_SIZE] = {'b'};
+    uint8_t key[BLOB_CHUNK_KEY_SIZE], name[BLOB_NAME_SIZE] = {'b'};
 
     blob->whole = false;
     for (unsigned i = 0; i < DELETED_AT_ONCE && blob->filled > 0; i++) {
@@ -276,7 +276,7 @@ void blob_read(struct blobs *blobs, const struct blob *blob, uint32_t index,
 {
     const struct quorum_io *io = &blobs->env->options.io;
     struct blob_reading *reading = mem_alloc_zero(1, sizeof(*reading));
-    uint8_t key[BLOB_PIECE_KEY_SIZE];
+    uint8_t key[BLOB_CHUNK_KEY_SIZE];
     uint64_t id = BLOB_READ_ID | ++blobs->read_next;
 
     *reading = (struct blob_reading){.ref = blob->ref, .index = index, .reader = *reader};
@@ -290,12 +290,12 @@ static void tell(struct blobs *blobs, const struct blob_reading *reading, struct
     const struct quorum_io *io = &blobs->env->options.io;
 
     if (reading->reader.member == QUORUM_MEMBER_NONE) {
-        io->piece(io->context, reading->reader.request, good ? OK : ERR_CORRUPT, piece);
+        io->chunk(io->context, reading->reader.request, good ? OK : ERR_CORRUPT, piece);
         return;
     }
     uint8_t ref[BLOB_REF_SIZE];
     blob_ref_encode(&reading->ref, ref);
-    struct message message = {.type = MESSAGE_BLOB,
+    struct message message = {.type = MESSAGE_BLOB_CHUNK,
                               .request = reading->reader.request,
                               .blob_chunk.index = reading->index,
                               .blob_chunk.ref = {ref, sizeof(ref)},
@@ -332,7 +332,7 @@ void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes s
     }
     /* What lies behind it may have come along. */
     stored.size =
-        MIN(stored.size, CHECKSUM_SIZE + (size_t)blob_piece_size(&reading->ref, reading->index));
+        MIN(stored.size, CHECKSUM_SIZE + (size_t)blob_chunk_size(&reading->ref, reading->index));
     bool good = err == OK && blob_piece_check(&reading->ref, reading->index, stored, &piece);
     struct blob *blob = blob_find(blobs, &reading->ref);
     /* Who is asked by one that cannot read its own does not ask in turn: where nobody has it they
@@ -432,13 +432,13 @@ bool blob_has_disk_space(const struct blobs *blobs)
     return disk_space_here(blobs->env, false);
 }
 
-bool blob_create(struct blobs *blobs, uint64_t size, uint32_t piece_size, struct bytes key,
+bool blob_create(struct blobs *blobs, uint64_t size, uint32_t chunk_size, struct bytes key,
                  struct blob_ref *out)
 {
     struct env *env = blobs->env;
 
-    *out = (struct blob_ref){.size = size, .piece_size = piece_size};
-    if (!disk_space_here(env, false) || env->strain == STRAIN_STOPPED) {
+    *out = (struct blob_ref){.size = size, .chunk_size = chunk_size};
+    if (!disk_space_here(env, false) || env->write_stall == WRITE_STALL_STOPPED) {
         return false;
     }
     be64_set(out->id, prng_next(&env->prng));
@@ -455,14 +455,14 @@ uint64_t blob_append(struct blobs *blobs, const struct blob_ref *ref, struct byt
 {
     const struct quorum_io *io = &blobs->env->options.io;
     struct blob *blob = blob_find(blobs, ref);
-    uint8_t room[BLOB_PIECE_KEY_SIZE], checksum[CHECKSUM_SIZE];
+    uint8_t room[BLOB_CHUNK_KEY_SIZE], checksum[CHECKSUM_SIZE];
 
     ASSERT(blob != NULL);
     ASSERT(blob->users > 0);
-    ASSERT(piece.size == blob_piece_size(ref, blob->have));
+    ASSERT(piece.size == blob_chunk_size(ref, blob->have));
     struct bytes key = piece_key(ref, blob->have, room);
     be64_set(checksum, hash_xxh3_2(key, piece));
-    io->put_piece(io->context, key, (struct bytes){checksum, sizeof(checksum)}, piece);
+    io->put_chunk(io->context, key, (struct bytes){checksum, sizeof(checksum)}, piece);
     note_put(blobs, blob, blob->have);
     return blob_throttle(blobs, piece.size);
 }
@@ -493,14 +493,14 @@ uint64_t blob_read_for_client(struct blobs *blobs, const struct blob_ref *ref, u
 {
     const struct quorum_io *io = &blobs->env->options.io;
     struct blob *blob = blob_find(blobs, ref);
-    size_t size = ref->piece_size; /* Who is told that there is none gives `ref` up. */
+    size_t size = ref->chunk_size; /* Who is told that there is none gives `ref` up. */
 
     /* What is being fetched is read as it comes; a piece may not have reached its file yet. */
     if (blob != NULL && (blob->whole || blob->wanted) && index < blob->have) {
         blob_read(blobs, blob, index,
                   &(struct blob_reader){.member = QUORUM_MEMBER_NONE, .request = token});
     } else {
-        io->piece(io->context, token,
+        io->chunk(io->context, token,
                   blob != NULL && blob->wanted ? ERR_WOULD_BLOCK : ERR_NOT_FOUND,
                   (struct bytes){NULL, 0});
     }

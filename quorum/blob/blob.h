@@ -86,14 +86,14 @@ struct blob {
     uint32_t asked_end;  /* Pieces before this one have been asked for. */
     uint64_t ahead;      /* Bit i: piece have + i is here already. */
     uint64_t heard_ns, ask_at_ns;
-    uint16_t askers[QUORUM_OWNERS_MAX]; /* Whom to tell once it is whole. */
+    uint16_t askers[QUORUM_REPLICAS_MAX]; /* Whom to tell once it is whole. */
     unsigned askers_count;
 
     /* Offered to the other owners. */
     uint64_t spread_token; /* 0: it is not. */
     uint64_t spread_until_ns;
-    uint16_t offered[QUORUM_OWNERS_MAX]; /* Who has not answered. */
-    uint16_t held[QUORUM_OWNERS_MAX];    /* Who has all of it. */
+    uint16_t offered[QUORUM_REPLICAS_MAX]; /* Who has not answered. */
+    uint16_t held[QUORUM_REPLICAS_MAX];    /* Who has all of it. */
     unsigned offered_count, held_count, needed;
 };
 
@@ -162,7 +162,7 @@ void blobs_on_sleep(struct blobs *blobs, uint64_t slept_ns);
 MUST_CHECK enum err blob_recover(struct blobs *blobs, struct bytes name, struct bytes value);
 /* Begin one that `key` shall have; the caller uses it from now on. Return false when the disk has
  * no room for it. `out` names it. */
-MUST_CHECK bool blob_create(struct blobs *blobs, uint64_t size, uint32_t piece_size,
+MUST_CHECK bool blob_create(struct blobs *blobs, uint64_t size, uint32_t chunk_size,
                             struct bytes key, struct blob_ref *out);
 /* Whether the disk still has room for its next piece. */
 bool blob_has_disk_space(const struct blobs *blobs);
@@ -173,7 +173,7 @@ uint64_t blob_append(struct blobs *blobs, const struct blob_ref *ref, struct byt
 void blob_open(struct blobs *blobs, const struct blob_ref *ref);
 /* The caller needs it no more. `done`: a write that names it is on its way. */
 void blob_close(struct blobs *blobs, const struct blob_ref *ref, bool done);
-/* Read a piece; answered by io.piece, perhaps at once. Return when the next may be asked for. */
+/* Read a piece; answered by io.chunk, perhaps at once. Return when the next may be asked for. */
 uint64_t blob_read_for_client(struct blobs *blobs, const struct blob_ref *ref, uint32_t index,
                               uint64_t token);
 /* Set the handler for delayed responses. Without one, no deadline is extended. */

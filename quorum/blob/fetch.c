@@ -53,7 +53,7 @@ static void send_offer_response(struct blobs *blobs, uint16_t member, const stru
                                 enum refuse_reason reason)
 {
     uint8_t ref[BLOB_REF_SIZE];
-    struct message message = {.type = MESSAGE_BLOB_HAVE,
+    struct message message = {.type = MESSAGE_BLOB_OFFER_RESPONSE,
                               .partition = blob->partition,
                               .request = blob->asked,
                               .blob_offer_response.ref = {ref, sizeof(ref)},
@@ -67,7 +67,7 @@ static void send_request(struct blobs *blobs, uint16_t member, const struct blob
                          uint32_t index)
 {
     uint8_t ref[BLOB_REF_SIZE];
-    struct message message = {.type = MESSAGE_BLOB_ASK,
+    struct message message = {.type = MESSAGE_BLOB_REQUEST,
                               .partition = blob->partition,
                               .request = blob->asked,
                               .blob_request.ref = {ref, sizeof(ref)},
@@ -165,7 +165,7 @@ static void ask(struct blobs *blobs, struct blob *blob)
         uint32_t index = blob->asked_end++;
         if (blob->whole || (blob->ahead >> (index - blob->have) & 1) == 0) {
             send_request(blobs, member, blob, index);
-            blob->ask_at_ns = blob_throttle(blobs, blob->ref.piece_size);
+            blob->ask_at_ns = blob_throttle(blobs, blob->ref.chunk_size);
             if (blob->open++ == 0) {
                 blob->asked_ns = blob->heard_ns = env->now.ns;
             }
@@ -237,7 +237,7 @@ static void hold(struct blobs *blobs, const struct message *message)
 {
     const struct blob_delay_handler *delay = &blobs->delay;
 
-    if ((message->type == MESSAGE_ANSWER || message->type == MESSAGE_RESULT) &&
+    if ((message->type == MESSAGE_READ_RESPONSE || message->type == MESSAGE_RESULT) &&
         delay->extend != NULL) {
         delay->extend(delay->context, message->request, blobs->env->now.ns + HOLD_NS);
     }
@@ -310,7 +310,7 @@ static void spread_end_if_done(struct blobs *blobs, struct blob *blob)
         (blob->held_count + own >= blob->needed || blob->offered_count == 0 ||
          blob->spread_until_ns <= env->now.ns)) {
         blob->spread_token = 0;
-        io->piece(io->context, token, OK, (struct bytes){NULL, 0});
+        io->chunk(io->context, token, OK, (struct bytes){NULL, 0});
     }
 }
 
@@ -423,7 +423,7 @@ static void on_ask(struct blobs *blobs, uint16_t from, const struct message *mes
         blob_read(blobs, blob, (uint32_t)message->blob_request.index, &reader);
         return;
     }
-    struct message none = {.type = MESSAGE_BLOB,
+    struct message none = {.type = MESSAGE_BLOB_CHUNK,
                            .request = message->request,
                            .blob_chunk.index = message->blob_request.index,
                            .blob_chunk.ref = message->blob_request.ref};
@@ -438,18 +438,19 @@ void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *m
         return;
     }
     struct blob *blob = blob_find(blobs, &ref);
-    if (message->type == MESSAGE_BLOB_ASK) {
+    if (message->type == MESSAGE_BLOB_REQUEST) {
         on_ask(blobs, from, message, blob);
     } else if (message->type == MESSAGE_BLOB_OFFER) {
-        bool takes = disk_space_here(blobs->env, false) && blobs->env->strain != STRAIN_STOPPED;
+        bool takes =
+            disk_space_here(blobs->env, false) && blobs->env->write_stall != WRITE_STALL_STOPPED;
         blob = takes ? blob_take(blobs, &ref, message->partition) : NULL;
         if (blob != NULL) {
             on_offer(blobs, blob, from);
         } else {
             struct blob nothing = {.ref = ref, .partition = message->partition};
-            send_offer_response(blobs, from, &nothing, REFUSE_NO_ROOM);
+            send_offer_response(blobs, from, &nothing, REFUSE_DISK_FULL);
         }
-    } else if (blob != NULL && message->type == MESSAGE_BLOB) {
+    } else if (blob != NULL && message->type == MESSAGE_BLOB_CHUNK) {
         on_piece(blobs, blob, message);
     } else if (blob != NULL) {
         on_have(blobs, blob, from, message->blob_offer_response.reason == 0);
@@ -555,7 +556,7 @@ static struct refs refs_of(struct blobs *blobs, uint16_t from, const struct mess
 bool blob_passes(struct blobs *blobs, uint16_t from, const struct message *message)
 {
     bool room = disk_space_here(blobs->env, true);
-    bool stores = message->type == MESSAGE_STATE || message->type == MESSAGE_SYNC_CHUNK;
+    bool stores = message->type == MESSAGE_PULL_RESPONSE || message->type == MESSAGE_CHUNK;
     struct refs refs = refs_of(blobs, from, message, room);
 
     if (refs.missing + refs.lost == 0 || MUTANT(blob_not_waited_for)) {

@@ -23,6 +23,6 @@ void blobs_on_member(struct blobs *blobs, uint16_t member, bool fresh);
 uint32_t blob_holders(const struct blobs *blobs, uint16_t partition, const struct op *op);
 /* All large values that the message names are here. Else it is handled later, or dropped. */
 bool blob_passes(struct blobs *blobs, uint16_t from, const struct message *message);
-/* All pieces are put: have W owners fetch them (0: the default). Answered by io.piece, perhaps at
+/* All pieces are put: have W owners fetch them (0: the default). Answered by io.chunk, perhaps at
  * once; then the value can be written. */
 void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w, uint64_t token);

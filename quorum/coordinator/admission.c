@@ -15,7 +15,7 @@
 /* Nothing has been written yet, so that another owner can coordinate it. */
 static bool pass_write_on(struct coordinator *coordinator, struct request *request)
 {
-    if (request->origin.member != QUORUM_MEMBER_NONE || request->op.kind == OP_REAP) {
+    if (request->origin.member != QUORUM_MEMBER_NONE || request->op.kind == OP_DELETE_EXPIRED) {
         return false;
     }
     request_forget_answers(request);
@@ -44,7 +44,7 @@ bool request_has_room(struct coordinator *coordinator, struct request *request)
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
     } else {
         coordinator->env->stats.outcome_disk_full++;
-        request_fail_short(coordinator, request, OUTCOME_NO_ROOM, NEED_W, writable);
+        request_fail_short(coordinator, request, OUTCOME_DISK_FULL, NEED_W, writable);
     }
     return false;
 }

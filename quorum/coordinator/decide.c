@@ -43,9 +43,9 @@ static void request_write_blind(struct coordinator *coordinator, struct request 
     if (request_is_causal(request)) {
         put_write(coordinator, request, object, NULL);
     } else {
-        const struct clock *clock = &coordinator->vnodes->partitions[request->partition].clock;
+        const struct dotset *clock = &coordinator->vnodes->partitions[request->partition].clock;
         const struct merge_own own = {object, clock, clock, request->wall_ms, false};
-        merge_answers(&own, NULL, 0, &coordinator->env->step, &merged);
+        merge_read_responses(&own, NULL, 0, &coordinator->env->step, &merged);
         get_result(coordinator, request, &merged);
         put_write(coordinator, request, object, &merged);
     }
@@ -100,7 +100,7 @@ void request_on_loaded(struct coordinator *coordinator, uint64_t id, enum err er
         object_init(&none);
         object = &none;
         err = OK;
-        if (request->op.stamp > coordinator->vnodes->partitions[request->partition].floor) {
+        if (request->op.stamp > coordinator->vnodes->partitions[request->partition].watermark) {
             watermark_raise(coordinator->vnodes, request->partition);
         }
     }
@@ -127,19 +127,20 @@ void request_on_loaded(struct coordinator *coordinator, uint64_t id, enum err er
 static void request_explain(struct coordinator *coordinator, struct request *request,
                             const struct object *object)
 {
-    struct owner_view *owners =
+    struct replica_view *owners =
         arena_alloc_zero(&request->arena, sizeof(*owners) * request->owners_count);
 
     for (unsigned i = 0; i < request->owners_count; i++) {
-        struct answer *answer = &request->query.answers[i];
+        struct response *answer = &request->query.answers[i];
         bool self = i == request->self;
         uint32_t room = object->versions_count + answer->versions_count;
         struct version *versions = ARENA_ARRAY(&request->arena, struct version, room + 1);
         uint32_t count = 0;
         for (uint32_t j = 0; j < object->versions_count; j++) {
             bool spoken = false;
-            bool held = self || (answer->answered && answer_status(answer, object->versions[j].dot,
-                                                                   &spoken) == DOT_HELD);
+            bool held =
+                self || (answer->answered &&
+                         response_status(answer, object->versions[j].dot, &spoken) == DOT_HELD);
             if (held) {
                 versions[count++] = object->versions[j];
             }
@@ -153,7 +154,7 @@ static void request_explain(struct coordinator *coordinator, struct request *req
             versions[j].payload = (struct bytes){NULL, 0};
             versions[j].payload_absent = true;
         }
-        owners[i] = (struct owner_view){
+        owners[i] = (struct replica_view){
             .member = request->owners[i],
             .live = member_is_live(coordinator->env, request->owners[i]),
             .answered = self || answer->answered,
@@ -172,21 +173,21 @@ static bool request_leave_out(struct coordinator *coordinator, struct request *r
                               const struct object *object, const struct merged *merged)
 {
     /* What was in memory when we asked may be gone from the disk that it was read from since. */
-    if (merged->own_doubted || (request->query.held_value && object->versions_count == 0)) {
+    if (merged->own_unverified || (request->query.held_value && object->versions_count == 0)) {
         request_leave(coordinator, request, REFUSE_UNREADABLE);
         return true;
     }
     uint32_t known = request->query.answered | request->failed | request_self_bit(request);
     bool others = (request_ready(coordinator, request) & ~known) != 0;
-    uint32_t doubted = merged->doubted | (others ? merged->vouched : 0);
-    if (doubted == 0) {
+    uint32_t unverified = merged->unverified | (others ? merged->vouched : 0);
+    if (unverified == 0) {
         return false;
     }
     for (unsigned i = 0; i < request->owners_count; i++) {
-        request->query.answers[i].left_out |= (doubted >> i & 1) != 0;
+        request->query.answers[i].left_out |= (unverified >> i & 1) != 0;
     }
-    request->query.answered &= ~doubted;
-    request->failed |= doubted;
+    request->query.answered &= ~unverified;
+    request->failed |= unverified;
     request->state = REQUEST_ASKING;
     request->query.asked_ns = 0;
     if (request_is_answered(coordinator, request)) {
@@ -202,7 +203,7 @@ static bool request_leave_out(struct coordinator *coordinator, struct request *r
 static bool request_ask_unspoken(struct coordinator *coordinator, struct request *request,
                                  const struct merged *merged)
 {
-    if (merged->unspoken == 0) {
+    if (merged->requery == 0) {
         return false;
     }
     request->query.mine =
@@ -212,11 +213,11 @@ static bool request_ask_unspoken(struct coordinator *coordinator, struct request
     request->query.asked_ns = 0;
     uint32_t live = request_ready(coordinator, request);
     for (unsigned i = 0; i < request->owners_count; i++) {
-        if ((merged->unspoken >> i & 1) != 0 && (live >> i & 1) != 0) {
+        if ((merged->requery >> i & 1) != 0 && (live >> i & 1) != 0) {
             request_ask(coordinator, request, i);
-        } else if ((merged->unspoken >> i & 1) != 0) {
+        } else if ((merged->requery >> i & 1) != 0) {
             request->query.answered &= ~(1U << i);
-            request->query.answers[i] = (struct answer){0};
+            request->query.answers[i] = (struct response){0};
             request->failed |= 1U << i;
         }
     }
@@ -258,8 +259,8 @@ static bool request_pass_over(struct coordinator *coordinator, struct request *r
         return false; /* Another owner can write back; or it is about the difference. */
     }
     for (unsigned i = 0; i < request->owners_count; i++) {
-        struct answer *answer = &request->query.answers[i];
-        if ((request->query.answered >> i & 1) != 0 && !answer_is_same(object, answer)) {
+        struct response *answer = &request->query.answers[i];
+        if ((request->query.answered >> i & 1) != 0 && !response_is_same(object, answer)) {
             answer->left_out = true;
             request->query.answered &= ~(1U << i);
             request->failed |= 1U << i;
@@ -291,7 +292,7 @@ static void request_pass_on(struct coordinator *coordinator, struct request *req
         request_forget_answers(request);
         request_forward(coordinator, request);
     } else {
-        request_fail_short(coordinator, request, OUTCOME_NO_ROOM, NEED_W, writable);
+        request_fail_short(coordinator, request, OUTCOME_DISK_FULL, NEED_W, writable);
     }
 }
 
@@ -348,7 +349,7 @@ static bool write_is_idle(struct coordinator *coordinator, struct request *reque
     if (request->op.kind == OP_INCREMENT) {
         return !increment_prepare(coordinator, request, merged);
     }
-    if (request->op.kind == OP_REAP) {
+    if (request->op.kind == OP_DELETE_EXPIRED) {
         return reap_is_idle(coordinator, merged);
     }
     for (uint32_t i = 0; i < merged->object.versions_count; i++) {
@@ -394,7 +395,7 @@ static bool has_siblings(const struct request *request, const struct merged *mer
 static void request_merge(struct coordinator *coordinator, struct request *request,
                           const struct object *object, struct merged *merged)
 {
-    struct clock room;
+    struct dotset room;
 
     for (unsigned i = 0; i < request->owners_count; i++) {
         request->query.answers[i].earlier = request->query.known;
@@ -405,12 +406,12 @@ static void request_merge(struct coordinator *coordinator, struct request *reque
         .clock = range_tombstone_dots(coordinator->vnodes, request->op.key, &room),
         .applied = &coordinator->vnodes->partitions[request->partition].clock,
         .wall_ms = request->wall_ms,
-        .doubts = health_may_lack(coordinator->health, request->partition, object),
+        .may_lack = health_may_lack(coordinator->health, request->partition, object),
     };
-    merge_answers(&own, request->query.answers, request->owners_count, &coordinator->env->step,
-                  merged);
-    clock_release(&room);
-    if (merged->own_vanished) {
+    merge_read_responses(&own, request->query.answers, request->owners_count,
+                         &coordinator->env->step, merged);
+    dotset_release(&room);
+    if (merged->own_loss_detected) {
         lost_record_confirm(coordinator->health, request->partition);
     }
 }
@@ -425,7 +426,7 @@ static void request_decide_write(struct coordinator *coordinator, struct request
             request->result.found ||
             store_is_unreadable(coordinator->store, request->op.key); /* By a DEL. */
     }
-    if (request->op.kind == OP_TOUCH && !request_ends(request) && has_siblings(request, merged)) {
+    if (request->op.kind == OP_EXPIRE && !request_ends(request) && has_siblings(request, merged)) {
         request_finish(coordinator, request, OUTCOME_SIBLINGS);
         return;
     }
@@ -484,16 +485,17 @@ void request_decide(struct coordinator *coordinator, struct request *request,
                    request_ask_unspoken(coordinator, request, &merged)))) {
         return;
     }
-    if (request->op.kind == OP_SETTLE && merged.same) {
+    if (request->op.kind == OP_RESOLVE_ORPHANS && merged.same) {
         orphan_decide(coordinator, request, object);
     }
-    if (request->op.kind == OP_SETTLE && counter_compact_prepare(coordinator, request, &merged)) {
+    if (request->op.kind == OP_RESOLVE_ORPHANS &&
+        counter_compact_prepare(coordinator, request, &merged)) {
         put_write(coordinator, request, object, &merged);
         request_replicate(coordinator, request);
         return;
     }
     request->idle =
-        request->op.kind == OP_TOUCH && !touch_applies(&request->op, &merged, request->wall_ms);
+        request->op.kind == OP_EXPIRE && !touch_applies(&request->op, &merged, request->wall_ms);
     if (!request_writes(request)) {
         request_decide_read(coordinator, request, object, sequence, &merged);
         return;

@@ -32,8 +32,8 @@ bool expiry_is_near(const struct coordinator *coordinator, const struct version 
 /* Does it tell, in any way, whether the key is there? */
 static bool shows(const struct request *request)
 {
-    return request_looks(request) && request->op.kind != OP_REAP && !request_asks_all(request) &&
-           !key_is_clear(request->op.key);
+    return request_looks(request) && request->op.kind != OP_DELETE_EXPIRED &&
+           !request_asks_all(request) && !key_is_range_tombstone(request->op.key);
 }
 
 bool expiry_asks_more(const struct request *request)

@@ -11,39 +11,39 @@
 struct bytes flush_payload(struct coordinator *coordinator, const struct request *request,
                            const struct merged *merged, struct arena *arena)
 {
-    struct clock gone;
-    struct clear earlier;
+    struct dotset gone;
+    struct range_tombstone earlier;
 
-    clock_init(&gone);
-    clock_copy(&gone, &coordinator->vnodes->partitions[request->partition].clock);
+    dotset_init(&gone);
+    dotset_copy(&gone, &coordinator->vnodes->partitions[request->partition].clock);
     for (unsigned i = 0; i < request->owners_count; i++) {
         if (request->query.answers[i].answered && request->query.answers[i].clock != NULL) {
-            clock_join(&gone, request->query.answers[i].clock);
+            dotset_join(&gone, request->query.answers[i].clock);
         }
     }
     for (uint32_t i = 0; i < merged->object.versions_count; i++) {
         if (range_tombstone_decode(&merged->object.versions[i], 0, &earlier)) {
-            clock_join(&gone, &earlier.gone);
-            clock_release(&earlier.gone);
+            dotset_join(&gone, &earlier.gone);
+            dotset_release(&earlier.gone);
         }
     }
     struct bytes out = range_tombstone_encode(&gone, arena);
-    clock_release(&gone);
+    dotset_release(&gone);
     return out;
 }
 
 bool flush_is_idle(const struct coordinator *coordinator, const struct request *request)
 {
-    const struct clock *clock = &coordinator->vnodes->partitions[request->partition].clock;
+    const struct dotset *clock = &coordinator->vnodes->partitions[request->partition].clock;
     bool idle =
-        key_is_clear(request->op.key) &&
+        key_is_range_tombstone(request->op.key) &&
         summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
         request_met(request, request->query.answered | request_self_bit(request), request->w);
 
     for (unsigned i = 0; i < request->owners_count && idle; i++) {
-        const struct answer *answer = &request->query.answers[i];
+        const struct response *answer = &request->query.answers[i];
         idle = !answer->answered ||
-               (answer->empty && answer->clock != NULL && clock_equal(answer->clock, clock));
+               (answer->empty && answer->clock != NULL && dotset_equal(answer->clock, clock));
     }
     return idle;
 }

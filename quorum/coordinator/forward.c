@@ -84,7 +84,7 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
 
 void request_forward(struct coordinator *coordinator, struct request *request)
 {
-    bool noted = request->op.kind == OP_SETTLE || request->op.kind == OP_REAP;
+    bool noted = request->op.kind == OP_RESOLVE_ORPHANS || request->op.kind == OP_DELETE_EXPIRED;
     if (noted) { /* By another owner as well; or we try again. */
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
         return;
@@ -150,8 +150,8 @@ void request_on_result(struct coordinator *coordinator, uint16_t from,
 {
     struct request *request = request_find(coordinator, message->request);
 
-    latency_heard(&coordinator->env->members[from].latencies[LATENCY_RESULT], message->request,
-                  coordinator->env->now.ns);
+    latency_received(&coordinator->env->members[from].latencies[LATENCY_RESULT], message->request,
+                     coordinator->env->now.ns);
     if (request == NULL || request->state != REQUEST_FORWARDED ||
         (request->forward.to != from && request->forward.before != from)) {
         return;
@@ -164,7 +164,7 @@ void request_on_result(struct coordinator *coordinator, uint16_t from,
         request->forward.before = QUORUM_MEMBER_NONE;
         return;
     }
-    bool no_room = message->result.outcome == OUTCOME_NO_ROOM;
+    bool no_room = message->result.outcome == OUTCOME_DISK_FULL;
     bool may_elsewhere =
         message->result.outcome == OUTCOME_NO_QUORUM || (no_room && !op_is_write(request->op.kind));
     if (may_elsewhere && forward_elsewhere(coordinator, request, from)) {
@@ -178,7 +178,7 @@ uint64_t forward_until_ns(const struct coordinator *coordinator, uint16_t from,
                           const struct message *message)
 {
     const struct env *env = coordinator->env;
-    const struct lag *lag = &env->members[from].lag;
+    const struct clock_offset *lag = &env->members[from].lag;
     uint64_t now_ns = env->now.ns;
     uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
     uint64_t waits_ns = (uint64_t)message->forward.op.timeout_ms * 1000000;

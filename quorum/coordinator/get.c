@@ -11,7 +11,7 @@ static void sort_siblings(struct version *versions, uint32_t count)
     for (uint32_t i = 1; i < count; i++) {
         struct version version = versions[i];
         uint32_t at = i;
-        while (at > 0 && version_compare_tag(&versions[at - 1], &version) < 0) {
+        while (at > 0 && version_compare_rank(&versions[at - 1], &version) < 0) {
             versions[at] = versions[at - 1];
             at--;
         }
@@ -31,7 +31,7 @@ static void causal_result(struct request *request, const struct merged *merged)
     uint32_t live = 0;
 
     struct version shown;
-    bool found = object_show(object, request->wall_ms, &request->arena, &shown);
+    bool found = object_visible_value(object, request->wall_ms, &request->arena, &shown);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool winner = found && dot_equal(version->dot, shown.dot);
@@ -55,11 +55,11 @@ static void causal_result(struct request *request, const struct merged *merged)
 static bool is_settled(const struct coordinator *coordinator, const struct request *request,
                        const struct object *object)
 {
-    const struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    const struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!partition_settled(partition, object->versions[i].dot, request->owners_count,
-                               request->self)) {
+        if (!vnode_is_replicated(partition, object->versions[i].dot, request->owners_count,
+                                 request->self)) {
             return false;
         }
     }
@@ -73,7 +73,7 @@ static bool is_plain(const struct object *object)
 
     return object->versions_count == 0 ||
            (object->versions_count == 1 && only->kind <= VERSION_STRING &&
-            (only->flags & (VERSION_CAUSAL | VERSION_TOUCHED)) == 0);
+            (only->flags & (VERSION_CAUSAL | VERSION_TTL_UPDATE)) == 0);
 }
 
 void get_result(struct coordinator *coordinator, struct request *request,
@@ -100,7 +100,7 @@ void get_result(struct coordinator *coordinator, struct request *request,
     result->dot = top->dot;
     if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *top;
-        (void)object_show(&merged->object, request->wall_ms, &request->arena, &shown);
+        (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
         result->value = arena_copy_bytes(&request->arena, shown.payload);
         result->large = shown.kind == VERSION_STRING && (shown.flags & VERSION_LARGE) != 0;
     }

@@ -28,7 +28,7 @@ bool increment_prepare(struct coordinator *coordinator, struct request *request,
         .actor = coordinator->env->options.actor,
         .wall_ms = request->wall_ms,
     };
-    struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
+    struct counter_update *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
     enum number_error error =
         object_increment(&merged->object, &increment, &request->arena, counted);
 
@@ -62,17 +62,17 @@ static const struct dot *reap_version(struct coordinator *coordinator, struct re
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *held = &object->versions[i];
         bool hidden = held->kind == VERSION_COUNTER ? counter_is_hidden(object, held, wall_ms)
-                      : held->kind == VERSION_SPAN
-                          ? counter_span_is_over(object, held, wall_ms)
+                      : held->kind == VERSION_COUNTER_TTL
+                          ? counter_ttl_has_expired(object, held, wall_ms)
                           : version_is_gone(held, wall_ms) && !(held->flags & VERSION_CAUSAL);
         if (hidden) {
-            last = last == NULL || version_compare_tag(held, last) > 0 ? held : last;
+            last = last == NULL || version_compare_rank(held, last) > 0 ? held : last;
             replaced[(*replaced_count)++] = held->dot;
         }
     }
     ASSERT(last != NULL); /* reap_is_idle */
     version->kind = VERSION_TOMBSTONE;
-    version->flags = VERSION_TOUCHED;
+    version->flags = VERSION_TTL_UPDATE;
     version->timestamp = last->timestamp;
     version->origin = version_origin(last);
     version->touches = last->touches + 1;
@@ -83,17 +83,17 @@ const struct dot *increment_version(struct coordinator *coordinator, struct requ
                                     const struct merged *merged, struct version *version,
                                     uint32_t *replaced_count)
 {
-    const struct counted *counted = request->counter.counted;
+    const struct counter_update *counted = request->counter.counted;
 
     *replaced_count = 0;
-    *version = (struct version){
-        .dot = partition_next_dot(&coordinator->vnodes->partitions[request->partition],
-                                  coordinator->env->options.actor)};
-    if (request->op.kind == OP_REAP) {
+    *version =
+        (struct version){.dot = vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
+                                               coordinator->env->options.actor)};
+    if (request->op.kind == OP_DELETE_EXPIRED) {
         return reap_version(coordinator, request, &merged->object, version, replaced_count);
     }
     version->kind = VERSION_COUNTER;
-    version->flags = counted->folded ? VERSION_FOLDED : 0;
+    version->flags = counted->compacted ? VERSION_COMPACTED : 0;
     version->expiry_ms = counted->expiry_ms;
     version->payload = counted->sum;
     version->payload_size = counted->sum.size;
@@ -119,7 +119,7 @@ static bool is_lost_counter(const struct request *request, const struct object *
         }
     }
     for (unsigned i = 0; i < request->owners_count && version == NULL; i++) {
-        const struct answer *answer = &request->query.answers[i];
+        const struct response *answer = &request->query.answers[i];
         for (uint32_t j = 0; j < answer->versions_count && version == NULL; j++) {
             version = dot_equal(answer->versions[j].dot, dot) ? &answer->versions[j] : NULL;
         }
@@ -153,7 +153,7 @@ void write_take_along(struct coordinator *coordinator, struct request *request,
                       const struct merged *merged, struct object *object, struct message *message)
 {
     bool touches =
-        request->op.kind == OP_TOUCH && !request_ends(request) && !MUTANT(ttl_update_omits_counts);
+        request->op.kind == OP_EXPIRE && !request_ends(request) && !MUTANT(ttl_update_omits_counts);
     uint32_t count = merged->object.versions_count;
     bool known =
         merged->same &&
@@ -178,8 +178,8 @@ void write_take_along(struct coordinator *coordinator, struct request *request,
         }
     }
     uint32_t lost = replace_lost(request, merged, object, message);
-    (void)partition_repair(&coordinator->vnodes->partitions[request->partition], object,
-                           versions + 1, message->write.versions_count - 1,
-                           message->write.replaced + message->write.replaced_count - lost, lost,
-                           &coordinator->env->step);
+    (void)vnode_repair(&coordinator->vnodes->partitions[request->partition], object, versions + 1,
+                       message->write.versions_count - 1,
+                       message->write.replaced + message->write.replaced_count - lost, lost,
+                       &coordinator->env->step);
 }

@@ -33,7 +33,7 @@ enum { ANSWER_MS = 100 };
 static bool asks_more(struct coordinator *coordinator, const struct request *request)
 {
     return !request->query.held && request_wants_payloads(request) &&
-           !key_is_clear(request->op.key) && !request_asks_all(request) &&
+           !key_is_range_tombstone(request->op.key) && !request_asks_all(request) &&
            replica_count(request_ready(coordinator, request)) > 1 &&
            !health_is_unverified(coordinator->health, request->partition) &&
            request_met(request, request_self_bit(request), request->r) &&
@@ -71,7 +71,7 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
     uint16_t partition = request->partition;
 
     if (!request_is_causal(request) || object->versions_count > 0 ||
-        key_is_clear(request->op.key) ||
+        key_is_range_tombstone(request->op.key) ||
         summary_slot_is_empty(coordinator->summary, request->op.key) ||
         health_may_lack_siblings(coordinator->health, partition) || MUTANT(siblings_not_queried)) {
         return false;
@@ -89,12 +89,12 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
     bool heard = false;
 
     for (unsigned i = 0; i < request->owners_count; i++) {
-        const struct answer *answer = &request->query.answers[i];
-        heard = heard || (answer->answered && !answer->doubts);
+        const struct response *answer = &request->query.answers[i];
+        heard = heard || (answer->answered && !answer->may_lack);
         /* Who has applied all that we have would not hold what has been ended: record/merge.c. */
-        bool sure =
-            answer->clock != NULL &&
-            clock_covers(answer->clock, &coordinator->vnodes->partitions[request->partition].clock);
+        bool sure = answer->clock != NULL &&
+                    dotset_covers(answer->clock,
+                                  &coordinator->vnodes->partitions[request->partition].clock);
         lost_record_check(coordinator->health, request->partition, object, answer->versions,
                           answer->versions_count, sure);
     }

@@ -14,11 +14,11 @@
 static bool nobody_has(const struct coordinator *coordinator, const struct request *request,
                        struct dot dot)
 {
-    bool known = clock_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
+    bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
 
     for (unsigned i = 0; i < request->owners_count; i++) {
-        const struct clock *clock = request->query.answers[i].clock;
-        known = known || (i != request->self && (clock == NULL || clock_has(clock, dot)));
+        const struct dotset *clock = request->query.answers[i].clock;
+        known = known || (i != request->self && (clock == NULL || dotset_has(clock, dot)));
     }
     return !known;
 }
@@ -37,8 +37,8 @@ void orphan_decide(struct coordinator *coordinator, struct request *request,
                    const struct object *before)
 {
     struct env *env = coordinator->env;
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
-    const struct holders *holders = &env->replicas[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
+    const struct replica_list *holders = &env->replicas[request->partition];
     struct object object = object_clone(before, &env->step);
     bool moves = holders->old != 0 || env->replica_sets[request->partition].leaving_count > 0;
     bool adopted = false;
@@ -55,8 +55,8 @@ void orphan_decide(struct coordinator *coordinator, struct request *request,
         adopted = adopt(coordinator, request, object.residual[i]) || adopted;
     }
     if (adopted) {
-        partition_recheck_tombstones(partition);
-        object_tidy(&object, &partition->clock);
+        vnode_recheck_tombstones(partition);
+        object_prune_residual(&object, &partition->clock);
         store_save(coordinator->store, request->op.key, &object, before);
     }
 }

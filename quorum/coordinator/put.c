@@ -54,7 +54,7 @@ static bool counts_on(const struct object *object, struct dot dot)
  * tombstone of the same origin (reap_version) yields by rank, and goes by proof. */
 static bool put_spares(struct request *request, const struct merged *merged, struct dot dot)
 {
-    if (request->op.kind != OP_TOUCH || request_ends(request)) {
+    if (request->op.kind != OP_EXPIRE || request_ends(request)) {
         return false;
     }
     const struct version *version = object_find(&merged->object, dot);
@@ -63,7 +63,7 @@ static bool put_spares(struct request *request, const struct merged *merged, str
     }
     struct version fresh;
     const struct version *seen =
-        object_touched(&merged->object, request->wall_ms, &request->arena, &fresh);
+        object_ttl_base(&merged->object, request->wall_ms, &request->arena, &fresh);
     return version->kind == VERSION_TOMBSTONE ||
            !dot_equal(version_origin(version), version_origin(seen));
 }
@@ -76,7 +76,7 @@ static const struct version *put_find(const struct request *request, const struc
     const struct version *version = object_find(object, dot);
 
     for (unsigned i = 0; i < request->owners_count && version == NULL; i++) {
-        const struct answer *answer = &request->query.answers[i];
+        const struct response *answer = &request->query.answers[i];
         for (uint32_t j = 0; j < answer->versions_count && version == NULL; j++) {
             version = dot_equal(answer->versions[j].dot, dot) ? &answer->versions[j] : NULL;
         }
@@ -140,17 +140,17 @@ static struct version put_touch(struct coordinator *coordinator, struct request 
 {
     struct version fresh;
     const struct version *seen =
-        object_touched(&merged->object, request->wall_ms, &request->arena, &fresh);
+        object_ttl_base(&merged->object, request->wall_ms, &request->arena, &fresh);
     bool persists = (request->op.touch & TOUCH_PERSIST) != 0;
     struct version version = *seen;
 
-    version.dot = partition_next_dot(&coordinator->vnodes->partitions[request->partition],
-                                     coordinator->env->options.actor);
+    version.dot = vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
+                                 coordinator->env->options.actor);
     version.timestamp = MUTANT(ttl_update_new_timestamp)
                             ? hlc_next(coordinator->env, seen->timestamp)
                             : seen->timestamp;
     if (seen != &fresh) {
-        version.flags |= VERSION_TOUCHED;
+        version.flags |= VERSION_TTL_UPDATE;
         version.origin = version_origin(seen);
         version.touches = seen->touches + 1;
     }
@@ -162,10 +162,10 @@ static struct version put_touch(struct coordinator *coordinator, struct request 
 static struct version put_version(struct coordinator *coordinator, struct request *request,
                                   const struct merged *merged, uint64_t seen)
 {
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     bool value = request->op.kind == OP_SET || request->op.kind == OP_CAUSAL_SET;
     struct version version = {
-        .dot = partition_next_dot(partition, coordinator->env->options.actor),
+        .dot = vnode_next_dot(partition, coordinator->env->options.actor),
         .timestamp = request->op.stamp != 0 ? request->op.stamp : hlc_next(coordinator->env, seen),
         .kind = value ? VERSION_STRING : VERSION_TOMBSTONE,
         .flags = (uint8_t)((request_is_causal(request) ? VERSION_CAUSAL : 0) |
@@ -173,8 +173,8 @@ static struct version put_version(struct coordinator *coordinator, struct reques
         .expiry_ms = value ? request->op.expiry_ms : 0,
     };
 
-    if (key_is_clear(request->op.key)) {
-        version.kind = VERSION_CLEAR;
+    if (key_is_range_tombstone(request->op.key)) {
+        version.kind = VERSION_RANGE_TOMBSTONE;
         version.flags = VERSION_CAUSAL; /* Only one that knew of it replaces it. */
         request->op.value = flush_payload(coordinator, request, merged, &request->arena);
     }
@@ -225,7 +225,7 @@ static void put_beside(struct request *request, const struct object *object,
 void put_write(struct coordinator *coordinator, struct request *request,
                const struct object *before, const struct merged *merged)
 {
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct object object = object_clone(before, &coordinator->env->step);
     struct message *message = arena_alloc_zero(&request->arena, sizeof(*message));
     struct version *version = ARENA_ARRAY(&request->arena, struct version, 1);
@@ -236,8 +236,8 @@ void put_write(struct coordinator *coordinator, struct request *request,
         store_discard(coordinator->store, request->op.key);
     }
     const struct dot *replaced;
-    bool touch = request->op.kind == OP_TOUCH;
-    bool counts = request->op.kind == OP_INCREMENT || request->op.kind == OP_REAP;
+    bool touch = request->op.kind == OP_EXPIRE;
+    bool counts = request->op.kind == OP_INCREMENT || request->op.kind == OP_DELETE_EXPIRED;
     if (counts) {
         replaced = increment_version(coordinator, request, merged, version, &replaced_count);
     } else {
@@ -250,8 +250,8 @@ void put_write(struct coordinator *coordinator, struct request *request,
     request->result.dot = version->dot;
     request->result.timestamp = version->timestamp;
 
-    bool fresh = partition_apply(partition, &object, version, replaced, replaced_count,
-                                 &coordinator->env->step);
+    bool fresh =
+        vnode_apply(partition, &object, version, replaced, replaced_count, &coordinator->env->step);
     ASSERT(fresh);
     message->write.versions = version;
     message->write.versions_count = 1;
@@ -265,7 +265,7 @@ void put_write(struct coordinator *coordinator, struct request *request,
     }
     store_save(coordinator->store, request->op.key, &object, before);
     vnode_log(coordinator->vnodes, request->partition, version->dot, request->op.key);
-    message->type = MESSAGE_DELTA;
+    message->type = MESSAGE_WRITE;
     message->partition = request->partition;
     message->request = request->id;
     message->key = request->op.key;
@@ -276,7 +276,7 @@ uint64_t put_back(struct coordinator *coordinator, struct request *request,
                   const struct object *before, uint64_t sequence, const struct merged *merged)
 {
     struct env *env = coordinator->env;
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct object object = object_clone(before, &env->step);
     struct message *message = arena_alloc_zero(&request->arena, sizeof(*message));
     uint32_t count = merged->object.versions_count;
@@ -296,10 +296,10 @@ uint64_t put_back(struct coordinator *coordinator, struct request *request,
     message->repair.obsolete =
         arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot));
     message->repair.obsolete_count = merged->lost_count;
-    message->repair.loss_detected = merged->vanished;
+    message->repair.loss_detected = merged->loss_detected;
     request->write.round = message;
-    bool changed = partition_repair(partition, &object, versions, count, message->repair.obsolete,
-                                    message->repair.obsolete_count, &env->step);
+    bool changed = vnode_repair(partition, &object, versions, count, message->repair.obsolete,
+                                message->repair.obsolete_count, &env->step);
     if (changed) {
         hlc_observe(env, merged->timestamp_max);
         store_save(coordinator->store, request->op.key, &object, before);

@@ -46,7 +46,7 @@ void request_round_one(struct coordinator *coordinator, struct request *request,
         return;
     }
     request->state = REQUEST_ASKING;
-    if (!request_ask_more(coordinator, request, explain ? QUORUM_OWNERS_MAX : 0) && !explain) {
+    if (!request_ask_more(coordinator, request, explain ? QUORUM_REPLICAS_MAX : 0) && !explain) {
         request_unanswered(coordinator, request, OUTCOME_NO_QUORUM,
                            request->query.asked | request_self_bit(request));
         return;
@@ -77,7 +77,7 @@ void request_hedge(struct coordinator *coordinator, struct request *request)
         return;
     }
     /* Several may have fallen silent, the next one too: then there is no time to try one by one. */
-    (void)request_ask_more(coordinator, request, late ? QUORUM_OWNERS_MAX : 1);
+    (void)request_ask_more(coordinator, request, late ? QUORUM_REPLICAS_MAX : 1);
     if (!late && request->query.alone_at_ns == 0) {
         request_arm(coordinator, request, half_ns);
     }
@@ -118,13 +118,13 @@ void request_on_answer(struct coordinator *coordinator, uint16_t from,
     struct request *request = request_find(coordinator, message->request);
     int owner = replica_index(env, message->partition, from);
 
-    latency_heard(&env->members[from].latencies[LATENCY_ANSWER], message->request, env->now.ns);
+    latency_received(&env->members[from].latencies[LATENCY_READ], message->request, env->now.ns);
     if (request == NULL || request->partition != message->partition || owner < 0 ||
         (request->state != REQUEST_ASKING && request->state != REQUEST_DECIDING)) {
         return;
     }
     uint32_t bit = 1U << owner;
-    struct answer *answer = &request->query.answers[owner];
+    struct response *answer = &request->query.answers[owner];
     bool payloads = request_wants_payloads(request);
     /* A second copy of an earlier answer would pass for one about other dots. */
     bool fits = message->question == answer->question &&
@@ -150,10 +150,10 @@ void request_on_answer(struct coordinator *coordinator, uint16_t from,
     note_time(coordinator, request, from);
     request_learn(request, versions, message->read_response.versions_count);
     answer->answered = true;
-    answer->doubts = message->read_response.may_lack;
+    answer->may_lack = message->read_response.may_lack;
     if (message->read_response.clock != NULL) {
-        const struct clock *clock = &message->read_response.clock->clock;
-        struct clock *copy = arena_copy(&request->arena, clock, sizeof(*clock));
+        const struct dotset *clock = &message->read_response.clock->clock;
+        struct dotset *copy = arena_copy(&request->arena, clock, sizeof(*clock));
         copy->intervals = arena_copy(&request->arena, clock->intervals,
                                      clock->count * sizeof(clock->intervals[0]));
         answer->clock = copy;

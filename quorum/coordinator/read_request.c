@@ -14,9 +14,9 @@
 void request_ask(struct coordinator *coordinator, struct request *request, unsigned owner)
 {
     struct env *env = coordinator->env;
-    struct answer *answer = &request->query.answers[owner];
+    struct response *answer = &request->query.answers[owner];
     struct message message = {
-        .type = MESSAGE_ASK,
+        .type = MESSAGE_READ,
         .partition = request->partition,
         .request = request->id,
         .key = request->op.key,
@@ -25,16 +25,16 @@ void request_ask(struct coordinator *coordinator, struct request *request, unsig
         .read.want_payloads = request_wants_payloads(request),
         .question = ++request->query.questions,
         .read.wall_ms = wall_clock_reported_ms(env),
-        .read.want_clock = request->op.kind == OP_SETTLE,
+        .read.want_clock = request->op.kind == OP_RESOLVE_ORPHANS,
     };
 
     ASSERT(owner != request->self);
-    *answer = (struct answer){.asked = request->query.mine,
-                              .asked_count = request->query.mine_count,
-                              .question = message.question};
+    *answer = (struct response){.asked = request->query.mine,
+                                .asked_count = request->query.mine_count,
+                                .question = message.question};
     request->query.asked |= 1U << owner;
     request->query.answered &= ~(1U << owner);
-    latency_sent(&env->members[request->owners[owner]].latencies[LATENCY_ANSWER], request->id,
+    latency_sent(&env->members[request->owners[owner]].latencies[LATENCY_READ], request->id,
                  env->now.ns);
     send_message(env, request->owners[owner], &message);
 }
@@ -97,7 +97,7 @@ void request_probe_slow(struct coordinator *coordinator, struct request *request
     for (unsigned i = 0; i < request->owners_count; i++) {
         const struct member *member = &env->members[request->owners[i]];
         if ((slow >> i & 1) != 0 &&
-            latency_probes(&member->latencies[LATENCY_ANSWER], env->now.ns)) {
+            latency_probe_is_due(&member->latencies[LATENCY_READ], env->now.ns)) {
             env->stats.slow_replica_probes++;
             request_ask(coordinator, request, i);
             return;

@@ -19,10 +19,10 @@
 static void latencies_refused(struct member *member, const struct message *refuse, uint64_t now_ns)
 {
     for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
-        latency_heard(&member->latencies[kind], refuse->request & ~HINT_ID, now_ns);
+        latency_received(&member->latencies[kind], refuse->request & ~HINT_ID, now_ns);
     }
     if (refuse->refusal.reason == REFUSE_BUSY) {
-        latency_busy(&member->latencies[LATENCY_ANSWER], now_ns);
+        latency_busy(&member->latencies[LATENCY_READ], now_ns);
     }
 }
 
@@ -80,11 +80,12 @@ void request_on_refuse(struct coordinator *coordinator, uint16_t from,
         request_forward(coordinator, request); /* Nothing was applied there: another coordinates. */
         return;
     }
-    if (message->refusal.reason == REFUSE_NO_ROOM && env->members[from].room == ROOM_ENOUGH) {
-        member_set_disk_space(env, from, ROOM_SHORT); /* Until its next ping says more. */
+    if (message->refusal.reason == REFUSE_DISK_FULL &&
+        env->members[from].disk_space == DISK_SPACE_OK) {
+        member_set_disk_space(env, from, DISK_SPACE_LOW); /* Until its next ping says more. */
     }
     bool round =
-        message->refusal.reason == REFUSE_NO_ROOM || message->refusal.reason == REFUSE_BUSY;
+        message->refusal.reason == REFUSE_DISK_FULL || message->refusal.reason == REFUSE_BUSY;
     bool lacks = message->refusal.reason == REFUSE_VALUE && owner >= 0;
     if (request != NULL && request->state == REQUEST_WRITING && lacks) {
         send_message(env, from, request->write.round); /* Whole, this time. */

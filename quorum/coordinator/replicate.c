@@ -19,8 +19,8 @@ void request_send_to(struct coordinator *coordinator, struct request *request, u
 
     latency_sent(&env->members[request->owners[owner]].latencies[LATENCY_ACK], request->id,
                  env->now.ns);
-    if (round->type != MESSAGE_DELTA || round->write.versions_count > 1 ||
-        (round->write.versions[0].flags & VERSION_TOUCHED) == 0 ||
+    if (round->type != MESSAGE_WRITE || round->write.versions_count > 1 ||
+        (round->write.versions[0].flags & VERSION_TTL_UPDATE) == 0 ||
         round->write.versions[0].kind == VERSION_TOMBSTONE) {
         send_message(env, request->owners[owner], round);
         return;
@@ -99,7 +99,7 @@ void request_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t id)
     struct env *env = coordinator->env;
     struct request *request = request_find(coordinator, id & ~HINT_ID);
 
-    latency_heard(&env->members[from].latencies[LATENCY_ACK], id, env->now.ns);
+    latency_received(&env->members[from].latencies[LATENCY_ACK], id, env->now.ns);
     if (request == NULL || request->state != REQUEST_WRITING) {
         return;
     }

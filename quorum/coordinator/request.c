@@ -42,7 +42,7 @@ struct request *request_new(struct coordinator *coordinator)
     }
     request->id = env_next_id(coordinator->env);
     request->forward.to = request->forward.before = QUORUM_MEMBER_NONE;
-    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         request->write.fallbacks[i] = QUORUM_MEMBER_NONE;
     }
     (void)map_set(&coordinator->requests, request->id, request);
@@ -108,7 +108,7 @@ bool request_is_causal(const struct request *request)
 
 bool request_ends(const struct request *request)
 {
-    return request->op.kind == OP_TOUCH && (request->op.touch & TOUCH_ENDS) != 0;
+    return request->op.kind == OP_EXPIRE && (request->op.touch & TOUCH_ENDS) != 0;
 }
 
 bool request_looks(const struct request *request)
@@ -126,7 +126,7 @@ bool request_two_rounds(const struct request *request)
     if ((kind == OP_SET && MUTANT(blind_set)) || (kind == OP_DEL && MUTANT(blind_del))) {
         return false;
     }
-    if (kind == OP_TOUCH || kind == OP_INCREMENT || kind == OP_REAP) {
+    if (kind == OP_EXPIRE || kind == OP_INCREMENT || kind == OP_DELETE_EXPIRED) {
         return true; /* They go by what there is, and one owner alone may not know that. */
     }
     return (kind == OP_SET || kind == OP_DEL) && !request->op.one_round;
@@ -177,7 +177,7 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
             .result = *result,
         };
         send_message(env, request->origin.member, &message);
-    } else if (request->op.kind == OP_REAP) {
+    } else if (request->op.kind == OP_DELETE_EXPIRED) {
         if (outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
             env->stats.versions_expired++;
             env->options.io.expired(env->options.io.context, request->op.key);
@@ -292,7 +292,7 @@ void request_arm(struct coordinator *coordinator, struct request *request, uint6
 /* Defaults where the operation says 0; never more than there are owners. What is linearizable needs
  * the set's own R and W at least: it may have another size than when the operation was made. */
 static void request_shape(const struct coordinator *coordinator, struct request *request,
-                          unsigned i, const struct owner_set *set)
+                          unsigned i, const struct replica_set *set)
 {
     bool shrunk = set->count < coordinator->env->options.n;
     uint8_t r = request->op.r, w = request->op.w;
@@ -308,7 +308,7 @@ static void request_shape(const struct coordinator *coordinator, struct request 
 void request_take_owners(struct coordinator *coordinator, struct request *request)
 {
     struct env *env = coordinator->env;
-    const struct holders *holders = &env->replicas[request->partition];
+    const struct replica_list *holders = &env->replicas[request->partition];
 
     request->owners = replicas_of(env, request->partition, &request->owners_count);
     request->self = holders->self >= 0 ? (unsigned)holders->self : (unsigned)REQUEST_NO_OWNER;
@@ -414,14 +414,14 @@ bool request_wants_payloads(const struct request *request)
     bool set = request->op.kind == OP_SET && !request->op.want_old;
 
     return (!set && request->op.kind != OP_DEL && request->op.kind != OP_EXPLAIN &&
-            request->op.kind != OP_REAP && !request_is_causal(request)) ||
-           key_is_clear(request->op.key);
+            request->op.kind != OP_DELETE_EXPIRED && !request_is_causal(request)) ||
+           key_is_range_tombstone(request->op.key);
 }
 
 bool request_deletes(const struct request *request)
 {
     return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
-           request->op.kind == OP_REAP || key_is_clear(request->op.key);
+           request->op.kind == OP_DELETE_EXPIRED || key_is_range_tombstone(request->op.key);
 }
 
 uint32_t request_room(const struct coordinator *coordinator, const struct request *request)

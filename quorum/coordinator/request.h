@@ -93,7 +93,7 @@ struct request_query {
 
     const struct version *known; /* Every version that any response has carried. */
     uint32_t known_count;
-    struct answer answers[QUORUM_OWNERS_MAX]; /* Last: only the entries in use are cleared. */
+    struct response answers[QUORUM_REPLICAS_MAX]; /* Last: only the entries in use are cleared. */
 };
 
 /* The write phase. Masks have bit i set for replica i. */
@@ -102,9 +102,9 @@ struct request_write {
     uint32_t sent;         /* It was sent over the current connection. */
     uint32_t acked;
     /* Sloppy quorum. */
-    uint32_t hinted;                       /* A hint for the replica is durable. */
-    uint32_t offered;                      /* Bit k: fallback k was sent a hint. */
-    uint16_t fallbacks[QUORUM_OWNERS_MAX]; /* The member that stores the hint for replica i. */
+    uint32_t hinted;                         /* A hint for the replica is durable. */
+    uint32_t offered;                        /* Bit k: fallback k was sent a hint. */
+    uint16_t fallbacks[QUORUM_REPLICAS_MAX]; /* The member that stores the hint for replica i. */
 };
 
 /* A write whose timestamp was chosen in advance: write_at.h. */
@@ -118,8 +118,8 @@ struct request_stamped {
 
 /* An increment, or a counter compaction. */
 struct request_counter {
-    const struct counted *counted; /* What the request writes. */
-    bool folds;                    /* The request is a compaction: an increment by zero. */
+    const struct counter_update *counted; /* What the request writes. */
+    bool folds;                           /* The request is a compaction: an increment by zero. */
 };
 
 struct request {
@@ -223,7 +223,7 @@ void op_waiter_notify(const struct op_waiter *waiter, const struct op_result *re
 /* All owners are asked, and everyone who is there is waited for. */
 static inline bool request_asks_all(const struct request *request)
 {
-    return request->op.kind == OP_EXPLAIN || request->op.kind == OP_SETTLE;
+    return request->op.kind == OP_EXPLAIN || request->op.kind == OP_RESOLVE_ORPHANS;
 }
 
 /* The owners in `mask` are `needed` of every set: request->r or request->w. */

@@ -21,7 +21,8 @@
 #include <string.h>
 
 /* The same members in another order of owners; who is none any more is left out. */
-static uint32_t mask_moved(uint32_t mask, const struct holders *before, const struct holders *now)
+static uint32_t mask_moved(uint32_t mask, const struct replica_list *before,
+                           const struct replica_list *now)
 {
     uint32_t moved = 0;
 
@@ -35,14 +36,14 @@ static uint32_t mask_moved(uint32_t mask, const struct holders *before, const st
 
 /* Who stands in for the same owners as before. One that is an owner now counts by its own copy, and
  * for nobody else: its disk is one. */
-static void fallbacks_moved(struct request *request, const struct holders *before,
-                            const struct holders *now)
+static void fallbacks_moved(struct request *request, const struct replica_list *before,
+                            const struct replica_list *now)
 {
-    uint16_t fallbacks[QUORUM_OWNERS_MAX];
+    uint16_t fallbacks[QUORUM_REPLICAS_MAX];
 
     request->write.hinted = mask_moved(request->write.hinted, before, now);
 
-    for (unsigned j = 0; j < QUORUM_OWNERS_MAX; j++) {
+    for (unsigned j = 0; j < QUORUM_REPLICAS_MAX; j++) {
         fallbacks[j] = QUORUM_MEMBER_NONE;
         for (unsigned i = 0; i < before->count && j < now->count; i++) {
             if (before->members[i] == now->members[j]) {
@@ -62,9 +63,9 @@ static void fallbacks_moved(struct request *request, const struct holders *befor
 }
 
 static void write_on(struct coordinator *coordinator, struct request *request,
-                     const struct holders *before)
+                     const struct replica_list *before)
 {
-    const struct holders *now = &coordinator->env->replicas[request->partition];
+    const struct replica_list *now = &coordinator->env->replicas[request->partition];
 
     request->write.acked = mask_moved(request->write.acked, before, now);
     fallbacks_moved(request, before, now);
@@ -78,7 +79,7 @@ static void write_on(struct coordinator *coordinator, struct request *request,
 }
 
 static void follow(struct coordinator *coordinator, struct request *request,
-                   const struct holders *before)
+                   const struct replica_list *before)
 {
     switch (request->state) {
     case REQUEST_BEGINNING:
@@ -101,7 +102,7 @@ static void follow(struct coordinator *coordinator, struct request *request,
 }
 
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
-                         const struct holders *before)
+                         const struct replica_list *before)
 {
     struct request_walk walk = request_walk(coordinator);
 
@@ -205,7 +206,7 @@ static void request_epoch_passed(struct coordinator *coordinator, struct request
     case REQUEST_ASKING:
     case REQUEST_DECIDING:
         if (counted || (request->query.asked & bit) != 0) {
-            request->query.answers[owner] = (struct answer){0};
+            request->query.answers[owner] = (struct response){0};
             request->query.answered &= ~bit;
             request->state = REQUEST_ASKING;
             request_owner_failed(coordinator, request, owner, OUTCOME_NO_QUORUM);

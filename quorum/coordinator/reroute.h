@@ -5,7 +5,7 @@
 #include "base/base.h"
 
 struct coordinator;
-struct holders;
+struct replica_list;
 
 /* Our copy is healed and coordinates nothing: what has written nothing goes to another owner. */
 void reroute_on_rebuild(struct coordinator *coordinator, uint16_t partition);
@@ -16,7 +16,7 @@ void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition)
 void coordinator_retry_suspect_waits(struct coordinator *coordinator);
 /* The owners of a partition have changed; `before` says who they were. */
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
-                         const struct holders *before);
+                         const struct replica_list *before);
 void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live, bool fresh);
 /* While an orderly stop drains: end what too few owners are left for. */
 void coordinator_end_stranded(struct coordinator *coordinator);

@@ -26,7 +26,7 @@ static const uint16_t *fallbacks_of(const struct coordinator *coordinator, uint1
 
 bool sloppy_allowed(const struct request *request)
 {
-    bool touch = request->op.kind == OP_TOUCH && request->op.one_round; /* Its second round. */
+    bool touch = request->op.kind == OP_EXPIRE && request->op.one_round; /* Its second round. */
     bool one_round = request->op.sloppy && (touch || !request_two_rounds(request));
 
     return op_is_write(request->op.kind) && (one_round || MUTANT(hint_counts_in_strict));
@@ -116,7 +116,7 @@ static void sloppy_send_to(struct coordinator *coordinator, struct request *requ
 
 void sloppy_send(struct coordinator *coordinator, struct request *request)
 {
-    if (!sloppy_allowed(request) || request->write.round->type != MESSAGE_DELTA) {
+    if (!sloppy_allowed(request) || request->write.round->type != MESSAGE_WRITE) {
         return;
     }
     uint32_t settled = request_ready(coordinator, request) | request->write.acked |

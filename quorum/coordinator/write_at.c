@@ -23,7 +23,7 @@
 void write_at_note(const struct coordinator *coordinator, struct request *request,
                    const struct object *object)
 {
-    request->stamped.floor = coordinator->vnodes->partitions[request->partition].floor;
+    request->stamped.floor = coordinator->vnodes->partitions[request->partition].watermark;
     request->stamped.top = request->op.stamp != 0 ? object_top_timestamp(object) : 0;
 }
 
@@ -46,7 +46,7 @@ static bool is_overtaken(const struct request *request, const struct object *obj
                      any_hides(request->query.known, request->query.known_count, stamp);
 
     for (unsigned i = 0; i < request->owners_count && !overtaken; i++) {
-        const struct answer *answer = &request->query.answers[i];
+        const struct response *answer = &request->query.answers[i];
         overtaken = answer->answered && any_hides(answer->versions, answer->versions_count, stamp);
     }
     return overtaken && !MUTANT(mset_writes_below);
@@ -62,7 +62,8 @@ static bool is_above_floor(const struct coordinator *coordinator, const struct r
         const struct version *version = &object->versions[i];
         holds = holds || (version_hides(version, 0) && (version->flags & VERSION_IMPLIED) == 0);
     }
-    return holds || request->op.stamp > coordinator->vnodes->partitions[request->partition].floor ||
+    return holds ||
+           request->op.stamp > coordinator->vnodes->partitions[request->partition].watermark ||
            MUTANT(mset_ignores_watermark);
 }
 
@@ -80,7 +81,7 @@ static bool is_gone(const struct coordinator *coordinator, const struct request 
     uint32_t told = request->query.answered | request_self_bit(request);
 
     return (all_owners(coordinator, request) & ~told) == 0 &&
-           request->stamped.floor == coordinator->vnodes->partitions[request->partition].floor;
+           request->stamped.floor == coordinator->vnodes->partitions[request->partition].watermark;
 }
 
 /* Ask all owners. False: one of them is not there. */

@@ -9,14 +9,14 @@ enum {
     STRAIN_FEW = 16,
 };
 
-static bool room_suffices(enum room room, bool deletes)
+static bool room_suffices(enum disk_space room, bool deletes)
 {
-    return room == ROOM_ENOUGH || (deletes && room == ROOM_SHORT);
+    return room == DISK_SPACE_OK || (deletes && room == DISK_SPACE_LOW);
 }
 
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes)
 {
-    return room_suffices(env->members[member].room, deletes);
+    return room_suffices(env->members[member].disk_space, deletes);
 }
 
 bool disk_space_here(const struct env *env, bool deletes)
@@ -26,7 +26,7 @@ bool disk_space_here(const struct env *env, bool deletes)
 
 bool disk_space_refuses(const struct env *env, const struct message *message)
 {
-    if (message->type == MESSAGE_DELTA || message->type == MESSAGE_HINT) {
+    if (message->type == MESSAGE_WRITE || message->type == MESSAGE_HINT) {
         uint32_t count;
         const struct version *written = message_versions(message, &count);
         return !disk_space_here(env, written->kind != VERSION_STRING);
@@ -34,17 +34,17 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
 }
 
-void write_stall_set(struct env *env, enum strain strain)
+void write_stall_set(struct env *env, enum write_stall write_stall)
 {
-    env->strain = strain;
+    env->write_stall = write_stall;
 }
 
 bool write_stall_refuses(const struct env *env)
 {
     uint32_t few = env->options.requests_max / STRAIN_FEW;
 
-    return env->strain == STRAIN_STOPPED ||
-           (env->strain == STRAIN_DELAYED && env->requests_in_flight > few);
+    return env->write_stall == WRITE_STALL_STOPPED ||
+           (env->write_stall == WRITE_STALL_DELAYED && env->requests_in_flight > few);
 }
 
 void env_note_request(struct env *env)

@@ -7,7 +7,7 @@
 struct env;
 struct message;
 
-void write_stall_set(struct env *env, enum strain strain);
+void write_stall_set(struct env *env, enum write_stall write_stall);
 /* A member has room for a value, or for a delete, as far as it has said. */
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes);
 /* This node has. */

@@ -5,21 +5,21 @@
 #include "base/base.h"
 
 enum reach {
-    REACH_GONE,
-    REACH_SILENT, /* It is connected, and does not answer just now. */
-    REACH_LIVE,   /* Its connection is usable, its queue not full. */
+    REACH_DOWN,
+    REACH_SUSPECT, /* It is connected, and does not answer just now. */
+    REACH_LIVE,    /* Its connection is usable, its queue not full. */
 };
 
 /* What a member's disk has room for. */
-enum room {
-    ROOM_ENOUGH,
-    ROOM_SHORT, /* Deletes and repairs. */
-    ROOM_NONE,
+enum disk_space {
+    DISK_SPACE_OK,
+    DISK_SPACE_LOW, /* Deletes and repairs. */
+    DISK_SPACE_FULL,
 };
 
 /* How far this node's store has fallen behind its writes. */
-enum strain {
-    STRAIN_NONE,
-    STRAIN_DELAYED, /* It slows writes down: few are admitted at a time. */
-    STRAIN_STOPPED, /* It would block the next one: none are. */
+enum write_stall {
+    WRITE_STALL_NONE,
+    WRITE_STALL_DELAYED, /* It slows writes down: few are admitted at a time. */
+    WRITE_STALL_STOPPED, /* It would block the next one: none are. */
 };

@@ -9,7 +9,7 @@ struct quorum_stats {
     uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */
 
     /* Coordinator. */
-    uint64_t ops[OP_SETTLE + 1], ops_forwarded, requests_in_flight;
+    uint64_t ops[OP_RESOLVE_ORPHANS + 1], ops_forwarded, requests_in_flight;
     uint64_t reads_without_repair, read_repair_started;
     uint64_t hedges_sent, hedges_denied, hedges_late, slow_replica_probes, suspect_replica_waits;
     uint64_t hedgeable_requests; /* Requests that add to the hedge budget. */

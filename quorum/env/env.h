@@ -37,18 +37,18 @@ struct env {
 
     /* Members and placement: members.h, placement.h. */
     struct member *members;
-    struct owners *replica_sets; /* By partition, as configured. */
-    struct holders *replicas;    /* By partition, as one list. */
-    uint64_t newest_epoch;       /* The highest epoch of any partition. */
-    uint64_t replica_changes;    /* Increases whenever a partition gets new replicas; never 0. */
-    uint8_t n, r, w;             /* The effective defaults. */
-    uint8_t replicas_max;        /* The replica count of the partition that has the most. */
+    struct replica_sets *replica_sets; /* By partition, as configured. */
+    struct replica_list *replicas;     /* By partition, as one list. */
+    uint64_t newest_epoch;             /* The highest epoch of any partition. */
+    uint64_t replica_changes; /* Increases whenever a partition gets new replicas; never 0. */
+    uint8_t n, r, w;          /* The effective defaults. */
+    uint8_t replicas_max;     /* The replica count of the partition that has the most. */
 
     /* Clocks: hlc.h. */
     uint64_t hlc;
     int64_t common_wall_ms;      /* The cluster's wall clock minus our monotonic one; 0: unknown. */
-    uint64_t hear_wall_until_ns; /* A starting node waits until then for the cluster's time. */
-    uint64_t leapt_ns;           /* When the cluster's time jumped ahead; 0: it has not. */
+    uint64_t wall_wait_until_ns; /* A starting node waits until then for the cluster's time. */
+    uint64_t wall_jump_ns;       /* When the cluster's time jumped ahead; 0: it has not. */
 
     /* Life cycle. */
     bool serving;      /* Recovery has ended. */
@@ -56,7 +56,7 @@ struct env {
     uint64_t drain_ns; /* The deadline of a graceful shutdown; UINT64_MAX: none has begun. */
 
     /* Load, by which background work throttles itself: backpressure.h. */
-    enum strain strain;
+    enum write_stall write_stall;
     size_t requests_in_flight; /* The number that this node coordinates. */
     uint64_t last_request_ns;  /* When a client or another coordinator last sent a request. */
 

@@ -49,8 +49,8 @@ void wall_clock_observe(struct env *env, int64_t common_ms)
     bool leaps =
         env->common_wall_ms != 0 && told_ms - env->common_wall_ms > env->options.max_clock_drift_ms;
 
-    env->leapt_ns = !leaps ? 0 : env->leapt_ns != 0 ? env->leapt_ns : env->now.ns;
-    if (!leaps || env->now.ns - env->leapt_ns >= LEAP_NS || MUTANT(clock_jump_trusted)) {
+    env->wall_jump_ns = !leaps ? 0 : env->wall_jump_ns != 0 ? env->wall_jump_ns : env->now.ns;
+    if (!leaps || env->now.ns - env->wall_jump_ns >= LEAP_NS || MUTANT(clock_jump_trusted)) {
         env->common_wall_ms = told_ms;
     }
 }
@@ -61,7 +61,7 @@ int64_t wall_clock_ms(const struct env *env)
     int64_t ahead_ms = env->now.wall_ms - common_ms;
     /* The clock of a machine that comes back may be hours ahead: until others have told, it is
      * 1970, and no value's time is over. */
-    bool untold = env->common_wall_ms == 0 && env->now.ns < env->hear_wall_until_ns &&
+    bool untold = env->common_wall_ms == 0 && env->now.ns < env->wall_wait_until_ns &&
                   !MUTANT(startup_uses_own_clock);
     bool far = (env->common_wall_ms != 0 || untold) && ahead_ms > env->options.max_clock_drift_ms;
 
@@ -79,5 +79,5 @@ void wall_clock_start(struct env *env)
 {
     bool alone = env->options.members_count == 1;
 
-    env->hear_wall_until_ns = alone ? 0 : env->now.ns + HEAR_WALL_NS;
+    env->wall_wait_until_ns = alone ? 0 : env->now.ns + HEAR_WALL_NS;
 }

@@ -40,7 +40,7 @@ struct quorum_io {
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
     /* Answers quorum_blob_read: a piece; ERR_WOULD_BLOCK: it is being fetched, ask again;
      * ERR_CORRUPT or ERR_NOT_FOUND: the value is not here any more. And quorum_blob_spread: OK. */
-    void (*piece)(void *context, uint64_t token, enum err err, struct bytes piece);
+    void (*chunk)(void *context, uint64_t token, enum err err, struct bytes piece);
     /* Scan records of slots [from, to); answered by quorum_on_scan. */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
                  uint32_t entries_max, uint32_t bytes_max);
@@ -50,11 +50,11 @@ struct quorum_io {
     /* Put into (value) or delete from (value.data NULL) a family, in the open batch. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
     /* Put a piece of a large value: its checksum, and what it is of. */
-    void (*put_piece)(void *context, struct bytes key, struct bytes checksum, struct bytes piece);
+    void (*put_chunk)(void *context, struct bytes key, struct bytes checksum, struct bytes piece);
     void (*log)(void *context, int level, const char *text);
     /* A table file is damaged, and all others are there and whole: this node shall put its store
      * aside and begin with an empty one, as an amnesiac. */
-    void (*rotten)(void *context);
+    void (*discard_store)(void *context);
     void (*done)(void *context, uint64_t token, const struct op_result *result);
     void (*listed)(void *context, uint64_t token, const struct list_result *result);
     void (*counted)(void *context, uint64_t token, const struct count_result *result);

@@ -33,7 +33,7 @@ void latency_sent(struct latency *latency, uint64_t number, uint64_t now_ns)
     latency->timed_ns = now_ns;
 }
 
-void latency_heard(struct latency *latency, uint64_t number, uint64_t now_ns)
+void latency_received(struct latency *latency, uint64_t number, uint64_t now_ns)
 {
     if (number == latency->timed && number != 0) {
         latency_note(latency, latency_age_ns(latency, now_ns), now_ns);
@@ -56,7 +56,7 @@ bool latency_is_slow(uint64_t expected_ns, uint64_t best_ns)
     return expected_ns > LATENCY_TIMES * best_ns + LATENCY_SLACK_MS * MS_NS;
 }
 
-bool latency_probes(const struct latency *latency, uint64_t now_ns)
+bool latency_probe_is_due(const struct latency *latency, uint64_t now_ns)
 {
     uint64_t open_ms = latency->timed != 0 ? LATENCY_GIVE_UP_MS : LATENCY_PROBE_MS;
     uint64_t since_ns = latency->timed != 0 ? latency->timed_ns : latency->heard_ns;

@@ -21,7 +21,7 @@ enum {
 
 /* What a member is timed for. */
 enum latency_kind {
-    LATENCY_ANSWER, /* Say what it holds. */
+    LATENCY_READ,   /* Say what it holds. */
     LATENCY_ACK,    /* Make a write durable. */
     LATENCY_RESULT, /* Coordinate. */
     LATENCY_KINDS,
@@ -38,7 +38,7 @@ struct latency {
 /* A question has left. Its number is not 0, and no other one has it. */
 void latency_sent(struct latency *latency, uint64_t number, uint64_t now_ns);
 /* It was answered, in whatever way. Numbers that are not being timed change nothing. */
-void latency_heard(struct latency *latency, uint64_t number, uint64_t now_ns);
+void latency_received(struct latency *latency, uint64_t number, uint64_t now_ns);
 /* It was refused for there is too much to do: what comes next would take long. */
 void latency_busy(struct latency *latency, uint64_t now_ns);
 /* What an answer will take at least. */
@@ -46,4 +46,4 @@ uint64_t latency_expected_ns(const struct latency *latency, uint64_t now_ns);
 /* So much longer than the best that the others are better asked. */
 bool latency_is_slow(uint64_t expected_ns, uint64_t best_ns);
 /* It is time to ask a slow member again, to see whether it still is. */
-bool latency_probes(const struct latency *latency, uint64_t now_ns);
+bool latency_probe_is_due(const struct latency *latency, uint64_t now_ns);

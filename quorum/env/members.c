@@ -12,10 +12,10 @@ bool member_is_live(const struct env *env, uint16_t member)
     return member == env->options.self || env->members[member].live;
 }
 
-void member_set_disk_space(struct env *env, uint16_t member, enum room room)
+void member_set_disk_space(struct env *env, uint16_t member, enum disk_space room)
 {
     ASSERT(member < env->options.members_count);
-    env->members[member].room = room;
+    env->members[member].disk_space = room;
 }
 
 void member_set_stopping(struct env *env, uint16_t member, bool stops)
@@ -28,10 +28,11 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
 {
     ASSERT(member < env->options.members_count);
     ASSERT(asked_ns <= env->now.ns);
-    struct lag *lag = &env->members[member].lag;
+    struct clock_offset *lag = &env->members[member].lag;
     int64_t clock = (int64_t)MIN(clock_ns, (uint64_t)INT64_MAX / 4);
-    struct lag told = {true, (int64_t)asked_ns - clock, (int64_t)env->now.ns - clock};
-    struct lag both = {true, MAX(lag->least_ns, told.least_ns), MIN(lag->most_ns, told.most_ns)};
+    struct clock_offset told = {true, (int64_t)asked_ns - clock, (int64_t)env->now.ns - clock};
+    struct clock_offset both = {true, MAX(lag->least_ns, told.least_ns),
+                                MIN(lag->most_ns, told.most_ns)};
 
     /* Where they contradict each other a clock has stood still, or is a little faster. */
     *lag = lag->known && both.least_ns <= both.most_ns ? both : told;
@@ -57,7 +58,7 @@ void member_set_reach(struct env *env, uint16_t index, enum reach reach, bool fr
         member->lag.known = false; /* The member may run on another machine, with another clock. */
     }
     member->live = live;
-    member->silent = reach == REACH_SILENT;
+    member->silent = reach == REACH_SUSPECT;
 }
 
 void member_reset_latencies(struct env *env, uint16_t member)

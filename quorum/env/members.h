@@ -9,7 +9,7 @@
 struct env;
 
 /* How much less a member's monotonic clock says than ours: between these. */
-struct lag {
+struct clock_offset {
     bool known;
     int64_t least_ns, most_ns;
 };
@@ -20,12 +20,13 @@ struct member {
     bool stops;  /* It ends what it has begun, and coordinates nothing more for others. */
     struct latency latencies[LATENCY_KINDS];
     struct hedge_times times; /* Of its answers to questions that were not hedged. */
-    struct lag lag;
-    enum room room;
+    struct clock_offset lag;
+    enum disk_space disk_space;
 };
 
-/* What is known of the disk of a member, this node included. Until the first call: ROOM_ENOUGH. */
-void member_set_disk_space(struct env *env, uint16_t member, enum room room);
+/* What is known of the disk of a member, this node included. Until the first call: DISK_SPACE_OK.
+ */
+void member_set_disk_space(struct env *env, uint16_t member, enum disk_space room);
 /* A member stops in good order: nothing more is passed on to it. */
 void member_set_stopping(struct env *env, uint16_t member, bool stops);
 /* A member has answered what it was asked at `asked_ns`, and said what its own monotonic clock

@@ -14,9 +14,9 @@ bool placement_is_new_replica(const struct env *env, uint16_t partition);
 bool placement_is_old_replica(const struct env *env, uint16_t partition);
 /* Before anything is loaded: the owners of a partition that has had the same ones ever since the
  * cluster was formed, though other partitions have others. `place` cannot tell that. */
-void placement_set_initial(struct env *env, uint16_t partition, const struct owners *owners);
+void placement_set_initial(struct env *env, uint16_t partition, const struct replica_sets *owners);
 /* What is obeyed; borrowed until the next call. */
-const struct owners *placement_replica_sets(const struct env *env, uint16_t partition);
+const struct replica_sets *placement_replica_sets(const struct env *env, uint16_t partition);
 /* The configured n, r and w, and how many owners the partition with most has: fewer than n while
  * there are fewer members, who has left not counted. What each set needs comes with
  * handoff_set_replicas. */
@@ -29,17 +29,18 @@ void partition_slots(const struct env *env, uint16_t partition, uint32_t *first,
 /* Return true if another replica holds all acknowledged writes, so that our copy can be rebuilt. */
 bool placement_has_other_copy(const struct env *env, uint16_t partition);
 /* Return the replicas that hold all acknowledged writes: the old set while the partition moves. */
-const struct owner_set *placement_authoritative_set(const struct env *env, uint16_t partition);
+const struct replica_set *placement_authoritative_set(const struct env *env, uint16_t partition);
 /* Return the number of authoritative replicas other than this node, without the lost ones. */
 unsigned placement_other_copies(const struct env *env, uint16_t partition);
 /* Replace the replicas of a partition with a copy of `replicas`. */
-void placement_set(struct env *env, uint16_t partition, const struct owners *replicas);
+void placement_set(struct env *env, uint16_t partition, const struct replica_sets *replicas);
 /* Remove the leaving members that `update`, of the same epoch, no longer lists. The list only
  * shrinks, so the order of updates does not matter. Return true if a member was removed. */
-bool placement_shrink_leaving(struct env *env, uint16_t partition, const struct owners *update);
+bool placement_shrink_leaving(struct env *env, uint16_t partition,
+                              const struct replica_sets *update);
 /* Take the fallbacks and the lost replicas from `update`, of the same epoch. Return true if the
  * set of lost replicas changed. */
-bool placement_update(struct env *env, uint16_t partition, const struct owners *update);
+bool placement_update(struct env *env, uint16_t partition, const struct replica_sets *update);
 
 /* Owners of a partition: effective N of them, and more while it moves. */
 static inline const uint16_t *replicas_of(const struct env *env, uint16_t partition,
@@ -52,7 +53,7 @@ static inline const uint16_t *replicas_of(const struct env *env, uint16_t partit
 /* The index of a member among the owners, -1 when it is none. */
 static inline int replica_index(const struct env *env, uint16_t partition, uint16_t member)
 {
-    const struct holders *holders = &env->replicas[partition];
+    const struct replica_list *holders = &env->replicas[partition];
 
     if (member == env->options.self) {
         return holders->self;

@@ -38,7 +38,7 @@ uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_
     int self = env->replicas[partition].self;
     uint32_t others = among & ~(self >= 0 ? 1U << self : 0);
 
-    return slow_at(env, partition, others, LATENCY_ANSWER) |
+    return slow_at(env, partition, others, LATENCY_READ) |
            slow_at(env, partition, others, LATENCY_ACK);
 }
 
@@ -70,7 +70,7 @@ uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uin
 
     for (unsigned i = 0; i < count; i++) {
         const struct member *member = &env->members[owners[i]];
-        if (latency_probes(&member->latencies[LATENCY_RESULT], env->now.ns)) {
+        if (latency_probe_is_due(&member->latencies[LATENCY_RESULT], env->now.ns)) {
             slow &= ~(1U << i); /* Nothing else would tell that it is fast again. */
         }
     }

@@ -12,47 +12,47 @@
 #include <stdint.h>
 
 enum {
-    YIELD_BEAT_MS = 10,
-    YIELD_LATE_MS = 3,  /* A loop's timers count milliseconds: one or two say nothing. */
-    YIELD_FIRST_MS = 3, /* Nobody knows yet how much time there is. */
-    YIELD_SYNC_MS = 25, /* So full sync begins: clients would notice before it does. */
-    YIELD_MANY_MS = 4,  /* It has been late, and not been in time for long since. */
-    YIELD_MOST_MS = 50,
-    YIELD_SYNC_MOST_MS = 100, /* Of full sync: a piece takes a slow processor 5 ms. */
-    YIELD_EASE_BEATS = 10,
-    YIELD_REQUEST_MS = 4, /* No rest is shorter than this for each request in flight, */
-    YIELD_SMOOTH = 16,    /* on average over so many beats. */
-    YIELD_KEEP_MS = 1000, /* Work that begins again within this rests as it did. */
-    YIELD_PIECE = 200,    /* Keys and kilobytes of values that are worth a whole rest. */
+    THROTTLE_TICK_MS = 10,
+    THROTTLE_LATE_MS = 3,      /* A loop's timers count milliseconds: one or two say nothing. */
+    THROTTLE_FIRST_MS = 3,     /* Nobody knows yet how much time there is. */
+    THROTTLE_TRANSFER_MS = 25, /* So full sync begins: clients would notice before it does. */
+    THROTTLE_OVERLOAD_MS = 4,  /* It has been late, and not been in time for long since. */
+    THROTTLE_MAX_MS = 50,
+    THROTTLE_TRANSFER_MAX_MS = 100, /* Of full sync: a piece takes a slow processor 5 ms. */
+    THROTTLE_EASE_TICKS = 10,
+    THROTTLE_REQUEST_MS = 4,  /* No rest is shorter than this for each request in flight, */
+    THROTTLE_SMOOTH = 16,     /* on average over so many beats. */
+    THROTTLE_KEEP_MS = 1000,  /* Work that begins again within this rests as it did. */
+    THROTTLE_WORK_UNIT = 200, /* Keys and kilobytes of values that are worth a whole rest. */
 };
 
 /* Work of one kind: one piece at a time. */
-struct yield_kind {
+struct throttle_work {
     size_t work; /* The last piece. */
     uint64_t until_ns;
 };
 
 /* Zeroed: there has been no work. */
-struct yield {
-    uint32_t first_ms; /* The first rests of new work; 0: YIELD_FIRST_MS. */
-    uint32_t most_ms;  /* 0: YIELD_MOST_MS. */
+struct throttle {
+    uint32_t first_ms; /* The first rests of new work; 0: THROTTLE_FIRST_MS. */
+    uint32_t most_ms;  /* 0: THROTTLE_MAX_MS. */
     uint64_t at_ns;    /* When the next beat is due; 0: there is no work, */
     uint64_t ended_ns; /* since then. */
     uint32_t rest_ms;
     uint32_t in_time;  /* Beats since the rest has changed. */
-    uint32_t requests; /* In flight, on average, times YIELD_SMOOTH. */
+    uint32_t requests; /* In flight, on average, times THROTTLE_SMOOTH. */
     bool late;         /* Once at least since the work began. */
-    bool alone;        /* There are no clients: no rest is longer than YIELD_FIRST_MS. */
+    bool alone;        /* There are no clients: no rest is longer than THROTTLE_FIRST_MS. */
 };
 
 /* The beat has come, or the work begins; clients wait for so many `requests`. */
-void yield_beat(struct yield *yield, uint64_t now_ns, size_t requests);
+void throttle_tick(struct throttle *throttle, uint64_t now_ns, size_t requests);
 /* There is no work now. */
-void yield_end(struct yield *yield, uint64_t now_ns);
+void throttle_end(struct throttle *throttle, uint64_t now_ns);
 /* The loop has been late several times, and lately, or many requests are in flight. */
-bool yield_is_late(const struct yield *yield, uint64_t now_ns);
+bool throttle_is_overloaded(const struct throttle *throttle, uint64_t now_ns);
 /* How long to rest for so much work, in ns. */
-uint64_t yield_rest_ns(const struct yield *yield, size_t work);
+uint64_t throttle_pause_ns(const struct throttle *throttle, size_t work);
 /* A piece of work begins, about as large as the last one: no other of its kind does before
  * until_ns. */
-void yield_begin(const struct yield *yield, struct yield_kind *kind, uint64_t now_ns);
+void throttle_begin(const struct throttle *throttle, struct throttle_work *kind, uint64_t now_ns);

@@ -115,7 +115,7 @@ static void count_done(struct dbsize *dbsize, struct counting *counting, enum ou
 static bool choose_counter(const struct dbsize *dbsize, uint16_t partition, uint16_t *member)
 {
     const struct env *env = dbsize->env;
-    const struct holders *holders = &env->replicas[partition];
+    const struct replica_list *holders = &env->replicas[partition];
     uint32_t able = 0, others = 0;
 
     for (unsigned i = 0; i < holders->count; i++) {
@@ -208,12 +208,12 @@ static void on_count(struct dbsize *dbsize, uint16_t from, const struct message 
     struct share share = {0};
     uint8_t *bytes = arena_alloc(&env->step, QUORUM_DATABASES * 16);
     struct message counted = {
-        .type = MESSAGE_COUNTED, .request = message->request, .count_response = {0}};
+        .type = MESSAGE_COUNT_RESPONSE, .request = message->request, .count_response = {0}};
 
     for (size_t i = 0; i + 2 <= message->count.partitions.size; i += 2) {
         uint16_t partition = be16_at(message->count.partitions.data + i);
         if (partition >= env->options.partitions_count || !can_count(dbsize, partition)) {
-            counted.count_response.reason = REFUSE_NOT_OWNER;
+            counted.count_response.reason = REFUSE_NOT_REPLICA;
             send_message(env, from, &counted);
             return;
         }

@@ -37,10 +37,10 @@ struct listing {
     /* The page that is being put together. */
     uint64_t page; /* Rises, so that late answers are known. */
     uint64_t position_end;
-    uint16_t targets[QUORUM_OWNERS_MAX];
+    uint16_t targets[QUORUM_REPLICAS_MAX];
     unsigned targets_count;
     uint32_t newcomers; /* Bit i: target i. */
-    struct listed_page pages[QUORUM_OWNERS_MAX];
+    struct listed_page pages[QUORUM_REPLICAS_MAX];
     uint64_t again_ns; /* Not 0: nobody is asked until then. */
     /* Who has not answered by then, long after another one has, is passed over, once: others are
      * asked in its place. */
@@ -48,7 +48,7 @@ struct listing {
     uint16_t silent;      /* QUORUM_MEMBER_NONE: nobody yet. */
     /* The partition that was refused last: it is asked about alone, and not of these. */
     uint32_t refused;
-    uint16_t refusers[QUORUM_OWNERS_MAX];
+    uint16_t refusers[QUORUM_REPLICAS_MAX];
     unsigned refusers_count;
     bool unreadable; /* One of them cannot read it. */
     struct list_candidate *candidates;

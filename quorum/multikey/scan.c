@@ -119,7 +119,7 @@ static struct listing *list_new(struct key_scans *scans, uint32_t timeout_ms, ui
 static void ask_targets(struct key_scans *scans, struct listing *list)
 {
     struct message ask = {
-        .type = MESSAGE_LIST,
+        .type = MESSAGE_SCAN,
         .partition = key_scan_newest_partition(scans, list->position, list->position_end),
         .request = page_request(list),
         .scan.database = list->query.database,
@@ -186,7 +186,7 @@ static void list_step(struct key_scans *scans, struct listing *list)
     list->position_end = MIN(slot_end << 32, list->query.position_end);
     arena_reset(&list->page_arena);
     list->candidates_count = list->verifying = list->verify_next = 0;
-    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         list->pages[i] = (struct listed_page){0};
     }
     ask_targets(scans, list);

@@ -133,7 +133,7 @@ static bool is_outdated(struct key_scans *scans, const struct list_scan *scan,
     struct object object;
 
     for (size_t i = 0; i < count; i++) {
-        if (key_is_placed(entries[i].key) &&
+        if (key_has_slot(entries[i].key) &&
             range_tombstone_changed(scans->vnodes, entries[i].key, scan->sequence) &&
             object_decode(entries[i].value, entries[i].key, &scans->env->step, &object) == OK) {
             range_tombstone_apply(scans->vnodes, entries[i].key, &object, false);
@@ -158,7 +158,7 @@ static void list_on_scan(void *context, uint64_t id, enum err err,
     struct key_scans *scans = context;
     struct env *env = scans->env;
     struct list_scan *scan = map_get(&scans->all, id);
-    struct message listed = {.type = MESSAGE_LISTED, .scan_page = {0}};
+    struct message listed = {.type = MESSAGE_SCAN_PAGE, .scan_page = {0}};
 
     if (scan == NULL) {
         return;
@@ -278,7 +278,7 @@ static enum refuse_reason range_refuses(struct key_scans *scans, uint16_t from,
     for (uint32_t p = first; p <= last; p++) {
         *partition = (uint16_t)p;
         if (env->replicas[p].self < 0) {
-            return REFUSE_NOT_OWNER;
+            return REFUSE_NOT_REPLICA;
         }
         if (vnode_is_syncing(scans->vnodes, (uint16_t)p) && !MUTANT(catch_up_serves_reads)) {
             return REFUSE_SYNCING;
@@ -299,7 +299,7 @@ void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct me
     if (ask->scan.position >= ask->scan.position_end || ask->scan.position_end > limit) {
         return;
     }
-    struct message listed = {.type = MESSAGE_LISTED, .request = ask->request, .scan_page = {0}};
+    struct message listed = {.type = MESSAGE_SCAN_PAGE, .request = ask->request, .scan_page = {0}};
     listed.scan_page.reason = range_refuses(scans, from, ask, &listed.partition);
     if (listed.scan_page.reason != 0) {
         send_message(scans->env, from, &listed);

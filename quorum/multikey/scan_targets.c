@@ -8,7 +8,7 @@
 #include "quorum/multikey/scan.h"
 #include "quorum/vnode/status.h"
 
-static unsigned r_of(const struct owner_set *set, unsigned r)
+static unsigned r_of(const struct replica_set *set, unsigned r)
 {
     return r == 0 ? set->r : MIN(r, (unsigned)set->count);
 }
@@ -29,8 +29,8 @@ static bool has_refused(const struct listing *list, uint16_t partition, uint16_t
 unsigned key_scan_choose_targets(struct key_scans *scans, struct listing *list, uint16_t partition)
 {
     struct env *env = scans->env;
-    const struct holders *holders = &env->replicas[partition];
-    const struct owners *owners = &env->replica_sets[partition];
+    const struct replica_list *holders = &env->replicas[partition];
+    const struct replica_sets *owners = &env->replica_sets[partition];
     unsigned r_new = r_of(&owners->new, list->query.r), r_old = r_of(&owners->old, list->query.r);
     uint32_t able = 0, old = holders->old, new = holders->new;
 
@@ -60,8 +60,8 @@ bool key_scan_targets_cover(const struct key_scans *scans, const struct listing 
                             uint16_t partition)
 {
     const struct env *env = scans->env;
-    const struct holders *holders = &env->replicas[partition];
-    const struct owners *owners = &env->replica_sets[partition];
+    const struct replica_list *holders = &env->replicas[partition];
+    const struct replica_sets *owners = &env->replica_sets[partition];
     unsigned old = 0, new = 0;
 
     for (unsigned i = 0; i < list->targets_count; i++) {

@@ -69,7 +69,7 @@ void timestamps_release(struct timestamps *timestamps)
 static uint32_t owners_there(const struct timestamps *timestamps, const struct stamping *stamping,
                              uint16_t partition, bool hopeful)
 {
-    const struct holders *holders = &timestamps->env->replicas[partition];
+    const struct replica_list *holders = &timestamps->env->replicas[partition];
     uint32_t there = 0;
 
     for (unsigned i = 0; i < holders->count; i++) {
@@ -182,8 +182,8 @@ static void stamp_read(struct timestamps *timestamps, struct stamping *stamping)
 /* R owners in `mask`, of the old ones too while they change. */
 static bool suffices(const struct timestamps *timestamps, uint16_t partition, uint32_t mask)
 {
-    const struct holders *holders = &timestamps->env->replicas[partition];
-    const struct owners *owners = &timestamps->env->replica_sets[partition];
+    const struct replica_list *holders = &timestamps->env->replicas[partition];
+    const struct replica_sets *owners = &timestamps->env->replica_sets[partition];
 
     return replica_count(mask & holders->new) >= owners->new.r &&
            (holders->old == 0 || replica_count(mask & holders->old) >= owners->old.r);
@@ -268,11 +268,11 @@ static void stamp_ask(struct timestamps *timestamps, struct stamping *stamping)
     memset(stamping->told, TOLD_NOTHING, sizeof(stamping->told));
     asked[env->options.self] = true;
     for (uint32_t i = 0; i < stamping->open; i++) {
-        const struct holders *holders = &env->replicas[stamping->partitions[i].partition];
+        const struct replica_list *holders = &env->replicas[stamping->partitions[i].partition];
         for (unsigned j = 0; j < holders->count; j++) {
             uint16_t member = holders->members[j];
             if (!asked[member] && member_is_live(env, member)) {
-                struct message ask = {.type = MESSAGE_STAMP, .request = stamping->id};
+                struct message ask = {.type = MESSAGE_TIMESTAMP, .request = stamping->id};
                 asked[member] = true;
                 send_message(env, member, &ask);
             }
@@ -334,7 +334,7 @@ void timestamp_start(struct timestamps *timestamps, const struct stamp_query *qu
 static void on_ask(struct timestamps *timestamps, uint16_t from, const struct message *ask)
 {
     struct message answer = {
-        .type = MESSAGE_STAMPED,
+        .type = MESSAGE_TIMESTAMP_RESPONSE,
         .request = ask->request,
         .timestamp_response.newest_epoch = timestamps->env->newest_epoch,
     };
@@ -363,7 +363,7 @@ static void on_told(struct timestamps *timestamps, uint16_t from, const struct m
 void timestamps_on_message(struct timestamps *timestamps, uint16_t from,
                            const struct message *message)
 {
-    if (message->type == MESSAGE_STAMP) {
+    if (message->type == MESSAGE_TIMESTAMP) {
         on_ask(timestamps, from, message);
     } else {
         on_told(timestamps, from, message);

@@ -10,7 +10,7 @@ void blob_ref_encode(const struct blob_ref *ref, uint8_t out[BLOB_REF_SIZE])
 {
     out[0] = 0; /* No number begins so, and no text. */
     be64_set(out + 1, ref->size);
-    be32_set(out + 9, ref->piece_size);
+    be32_set(out + 9, ref->chunk_size);
     memcpy(out + 13, ref->id, BLOB_ID_SIZE);
 }
 
@@ -20,13 +20,13 @@ bool blob_ref_decode(struct bytes payload, struct blob_ref *out)
         return false;
     }
     out->size = be64_at(payload.data + 1);
-    out->piece_size = be32_at(payload.data + 9);
+    out->chunk_size = be32_at(payload.data + 9);
     memcpy(out->id, payload.data + 13, BLOB_ID_SIZE);
-    return out->size > 0 && out->piece_size > 0 && out->piece_size <= BLOB_PIECE_MAX &&
-           (out->size - 1) / out->piece_size < UINT32_MAX;
+    return out->size > 0 && out->chunk_size > 0 && out->chunk_size <= BLOB_CHUNK_MAX &&
+           (out->size - 1) / out->chunk_size < UINT32_MAX;
 }
 
-bool blob_ref_fits(bool large, struct bytes payload)
+bool blob_ref_is_valid(bool large, struct bytes payload)
 {
     struct blob_ref ref;
 
@@ -39,12 +39,12 @@ bool version_blob(const struct version *version, struct blob_ref *out)
            !version->payload_absent && blob_ref_decode(version->payload, out);
 }
 
-uint32_t blob_piece_size(const struct blob_ref *ref, uint32_t index)
+uint32_t blob_chunk_size(const struct blob_ref *ref, uint32_t index)
 {
-    uint64_t begin = (uint64_t)index * ref->piece_size;
+    uint64_t begin = (uint64_t)index * ref->chunk_size;
 
     ASSERT(begin < ref->size);
-    return (uint32_t)MIN((uint64_t)ref->piece_size, ref->size - begin);
+    return (uint32_t)MIN((uint64_t)ref->chunk_size, ref->size - begin);
 }
 
 void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole, uint64_t key,
@@ -53,7 +53,7 @@ void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole
     name[0] = 'b';
     memcpy(name + 1, ref->id, BLOB_ID_SIZE);
     be64_set(head, ref->size);
-    be32_set(head + 8, ref->piece_size);
+    be32_set(head + 8, ref->chunk_size);
     be16_set(head + 12, partition);
     head[14] = whole;
     be64_set(head + 15, key);
@@ -69,10 +69,10 @@ bool blob_head_decode(struct bytes name, struct bytes head, struct blob_ref *ref
     }
     *ref = (struct blob_ref){.size = reader_be64(&in)};
     memcpy(ref->id, name.data + 1, BLOB_ID_SIZE);
-    ref->piece_size = reader_be32(&in);
+    ref->chunk_size = reader_be32(&in);
     *partition = reader_be16(&in);
     *whole = reader_u8(&in) != 0;
     *key = reader_be64(&in);
-    return ref->size > 0 && ref->piece_size > 0 && ref->piece_size <= BLOB_PIECE_MAX &&
-           (ref->size - 1) / ref->piece_size < UINT32_MAX;
+    return ref->size > 0 && ref->chunk_size > 0 && ref->chunk_size <= BLOB_CHUNK_MAX &&
+           (ref->size - 1) / ref->chunk_size < UINT32_MAX;
 }

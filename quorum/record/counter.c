@@ -25,8 +25,8 @@ bool counter_is_hidden(const struct object *object, const struct version *counte
             return true;
         }
         has_value = has_value || (version->kind == VERSION_STRING && !gone);
-        has_span = has_span || (version->kind == VERSION_SPAN && !gone);
-        if (version->kind == VERSION_SPAN && gone) {
+        has_span = has_span || (version->kind == VERSION_COUNTER_TTL && !gone);
+        if (version->kind == VERSION_COUNTER_TTL && gone) {
             end = MAX(end, span_end(version));
         }
     }
@@ -44,7 +44,8 @@ static bool counter_counts(const struct object *object, const struct version *ve
     return version->kind == VERSION_COUNTER && !counter_is_hidden(object, version, wall_ms);
 }
 
-bool counter_span_is_over(const struct object *object, const struct version *span, int64_t wall_ms)
+bool counter_ttl_has_expired(const struct object *object, const struct version *span,
+                             int64_t wall_ms)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
@@ -52,7 +53,7 @@ bool counter_span_is_over(const struct object *object, const struct version *spa
             return false;
         }
     }
-    return span->kind == VERSION_SPAN && version_is_gone(span, wall_ms);
+    return span->kind == VERSION_COUNTER_TTL && version_is_gone(span, wall_ms);
 }
 
 bool object_has_hidden(const struct object *object, int64_t wall_ms)
@@ -60,7 +61,7 @@ bool object_has_hidden(const struct object *object, int64_t wall_ms)
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if ((version->kind == VERSION_COUNTER && counter_is_hidden(object, version, wall_ms)) ||
-            counter_span_is_over(object, version, wall_ms)) {
+            counter_ttl_has_expired(object, version, wall_ms)) {
             return true;
         }
     }
@@ -93,11 +94,11 @@ const struct version *object_winner(const struct object *object, int64_t wall_ms
         const struct version *version = &object->versions[i];
         if (version->kind <= VERSION_STRING) {
             bool live = !version_is_gone(version, wall_ms);
-            if (live && (winner == NULL || version_compare_tag(version, winner) > 0)) {
+            if (live && (winner == NULL || version_compare_rank(version, winner) > 0)) {
                 winner = version;
             }
         } else if (counter_counts(object, version, wall_ms) &&
-                   (newest == NULL || version_compare_tag(version, newest) > 0)) {
+                   (newest == NULL || version_compare_rank(version, newest) > 0)) {
             newest = version;
         }
     }
@@ -109,7 +110,7 @@ int64_t object_expiry(const struct object *object, const struct version *winner)
     for (uint32_t i = 0; i < object->versions_count && winner->kind == VERSION_COUNTER; i++) {
         const struct version *version = &object->versions[i];
         /* One whose time is over says nothing of what has been counted since. */
-        if (version->kind == VERSION_SPAN &&
+        if (version->kind == VERSION_COUNTER_TTL &&
             (version->expiry_ms == 0 || span_end(version) > winner->timestamp)) {
             return version->expiry_ms;
         }
@@ -117,8 +118,8 @@ int64_t object_expiry(const struct object *object, const struct version *winner)
     return winner->expiry_ms;
 }
 
-const struct version *object_touched(const struct object *object, int64_t wall_ms,
-                                     struct arena *arena, struct version *fresh)
+const struct version *object_ttl_base(const struct object *object, int64_t wall_ms,
+                                      struct arena *arena, struct version *fresh)
 {
     const struct version *winner = object_winner(object, wall_ms);
     uint64_t floor = 0, timestamp = 0;
@@ -129,10 +130,10 @@ const struct version *object_touched(const struct object *object, int64_t wall_m
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_SPAN && !version_is_gone(version, wall_ms)) {
+        if (version->kind == VERSION_COUNTER_TTL && !version_is_gone(version, wall_ms)) {
             return version;
         }
-        if (version->kind == VERSION_SPAN) {
+        if (version->kind == VERSION_COUNTER_TTL) {
             floor = MAX(floor, span_end(version));
         } else if (counter_counts(object, version, wall_ms)) {
             timestamp = MAX(timestamp, version->timestamp);
@@ -141,15 +142,15 @@ const struct version *object_touched(const struct object *object, int64_t wall_m
     ASSERT(timestamp > 0);
     uint8_t *payload = arena_alloc(arena, sizeof(floor));
     be64_set(payload, floor);
-    *fresh = (struct version){.kind = VERSION_SPAN,
+    *fresh = (struct version){.kind = VERSION_COUNTER_TTL,
                               .timestamp = timestamp,
                               .payload = {payload, sizeof(floor)},
                               .payload_size = sizeof(floor)};
     return fresh;
 }
 
-bool object_show(const struct object *object, int64_t wall_ms, struct arena *arena,
-                 struct version *out)
+bool object_visible_value(const struct object *object, int64_t wall_ms, struct arena *arena,
+                          struct version *out)
 {
     const struct version *winner = object_winner(object, wall_ms);
     struct bytes sum = bytes_of("0");
@@ -193,14 +194,14 @@ static uint64_t counter_timestamp(const struct object *object, int64_t wall_ms)
 }
 
 enum number_error object_increment(const struct object *object, const struct increment *increment,
-                                   struct arena *arena, struct counted *out)
+                                   struct arena *arena, struct counter_update *out)
 {
     struct dot *own = ARENA_ARRAY(arena, struct dot, object->versions_count + 1);
     struct version shown = {.payload = bytes_of("0")};
     struct bytes sum = bytes_of("0"), before, value;
-    struct counted counted = {.own = own};
+    struct counter_update counted = {.own = own};
 
-    (void)object_show(object, increment->wall_ms, arena, &shown);
+    (void)object_visible_value(object, increment->wall_ms, arena, &shown);
     enum number_error error = (increment->is_float ? number_increment_float : number_increment)(
         shown.payload, increment->amount, arena, &value);
     if (error != NUMBER_OK) {
@@ -214,7 +215,7 @@ enum number_error object_increment(const struct object *object, const struct inc
         if (counter_counts(object, version, increment->wall_ms) &&
             (mine || MUTANT(counter_absorbs_others))) {
             own[counted.own_count++] = version->dot;
-            counted.folded = counted.folded || (version->flags & VERSION_FOLDED) != 0;
+            counted.compacted = counted.compacted || (version->flags & VERSION_COMPACTED) != 0;
             sum = number_add(sum, version->payload, arena);
             counted.timestamp = MAX(counted.timestamp, version->timestamp);
         }
@@ -234,11 +235,11 @@ enum number_error object_increment(const struct object *object, const struct inc
     return NUMBER_OK;
 }
 
-bool object_fold(const struct object *object, uint64_t actor, int64_t wall_ms, struct arena *arena,
-                 struct counted *out)
+bool object_compact_counters(const struct object *object, uint64_t actor, int64_t wall_ms,
+                             struct arena *arena, struct counter_update *out)
 {
     struct dot *own = ARENA_ARRAY(arena, struct dot, object->versions_count + 1);
-    struct counted folded = {.own = own, .sum = bytes_of("0"), .folded = true};
+    struct counter_update compacted = {.own = own, .sum = bytes_of("0"), .compacted = true};
     struct version shown = {0};
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -246,14 +247,14 @@ bool object_fold(const struct object *object, uint64_t actor, int64_t wall_ms, s
         if (version->dot.actor >> 44 != actor >> 44 || !counter_counts(object, version, wall_ms)) {
             continue;
         }
-        folded.timestamp = MAX(folded.timestamp, version->timestamp);
-        folded.sum = number_add(folded.sum, version->payload, arena);
-        own[folded.own_count++] = version->dot;
+        compacted.timestamp = MAX(compacted.timestamp, version->timestamp);
+        compacted.sum = number_add(compacted.sum, version->payload, arena);
+        own[compacted.own_count++] = version->dot;
     }
-    if (folded.own_count < 2 || !object_show(object, wall_ms, arena, &shown)) {
+    if (compacted.own_count < 2 || !object_visible_value(object, wall_ms, arena, &shown)) {
         return false;
     }
-    folded.expiry_ms = shown.expiry_ms;
-    *out = folded;
+    compacted.expiry_ms = shown.expiry_ms;
+    *out = compacted;
     return true;
 }

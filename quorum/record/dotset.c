@@ -4,18 +4,18 @@
 
 #include <string.h>
 
-void clock_init(struct clock *clock)
+void dotset_init(struct dotset *clock)
 {
-    *clock = (struct clock){0};
+    *clock = (struct dotset){0};
 }
 
-void clock_release(struct clock *clock)
+void dotset_release(struct dotset *clock)
 {
     mem_free(clock->intervals);
-    clock_init(clock);
+    dotset_init(clock);
 }
 
-static void clock_grow(struct clock *clock, uint32_t capacity)
+static void dotset_grow(struct dotset *clock, uint32_t capacity)
 {
     if (capacity > clock->capacity) {
         uint32_t wanted = MAX(capacity, clock->capacity * 2);
@@ -24,10 +24,10 @@ static void clock_grow(struct clock *clock, uint32_t capacity)
     }
 }
 
-void clock_copy(struct clock *to, const struct clock *from)
+void dotset_copy(struct dotset *to, const struct dotset *from)
 {
     ASSERT(to != from);
-    clock_grow(to, from->count);
+    dotset_grow(to, from->count);
     if (from->count > 0) {
         memcpy(to->intervals, from->intervals, from->count * sizeof(from->intervals[0]));
     }
@@ -35,7 +35,7 @@ void clock_copy(struct clock *to, const struct clock *from)
 }
 
 /* The first interval that does not end before `dot`. */
-static uint32_t clock_search(const struct clock *clock, struct dot dot)
+static uint32_t dotset_search(const struct dotset *clock, struct dot dot)
 {
     uint32_t low = 0, high = clock->count;
 
@@ -51,47 +51,48 @@ static uint32_t clock_search(const struct clock *clock, struct dot dot)
     return low;
 }
 
-/* The dot is in the interval at `at`, which clock_search has found. */
-static bool lists(const struct clock *clock, uint32_t at, struct dot dot)
+/* The dot is in the interval at `at`, which dotset_search has found. */
+static bool lists(const struct dotset *clock, uint32_t at, struct dot dot)
 {
     return at < clock->count && clock->intervals[at].actor == dot.actor &&
            clock->intervals[at].first <= dot.counter;
 }
 
-unsigned clock_closed(const struct clock *clock)
+unsigned dotset_closed(const struct dotset *clock)
 {
     return clock->count > 0 && clock->intervals[0].actor == 0 ? (unsigned)clock->intervals[0].last
                                                               : 0;
 }
 
-static bool is_closed(const struct clock *clock, uint64_t actor)
+static bool is_closed(const struct dotset *clock, uint64_t actor)
 {
-    return actor != 0 && actor_generation(actor) < clock_closed(clock);
+    return actor != 0 && actor_generation(actor) < dotset_closed(clock);
 }
 
-bool clock_has(const struct clock *clock, struct dot dot)
+bool dotset_has(const struct dotset *clock, struct dot dot)
 {
-    return is_closed(clock, dot.actor) || lists(clock, clock_search(clock, dot), dot);
+    return is_closed(clock, dot.actor) || lists(clock, dotset_search(clock, dot), dot);
 }
 
 /* Replace intervals [from, to) by `one`. */
-static void clock_splice(struct clock *clock, uint32_t from, uint32_t to, struct clock_interval one)
+static void dotset_splice(struct dotset *clock, uint32_t from, uint32_t to,
+                          struct dotset_interval one)
 {
     ASSERT(from <= to);
     ASSERT(to <= clock->count);
-    clock_grow(clock, clock->count + 1);
+    dotset_grow(clock, clock->count + 1);
     memmove(&clock->intervals[from + 1], &clock->intervals[to],
             (clock->count - to) * sizeof(clock->intervals[0]));
     clock->intervals[from] = one;
     clock->count = clock->count + 1 - (to - from);
 }
 
-void clock_close(struct clock *clock, unsigned generation)
+void dotset_close(struct dotset *clock, unsigned generation)
 {
     uint32_t kept = 0;
 
     ASSERT(generation <= ACTOR_GENERATION_MAX);
-    if (generation <= clock_closed(clock)) {
+    if (generation <= dotset_closed(clock)) {
         return;
     }
     for (uint32_t i = 0; i < clock->count; i++) {
@@ -101,16 +102,16 @@ void clock_close(struct clock *clock, unsigned generation)
         }
     }
     clock->count = kept;
-    clock_splice(clock, 0, 0, (struct clock_interval){0, 1, generation});
+    dotset_splice(clock, 0, 0, (struct dotset_interval){0, 1, generation});
 }
 
-void clock_add_interval(struct clock *clock, struct clock_interval interval)
+void dotset_add_interval(struct dotset *clock, struct dotset_interval interval)
 {
     ASSERT(interval.first > 0);
     ASSERT(interval.first <= interval.last);
-    ASSERT(interval.last <= CLOCK_COUNTER_MAX);
+    ASSERT(interval.last <= DOT_COUNTER_MAX);
     if (interval.actor == 0) {
-        clock_close(clock, (unsigned)interval.last);
+        dotset_close(clock, (unsigned)interval.last);
         return;
     }
     if (is_closed(clock, interval.actor)) {
@@ -118,7 +119,7 @@ void clock_add_interval(struct clock *clock, struct clock_interval interval)
     }
 
     /* Everything that overlaps or touches the new interval becomes one with it. */
-    uint32_t from = clock_search(clock, (struct dot){interval.actor, interval.first - 1});
+    uint32_t from = dotset_search(clock, (struct dot){interval.actor, interval.first - 1});
     uint32_t to = from;
     while (to < clock->count && clock->intervals[to].actor == interval.actor &&
            clock->intervals[to].first - 1 <= interval.last) {
@@ -126,21 +127,21 @@ void clock_add_interval(struct clock *clock, struct clock_interval interval)
         interval.last = MAX(interval.last, clock->intervals[to].last);
         to++;
     }
-    clock_splice(clock, from, to, interval);
+    dotset_splice(clock, from, to, interval);
 }
 
-bool clock_add(struct clock *clock, struct dot dot)
+bool dotset_add(struct dotset *clock, struct dot dot)
 {
-    uint32_t at = clock_search(clock, dot);
-    struct clock_interval *interval = at < clock->count ? &clock->intervals[at] : NULL;
+    uint32_t at = dotset_search(clock, dot);
+    struct dotset_interval *interval = at < clock->count ? &clock->intervals[at] : NULL;
 
     ASSERT(dot.counter > 0);
-    ASSERT(dot.counter <= CLOCK_COUNTER_MAX);
+    ASSERT(dot.counter <= DOT_COUNTER_MAX);
     if (lists(clock, at, dot) || is_closed(clock, dot.actor)) {
         return false;
     }
     if (at > 0) { /* The common case: the next counter of an actor without gaps. */
-        struct clock_interval *before = &clock->intervals[at - 1];
+        struct dotset_interval *before = &clock->intervals[at - 1];
         bool touches = before->actor == dot.actor && before->last + 1 == dot.counter;
         bool joins =
             interval != NULL && interval->actor == dot.actor && interval->first == dot.counter + 1;
@@ -149,18 +150,18 @@ bool clock_add(struct clock *clock, struct dot dot)
             return true;
         }
     }
-    clock_add_interval(clock, (struct clock_interval){dot.actor, dot.counter, dot.counter});
+    dotset_add_interval(clock, (struct dotset_interval){dot.actor, dot.counter, dot.counter});
     return true;
 }
 
-void clock_remove(struct clock *clock, struct dot dot)
+void dotset_remove(struct dotset *clock, struct dot dot)
 {
-    uint32_t at = clock_search(clock, dot);
+    uint32_t at = dotset_search(clock, dot);
 
     if (!lists(clock, at, dot)) {
         return;
     }
-    struct clock_interval whole = clock->intervals[at];
+    struct dotset_interval whole = clock->intervals[at];
     if (whole.last == dot.counter && whole.first < dot.counter) { /* The common case. */
         clock->intervals[at].last--;
         return;
@@ -169,60 +170,62 @@ void clock_remove(struct clock *clock, struct dot dot)
     memmove(&clock->intervals[at], &clock->intervals[at + 1],
             (clock->count - at) * sizeof(clock->intervals[0]));
     if (whole.first < dot.counter) {
-        clock_add_interval(clock, (struct clock_interval){dot.actor, whole.first, dot.counter - 1});
+        dotset_add_interval(clock,
+                            (struct dotset_interval){dot.actor, whole.first, dot.counter - 1});
     }
     if (dot.counter < whole.last) {
-        clock_add_interval(clock, (struct clock_interval){dot.actor, dot.counter + 1, whole.last});
+        dotset_add_interval(clock,
+                            (struct dotset_interval){dot.actor, dot.counter + 1, whole.last});
     }
 }
 
-void clock_join(struct clock *clock, const struct clock *other)
+void dotset_join(struct dotset *clock, const struct dotset *other)
 {
     for (uint32_t i = 0; i < other->count; i++) {
-        clock_add_interval(clock, other->intervals[i]);
+        dotset_add_interval(clock, other->intervals[i]);
     }
 }
 
 /* What `clock` lists, and `other` holds without listing it. */
-static void add_closed(struct clock *both, const struct clock *clock, const struct clock *other)
+static void add_closed(struct dotset *both, const struct dotset *clock, const struct dotset *other)
 {
-    for (uint32_t i = 0; i < clock->count && clock_closed(other) > 0; i++) {
+    for (uint32_t i = 0; i < clock->count && dotset_closed(other) > 0; i++) {
         if (is_closed(other, clock->intervals[i].actor)) {
-            clock_add_interval(both, clock->intervals[i]);
+            dotset_add_interval(both, clock->intervals[i]);
         }
     }
 }
 
-void clock_intersect(struct clock *clock, const struct clock *other)
+void dotset_intersect(struct dotset *clock, const struct dotset *other)
 {
-    struct clock both;
+    struct dotset both;
     uint32_t i = 0, j = 0;
 
-    clock_init(&both);
+    dotset_init(&both);
     add_closed(&both, clock, other);
     add_closed(&both, other, clock);
     while (i < clock->count && j < other->count) {
-        const struct clock_interval *a = &clock->intervals[i], *b = &other->intervals[j];
+        const struct dotset_interval *a = &clock->intervals[i], *b = &other->intervals[j];
         if (a->actor == b->actor && MAX(a->first, b->first) <= MIN(a->last, b->last)) {
-            clock_add_interval(&both, (struct clock_interval){a->actor, MAX(a->first, b->first),
-                                                              MIN(a->last, b->last)});
+            dotset_add_interval(&both, (struct dotset_interval){a->actor, MAX(a->first, b->first),
+                                                                MIN(a->last, b->last)});
         }
         bool first_ends =
             dot_compare((struct dot){a->actor, a->last}, (struct dot){b->actor, b->last}) <= 0;
         i += first_ends;
         j += !first_ends;
     }
-    clock_release(clock);
+    dotset_release(clock);
     *clock = both;
 }
 
-uint64_t clock_missing_count(const struct clock *clock, const struct clock *other)
+uint64_t dotset_missing_count(const struct dotset *clock, const struct dotset *other)
 {
     uint64_t missing = 0;
     uint32_t j = 0;
 
     for (uint32_t i = 0; i < clock->count; i++) {
-        struct clock_interval own = clock->intervals[i];
+        struct dotset_interval own = clock->intervals[i];
         uint64_t next = own.first; /* The lowest counter not yet looked at. */
         if (is_closed(other, own.actor)) {
             continue;
@@ -233,7 +236,7 @@ uint64_t clock_missing_count(const struct clock *clock, const struct clock *othe
             j++;
         }
         for (uint32_t k = j; k < other->count && next <= own.last; k++) {
-            const struct clock_interval *theirs = &other->intervals[k];
+            const struct dotset_interval *theirs = &other->intervals[k];
             if (theirs->actor != own.actor || theirs->first > own.last) {
                 break;
             }
@@ -245,12 +248,12 @@ uint64_t clock_missing_count(const struct clock *clock, const struct clock *othe
     return missing;
 }
 
-bool clock_covers(const struct clock *clock, const struct clock *other)
+bool dotset_covers(const struct dotset *clock, const struct dotset *other)
 {
     uint32_t i = 0;
 
     for (uint32_t j = 0; j < other->count; j++) {
-        const struct clock_interval *theirs = &other->intervals[j];
+        const struct dotset_interval *theirs = &other->intervals[j];
         if (is_closed(clock, theirs->actor)) {
             continue;
         }
@@ -267,14 +270,14 @@ bool clock_covers(const struct clock *clock, const struct clock *other)
     return true;
 }
 
-bool clock_equal(const struct clock *a, const struct clock *b)
+bool dotset_equal(const struct dotset *a, const struct dotset *b)
 {
     return a->count == b->count &&
            (a->count == 0 ||
             memcmp(a->intervals, b->intervals, a->count * sizeof(a->intervals[0])) == 0);
 }
 
-bool clock_equal_before(const struct clock *a, const struct clock *b, unsigned generation)
+bool dotset_equal_before(const struct dotset *a, const struct dotset *b, unsigned generation)
 {
     uint32_t i = 0, j = 0;
 
@@ -294,26 +297,26 @@ bool clock_equal_before(const struct clock *a, const struct clock *b, unsigned g
     }
 }
 
-uint64_t clock_last(const struct clock *clock, uint64_t actor)
+uint64_t dotset_last(const struct dotset *clock, uint64_t actor)
 {
-    uint32_t at = clock_search(clock, (struct dot){actor, UINT64_MAX});
+    uint32_t at = dotset_search(clock, (struct dot){actor, UINT64_MAX});
 
     /* `at` is the first interval behind the actor's: none reaches the last number there is. */
     return at > 0 && clock->intervals[at - 1].actor == actor ? clock->intervals[at - 1].last : 0;
 }
 
-uint64_t clock_digest(const struct clock *clock)
+uint64_t dotset_digest(const struct dotset *clock)
 {
     struct buf buf;
 
     buf_init(&buf, SIZE_MAX);
-    clock_encode(clock, &buf);
+    dotset_encode(clock, &buf);
     uint64_t digest = hash_xxh3(buf_bytes(&buf));
     buf_release(&buf);
     return digest;
 }
 
-void clock_encode(const struct clock *clock, struct buf *out)
+void dotset_encode(const struct dotset *clock, struct buf *out)
 {
     uint32_t actors = 0;
 
@@ -337,9 +340,9 @@ void clock_encode(const struct clock *clock, struct buf *out)
     }
 }
 
-/* Decode the intervals of one actor. Return false for what clock_encode would not have written. */
-static bool clock_decode_actor(struct clock *clock, struct reader *in, uint64_t actor,
-                               uint32_t intervals_max)
+/* Decode the intervals of one actor. Return false for what dotset_encode would not have written. */
+static bool dotset_decode_actor(struct dotset *clock, struct reader *in, uint64_t actor,
+                                uint32_t intervals_max)
 {
     uint64_t intervals = reader_varint(in), end = 0;
 
@@ -348,16 +351,16 @@ static bool clock_decode_actor(struct clock *clock, struct reader *in, uint64_t 
     }
     for (uint64_t i = 0; i < intervals; i++) {
         uint64_t gap = reader_varint(in), length = reader_varint(in);
-        uint64_t room = CLOCK_COUNTER_MAX - end;
+        uint64_t room = DOT_COUNTER_MAX - end;
         bool adjacent = i > 0 && gap == 0;
         if (in->failed || adjacent || gap >= room || length > room - gap - 1) {
             return false;
         }
-        clock_grow(clock, clock->count + 1);
+        dotset_grow(clock, clock->count + 1);
         clock->intervals[clock->count++] =
-            (struct clock_interval){actor, end + gap + 1, end + gap + 1 + length};
+            (struct dotset_interval){actor, end + gap + 1, end + gap + 1 + length};
         end = end + gap + 1 + length;
-        ASSERT(end <= CLOCK_COUNTER_MAX);
+        ASSERT(end <= DOT_COUNTER_MAX);
     }
     if (actor == 0) { /* The generations before one. */
         return intervals == 1 && clock->intervals[0].first == 1 && end <= ACTOR_GENERATION_MAX;
@@ -365,7 +368,7 @@ static bool clock_decode_actor(struct clock *clock, struct reader *in, uint64_t 
     return true;
 }
 
-enum err clock_decode(struct clock *clock, struct reader *in, uint32_t intervals_max)
+enum err dotset_decode(struct dotset *clock, struct reader *in, uint32_t intervals_max)
 {
     uint64_t actors = reader_varint(in), actor_before = 0;
 
@@ -373,7 +376,7 @@ enum err clock_decode(struct clock *clock, struct reader *in, uint32_t intervals
     for (uint64_t i = 0; i < actors; i++) {
         uint64_t actor = reader_be64(in);
         bool ordered = i == 0 || actor > actor_before;
-        if (in->failed || !ordered || !clock_decode_actor(clock, in, actor, intervals_max)) {
+        if (in->failed || !ordered || !dotset_decode_actor(clock, in, actor, intervals_max)) {
             clock->count = 0;
             return ERR_MALFORMED;
         }

@@ -13,21 +13,21 @@
 #include "base/bytes.h"
 
 /* The identity of one write, unique in its partition. Counters begin at 1, have no gaps and end at
- * CLOCK_COUNTER_MAX, so that one more than a counter is a number. What comes from outside is
+ * DOT_COUNTER_MAX, so that one more than a counter is a number. What comes from outside is
  * checked where it is decoded. */
 struct dot {
     uint64_t actor, counter;
 };
 
-#define CLOCK_COUNTER_MAX (UINT64_MAX - 1)
+#define DOT_COUNTER_MAX (UINT64_MAX - 1)
 
 /* The dots (actor, first) .. (actor, last). */
-struct clock_interval {
+struct dotset_interval {
     uint64_t actor, first, last;
 };
 
-struct clock {
-    struct clock_interval *intervals; /* By actor, then first; disjoint and never adjacent. */
+struct dotset {
+    struct dotset_interval *intervals; /* By actor, then first; disjoint and never adjacent. */
     uint32_t count, capacity;
 };
 
@@ -59,39 +59,39 @@ static inline int dot_compare(struct dot a, struct dot b)
     return a.counter < b.counter ? -1 : a.counter > b.counter;
 }
 
-void clock_init(struct clock *clock);
-void clock_release(struct clock *clock);
-void clock_copy(struct clock *to, const struct clock *from);
-bool clock_has(const struct clock *clock, struct dot dot);
+void dotset_init(struct dotset *clock);
+void dotset_release(struct dotset *clock);
+void dotset_copy(struct dotset *to, const struct dotset *from);
+bool dotset_has(const struct dotset *clock, struct dot dot);
 /* Return false when the dot was there already. */
-bool clock_add(struct clock *clock, struct dot dot);
-void clock_add_interval(struct clock *clock, struct clock_interval interval);
+bool dotset_add(struct dotset *clock, struct dot dot);
+void dotset_add_interval(struct dotset *clock, struct dotset_interval interval);
 /* Take out a dot; nothing happens where it is not there. */
-void clock_remove(struct clock *clock, struct dot dot);
+void dotset_remove(struct dotset *clock, struct dot dot);
 /* Hold every dot of the actors that began in an earlier generation. */
-void clock_close(struct clock *clock, unsigned generation);
+void dotset_close(struct dotset *clock, unsigned generation);
 /* The highest generation for which that was done, 0: for none. */
-unsigned clock_closed(const struct clock *clock);
+unsigned dotset_closed(const struct dotset *clock);
 /* Both have the same dots of earlier generations. */
-bool clock_equal_before(const struct clock *a, const struct clock *b, unsigned generation);
+bool dotset_equal_before(const struct dotset *a, const struct dotset *b, unsigned generation);
 /* Take in every dot of `other`. */
-void clock_join(struct clock *clock, const struct clock *other);
+void dotset_join(struct dotset *clock, const struct dotset *other);
 /* Keep only what `other` holds too. */
-void clock_intersect(struct clock *clock, const struct clock *other);
+void dotset_intersect(struct dotset *clock, const struct dotset *other);
 /* True when `clock` holds every dot of `other`. */
-bool clock_covers(const struct clock *clock, const struct clock *other);
-bool clock_equal(const struct clock *a, const struct clock *b);
+bool dotset_covers(const struct dotset *clock, const struct dotset *other);
+bool dotset_equal(const struct dotset *a, const struct dotset *b);
 /* How many dots `clock` holds that `other` does not. */
-uint64_t clock_missing_count(const struct clock *clock, const struct clock *other);
+uint64_t dotset_missing_count(const struct dotset *clock, const struct dotset *other);
 /* The highest counter of an actor, 0 when it has none. */
-uint64_t clock_last(const struct clock *clock, uint64_t actor);
+uint64_t dotset_last(const struct dotset *clock, uint64_t actor);
 /* XXH3-64 of the canonical encoding: equal sets have equal digests. */
-uint64_t clock_digest(const struct clock *clock);
+uint64_t dotset_digest(const struct dotset *clock);
 
 /* Canonical: varint count of actors, then per actor its number (8 bytes), varint count of
  * intervals, then varint gap and varint length - 1 of each interval, counted from the end of the
  * one before. */
-void clock_encode(const struct clock *clock, struct buf *out);
+void dotset_encode(const struct dotset *clock, struct buf *out);
 /* Replace the contents of an initialised clock. Return ERR_MALFORMED, leaving it empty, for
  * anything that is not canonical. `intervals_max` bounds the memory a peer can make us take. */
-MUST_CHECK enum err clock_decode(struct clock *clock, struct reader *in, uint32_t intervals_max);
+MUST_CHECK enum err dotset_decode(struct dotset *clock, struct reader *in, uint32_t intervals_max);

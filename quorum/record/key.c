@@ -33,21 +33,21 @@ struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user
     return (struct bytes){data, size};
 }
 
-struct bytes key_encode_clear(struct arena *arena, uint8_t database, uint16_t slot)
+struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot)
 {
     ASSERT(database <= KEY_DATABASE_ALL);
     uint8_t *data = arena_alloc_zero(arena, KEY_PREFIX_SIZE + 2);
 
     be16_set(data, slot);
     data[2] = database;
-    data[KEY_PREFIX_SIZE + 1] = KEY_TAG_CLEAR;
+    data[KEY_PREFIX_SIZE + 1] = KEY_TAG_RANGE_TOMBSTONE;
     return (struct bytes){data, KEY_PREFIX_SIZE + 2};
 }
 
-bool key_is_clear(struct bytes key)
+bool key_is_range_tombstone(struct bytes key)
 {
     return key.size == KEY_PREFIX_SIZE + 2 && key.data[KEY_PREFIX_SIZE] == 0 &&
-           key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_CLEAR;
+           key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_RANGE_TOMBSTONE;
 }
 
 enum err key_decode(struct bytes key, struct key_parts *out)
@@ -64,10 +64,10 @@ enum err key_decode(struct bytes key, struct key_parts *out)
     parts.tag = reader_u8(&in);
     parts.subkey = reader_bytes(&in, reader_left(&in));
     bool string_with_subkey = parts.tag == KEY_TAG_STRING && parts.subkey.size > 0;
-    bool clear = key_is_clear(key) && parts.slot < SLOTS_COUNT && parts.hash == 0 &&
+    bool clear = key_is_range_tombstone(key) && parts.slot < SLOTS_COUNT && parts.hash == 0 &&
                  parts.database <= KEY_DATABASE_ALL;
     bool placed = parts.slot == slot_of(parts.user) && parts.hash == key_hash(parts.user) &&
-                  parts.tag != KEY_TAG_CLEAR;
+                  parts.tag != KEY_TAG_RANGE_TOMBSTONE;
     if (in.failed || string_with_subkey || !(clear || placed)) {
         return ERR_MALFORMED;
     }
@@ -75,7 +75,7 @@ enum err key_decode(struct bytes key, struct key_parts *out)
     return OK;
 }
 
-bool key_is_placed(struct bytes key)
+bool key_has_slot(struct bytes key)
 {
     return key.size > KEY_PREFIX_SIZE && be16_at(key.data) < SLOTS_COUNT;
 }

@@ -16,7 +16,7 @@ enum {
     QUORUM_DATABASES = 16,
     KEY_PREFIX_SIZE = 7,
     KEY_TAG_STRING = 0,
-    KEY_TAG_CLEAR = 1,
+    KEY_TAG_RANGE_TOMBSTONE = 1,
     KEY_DATABASE_ALL = 16, /* Of a clear only. */
     KEY_USER_MAX = 60 * 1024
 };
@@ -34,14 +34,14 @@ struct key_parts {
 struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user);
 /* The stored name of what FLUSHDB or FLUSHALL (KEY_DATABASE_ALL) writes; see
  * quorum/vnode/range_tombstone.c. */
-struct bytes key_encode_clear(struct arena *arena, uint8_t database, uint16_t slot);
-bool key_is_clear(struct bytes key);
+struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot);
+bool key_is_range_tombstone(struct bytes key);
 /* Return ERR_MALFORMED for anything they would not have written: wrong slot or hash included,
  * so that a peer cannot place a key in a partition it does not belong to. */
 MUST_CHECK enum err key_decode(struct bytes key, struct key_parts *out);
 /* Whether the key stands in a slot; if not, damage has left no more of it, and nobody asks for it.
  * What follows may be asked only about keys that do. */
-bool key_is_placed(struct bytes key);
+bool key_has_slot(struct bytes key);
 uint16_t key_slot(struct bytes key);
 uint8_t key_database(struct bytes key);
 /* slot << 32 | hash: where the key stands in its database; never more than 46 bits. */

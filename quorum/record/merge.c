@@ -7,7 +7,7 @@ const struct version *merged_winner(const struct merged *merged, int64_t wall_ms
     return object_winner(&merged->object, wall_ms);
 }
 
-enum dot_status answer_status(const struct answer *answer, struct dot dot, bool *spoken)
+enum dot_status response_status(const struct response *answer, struct dot dot, bool *spoken)
 {
     *spoken = true;
     for (uint32_t i = 0; i < answer->versions_count; i++) {
@@ -42,7 +42,7 @@ static void candidate_add(struct object *object, const struct version *version)
     }
 }
 
-static void gather_answer(const struct answer *answer, struct merged *out)
+static void gather_answer(const struct response *answer, struct merged *out)
 {
     bool spoken = false;
 
@@ -51,19 +51,19 @@ static void gather_answer(const struct answer *answer, struct merged *out)
         held_add(out, answer->versions[i].dot);
     }
     for (uint32_t i = 0; i < answer->earlier_count; i++) {
-        if (answer_status(answer, answer->earlier[i].dot, &spoken) == DOT_HELD) {
+        if (response_status(answer, answer->earlier[i].dot, &spoken) == DOT_HELD) {
             candidate_add(&out->object, &answer->earlier[i]);
         }
     }
     for (uint32_t i = 0; i < answer->asked_count; i++) {
-        if (answer_status(answer, answer->asked[i], &spoken) == DOT_HELD) {
+        if (response_status(answer, answer->asked[i], &spoken) == DOT_HELD) {
             held_add(out, answer->asked[i]);
         }
     }
 }
 
 /* All versions that anyone holds, and their dots. */
-static void gather(const struct object *own, const struct answer *answers, unsigned count,
+static void gather(const struct object *own, const struct response *answers, unsigned count,
                    struct arena *arena, struct merged *out)
 {
     uint32_t versions = own->versions_count, dots = own->versions_count;
@@ -91,26 +91,26 @@ static void gather(const struct object *own, const struct answer *answers, unsig
 }
 
 /* Is there someone who holds `dot`, and has applied all that the one has who denies it? */
-static bool is_covered(const struct merge_own *own, const struct answer *answers, unsigned count,
-                       const struct clock *denier, struct dot dot)
+static bool is_covered(const struct merge_own *own, const struct response *answers, unsigned count,
+                       const struct dotset *denier, struct dot dot)
 {
-    bool covered = object_find(own->object, dot) != NULL && clock_covers(own->applied, denier);
+    bool covered = object_find(own->object, dot) != NULL && dotset_covers(own->applied, denier);
 
     for (unsigned i = 0; i < count && !covered; i++) {
-        const struct answer *answer = &answers[i];
+        const struct response *answer = &answers[i];
         bool spoken = false;
         covered = answer->answered && answer->clock != NULL &&
-                  answer_status(answer, dot, &spoken) == DOT_HELD &&
-                  clock_covers(answer->clock, denier);
+                  response_status(answer, dot, &spoken) == DOT_HELD &&
+                  dotset_covers(answer->clock, denier);
     }
     return covered;
 }
 
 /* An owner that does not hold a version which it has known. */
 struct denier {
-    const struct clock *clock;
+    const struct dotset *clock;
     const struct object *held;
-    bool doubts; /* Something has vanished from its disk. */
+    bool may_lack; /* Something has vanished from its disk. */
 };
 
 /* Whether to believe it. */
@@ -124,14 +124,14 @@ enum denial {
  * that is collected: every owner has that in its clock, and none holds the version any more. So
  * where nothing is held that explains it, and a holder has applied all that `denier` has, the
  * record has vanished. model/silent_loss_model.py */
-static enum denial weigh(const struct merge_own *own, const struct answer *answers, unsigned count,
-                         const struct denier *denier, const struct version *version)
+static enum denial weigh(const struct merge_own *own, const struct response *answers,
+                         unsigned count, const struct denier *denier, const struct version *version)
 {
     /* One sibling may have replaced another, or have come when that had vanished. */
-    bool unsure = denier->doubts && (version->flags & VERSION_CAUSAL) != 0;
+    bool unreliable = denier->may_lack && (version->flags & VERSION_CAUSAL) != 0;
 
-    if (denier->clock == NULL || !clock_has(denier->clock, version->dot) ||
-        (object_explains(denier->held, version) && !unsure) || MUTANT(silent_loss_as_delete)) {
+    if (denier->clock == NULL || !dotset_has(denier->clock, version->dot) ||
+        (object_explains(denier->held, version) && !unreliable) || MUTANT(silent_loss_as_delete)) {
         return DENIAL_COUNTS;
     }
     return is_covered(own, answers, count, denier->clock, version->dot) ? DENIAL_VOID
@@ -139,50 +139,52 @@ static enum denial weigh(const struct merge_own *own, const struct answer *answe
 }
 
 /* Of all versions that anyone holds those that `answer` does. */
-static struct object held_of(const struct object *all, const struct answer *answer,
+static struct object held_of(const struct object *all, const struct response *answer,
                              struct arena *arena)
 {
     struct object held = {.versions = ARENA_ARRAY(arena, struct version, all->versions_count)};
 
     for (uint32_t i = 0; i < all->versions_count; i++) {
         bool spoken = false;
-        if (answer_status(answer, all->versions[i].dot, &spoken) == DOT_HELD) {
+        if (response_status(answer, all->versions[i].dot, &spoken) == DOT_HELD) {
             held.versions[held.versions_count++] = all->versions[i];
         }
     }
     return held;
 }
 
-bool version_lasts(const struct version *version)
+bool version_is_persistent(const struct version *version)
 {
     return version->expiry_ms == 0 &&
            (version->kind == VERSION_STRING || version->kind == VERSION_COUNTER);
 }
 
 /* Is `version` gone, as someone knows? Notes whose word on it is in doubt. */
-static bool is_obsolete(const struct merge_own *own, const struct answer *answers, unsigned count,
+static bool is_obsolete(const struct merge_own *own, const struct response *answers, unsigned count,
                         const struct object *all, const struct version *version,
                         struct arena *arena, struct merged *out)
 {
     struct dot dot = version->dot;
     unsigned alone = 0;
-    uint32_t doubted = 0;
-    bool own_doubted = false;
+    uint32_t unverified = 0;
+    bool own_unverified = false;
 
     if (object_find(own->object, dot) == NULL && object_covers(own->object, own->clock, dot)) {
-        const struct denier self = {own->applied, own->object, own->doubts};
+        const struct denier self = {own->applied, own->object, own->may_lack};
         enum denial denial = weigh(own, answers, count, &self, version);
         if (denial == DENIAL_COUNTS) {
             return true;
         }
-        own_doubted = denial == DENIAL_ALONE;
-        out->own_vanished = out->own_vanished || (denial == DENIAL_VOID && version_lasts(version));
-        alone += own_doubted;
+        own_unverified = denial == DENIAL_ALONE;
+        out->own_loss_detected =
+            out->own_loss_detected || (denial == DENIAL_VOID && version_is_persistent(version));
+        alone += own_unverified;
     }
     for (unsigned i = 0; i < count; i++) {
-        const struct answer *answer = &answers[i];
+        const struct response *answer = &answers[i];
         bool spoken = false;
-        enum dot_status status = answer->answered ? answer_status(answer, dot, &spoken) : DOT_HELD;
+        enum dot_status status =
+            answer->answered ? response_status(answer, dot, &spoken) : DOT_HELD;
         if (MUTANT(notfound_wins) && status == DOT_UNKNOWN) {
             return true;
         }
@@ -190,27 +192,28 @@ static bool is_obsolete(const struct merge_own *own, const struct answer *answer
             continue;
         }
         const struct object held = held_of(all, answer, arena);
-        const struct denier denier = {answer->clock, &held, answer->doubts};
+        const struct denier denier = {answer->clock, &held, answer->may_lack};
         enum denial denial = weigh(own, answers, count, &denier, version);
         if (denial == DENIAL_COUNTS) {
             return true;
         }
-        out->vanished = out->vanished || (denial == DENIAL_VOID && version_lasts(version));
+        out->loss_detected =
+            out->loss_detected || (denial == DENIAL_VOID && version_is_persistent(version));
         alone += denial == DENIAL_ALONE;
-        doubted |= (uint32_t)(denial == DENIAL_ALONE && !answer->left_out) << i;
+        unverified |= (uint32_t)(denial == DENIAL_ALONE && !answer->left_out) << i;
     }
     if (alone > 1 || version_is_gone(version, own->wall_ms)) {
         return alone > 0; /* Two say so; or it shows nothing. */
     }
-    out->doubted |= doubted;
-    out->own_doubted = out->own_doubted || own_doubted;
+    out->unverified |= unverified;
+    out->own_unverified = out->own_unverified || own_unverified;
     return false;
 }
 
 /* Who has said nothing of a dot that would be shown? What it outranks needs no word of anyone. Nor
  * does a counter: who knows that it is over names what ended it, which outranks it here as well. A
  * key on which everybody counts would be asked about for ever. */
-static uint32_t who_is_silent(const struct answer *answers, unsigned count,
+static uint32_t who_is_silent(const struct response *answers, unsigned count,
                               const struct version *version)
 {
     struct dot dot = version->dot;
@@ -223,14 +226,14 @@ static uint32_t who_is_silent(const struct answer *answers, unsigned count,
     for (unsigned i = 0; i < count; i++) {
         bool spoken = true;
         if (answers[i].answered && !answers[i].left_out && !MUTANT(pairwise)) {
-            (void)answer_status(&answers[i], dot, &spoken);
+            (void)response_status(&answers[i], dot, &spoken);
         }
         silent |= (uint32_t)!spoken << i;
     }
     return silent;
 }
 
-bool answer_is_same(const struct object *own, const struct answer *answer)
+bool response_is_same(const struct object *own, const struct response *answer)
 {
     if (answer->versions_count > 0 || answer->asked_count != own->versions_count) {
         return false;
@@ -245,45 +248,45 @@ bool answer_is_same(const struct object *own, const struct answer *answer)
 }
 
 /* Somebody who can tell has applied all that `clock` has: so nothing of it is lacking here. */
-static bool is_vouched_for(const struct merge_own *own, const struct answer *answers,
-                           unsigned count, const struct clock *clock)
+static bool is_vouched_for(const struct merge_own *own, const struct response *answers,
+                           unsigned count, const struct dotset *clock)
 {
-    bool vouched = !own->doubts && clock_covers(own->applied, clock);
+    bool vouched = !own->may_lack && dotset_covers(own->applied, clock);
 
     for (unsigned i = 0; i < count && !vouched; i++) {
-        const struct answer *answer = &answers[i];
-        vouched = answer->answered && !answer->doubts && answer->clock != NULL &&
-                  clock_covers(answer->clock, clock);
+        const struct response *answer = &answers[i];
+        vouched = answer->answered && !answer->may_lack && answer->clock != NULL &&
+                  dotset_covers(answer->clock, clock);
     }
     return vouched;
 }
 
 /* Whose disk has lost something counts in no quorum with what it does not hold: that may be what it
  * has acknowledged. */
-static void who_is_unsure(const struct merge_own *own, const struct answer *answers, unsigned count,
-                          struct merged *out)
+static void who_is_unsure(const struct merge_own *own, const struct response *answers,
+                          unsigned count, struct merged *out)
 {
-    out->own_doubted = own->doubts;
+    out->own_unverified = own->may_lack;
     for (unsigned i = 0; i < count; i++) {
-        const struct answer *answer = &answers[i];
-        if (answer->answered && answer->doubts && !answer->left_out) {
+        const struct response *answer = &answers[i];
+        if (answer->answered && answer->may_lack && !answer->left_out) {
             bool vouched =
                 answer->clock != NULL && is_vouched_for(own, answers, count, answer->clock);
             out->vouched |= (uint32_t)vouched << i;
-            out->doubted |= (uint32_t)!vouched << i;
+            out->unverified |= (uint32_t)!vouched << i;
         }
     }
 }
 
-void merge_answers(const struct merge_own *own, const struct answer *answers, unsigned count,
-                   struct arena *arena, struct merged *out)
+void merge_read_responses(const struct merge_own *own, const struct response *answers,
+                          unsigned count, struct arena *arena, struct merged *out)
 {
     const struct object *object = own->object;
 
     *out = (struct merged){.same = true};
     who_is_unsure(own, answers, count, out);
     for (unsigned i = 0; i < count; i++) {
-        if (answers[i].answered && !answers[i].left_out && !answer_is_same(object, &answers[i])) {
+        if (answers[i].answered && !answers[i].left_out && !response_is_same(object, &answers[i])) {
             out->same = false;
         }
     }
@@ -318,7 +321,7 @@ void merge_answers(const struct merge_own *own, const struct answer *answers, un
         silent_of_shown |= who_is_silent(answers, count, &out->object.versions[i]);
     }
     /* Who is asked again is asked about everything, so that twice is enough. */
-    out->unspoken = silent_of_shown != 0 ? silent_of_any : 0;
+    out->requery = silent_of_shown != 0 ? silent_of_any : 0;
     for (uint32_t i = 0; i < out->object.residual_count; i++) {
         out->lost[out->lost_count++] = out->object.residual[i];
     }

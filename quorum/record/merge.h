@@ -9,7 +9,7 @@
 #include "quorum/record/counter.h"
 #include "quorum/record/message.h"
 
-struct answer {
+struct response {
     bool answered;
     uint16_t question;       /* Which question of the request; only its own answer counts. */
     const struct dot *asked; /* The dots that the request carried, sorted. */
@@ -19,10 +19,10 @@ struct answer {
     uint32_t versions_count;
     const struct version *earlier; /* What any answer has brought before. */
     uint32_t earlier_count;
-    const struct clock *clock; /* What is applied there; NULL: it did not say. */
-    bool empty;                /* Of a clear: nothing is there that it would delete. */
-    bool left_out;             /* Its word was in doubt: it counts where a second one says so. */
-    bool doubts; /* What it does not hold may have vanished there: scrub/startup_check.c. */
+    const struct dotset *clock; /* What is applied there; NULL: it did not say. */
+    bool empty;                 /* Of a clear: nothing is there that it would delete. */
+    bool left_out;              /* Its word was in doubt: it counts where a second one says so. */
+    bool may_lack; /* What it does not hold may have vanished there: scrub/startup_check.c. */
 };
 
 struct merged {
@@ -33,12 +33,12 @@ struct merged {
     uint32_t lost_count;
     uint64_t timestamp_max; /* Over every version that anyone holds. */
     bool same;              /* All hold exactly what we hold. */
-    uint32_t unspoken;      /* Bit i: answer i has to be asked again. */
-    uint32_t doubted;       /* Bit i: answer i alone says that something is gone, and cannot show
-                               it. It may have lost it: ask another owner instead. */
-    bool own_doubted;       /* The same of our own record. */
-    bool own_vanished;      /* Something has vanished from our own disk, for certain; */
-    bool vanished;          /* from that of an answer's owner. */
+    uint32_t requery;       /* Bit i: answer i has to be asked again. */
+    uint32_t unverified;    /* Bit i: answer i alone says that something is gone, and cannot show
+                            it. It may have lost it: ask another owner instead. */
+    bool own_unverified;    /* The same of our own record. */
+    bool own_loss_detected; /* Something has vanished from our own disk, for certain; */
+    bool loss_detected;     /* from that of an answer's owner. */
     uint32_t vouched;       /* Bit i: answer i counts where no other can be had: its disk has lost
                                something, but somebody else has applied all that it has. */
 };
@@ -46,22 +46,22 @@ struct merged {
 /* The coordinator's own side. */
 struct merge_own {
     const struct object *object;
-    const struct clock *clock;   /* All dots known here, with those that a clear has ended. */
-    const struct clock *applied; /* The partition's. */
+    const struct dotset *clock;   /* All dots known here, with those that a clear has ended. */
+    const struct dotset *applied; /* The partition's. */
     int64_t wall_ms;
-    bool doubts; /* As that of an answer. */
+    bool may_lack; /* As that of an answer. */
 };
 
 /* Merge the answers of `count` owners (unanswered ones are skipped) with our own object. */
-void merge_answers(const struct merge_own *own, const struct answer *answers, unsigned count,
-                   struct arena *arena, struct merged *out);
+void merge_read_responses(const struct merge_own *own, const struct response *answers,
+                          unsigned count, struct arena *arena, struct merged *out);
 /* As object_winner. Where causal siblings stand beside a tombstone, or
  * one has expired, the others are still there: the answer must not change when the tombstone is
  * forgotten. */
 const struct version *merged_winner(const struct merged *merged, int64_t wall_ms);
 /* What `answer` says of a dot. */
-enum dot_status answer_status(const struct answer *answer, struct dot dot, bool *spoken);
+enum dot_status response_status(const struct response *answer, struct dot dot, bool *spoken);
 /* Only a write ends it. What expires may be gone where the clock is ahead. */
-bool version_lasts(const struct version *version);
+bool version_is_persistent(const struct version *version);
 /* The answer holds exactly our versions. */
-bool answer_is_same(const struct object *own, const struct answer *answer);
+bool response_is_same(const struct object *own, const struct response *answer);

@@ -7,10 +7,10 @@
 const struct version *message_versions(const struct message *message, uint32_t *count)
 {
     switch (message->type) {
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         *count = message->read_response.versions_count;
         return message->read_response.versions;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         *count = message->write.versions_count;
         return message->write.versions;
     case MESSAGE_REPAIR:
@@ -28,10 +28,10 @@ const struct version *message_versions(const struct message *message, uint32_t *
 const struct message_key *message_keys(const struct message *message, uint32_t *count)
 {
     switch (message->type) {
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         *count = message->pull_response.keys_count;
         return message->pull_response.keys;
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         *count = message->chunk.keys_count;
         return message->chunk.keys;
     default:
@@ -43,13 +43,13 @@ const struct message_key *message_keys(const struct message *message, uint32_t *
 struct bytes message_blob_ref(const struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_BLOB_ASK:
+    case MESSAGE_BLOB_REQUEST:
         return message->blob_request.ref;
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_CHUNK:
         return message->blob_chunk.ref;
     case MESSAGE_BLOB_OFFER:
         return message->blob_offer.ref;
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         return message->blob_offer_response.ref;
     default:
         return (struct bytes){NULL, 0};
@@ -115,7 +115,7 @@ static const struct message_clock *copy_clocks(const struct message_clock *from,
     struct message_clock *to = arena_copy(arena, from, count * sizeof(*from));
 
     for (uint32_t i = 0; i < count; i++) {
-        struct clock *clock = &to[i].clock;
+        struct dotset *clock = &to[i].clock;
         clock->intervals =
             arena_copy(arena, clock->intervals, clock->count * sizeof(clock->intervals[0]));
         clock->capacity = clock->count;
@@ -141,7 +141,7 @@ static void copy_result(struct op_result *result, struct arena *arena)
     result->siblings = copy_versions(result->siblings, result->siblings_count, arena);
     result->context =
         arena_copy(arena, result->context, result->context_count * sizeof(struct seen_dot));
-    struct owner_view *owners =
+    struct replica_view *owners =
         arena_copy(arena, result->owners, result->owners_count * sizeof(*owners));
     for (uint32_t i = 0; i < result->owners_count; i++) {
         owners[i].versions = copy_versions(owners[i].versions, owners[i].versions_count, arena);
@@ -152,16 +152,16 @@ static void copy_result(struct op_result *result, struct arena *arena)
 static void copy_request_body(struct message *copy, struct arena *arena)
 {
     switch (copy->type) {
-    case MESSAGE_ASK:
+    case MESSAGE_READ:
         copy->read.dots = copy_dots(copy->read.dots, copy->read.dots_count, arena);
         return;
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         copy->read_response.statuses = arena_copy_bytes(arena, copy->read_response.statuses);
         copy->read_response.versions =
             copy_versions(copy->read_response.versions, copy->read_response.versions_count, arena);
         copy->read_response.clock = copy_clock(copy->read_response.clock, arena);
         return;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         copy->write.replaced = copy_dots(copy->write.replaced, copy->write.replaced_count, arena);
         copy->write.versions =
             copy_versions(copy->write.versions, copy->write.versions_count, arena);
@@ -196,33 +196,33 @@ static void copy_request_body(struct message *copy, struct arena *arena)
 static void copy_repair_body(struct message *copy, struct arena *arena)
 {
     switch (copy->type) {
-    case MESSAGE_CLOCKS:
+    case MESSAGE_REPORT:
         copy->report.clocks = copy_clocks(copy->report.clocks, copy->report.clocks_count, arena);
         copy->report.syncing = arena_copy_bytes(arena, copy->report.syncing);
         copy->report.digests = arena_copy_bytes(arena, copy->report.digests);
         return;
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         copy->pull.clock = copy_clock(copy->pull.clock, arena);
         return;
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         copy->pull_response.clock = copy_clock(copy->pull_response.clock, arena);
         copy->pull_response.logged =
             copy_logged(copy->pull_response.logged, copy->pull_response.logged_count, arena);
         copy->pull_response.keys =
             copy_keys(copy->pull_response.keys, copy->pull_response.keys_count, arena);
         return;
-    case MESSAGE_EPOCHS:
+    case MESSAGE_STORE_EPOCHS:
         copy->store_epochs.entries = arena_copy_bytes(arena, copy->store_epochs.entries);
         return;
-    case MESSAGE_SYNC_ASK:
+    case MESSAGE_CHUNK_REQUEST:
         copy->chunk_request.after = arena_copy_bytes(arena, copy->chunk_request.after);
         return;
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         copy->chunk.last = arena_copy_bytes(arena, copy->chunk.last);
         copy->chunk.clock = copy_clock(copy->chunk.clock, arena);
         copy->chunk.keys = copy_keys(copy->chunk.keys, copy->chunk.keys_count, arena);
         return;
-    case MESSAGE_SCRUBBED:
+    case MESSAGE_SCRUB_RESPONSE:
         copy->scrub_response.clock = copy_clock(copy->scrub_response.clock, arena);
         copy->scrub_response.checksums = arena_copy_bytes(arena, copy->scrub_response.checksums);
         return;
@@ -234,10 +234,10 @@ static void copy_repair_body(struct message *copy, struct arena *arena)
 static void copy_scan_or_blob_body(struct message *copy, struct arena *arena)
 {
     switch (copy->type) {
-    case MESSAGE_LIST:
+    case MESSAGE_SCAN:
         copy->scan.after = arena_copy_bytes(arena, copy->scan.after);
         return;
-    case MESSAGE_LISTED:
+    case MESSAGE_SCAN_PAGE:
         copy->scan_page.last = arena_copy_bytes(arena, copy->scan_page.last);
         copy->scan_page.listed =
             copy_listed(copy->scan_page.listed, copy->scan_page.listed_count, arena);
@@ -245,20 +245,20 @@ static void copy_scan_or_blob_body(struct message *copy, struct arena *arena)
     case MESSAGE_COUNT:
         copy->count.partitions = arena_copy_bytes(arena, copy->count.partitions);
         return;
-    case MESSAGE_COUNTED:
+    case MESSAGE_COUNT_RESPONSE:
         copy->count_response.counts = arena_copy_bytes(arena, copy->count_response.counts);
         return;
-    case MESSAGE_BLOB_ASK:
+    case MESSAGE_BLOB_REQUEST:
         copy->blob_request.ref = arena_copy_bytes(arena, copy->blob_request.ref);
         return;
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_CHUNK:
         copy->blob_chunk.ref = arena_copy_bytes(arena, copy->blob_chunk.ref);
         copy->blob_chunk.stored = arena_copy_bytes(arena, copy->blob_chunk.stored);
         return;
     case MESSAGE_BLOB_OFFER:
         copy->blob_offer.ref = arena_copy_bytes(arena, copy->blob_offer.ref);
         return;
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         copy->blob_offer_response.ref = arena_copy_bytes(arena, copy->blob_offer_response.ref);
         return;
     default:
@@ -363,40 +363,40 @@ static bool write_is_whole(const struct message_write *write)
     bool ttl_updates = true;
 
     for (uint32_t i = 0; i < write->versions_count; i++) {
-        ttl_updates = ttl_updates && (write->versions[i].flags & VERSION_TOUCHED) != 0;
+        ttl_updates = ttl_updates && (write->versions[i].flags & VERSION_TTL_UPDATE) != 0;
     }
     return write->versions_count >= 1 &&
            (ttl_updates || have_payloads(write->versions, write->versions_count));
 }
 
-bool message_is_whole(const struct message *message)
+bool message_is_complete(const struct message *message)
 {
     bool keyed = message->key.size > 0;
 
     switch (message->type) {
-    case MESSAGE_ASK:
+    case MESSAGE_READ:
     case MESSAGE_FORWARD:
     case MESSAGE_RESULT:
         return keyed;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         return keyed && write_is_whole(&message->write);
     case MESSAGE_HINT:
         return keyed && message->hint.versions_count == 1 &&
                have_payloads(message->hint.versions, 1);
     case MESSAGE_REPAIR:
         return keyed && have_payloads(message->repair.versions, message->repair.versions_count);
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         return message->pull.clock != NULL;
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         return message->pull_response.clock != NULL &&
                keys_have_payloads(message->pull_response.keys, message->pull_response.keys_count);
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         return message->chunk.clock != NULL &&
                keys_have_payloads(message->chunk.keys, message->chunk.keys_count);
-    case MESSAGE_BLOB_ASK:
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_REQUEST:
+    case MESSAGE_BLOB_CHUNK:
     case MESSAGE_BLOB_OFFER:
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         return message_blob_ref(message).size == BLOB_REF_SIZE;
     default:
         return true;

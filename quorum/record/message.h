@@ -10,33 +10,33 @@
 
 /* The numbers are on the wire. struct message names the body of each type. */
 enum message_type {
-    MESSAGE_ASK = 16,
-    MESSAGE_ANSWER,
-    MESSAGE_DELTA,
+    MESSAGE_READ = 16,
+    MESSAGE_READ_RESPONSE,
+    MESSAGE_WRITE,
     MESSAGE_REPAIR,
     MESSAGE_ACKS,
     MESSAGE_REFUSE,
-    MESSAGE_CLOCKS,
-    MESSAGE_MISSING,
-    MESSAGE_STATE,
+    MESSAGE_REPORT,
+    MESSAGE_PULL,
+    MESSAGE_PULL_RESPONSE,
     MESSAGE_FORWARD,
     MESSAGE_RESULT, /* The result of a forwarded operation. */
-    MESSAGE_LIST,
-    MESSAGE_LISTED,
+    MESSAGE_SCAN,
+    MESSAGE_SCAN_PAGE,
     MESSAGE_COUNT,
-    MESSAGE_COUNTED,
-    MESSAGE_EPOCHS,
-    MESSAGE_SYNC_ASK,
-    MESSAGE_SYNC_CHUNK,
+    MESSAGE_COUNT_RESPONSE,
+    MESSAGE_STORE_EPOCHS,
+    MESSAGE_CHUNK_REQUEST,
+    MESSAGE_CHUNK,
     MESSAGE_HINT,
     MESSAGE_SCRUB,
-    MESSAGE_SCRUBBED,
-    MESSAGE_BLOB_ASK,
-    MESSAGE_BLOB,
+    MESSAGE_SCRUB_RESPONSE,
+    MESSAGE_BLOB_REQUEST,
+    MESSAGE_BLOB_CHUNK,
     MESSAGE_BLOB_OFFER,
-    MESSAGE_BLOB_HAVE,
-    MESSAGE_STAMP, /* Asks for the receiver's hybrid clock, for MSET. It has no body. */
-    MESSAGE_STAMPED,
+    MESSAGE_BLOB_OFFER_RESPONSE,
+    MESSAGE_TIMESTAMP, /* Asks for the receiver's hybrid clock, for MSET. It has no body. */
+    MESSAGE_TIMESTAMP_RESPONSE,
     MESSAGE_END, /* One past the last type. */
 };
 
@@ -48,21 +48,21 @@ enum dot_status {
 };
 
 enum refuse_reason {
-    REFUSE_NOT_OWNER = 1,
+    REFUSE_NOT_REPLICA = 1,
     REFUSE_UNREADABLE, /* The record is damaged or the disk failed; never "not found". */
     REFUSE_BUSY,
     REFUSE_SYNCING, /* This vnode counts in no quorum at present; see quorum/transfer/catchup.c. */
-    REFUSE_NO_ROOM, /* A DELTA, REPAIR or HINT: the disk is nearly full. */
-    REFUSE_VALUE,   /* A DELTA without the payload that it refers to, which is not here. */
-    REFUSE_EPOCH,   /* The partition has newer owners than the message knows; see
-                       quorum/replica/epoch_fence.c. */
-    REFUSE_STAMP,   /* A FORWARD: what ranks above its stamp may have gone; see
-                       coordinator/write_at.c. */
+    REFUSE_DISK_FULL, /* A DELTA, REPAIR or HINT: the disk is nearly full. */
+    REFUSE_VALUE,     /* A DELTA without the payload that it refers to, which is not here. */
+    REFUSE_EPOCH,     /* The partition has newer owners than the message knows; see
+                         quorum/replica/epoch_fence.c. */
+    REFUSE_STAMP,     /* A FORWARD: what ranks above its stamp may have gone; see
+                         coordinator/write_at.c. */
 };
 
 struct message_clock {
     uint16_t partition;
-    struct clock clock; /* Owned by an arena when decoded: never released, never grown. */
+    struct dotset clock; /* Owned by an arena when decoded: never released, never grown. */
 };
 
 struct message_logged {
@@ -273,7 +273,7 @@ struct message_blob_offer_response {
     enum refuse_reason reason; /* Not 0: the sender does not store the value. */
 };
 
-/* The reply to MESSAGE_STAMP. The hybrid clock itself is in the header. */
+/* The reply to MESSAGE_TIMESTAMP. The hybrid clock itself is in the header. */
 struct message_timestamp_response {
     enum refuse_reason reason; /* Not 0: the sender has lost data, so its clock may be too low. */
     uint64_t newest_epoch;     /* The highest epoch of any partition that the sender knows. */
@@ -290,32 +290,32 @@ struct message {
     uint64_t sent_after_ns; /* Set by the receiver: a lower bound by its own clock; 0: unknown. */
     struct bytes key;       /* The record that the message is about; empty if there is none. */
     union {
-        struct message_read read;                               /* MESSAGE_ASK */
-        struct message_read_response read_response;             /* MESSAGE_ANSWER */
-        struct message_write write;                             /* MESSAGE_DELTA */
+        struct message_read read;                               /* MESSAGE_READ */
+        struct message_read_response read_response;             /* MESSAGE_READ_RESPONSE */
+        struct message_write write;                             /* MESSAGE_WRITE */
         struct message_repair repair;                           /* MESSAGE_REPAIR */
         struct message_acks acks;                               /* MESSAGE_ACKS */
         struct message_refusal refusal;                         /* MESSAGE_REFUSE */
-        struct message_report report;                           /* MESSAGE_CLOCKS */
-        struct message_pull pull;                               /* MESSAGE_MISSING */
-        struct message_pull_response pull_response;             /* MESSAGE_STATE */
+        struct message_report report;                           /* MESSAGE_REPORT */
+        struct message_pull pull;                               /* MESSAGE_PULL */
+        struct message_pull_response pull_response;             /* MESSAGE_PULL_RESPONSE */
         struct message_forward forward;                         /* MESSAGE_FORWARD */
         struct op_result result;                                /* MESSAGE_RESULT */
-        struct message_scan scan;                               /* MESSAGE_LIST */
-        struct message_scan_page scan_page;                     /* MESSAGE_LISTED */
+        struct message_scan scan;                               /* MESSAGE_SCAN */
+        struct message_scan_page scan_page;                     /* MESSAGE_SCAN_PAGE */
         struct message_count count;                             /* MESSAGE_COUNT */
-        struct message_count_response count_response;           /* MESSAGE_COUNTED */
-        struct message_store_epochs store_epochs;               /* MESSAGE_EPOCHS */
-        struct message_chunk_request chunk_request;             /* MESSAGE_SYNC_ASK */
-        struct message_chunk chunk;                             /* MESSAGE_SYNC_CHUNK */
+        struct message_count_response count_response;           /* MESSAGE_COUNT_RESPONSE */
+        struct message_store_epochs store_epochs;               /* MESSAGE_STORE_EPOCHS */
+        struct message_chunk_request chunk_request;             /* MESSAGE_CHUNK_REQUEST */
+        struct message_chunk chunk;                             /* MESSAGE_CHUNK */
         struct message_hint hint;                               /* MESSAGE_HINT */
         struct message_scrub scrub;                             /* MESSAGE_SCRUB */
-        struct message_scrub_response scrub_response;           /* MESSAGE_SCRUBBED */
-        struct message_blob_request blob_request;               /* MESSAGE_BLOB_ASK */
-        struct message_blob_chunk blob_chunk;                   /* MESSAGE_BLOB */
+        struct message_scrub_response scrub_response;           /* MESSAGE_SCRUB_RESPONSE */
+        struct message_blob_request blob_request;               /* MESSAGE_BLOB_REQUEST */
+        struct message_blob_chunk blob_chunk;                   /* MESSAGE_BLOB_CHUNK */
         struct message_blob_offer blob_offer;                   /* MESSAGE_BLOB_OFFER */
-        struct message_blob_offer_response blob_offer_response; /* MESSAGE_BLOB_HAVE */
-        struct message_timestamp_response timestamp_response;   /* MESSAGE_STAMPED */
+        struct message_blob_offer_response blob_offer_response; /* MESSAGE_BLOB_OFFER_RESPONSE */
+        struct message_timestamp_response timestamp_response;   /* MESSAGE_TIMESTAMP_RESPONSE */
     };
 };
 
@@ -326,7 +326,7 @@ const struct message_key *message_keys(const struct message *message, uint32_t *
 /* Return the encoded reference in a message about a large value; empty for other types. */
 struct bytes message_blob_ref(const struct message *message);
 /* It has what every message of its type must have, so that nothing behind has to look. */
-bool message_is_whole(const struct message *message);
+bool message_is_complete(const struct message *message);
 /* Return the highest hybrid timestamp in the header or the body of a message. */
 uint64_t message_timestamp_max(const struct message *message);
 /* Copy a message and all that it borrows into `arena`. */

@@ -5,4 +5,4 @@
 
 /* In the meta family while an owner may lack a fold of this node's counters
  * (coordinator/counter_compact.c): the next process must not issue under the same actor. */
-#define QUORUM_FOLDING_RECORD "folding"
+#define QUORUM_COMPACTION_RECORD "folding"

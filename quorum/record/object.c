@@ -10,10 +10,10 @@ enum { OBJECT_FORMAT = 1, VERSION_SIZE_MIN = 8 + 1 + 8 + 8 + 1 + 1 + 1 };
 
 struct dot version_origin(const struct version *version)
 {
-    return version->flags & VERSION_TOUCHED ? version->origin : version->dot;
+    return version->flags & VERSION_TTL_UPDATE ? version->origin : version->dot;
 }
 
-int version_compare_tag(const struct version *a, const struct version *b)
+int version_compare_rank(const struct version *a, const struct version *b)
 {
     struct dot a_origin = version_origin(a), b_origin = version_origin(b);
 
@@ -34,7 +34,7 @@ int version_compare_tag(const struct version *a, const struct version *b)
 
 bool version_deletes(const struct version *version)
 {
-    return version->kind == VERSION_TOMBSTONE || version->kind == VERSION_CLEAR;
+    return version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE;
 }
 
 bool version_is_gone(const struct version *version, int64_t wall_ms)
@@ -42,7 +42,7 @@ bool version_is_gone(const struct version *version, int64_t wall_ms)
     return version_deletes(version) || (version->expiry_ms != 0 && version->expiry_ms <= wall_ms);
 }
 
-uint64_t span_floor(const struct version *span)
+uint64_t counter_ttl_floor(const struct version *span)
 {
     struct reader in = reader_of(span->payload);
     uint64_t floor = reader_be64(&in);
@@ -89,7 +89,7 @@ const struct version *object_top(const struct object *object)
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->kind <= VERSION_STRING &&
-            (top == NULL || version_compare_tag(version, top) > 0)) {
+            (top == NULL || version_compare_rank(version, top) > 0)) {
             top = version;
         }
     }
@@ -106,9 +106,9 @@ bool object_residual_has(const struct object *object, struct dot dot)
     return false;
 }
 
-bool object_covers(const struct object *object, const struct clock *clock, struct dot dot)
+bool object_covers(const struct object *object, const struct dotset *clock, struct dot dot)
 {
-    return clock_has(clock, dot) || object_residual_has(object, dot);
+    return dotset_has(clock, dot) || object_residual_has(object, dot);
 }
 
 bool object_same(const struct object *a, const struct object *b)
@@ -165,7 +165,7 @@ static void object_add_residual(struct object *object, struct dot dot, struct ar
     object->residual_count++;
 }
 
-void object_forget(struct object *object, struct dot dot)
+void object_remove(struct object *object, struct dot dot)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
         if (dot_equal(object->versions[i].dot, dot)) {
@@ -189,7 +189,7 @@ void object_drop(struct object *object, struct dot dot, struct arena *arena)
     const struct version *held = object_find(object, dot);
     bool implied = held != NULL && is_implied(held);
 
-    object_forget(object, dot);
+    object_remove(object, dot);
     if (!implied) {
         object_add_residual(object, dot, arena);
     }
@@ -203,8 +203,8 @@ static bool counter_is_over(const struct object *object, const struct version *c
 
     for (uint32_t i = 0; i < object->versions_count && !over; i++) {
         const struct version *other = &object->versions[i];
-        if (other->kind == VERSION_SPAN) {
-            over = span_floor(other) > counter->timestamp;
+        if (other->kind == VERSION_COUNTER_TTL) {
+            over = counter_ttl_floor(other) > counter->timestamp;
         } else {
             over = other->kind == VERSION_COUNTER && other->dot.actor == counter->dot.actor &&
                    other->dot.counter > counter->dot.counter && !MUTANT(counter_adds_old_sums);
@@ -218,11 +218,11 @@ static bool counter_is_over(const struct object *object, const struct version *c
 static bool span_is_over(const struct object *object, const struct version *span,
                          const struct version *top)
 {
-    bool over = version_compare_tag(top, span) > 0;
+    bool over = version_compare_rank(top, span) > 0;
 
     for (uint32_t i = 0; i < object->versions_count && !over; i++) {
         const struct version *other = &object->versions[i];
-        over = other->kind == VERSION_SPAN && version_compare_tag(other, span) > 0;
+        over = other->kind == VERSION_COUNTER_TTL && version_compare_rank(other, span) > 0;
     }
     return over;
 }
@@ -234,12 +234,12 @@ static bool version_is_over(const struct object *object, const struct version *v
     if (version->kind == VERSION_COUNTER) {
         return counter_is_over(object, version, top);
     }
-    if (version->kind == VERSION_SPAN) {
+    if (version->kind == VERSION_COUNTER_TTL) {
         return span_is_over(object, version, top);
     }
     bool yields = !(version->flags & VERSION_CAUSAL) || version->kind == VERSION_TOMBSTONE ||
                   MUTANT(sibling_merge);
-    return yields && version_compare_tag(version, top) < 0;
+    return yields && version_compare_rank(version, top) < 0;
 }
 
 void object_rank(struct object *object, struct arena *arena)
@@ -266,22 +266,23 @@ void object_rank(struct object *object, struct arena *arena)
 static bool explains(const struct version *held, const struct version *version)
 {
     if (held->kind == VERSION_COUNTER) { /* Only its own node replaces a counter. */
-        bool folded = (held->flags & VERSION_FOLDED) != 0 || MUTANT(new_actor_hides_lost_counter);
+        bool compacted =
+            (held->flags & VERSION_COMPACTED) != 0 || MUTANT(new_actor_hides_lost_counter);
         return version->kind == VERSION_COUNTER &&
                (held->dot.actor == version->dot.actor ||
-                (folded && dot_issuer(held->dot) == dot_issuer(version->dot)));
+                (compacted && dot_issuer(held->dot) == dot_issuer(version->dot)));
     }
-    if (held->kind == VERSION_SPAN) { /* It ends what the one before it has hidden. */
-        bool ends = held->payload_absent || span_floor(held) > version->timestamp ||
+    if (held->kind == VERSION_COUNTER_TTL) { /* It ends what the one before it has hidden. */
+        bool ends = held->payload_absent || counter_ttl_floor(held) > version->timestamp ||
                     MUTANT(ttl_hides_lost_counter);
-        return version->kind == VERSION_SPAN ? version_compare_tag(held, version) > 0
-                                             : version->kind == VERSION_COUNTER && ends;
+        return version->kind == VERSION_COUNTER_TTL ? version_compare_rank(held, version) > 0
+                                                    : version->kind == VERSION_COUNTER && ends;
     }
     if (version->kind == VERSION_COUNTER) {
         return held->timestamp > version->timestamp ||
                (held->timestamp == version->timestamp && held->kind != VERSION_STRING);
     }
-    return (version->flags & VERSION_CAUSAL) != 0 || version_compare_tag(held, version) > 0;
+    return (version->flags & VERSION_CAUSAL) != 0 || version_compare_rank(held, version) > 0;
 }
 
 bool object_explains(const struct object *object, const struct version *version)
@@ -294,7 +295,8 @@ bool object_explains(const struct object *object, const struct version *version)
     return false;
 }
 
-bool object_recall(const struct object *object, const struct clock *clock, struct version *version)
+bool object_fill_payload(const struct object *object, const struct dotset *clock,
+                         struct version *version)
 {
     struct dot origin = version_origin(version);
     const struct version *top = object_top(object);
@@ -318,7 +320,7 @@ bool object_recall(const struct object *object, const struct clock *clock, struc
     return yields;
 }
 
-bool object_insert(struct object *object, const struct clock *clock, const struct version *version,
+bool object_insert(struct object *object, const struct dotset *clock, const struct version *version,
                    struct arena *arena)
 {
     uint32_t at = 0;
@@ -343,12 +345,12 @@ bool object_insert(struct object *object, const struct clock *clock, const struc
     return object_find(object, version->dot) != NULL;
 }
 
-void object_tidy(struct object *object, const struct clock *clock)
+void object_prune_residual(struct object *object, const struct dotset *clock)
 {
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < object->residual_count; i++) {
-        if (!clock_has(clock, object->residual[i])) {
+        if (!dotset_has(clock, object->residual[i])) {
             object->residual[kept++] = object->residual[i];
         }
     }
@@ -385,7 +387,7 @@ void version_encode(const struct version *version, struct buf *out)
     buf_put_be64(out, (uint64_t)version->expiry_ms);
     buf_put_u8(out, version->kind);
     buf_put_u8(out, version->flags);
-    if (version->flags & VERSION_TOUCHED) {
+    if (version->flags & VERSION_TTL_UPDATE) {
         buf_put_be64(out, version->origin.actor);
         buf_put_varint(out, version->origin.counter);
         buf_put_varint(out, version->touches);
@@ -419,7 +421,7 @@ static struct dot dot_decode(struct reader *in)
     struct dot dot = {reader_be64(in), 0};
 
     dot.counter = reader_varint(in);
-    in->failed = in->failed || dot.counter == 0 || dot.counter > CLOCK_COUNTER_MAX;
+    in->failed = in->failed || dot.counter == 0 || dot.counter > DOT_COUNTER_MAX;
     return dot;
 }
 
@@ -432,7 +434,7 @@ void version_decode(struct reader *in, struct version *version)
     version->expiry_ms = (int64_t)reader_be64(in);
     version->kind = reader_u8(in);
     version->flags = reader_u8(in);
-    if (version->flags & VERSION_TOUCHED) {
+    if (version->flags & VERSION_TTL_UPDATE) {
         version->origin = dot_decode(in);
         version->touches = reader_varint(in);
         in->failed = in->failed || version->touches == 0;

@@ -26,22 +26,22 @@
 enum version_kind {
     VERSION_TOMBSTONE = 0, /* No value: deleted, or expired. */
     VERSION_STRING = 1,
-    VERSION_COUNTER = 2, /* One actor's running sum; see quorum/record/counter.h. */
-    VERSION_SPAN = 3,    /* The time to live of a key that is only counted; the same. */
-    VERSION_CLEAR = 8,   /* A delete of many keys, see quorum/vnode/range_tombstone.c. */
+    VERSION_COUNTER = 2,         /* One actor's running sum; see quorum/record/counter.h. */
+    VERSION_COUNTER_TTL = 3,     /* The time to live of a key that is only counted; the same. */
+    VERSION_RANGE_TOMBSTONE = 8, /* A delete of many keys, see quorum/vnode/range_tombstone.c. */
 };
 
 /* Flags. */
 enum {
-    VERSION_CAUSAL = 1,  /* Written with a context. */
-    VERSION_TOUCHED = 2, /* Has `origin` and `touches`. */
-    VERSION_LARGE = 4,   /* The payload is the reference of a large value: quorum/blob/blob.h. */
-    VERSION_FOLDED = 8,  /* A counter that has those of earlier starts in its sum:
+    VERSION_CAUSAL = 1,     /* Written with a context. */
+    VERSION_TTL_UPDATE = 2, /* Has `origin` and `touches`. */
+    VERSION_LARGE = 4,      /* The payload is the reference of a large value: quorum/blob/blob.h. */
+    VERSION_COMPACTED = 8,  /* A counter that has those of earlier starts in its sum:
                             coordinator/counter_compact.c. */
     VERSION_IMPLIED =
         0x80, /* A tombstone that a clear stands for; see quorum/vnode/range_tombstone.c. */
     VERSION_FLAGS =
-        VERSION_CAUSAL | VERSION_TOUCHED | VERSION_LARGE | VERSION_FOLDED | VERSION_IMPLIED,
+        VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_LARGE | VERSION_COMPACTED | VERSION_IMPLIED,
 };
 
 struct version {
@@ -65,7 +65,7 @@ struct object {
 };
 
 /* Rank by (timestamp, origin, touches, dot). Return <0, 0 or >0. */
-int version_compare_tag(const struct version *a, const struct version *b);
+int version_compare_rank(const struct version *a, const struct version *b);
 /* The write that the value is from: the version's own dot, unless it was touched. */
 struct dot version_origin(const struct version *version);
 /* A tombstone, or a clear. */
@@ -74,7 +74,7 @@ bool version_deletes(const struct version *version);
 bool version_is_gone(const struct version *version, int64_t wall_ms);
 
 /* Of a span: counters of lower timestamps ended with the span before it. */
-uint64_t span_floor(const struct version *span);
+uint64_t counter_ttl_floor(const struct version *span);
 
 void object_init(struct object *object);
 /* A copy that may be changed while the original stays readable; payloads are shared. */
@@ -84,7 +84,7 @@ const struct version *object_find(const struct object *object, struct dot dot);
 const struct version *object_top(const struct object *object);
 bool object_residual_has(const struct object *object, struct dot dot);
 /* The dot's write is known here: in `clock` or among the residual dots. */
-bool object_covers(const struct object *object, const struct clock *clock, struct dot dot);
+bool object_covers(const struct object *object, const struct dotset *clock, struct dot dot);
 /* The same versions and residual dots, by name. */
 bool object_same(const struct object *a, const struct object *b);
 /* Nothing left to store. */
@@ -93,10 +93,10 @@ bool object_is_empty(const struct object *object);
 /* Find the payload of a touched version that came without: any version of its origin has it. Where
  * the object would drop the version at once it needs none. Return false where it would be shown and
  * its value is not here. */
-MUST_CHECK bool object_recall(const struct object *object, const struct clock *clock,
-                              struct version *version);
+MUST_CHECK bool object_fill_payload(const struct object *object, const struct dotset *clock,
+                                    struct version *version);
 /* Insert unless covered or held; then drop what yields to rank. Return true when it is held now. */
-bool object_insert(struct object *object, const struct clock *clock, const struct version *version,
+bool object_insert(struct object *object, const struct dotset *clock, const struct version *version,
                    struct arena *arena);
 /* Drop the version, if held, and remember its dot as residual, unless it is an implied tombstone's.
  */
@@ -104,12 +104,12 @@ void object_drop(struct object *object, struct dot dot, struct arena *arena);
 /* Drop plain versions and tombstones that any version outranks, and counters that are over. */
 void object_rank(struct object *object, struct arena *arena);
 /* Take a version out without remembering it (collected tombstones, joins). */
-void object_forget(struct object *object, struct dot dot);
+void object_remove(struct object *object, struct dot dot);
 /* Does what `object` holds explain that `version`, which its owner has known, is not there? A
  * causal version may have been replaced by any other. */
 bool object_explains(const struct object *object, const struct version *version);
 /* Forget residual dots that `clock` covers by now. */
-void object_tidy(struct object *object, const struct clock *clock);
+void object_prune_residual(struct object *object, const struct dotset *clock);
 /* Turn versions expired before `before_ms` into tombstones, but for counters. Return how many. */
 unsigned object_expire(struct object *object, int64_t before_ms, struct arena *arena);
 

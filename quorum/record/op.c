@@ -4,5 +4,5 @@
 bool op_is_write(enum op_kind kind)
 {
     return kind == OP_SET || kind == OP_DEL || kind == OP_CAUSAL_SET || kind == OP_CAUSAL_DEL ||
-           kind == OP_TOUCH || kind == OP_INCREMENT || kind == OP_REAP;
+           kind == OP_EXPIRE || kind == OP_INCREMENT || kind == OP_DELETE_EXPIRED;
 }

@@ -12,14 +12,15 @@ enum op_kind {
     OP_CAUSAL_GET, /* All siblings and the context. */
     OP_CAUSAL_SET, /* Replaces exactly what the context saw. */
     OP_CAUSAL_DEL,
-    OP_TOUCH,     /* Another expiry for the value there is: see enum touch. */
-    OP_INCREMENT, /* INCR and its kin: `value` is the amount; see quorum/record/counter.h. */
-    OP_REAP,      /* Delete the counters of a value that has expired. */
-    OP_EXPLAIN,   /* What every owner holds; for people. */
-    OP_SETTLE,    /* All owners get the same; see quorum/vnode/orphan_set.c. Never passed on. */
+    OP_EXPIRE,          /* Another expiry for the value there is: see enum touch. */
+    OP_INCREMENT,       /* INCR and its kin: `value` is the amount; see quorum/record/counter.h. */
+    OP_DELETE_EXPIRED,  /* Delete the counters of a value that has expired. */
+    OP_EXPLAIN,         /* What every owner holds; for people. */
+    OP_RESOLVE_ORPHANS, /* All owners get the same; see quorum/vnode/orphan_set.c. Never passed on.
+                         */
 };
 
-/* Flags of OP_TOUCH. It goes by what a quorum holds when it starts: of two at the same time both
+/* Flags of OP_EXPIRE. It goes by what a quorum holds when it starts: of two at the same time both
  * may find their condition true, and one of them counts afterwards. */
 enum touch {
     TOUCH_NX = 1,       /* Only where the value never expires. */
@@ -64,8 +65,8 @@ enum outcome {
     OUTCOME_BUSY,              /* Refused: too much in flight; nothing was applied. */
     OUTCOME_UNREADABLE,        /* Too few owners can read their copy; nothing was applied. */
     OUTCOME_TOO_MANY_SIBLINGS, /* Refused; nothing was applied. */
-    OUTCOME_NO_ROOM, /* Refused: the disk of the coordinator, or of too many owners, is nearly full;
-                        nothing was applied. */
+    OUTCOME_DISK_FULL,   /* Refused: the disk of the coordinator, or of too many owners, is nearly
+                          full;   nothing was applied. */
     OUTCOME_SIBLINGS,    /* Refused: a touch of concurrent causal versions; nothing was applied. */
     OUTCOME_NOT_INTEGER, /* INCREMENT: refused for the value that is there. */
     OUTCOME_OVERFLOW,
@@ -73,7 +74,7 @@ enum outcome {
     OUTCOME_NOT_FINITE,
 };
 
-struct owner_view { /* One owner of OP_EXPLAIN. */
+struct replica_view { /* One owner of OP_EXPLAIN. */
     uint16_t member;
     bool live, answered, unreadable;
     const struct version *versions; /* Without payloads. */
@@ -105,7 +106,7 @@ struct op_result {
     uint32_t siblings_count;
     const struct seen_dot *context; /* CAUSAL_GET: every version held, tombstones included. */
     uint32_t context_count;
-    const struct owner_view *owners; /* EXPLAIN */
+    const struct replica_view *owners; /* EXPLAIN */
     uint32_t owners_count;
 };
 

@@ -10,41 +10,41 @@
 #include "base/base.h"
 
 enum {
-    OWNERS_SET_MAX = 7,
-    OWNERS_LEAVING_MAX = 14, /* Nobody begins a move that could make them more. */
-    OWNERS_FALLBACKS_MAX = 8,
+    REPLICA_SET_MAX = 7,
+    REPLICAS_LEAVING_MAX = 14, /* Nobody begins a move that could make them more. */
+    REPLICAS_FALLBACKS_MAX = 8,
 };
 
 enum {
     QUORUM_MEMBER_NONE = 0xffff,
-    QUORUM_OWNERS_MAX = 2 * OWNERS_SET_MAX, /* Of one partition, while it moves. */
+    QUORUM_REPLICAS_MAX = 2 * REPLICA_SET_MAX, /* Of one partition, while it moves. */
 };
 
-struct owner_set {
-    uint8_t count, r, w;              /* R and W where a request names none. */
-    uint16_t members[OWNERS_SET_MAX]; /* Distinct, in order of preference. */
+struct replica_set {
+    uint8_t count, r, w;               /* R and W where a request names none. */
+    uint16_t members[REPLICA_SET_MAX]; /* Distinct, in order of preference. */
 };
 
-struct owners {
-    uint64_t epoch;       /* The configuration that last changed either set; from 1. */
-    struct owner_set old; /* count 0: no move is on. */
-    struct owner_set new; /* The owners, or those that are to be. */
+struct replica_sets {
+    uint64_t epoch;         /* The configuration that last changed either set; from 1. */
+    struct replica_set old; /* count 0: no move is on. */
+    struct replica_set new; /* The owners, or those that are to be. */
     /* Owners once, in neither set, whose state the owners have not joined yet. Members go from this
      * list without a new epoch: when they have drained, or are given up. */
     uint8_t leaving_count;
-    uint16_t leaving[OWNERS_LEAVING_MAX];
+    uint16_t leaving[REPLICAS_LEAVING_MAX];
     /* Who stands in for owners that are down (ring/place.h), none of them an owner. They change
      * without a new epoch. */
     uint8_t fallbacks_count;
-    uint16_t fallbacks[OWNERS_FALLBACKS_MAX];
+    uint16_t fallbacks[REPLICAS_FALLBACKS_MAX];
     /* Bit i: this one of the old owners, or where there are none of the new, was given up for good,
      * and answers no read any more. This changes without a new epoch, too. */
     uint8_t lost;
 };
 
 /* The owners of a partition, as every message needs them. */
-struct holders {
-    uint16_t members[QUORUM_OWNERS_MAX]; /* The new owners, then the old ones that are none. */
+struct replica_list {
+    uint16_t members[QUORUM_REPLICAS_MAX]; /* The new owners, then the old ones that are none. */
     uint8_t count;
     int8_t self;       /* Our place among them, -1: none. */
     uint16_t new, old; /* Bit i: member i is in that set; old is 0 where no move is on. */
@@ -53,14 +53,14 @@ struct holders {
 };
 
 /* R and W of a set for a configured n, r, w: while there are fewer members than n, majorities. */
-void owner_set_shape(struct owner_set *set, unsigned n, unsigned r, unsigned w);
+void replica_set_init_quorums(struct replica_set *set, unsigned n, unsigned r, unsigned w);
 /* The owners that know all that counts: while a partition moves, the old ones. */
-const struct owner_set *owners_knowing(const struct owners *owners);
+const struct replica_set *replica_sets_authoritative(const struct replica_sets *owners);
 /* Place of a member in the set, -1 where it is in none. */
-int owner_set_index(const struct owner_set *set, uint16_t member);
+int replica_set_index(const struct replica_set *set, uint16_t member);
 /* Every rule that the fields above name; members are below `members_count`. */
-bool owners_are_sound(const struct owners *owners, unsigned members_count);
-bool owners_leaves(const struct owners *owners, uint16_t member);
+bool replica_sets_are_valid(const struct replica_sets *owners, unsigned members_count);
+bool replica_sets_is_leaving(const struct replica_sets *owners, uint16_t member);
 
 /* Return the number of replicas in a bit mask. */
 static inline unsigned replica_count(uint32_t mask)

@@ -7,8 +7,8 @@
 enum sync_reason {
     SYNC_NONE,      /* READY. */
     SYNC_TRUNCATED, /* What it lacks is in no live owner's log any more. */
-    SYNC_AMNESIAC,  /* The node cannot prove that it remembers what it acknowledged. */
-    SYNC_DAMAGED,   /* A record is unreadable, or not what the other owners agree on. */
+    SYNC_DATA_LOSS, /* The node cannot prove that it remembers what it acknowledged. */
+    SYNC_CORRUPT,   /* A record is unreadable, or not what the other owners agree on. */
     SYNC_DROPPING,  /* No owner any more, and drained: its data is being deleted. */
     /* These answer, acknowledge and count; see quorum/transfer/handoff.c. */
     SYNC_JOINING,  /* A new owner, while the old ones still count as well. */
@@ -17,7 +17,7 @@ enum sync_reason {
 };
 
 /* A vnode that is SYNCING for this reason counts in no quorum. */
-static inline bool sync_is_silent(enum sync_reason reason)
+static inline bool sync_excludes_from_quorum(enum sync_reason reason)
 {
     return reason != SYNC_NONE && reason < SYNC_JOINING;
 }

@@ -108,9 +108,9 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
 
 /* What an owner is believed to have said last: its clock, in which epoch, and whether it is
  * SYNCING. */
-static uint64_t digest_of(const struct clock *clock, uint64_t epoch, bool syncing)
+static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool syncing)
 {
-    uint64_t digest = clock_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
+    uint64_t digest = dotset_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
 
     digest ^= (epoch - 1) * 0x9e3779b97f4a7c15U;
 
@@ -127,17 +127,17 @@ static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
         return; /* The turn of others. */
     }
     uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
-    struct message message = {.type = MESSAGE_CLOCKS, .report.digests = {bytes, 0}};
+    struct message message = {.type = MESSAGE_REPORT, .report.digests = {bytes, 0}};
 
     for (uint32_t p = 0; p < partitions; p++) {
         int theirs = replica_index(env, (uint16_t)p, member);
         if (theirs < 0 || replica_index(env, (uint16_t)p, env->options.self) < 0) {
             continue;
         }
-        const struct partition *partition = &anti_entropy->vnodes->partitions[p];
-        bool on = (partition->others_syncing >> theirs & 1) != 0;
-        uint64_t digest = partition->seen_valid[theirs]
-                              ? digest_of(&partition->seen[theirs], env->replicas[p].epoch, on)
+        const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
+        bool on = (partition->peers_syncing >> theirs & 1) != 0;
+        uint64_t digest = partition->report_valid[theirs]
+                              ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, on)
                               : 0; /* We have heard nothing, or may believe it no more. */
         be16_set(bytes + message.report.digests.size, (uint16_t)p);
         be64_set(bytes + message.report.digests.size + 2, digest);
@@ -162,14 +162,14 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
         if (theirs < 0 || replica_index(env, p, env->options.self) < 0) {
             continue;
         }
-        struct partition *partition = &anti_entropy->vnodes->partitions[p];
+        struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         uint64_t said = be64_at(message->report.digests.data + i + 2);
-        bool settled = anti_entropy->vnodes->round - partition->told_exchange[theirs] > 1;
-        if (settled && partition->told[theirs] == partition->clock_version &&
+        bool settled = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
+        if (settled && partition->sent_version[theirs] == partition->clock_version &&
             digest_of(&partition->clock, env->replicas[p].epoch,
                       vnode_is_syncing(anti_entropy->vnodes, p)) != said) {
             env->stats.anti_entropy_digest_mismatches++;
-            partition_report_again(partition, (unsigned)theirs);
+            vnode_report_again(partition, (unsigned)theirs);
         }
     }
 }
@@ -189,17 +189,17 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
     struct env *env = anti_entropy->env;
     struct message_clock *clocks =
         ARENA_ARRAY(&env->step, struct message_clock, CLOCKS_PER_MESSAGE);
-    struct message message = {.type = MESSAGE_CLOCKS, .report.clocks = clocks};
+    struct message message = {.type = MESSAGE_REPORT, .report.clocks = clocks};
     uint32_t entries = 0;
     uint8_t *flagged = arena_alloc(&env->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
 
     message.report.syncing.data = flagged;
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        struct partition *partition = &anti_entropy->vnodes->partitions[p];
+        struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         int theirs = replica_index(env, (uint16_t)p, member);
         int ours = replica_index(env, (uint16_t)p, env->options.self);
-        if (theirs < 0 || ours < 0 || partition->told[theirs] == partition->clock_version) {
+        if (theirs < 0 || ours < 0 || partition->sent_version[theirs] == partition->clock_version) {
             continue;
         }
         bool full = message.report.clocks_count == CLOCKS_PER_MESSAGE ||
@@ -211,12 +211,12 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
         }
         entries += partition->clock.count;
         message.partition = message.report.clocks_count == 0 ? (uint16_t)p : message.partition;
-        partition_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
+        vnode_note_reported(partition, (unsigned)theirs, anti_entropy->vnodes->round);
         clocks[message.report.clocks_count++] =
             (struct message_clock){(uint16_t)p, partition->clock};
         if (vnode_is_syncing(anti_entropy->vnodes, (uint16_t)p)) {
             /* Also while it only tells: no other copy may begin to be healed beside it. */
-            bool heals = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_DAMAGED;
+            bool heals = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_CORRUPT;
             uint32_t forgot =
                 heals || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p) ? FORGOT_BIT : 0;
             be16_set(flagged + message.report.syncing.size, (uint16_t)(p | forgot));
@@ -261,8 +261,8 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
         } else if (message->epoch == epoch && owner >= 0) { /* It counts for one set of owners. */
             readiness_update(anti_entropy->readiness,
                              told->partition); /* Under load the new report is ahead. */
-            partition_seen(&anti_entropy->vnodes->partitions[told->partition], (unsigned)owner,
-                           &told->clock);
+            vnode_set_report(&anti_entropy->vnodes->partitions[told->partition], (unsigned)owner,
+                             &told->clock);
             health_note_peer_syncing(anti_entropy->health, told->partition, from, false);
         }
     }
@@ -276,7 +276,7 @@ static void exchange_partition(struct anti_entropy *anti_entropy, uint16_t index
 {
     struct env *env = anti_entropy->env;
     struct exchange *exchange = &anti_entropy->exchange;
-    struct partition *partition = &anti_entropy->vnodes->partitions[index];
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
     int self = replica_index(env, index, env->options.self);
     unsigned owners_count;
 
@@ -294,7 +294,7 @@ static void exchange_partition(struct anti_entropy *anti_entropy, uint16_t index
     }
     if (partition->tombstones_due && exchange->tombstones_left > 0 &&
         !handoff_keeps_tombstones(anti_entropy->vnodes, index) &&
-        partition_may_forget(partition, owners_count, (unsigned)self)) {
+        vnode_may_collect_tombstones(partition, owners_count, (unsigned)self)) {
         exchange->tombstones_left -=
             tombstone_gc(anti_entropy->sweep, index, exchange->tombstones_left);
     }
@@ -401,7 +401,7 @@ void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         int owner = replica_index(env, (uint16_t)p, member);
         if (owner >= 0 && !MUTANT(digest_incomplete)) {
-            partition_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)owner);
+            vnode_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)owner);
         }
     }
     for (uint32_t p = 0; p < env->options.partitions_count && live; p++) {

@@ -38,10 +38,10 @@ enum {
 
 /* What one vnode lacks of the other replicas' writes. Masks have bit i set for replica i. */
 struct pull_state {
-    uint64_t lacking_since_ns[PARTITION_OWNERS_MAX]; /* By replica; 0: nothing is lacking. */
+    uint64_t lacking_since_ns[VNODE_REPLICAS_MAX]; /* By replica; 0: nothing is lacking. */
     uint64_t asked_ns;     /* When the open request was sent; 0: there is none. */
     uint32_t truncated_by; /* The replica's log no longer has what we lack. */
-    uint32_t doubted;      /* The replica shows nothing of a write, and nothing explains that. */
+    uint32_t unverified;   /* The replica shows nothing of a write, and nothing explains that. */
 };
 
 /* The anti-entropy rounds of this node. */

@@ -13,28 +13,28 @@ enum {
 
 /* Whatever goes from a partition's log costs a checkpoint of its clock. Where that is large, since
  * many actors are no more, it waits until as much can go, or half a minute. */
-static bool is_worth_it(const struct vnodes *vnodes, const struct partition *partition)
+static bool is_worth_it(const struct vnodes *vnodes, const struct vnode *partition)
 {
     size_t log_bytes_max = (size_t)vnodes->env->options.log_partition_max_bytes;
     size_t clock_bytes = (size_t)partition->clock.count * CLOCK_ENTRY_BYTES;
 
     return partition->clock.count <= CLOCK_SMALL ||
            partition->log.entries.size >= MIN(clock_bytes, log_bytes_max) ||
-           vnodes->round - partition->checkpoint_exchange >= CLOCK_EXCHANGES;
+           vnodes->round - partition->checkpoint_round >= CLOCK_EXCHANGES;
 }
 
 size_t log_gc(struct vnodes *vnodes, uint16_t index)
 {
     struct env *env = vnodes->env;
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
     uint64_t before = partition->log.walked;
     unsigned owners_count;
     int self = replica_index(env, index, env->options.self);
 
     (void)replicas_of(env, index, &owners_count);
     if (self >= 0 && is_worth_it(vnodes, partition)) {
-        (void)partition_collect_log(partition, &vnodes->segments, owners_count, (unsigned)self,
-                                    env->options.log_partition_max_bytes);
+        (void)vnode_collect_log(partition, &vnodes->segments, owners_count, (unsigned)self,
+                                env->options.log_partition_max_bytes);
     }
     env->stats.log_bytes_walked += partition->log.walked - before;
     return (size_t)(partition->log.walked - before);

@@ -133,7 +133,7 @@ void orphan_scan_step(struct orphan_scan *orphan_scan)
 static void resolve_key(void *context, struct bytes key)
 {
     struct orphan_scan *orphan_scan = context;
-    const struct op op = {.kind = OP_SETTLE, .timeout_ms = TIMEOUT_MS, .key = key};
+    const struct op op = {.kind = OP_RESOLVE_ORPHANS, .timeout_ms = TIMEOUT_MS, .key = key};
 
     coordinator_start(orphan_scan->coordinator, &op, (struct op_waiter){0});
 }

@@ -39,20 +39,20 @@ enum {
 static void note_truncated(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
-    struct partition *partition = &anti_entropy->vnodes->partitions[index];
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
     struct pull_state *pull = &anti_entropy->pulls[index];
     unsigned count;
     const uint16_t *owners = replicas_of(env, index, &count);
 
-    uint32_t unable = pull->truncated_by | pull->doubted;
+    uint32_t unable = pull->truncated_by | pull->unverified;
 
     if (vnode_is_syncing(anti_entropy->vnodes, index)) {
         return;
     }
     for (unsigned i = 0; i < count; i++) {
-        bool knows = owners[i] != env->options.self && partition->seen_valid[i] &&
+        bool knows = owners[i] != env->options.self && partition->report_valid[i] &&
                      member_is_live(env, owners[i]) &&
-                     !clock_covers(&partition->clock, &partition->seen[i]);
+                     !dotset_covers(&partition->clock, &partition->reports[i]);
         if (knows && (unable >> i & 1) == 0) {
             return;
         }
@@ -63,17 +63,17 @@ static void note_truncated(struct anti_entropy *anti_entropy, uint16_t index)
 void pull_note_lacking(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
-    struct partition *partition = &anti_entropy->vnodes->partitions[index];
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
     struct pull_state *pull = &anti_entropy->pulls[index];
     unsigned count;
     const uint16_t *owners = replicas_of(env, index, &count);
     bool lacks = false;
 
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] == env->options.self || !partition->seen_valid[i]) {
+        if (owners[i] == env->options.self || !partition->report_valid[i]) {
             continue;
         }
-        if (clock_covers(&partition->clock, &partition->seen[i])) {
+        if (dotset_covers(&partition->clock, &partition->reports[i])) {
             pull->lacking_since_ns[i] = 0;
             pull->truncated_by &= ~(1U << i);
             continue;
@@ -83,14 +83,14 @@ void pull_note_lacking(struct anti_entropy *anti_entropy, uint16_t index)
             pull->lacking_since_ns[i] = env->now.ns;
         }
     }
-    pull->doubted = lacks ? pull->doubted : 0;
+    pull->unverified = lacks ? pull->unverified : 0;
 }
 
 static void send_missing(struct anti_entropy *anti_entropy, uint16_t index, uint16_t owner)
 {
     struct message_clock clock = {.partition = index,
                                   .clock = anti_entropy->vnodes->partitions[index].clock};
-    struct message message = {.type = MESSAGE_MISSING, .partition = index, .pull.clock = &clock};
+    struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.clock = &clock};
 
     /* The next part of an answer may be asked for after its question was given up. */
     anti_entropy->pulls_open += anti_entropy->pulls[index].asked_ns == 0;
@@ -103,7 +103,7 @@ static void send_missing(struct anti_entropy *anti_entropy, uint16_t index, uint
 static void ask_one(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
-    struct partition *partition = &anti_entropy->vnodes->partitions[index];
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
     struct pull_state *pull = &anti_entropy->pulls[index];
     unsigned count;
     const uint16_t *owners = replicas_of(env, index, &count);
@@ -119,7 +119,7 @@ static void ask_one(struct anti_entropy *anti_entropy, uint16_t index)
         uint64_t since_ns = pull->lacking_since_ns[i];
         if (since_ns == 0 || env->now.ns - since_ns < (uint64_t)MISSING_GRACE_MS * 1000000 ||
             !member_is_live(env, owners[i]) ||
-            clock_covers(&partition->clock, &partition->seen[i])) {
+            dotset_covers(&partition->clock, &partition->reports[i])) {
             continue;
         }
         if ((pull->truncated_by >> i & 1) != 0) {
@@ -187,7 +187,7 @@ static void note_dot(struct anti_entropy *anti_entropy, uint16_t index, struct d
                      struct bytes key)
 {
     if (vnode_add_dot(anti_entropy->vnodes, index, dot, key)) {
-        partition_recheck_tombstones(&anti_entropy->vnodes->partitions[index]);
+        vnode_recheck_tombstones(&anti_entropy->vnodes->partitions[index]);
     }
 }
 
@@ -239,16 +239,19 @@ static struct object held_there(struct anti_entropy *anti_entropy, const struct 
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
         bool causal = (version->flags & VERSION_CAUSAL) != 0;
-        bool unsure = causal && lacks;
-        bool plain = (!causal || unsure) && (version->flags & VERSION_IMPLIED) == 0 &&
+        bool unreliable = causal && lacks;
+        bool plain = (!causal || unreliable) && (version->flags & VERSION_IMPLIED) == 0 &&
                      version->kind != VERSION_TOMBSTONE;
-        bool gone = (object_explains(&listed, version) && !unsure) || MUTANT(silent_loss_as_delete);
+        bool gone =
+            (object_explains(&listed, version) && !unreliable) || MUTANT(silent_loss_as_delete);
         for (uint32_t j = 0; j < key->residual_count; j++) {
             gone = gone || dot_equal(key->residual[j], version->dot);
         }
         /* Who has stored all keys anew has forgotten the clear; here some may still need it. */
-        bool clears = version->kind == VERSION_CLEAR && !MUTANT(range_tombstone_dropped);
-        if ((clears || (plain && !gone && !joins)) && object_find(&listed, version->dot) == NULL) {
+        bool range_tombstones =
+            version->kind == VERSION_RANGE_TOMBSTONE && !MUTANT(range_tombstone_dropped);
+        if ((range_tombstones || (plain && !gone && !joins)) &&
+            object_find(&listed, version->dot) == NULL) {
             held.versions[held.versions_count++] = *version;
         }
     }
@@ -275,7 +278,7 @@ static bool join_key(struct anti_entropy *anti_entropy, const struct message *st
                      const struct object *before, bool sure)
 {
     struct env *env = anti_entropy->env;
-    struct partition *partition = &anti_entropy->vnodes->partitions[state->partition];
+    struct vnode *partition = &anti_entropy->vnodes->partitions[state->partition];
     struct object object = object_clone(before, &env->step);
     uint64_t hash = hash_xxh3(key->key);
     /* Siblings whose absence there says nothing may have been replaced by what is there: had we its
@@ -290,13 +293,13 @@ static bool join_key(struct anti_entropy *anti_entropy, const struct message *st
                             key->versions_count);
     const struct object held =
         held_there(anti_entropy, state, key, before, silent || may_lack(state, key));
-    partition_join_key(partition, &object, &state->pull_response.clock->clock, held.versions,
-                       held.versions_count, key->residual, key->residual_count, &env->step);
+    vnode_join_key(partition, &object, &state->pull_response.clock->clock, held.versions,
+                   held.versions_count, key->residual, key->residual_count, &env->step);
     for (uint32_t i = 0; i < key->versions_count; i++) {
         /* One whose delta the sender has not applied is of unknown ancestry. */
         bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
         if (!lacks && !implied &&
-            clock_has(&state->pull_response.clock->clock, key->versions[i].dot)) {
+            dotset_has(&state->pull_response.clock->clock, key->versions[i].dot)) {
             note_dot(anti_entropy, state->partition, key->versions[i].dot, key->key);
         }
     }
@@ -311,7 +314,7 @@ static bool join_key(struct anti_entropy *anti_entropy, const struct message *st
             note_dot(anti_entropy, state->partition, logged->dot, key->key);
         }
     }
-    object_tidy(&object, &partition->clock);
+    object_prune_residual(&object, &partition->clock);
     store_save(anti_entropy->store, key->key, &object, before);
     return whole;
 }
@@ -324,8 +327,8 @@ static bool nobody_knows(const struct anti_entropy *anti_entropy, uint16_t index
     int self = replica_index(env, index, env->options.self);
 
     (void)replicas_of(env, index, &count);
-    uint32_t said =
-        anti_entropy->pulls[index].doubted | 1U << owner | 1U << self | env->replicas[index].lost;
+    uint32_t said = anti_entropy->pulls[index].unverified | 1U << owner | 1U << self |
+                    env->replicas[index].lost;
     return (unsigned)__builtin_popcount(said) == count;
 }
 
@@ -339,7 +342,7 @@ static bool all_have_told(const struct anti_entropy *anti_entropy, uint16_t inde
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] != env->options.self && !replica_is_lost(env, index, i) &&
             (!member_is_live(env, owners[i]) ||
-             !anti_entropy->vnodes->partitions[index].seen_valid[i])) {
+             !anti_entropy->vnodes->partitions[index].report_valid[i])) {
             return false;
         }
     }
@@ -348,9 +351,9 @@ static bool all_have_told(const struct anti_entropy *anti_entropy, uint16_t inde
 
 /* An answer can come late, as when it has waited for the pieces of a large value. What has come
  * from others by then is beyond doubt. */
-static bool says_more(const struct partition *partition, const struct message *state)
+static bool says_more(const struct vnode *partition, const struct message *state)
 {
-    return !clock_covers(&partition->clock, &state->pull_response.clock->clock);
+    return !dotset_covers(&partition->clock, &state->pull_response.clock->clock);
 }
 
 /* A key of it cannot be read here: go on with the others. */
@@ -383,7 +386,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const struct message *state)
 {
     struct env *env = anti_entropy->env;
-    struct partition *partition = &anti_entropy->vnodes->partitions[state->partition];
+    struct vnode *partition = &anti_entropy->vnodes->partitions[state->partition];
     struct pull_state *pull = &anti_entropy->pulls[state->partition];
 
     int owner = replica_index(env, state->partition, from);
@@ -414,13 +417,13 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const st
         }
         if (!join_key(anti_entropy, state, hashes, &state->pull_response.keys[i], &object, sure) &&
             says_more(partition, state)) {
-            pull->doubted |= 1U << owner;
+            pull->unverified |= 1U << owner;
         }
         rest.pull_response.keys_count = 1;
         env->stats.anti_entropy_bytes_received += message_keys_bytes(&rest);
     }
     if (MUTANT(partial_state_adds_dots)) {
-        partition_join_clock(partition, &state->pull_response.clock->clock);
+        vnode_join_clock(partition, &state->pull_response.clock->clock);
     }
     env->stats.anti_entropy_responses_applied++;
     if (state->pull_response.log_truncated && state->pull_response.complete &&
@@ -429,7 +432,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from, const st
         note_truncated(anti_entropy, state->partition);
     }
     bool further = partition->clock_version != version; /* Else the same would come again. */
-    if (!further && (pull->doubted >> owner & 1) != 0 && says_more(partition, state) &&
+    if (!further && (pull->unverified >> owner & 1) != 0 && says_more(partition, state) &&
         all_have_told(anti_entropy, state->partition)) {
         note_truncated(anti_entropy,
                        state->partition); /* Who is not asked lacks it, or its log does. */

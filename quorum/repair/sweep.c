@@ -115,7 +115,7 @@ static void sweep_retry_key(struct sweep *sweep, struct bytes key)
 /* Have a quorum delete the counters of an expired value: the first owner that is ready does. */
 static void reap(struct sweep *sweep, uint16_t partition, struct bytes key)
 {
-    struct op op = {.kind = OP_REAP, .timeout_ms = REAP_TIMEOUT_MS, .key = key};
+    struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = REAP_TIMEOUT_MS, .key = key};
     unsigned first = 0;
     unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
 
@@ -133,7 +133,7 @@ static void tidy_key(struct sweep *sweep, struct bytes key, struct object *befor
 {
     struct env *env = sweep->env;
     uint16_t index = partition_of_key(env, key);
-    struct partition *partition = &sweep->vnodes->partitions[index];
+    struct vnode *partition = &sweep->vnodes->partitions[index];
     struct object object = object_clone(before, &env->step);
     unsigned owners_count;
     int self = replica_index(env, index, env->options.self);
@@ -149,14 +149,14 @@ static void tidy_key(struct sweep *sweep, struct bytes key, struct object *befor
     /* Nobody takes it for damage once the clock is set back: see quorum/scrub/compare.c. */
     hlc_observe(env, expired > 0 ? (uint64_t)wall_clock_ms(env) << 16 : 0);
     bool forgot = false;
-    bool needed = key_is_clear(key) && !sweep_schedule_is_swept(sweep->schedule, index);
+    bool needed = key_is_range_tombstone(key) && !sweep_schedule_is_swept(sweep->schedule, index);
     if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
-        partition_may_forget(partition, owners_count, (unsigned)self)) {
-        forgot = partition_forget(partition, &object, owners_count, (unsigned)self);
+        vnode_may_collect_tombstones(partition, owners_count, (unsigned)self)) {
+        forgot = vnode_collect_tombstones(partition, &object, owners_count, (unsigned)self);
         orphan_set_note(sweep->orphans, key, &object,
                         NULL); /* What keeps a tombstone here for good. */
     }
-    object_tidy(&object, &partition->clock);
+    object_prune_residual(&object, &partition->clock);
     env->stats.versions_expired += expired;
     env->stats.tombstones_collected += forgot;
     if (expired > 0 || forgot || object.residual_count != residual ||
@@ -184,11 +184,12 @@ static void sweep_damaged(struct sweep *sweep, struct bytes key)
     uint64_t sequence;
 
     sweep->env->stats.corrupt_records++;
-    if (!key_is_placed(key) || store_restore_range_tombstone(sweep->store, key)) {
+    if (!key_has_slot(key) || store_restore_range_tombstone(sweep->store, key)) {
         return;
     }
     uint64_t cleared_at;
-    bool cleared = range_tombstone_covers(sweep->vnodes, key, &cleared_at) || key_is_clear(key);
+    bool cleared =
+        range_tombstone_covers(sweep->vnodes, key, &cleared_at) || key_is_range_tombstone(key);
     blob_on_found(sweep->blobs, key, NULL);
     bool cached = store_peek(sweep->store, key, &object, &sequence);
     if (sweep->counting || (cleared && !cached)) {
@@ -221,7 +222,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         return;
     }
     if (sweep->counting) {
-        store_hear(sweep->store, &object);
+        store_observe_timestamps(sweep->store, &object);
         orphan_set_note(sweep->orphans, entry->key, &object, NULL);
         blob_on_found(sweep->blobs, entry->key, &object);
     }

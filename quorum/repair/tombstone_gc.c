@@ -11,10 +11,10 @@ enum {
 
 uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
 {
-    struct partition *partition = &sweep->vnodes->partitions[index];
+    struct vnode *partition = &sweep->vnodes->partitions[index];
     uint32_t count;
     /* Take the keys out first: a tombstone that must stay is queued again. */
-    struct bytes keys = partition_take_tombstones(partition, budget, &sweep->env->step, &count);
+    struct bytes keys = vnode_take_tombstones(partition, budget, &sweep->env->step, &count);
 
     for (size_t at = 0; at < keys.size;) {
         struct bytes key = {keys.data + at + 4, be32_at(keys.data + at)};
@@ -22,7 +22,7 @@ uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
         sweep_key(sweep, key);
     }
     if (partition->tombstones_count == 0) { /* Many may have been deleted at once. */
-        partition_clear_tombstones(partition, TOMBSTONES_KEEP_SIZE);
+        vnode_clear_tombstones(partition, TOMBSTONES_KEEP_SIZE);
     }
     return count;
 }

@@ -17,17 +17,17 @@ bool actor_fence_was_hit(const struct fence *fence)
     return fence->regrets;
 }
 
-static bool is_unknown(const struct fence *fence, const struct clock *clock, struct dot dot)
+static bool is_unknown(const struct fence *fence, const struct dotset *clock, struct dot dot)
 {
-    return actor_generation(dot.actor) < fence->promised && !clock_has(clock, dot);
+    return actor_generation(dot.actor) < fence->promised && !dotset_has(clock, dot);
 }
 
 static bool brings_unknown(const struct fence *fence, const struct message *message)
 {
-    const struct partition *partition = &fence->vnodes->partitions[message->partition];
-    const struct clock *clock = &partition->clock;
-    bool brings = message->type == MESSAGE_DELTA || message->type == MESSAGE_REPAIR ||
-                  message->type == MESSAGE_HINT || message->type == MESSAGE_STATE;
+    const struct vnode *partition = &fence->vnodes->partitions[message->partition];
+    const struct dotset *clock = &partition->clock;
+    bool brings = message->type == MESSAGE_WRITE || message->type == MESSAGE_REPAIR ||
+                  message->type == MESSAGE_HINT || message->type == MESSAGE_PULL_RESPONSE;
     bool unknown = false;
 
     if (!brings || partition->sync != NULL) {
@@ -40,11 +40,11 @@ static bool brings_unknown(const struct fence *fence, const struct message *mess
     for (uint32_t i = 0; i < versions_count; i++) {
         unknown = unknown || is_unknown(fence, clock, versions[i].dot);
     }
-    for (uint32_t i = 0; message->type == MESSAGE_DELTA && i < message->write.joined_count; i++) {
+    for (uint32_t i = 0; message->type == MESSAGE_WRITE && i < message->write.joined_count; i++) {
         unknown = unknown || is_unknown(fence, clock, message->write.joined[i]);
     }
-    for (uint32_t i = 0; message->type == MESSAGE_STATE && i < message->pull_response.logged_count;
-         i++) {
+    for (uint32_t i = 0;
+         message->type == MESSAGE_PULL_RESPONSE && i < message->pull_response.logged_count; i++) {
         unknown = unknown || is_unknown(fence, clock, message->pull_response.logged[i].dot);
     }
     for (uint32_t i = 0; i < keys_count; i++) {
@@ -73,7 +73,7 @@ bool actor_fence_passes(struct fence *fence, uint16_t from, const struct message
         return true;
     }
     fence->regrets = true;
-    if (message->type != MESSAGE_STATE) {
+    if (message->type != MESSAGE_PULL_RESPONSE) {
         send_refusal(fence->env, from, message, REFUSE_BUSY);
     }
     return false;

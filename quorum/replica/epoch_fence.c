@@ -40,14 +40,14 @@ void fence_open(struct fence *fence, uint16_t partition)
 /* Somebody waits for an answer to it. */
 static bool is_asked(enum message_type type)
 {
-    return type == MESSAGE_ASK || type == MESSAGE_DELTA || type == MESSAGE_REPAIR ||
-           type == MESSAGE_FORWARD || type == MESSAGE_HINT || type == MESSAGE_SYNC_ASK;
+    return type == MESSAGE_READ || type == MESSAGE_WRITE || type == MESSAGE_REPAIR ||
+           type == MESSAGE_FORWARD || type == MESSAGE_HINT || type == MESSAGE_CHUNK_REQUEST;
 }
 
 static bool is_told(enum message_type type)
 {
-    return type == MESSAGE_MISSING || type == MESSAGE_STATE || type == MESSAGE_SCRUB ||
-           type == MESSAGE_SCRUBBED;
+    return type == MESSAGE_PULL || type == MESSAGE_PULL_RESPONSE || type == MESSAGE_SCRUB ||
+           type == MESSAGE_SCRUB_RESPONSE;
 }
 
 bool fence_passes(struct fence *fence, uint16_t from, const struct message *message)
@@ -61,7 +61,7 @@ bool fence_passes(struct fence *fence, uint16_t from, const struct message *mess
     }
     if (message->epoch > epoch) {
         report_newer_epoch(env, from, message->partition, message->epoch);
-        if (message->type == MESSAGE_SYNC_ASK && MUTANT(handoff_unfenced)) {
+        if (message->type == MESSAGE_CHUNK_REQUEST && MUTANT(handoff_unfenced)) {
             return true;
         }
         if (asked) {

@@ -103,7 +103,7 @@ static bool hint_send(struct hints *hints, const struct hint *hint, uint64_t siz
     struct hint_target *target = &hints->targets[hint->target];
     uint16_t to = destination(hints, hint);
     struct message delta = {
-        .type = MESSAGE_DELTA,
+        .type = MESSAGE_WRITE,
         .partition = partition_of_key(env, hint->key),
         .request = hints->ids | (uint32_t)hint->sequence,
         .key = hint->key,
@@ -173,7 +173,7 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
             env_log(env, 3, "a hint cannot be read and is dropped: %s; repair takes over",
                     err_text(err));
             hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
-                      size, HINT_DAMAGED);
+                      size, HINT_CORRUPT);
             continue;
         }
         target->oldest_ms = MIN(target->oldest_ms, hint.stored_ms);

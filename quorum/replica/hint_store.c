@@ -263,7 +263,7 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
     hints->full = false;
     env->stats.hints_delivered += end == HINT_DELIVERED;
     env->stats.hints_merged += end == HINT_JOINED;
-    env->stats.hints_corrupt += end == HINT_DAMAGED;
+    env->stats.hints_corrupt += end == HINT_CORRUPT;
     hint_key(index, sequence, key);
     commit_put(hints->commit, QUORUM_FAMILY_HINT, (struct bytes){key, sizeof(key)}, NULL);
 }
@@ -292,7 +292,7 @@ void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
     note_add(hints, &hint, key.size + value.size);
 }
 
-void hints_drop_damaged(struct hints *hints)
+void hints_drop_corrupt(struct hints *hints)
 {
     struct buf *damaged = &hints->damaged;
 
@@ -434,13 +434,13 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
     }
     if (replica_index(env, message->partition, env->options.self) >= 0 ||
         replica_index(env, message->partition, hint.target) < 0) {
-        send_refusal(env, from, message, REFUSE_NOT_OWNER);
+        send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
     /* Sent again, perhaps while the batch that holds it is open. */
     bool kept = note_find(hints, hint.target, message->partition, hint.version.dot) != NULL;
     if (!kept && disk_space_refuses(env, message)) {
-        send_refusal(env, from, message, REFUSE_NO_ROOM);
+        send_refusal(env, from, message, REFUSE_DISK_FULL);
         return;
     }
     if (!kept && !hint_store(hints, &hint)) {

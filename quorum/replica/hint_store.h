@@ -52,7 +52,7 @@ struct hint {
     uint32_t beside_count;
 };
 
-enum hint_end { HINT_DELIVERED, HINT_JOINED, HINT_DAMAGED };
+enum hint_end { HINT_DELIVERED, HINT_JOINED, HINT_CORRUPT };
 
 enum { HINT_WINDOW = 64, HINT_NOTES_MAX = 16384 };
 
@@ -114,7 +114,7 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
 void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t size,
                enum hint_end end);
 /* Recovery is over: delete what could not be read. */
-void hints_drop_damaged(struct hints *hints);
+void hints_drop_corrupt(struct hints *hints);
 void hints_stats(const struct hints *hints, struct quorum_stats *out);
 /* The target is back: records may be on their way from now on and stay as they are. */
 void hint_forget_notes(struct hints *hints, uint16_t target);

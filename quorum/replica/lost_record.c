@@ -18,7 +18,7 @@ static bool disk_tells(const struct health *health, uint16_t partition)
 {
     uint32_t slots = SLOTS_COUNT / health->env->options.partitions_count;
 
-    return memchr(health->summary->unsure + partition * slots, true, slots) == NULL;
+    return memchr(health->summary->unreliable + partition * slots, true, slots) == NULL;
 }
 
 /* Was there something, as far as our clock knows, where nothing is now? */
@@ -26,27 +26,27 @@ static bool was_here(const struct health *health, uint16_t partition, const stru
                      struct dot dot)
 {
     return object->versions_count == 0 && !object_residual_has(object, dot) &&
-           clock_has(&health->vnodes->partitions[partition].clock, dot);
+           dotset_has(&health->vnodes->partitions[partition].clock, dot);
 }
 
 /* Has `member` applied all that is here? It has told what it had, and has that still. */
 static bool has_all_of_ours(const struct health *health, uint16_t index, uint16_t member)
 {
-    const struct partition *partition = &health->vnodes->partitions[index];
+    const struct vnode *partition = &health->vnodes->partitions[index];
     int owner = replica_index(health->env, index, member);
 
-    return owner >= 0 && partition->seen_valid[owner] &&
-           clock_covers(&partition->seen[owner], &partition->clock);
+    return owner >= 0 && partition->report_valid[owner] &&
+           dotset_covers(&partition->reports[owner], &partition->clock);
 }
 
 void lost_record_on_write(struct health *health, uint16_t from, const struct message *delta,
                           const struct object *object)
 {
-    const struct partition *partition = &health->vnodes->partitions[delta->partition];
+    const struct vnode *partition = &health->vnodes->partitions[delta->partition];
     /* Who lacks a write may hold what it has replaced, and that write be gone here. Reading the
      * disk tells; but not where something has vanished that this process has never seen. */
-    bool sure = !clock_has(&partition->clock, delta->write.versions[0].dot) &&
-                partition->clears_count == 0 &&
+    bool sure = !dotset_has(&partition->clock, delta->write.versions[0].dot) &&
+                partition->range_tombstones_held == 0 &&
                 (delta->write.beside_lasting || !disk_tells(health, delta->partition)) &&
                 (health_is_unverified(health, delta->partition) ||
                  has_all_of_ours(health, delta->partition, from));
@@ -85,11 +85,11 @@ void lost_record_confirm(struct health *health, uint16_t partition)
 void lost_record_on_repair(struct health *health, const struct message *repair,
                            const struct object *object)
 {
-    const struct clock *clock = &health->vnodes->partitions[repair->partition].clock;
+    const struct dotset *clock = &health->vnodes->partitions[repair->partition].clock;
 
     for (uint32_t i = 0; i < repair->repair.versions_count && repair->repair.loss_detected; i++) {
         const struct version *version = &repair->repair.versions[i];
-        if (version_lasts(version) && object_find(object, version->dot) == NULL &&
+        if (version_is_persistent(version) && object_find(object, version->dot) == NULL &&
             object_covers(object, clock, version->dot) && !object_explains(object, version)) {
             lost_record_confirm(health, repair->partition);
         }

@@ -41,8 +41,8 @@ static uint32_t key_place(const struct store *store, const struct key_set *set, 
 }
 
 /* Choose the first keys of the log that the asker lacks. Return how many log entries it lacks. */
-static uint64_t choose_keys(struct store *store, const struct partition *partition,
-                            const struct clock *theirs, struct key_set *set, bool *complete)
+static uint64_t choose_keys(struct store *store, const struct vnode *partition,
+                            const struct dotset *theirs, struct key_set *set, bool *complete)
 {
     struct dotlog_entry entry;
     uint64_t lacking = 0;
@@ -50,7 +50,7 @@ static uint64_t choose_keys(struct store *store, const struct partition *partiti
 
     *complete = true;
     while (dotlog_next(&partition->log, &at, &entry)) {
-        if (clock_has(theirs, entry.dot)) {
+        if (dotset_has(theirs, entry.dot)) {
             continue;
         }
         lacking++;
@@ -97,7 +97,7 @@ static bool fill_keys(struct store *store, uint16_t from, const struct message *
         if (i > 0 && !store_peek(store, keys[i].key, &object, &sequence)) {
             /* Read it for the next question, and answer with what there is: waiting for each key in
              * turn could push the first ones out again. */
-            store_ahead_keys(store, keys + i, *count - i);
+            store_prefetch_keys(store, keys + i, *count - i);
             *count = i;
             *complete = false;
             return true;
@@ -135,11 +135,11 @@ static bool key_holds(const struct message_key *key, struct dot dot)
 void missed_writes_on_request(struct store *store, uint16_t from, const struct message *missing)
 {
     struct env *env = store->env;
-    struct partition *partition = &store->vnodes->partitions[missing->partition];
+    struct vnode *partition = &store->vnodes->partitions[missing->partition];
     struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
     struct message_clock clock = {.partition = missing->partition, .clock = partition->clock};
     struct message state = {
-        .type = MESSAGE_STATE,
+        .type = MESSAGE_PULL_RESPONSE,
         .partition = missing->partition,
         .pull_response.clock = &clock,
         .pull_response.may_lack = health_may_lack_siblings(store->health, missing->partition),
@@ -151,7 +151,7 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
         replica_index(env, missing->partition, from) < 0) {
         return;
     }
-    const struct clock *theirs = &missing->pull.clock->clock;
+    const struct dotset *theirs = &missing->pull.clock->clock;
     set->keys = ARENA_ARRAY(&env->step, struct message_key, STATE_KEYS_MAX);
     uint64_t lacking = choose_keys(store, partition, theirs, set, &state.pull_response.complete);
     if (lacking > 0 && set->count == 0) {
@@ -159,7 +159,7 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     }
     state.pull_response.keys = set->keys;
     state.pull_response.keys_count = set->count;
-    state.pull_response.log_truncated = lacking < clock_missing_count(&partition->clock, theirs);
+    state.pull_response.log_truncated = lacking < dotset_missing_count(&partition->clock, theirs);
     /* What the log still has is sent all the same: only the dots it names are joined. */
     if (!fill_keys(store, from, missing, set->keys, &state.pull_response.keys_count,
                    &state.pull_response.complete)) {
@@ -172,7 +172,7 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     while (dotlog_next(&partition->log, &at, &entry)) {
         uint16_t index = set->table[key_place(store, set, entry.key)];
         if (index != 0 && index <= state.pull_response.keys_count &&
-            !clock_has(theirs, entry.dot) && !key_holds(&set->keys[index - 1], entry.dot)) {
+            !dotset_has(theirs, entry.dot) && !key_holds(&set->keys[index - 1], entry.dot)) {
             logged[state.pull_response.logged_count++] =
                 (struct message_logged){entry.dot, entry.key};
         }

@@ -35,7 +35,7 @@ void replica_init(struct replica *replica, struct vnode_layer *layer)
 
 /* One status per dot asked; empty when all are held. */
 static struct bytes statuses_of(struct replica *replica, const struct message *ask,
-                                const struct object *object, const struct clock *clock)
+                                const struct object *object, const struct dotset *clock)
 {
     uint8_t *statuses = arena_alloc(&replica->env->step, ask->read.dots_count);
     bool all_held = true;
@@ -57,10 +57,10 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
                    const struct object *object, uint64_t sequence)
 {
     struct env *env = replica->env;
-    struct clock room;
-    const struct clock *clock = range_tombstone_dots(replica->vnodes, ask->key, &room);
+    struct dotset room;
+    const struct dotset *clock = range_tombstone_dots(replica->vnodes, ask->key, &room);
     struct message answer = {
-        .type = MESSAGE_ANSWER,
+        .type = MESSAGE_READ_RESPONSE,
         .partition = ask->partition,
         .request = ask->request,
         .question = ask->question,
@@ -72,7 +72,7 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
     struct message_clock known = {.partition = ask->partition,
                                   .clock = replica->vnodes->partitions[ask->partition].clock};
 
-    clock_release(&room);
+    dotset_release(&room);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         bool asked = false;
         for (uint32_t j = 0; j < ask->read.dots_count && !asked; j++) {
@@ -88,7 +88,8 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
         }
     }
     answer.read_response.versions = versions;
-    if (key_is_clear(ask->key)) { /* Its coordinator wants to know what there is to delete. */
+    if (key_is_range_tombstone(
+            ask->key)) { /* Its coordinator wants to know what there is to delete. */
         answer.read_response.clock = &known;
         answer.read_response.nothing_to_flush =
             summary_is_empty(replica->summary, ask->partition, key_database(ask->key));
@@ -111,23 +112,23 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
 static bool apply_joined(struct replica *replica, const struct message *delta,
                          const struct version *version, struct object *object)
 {
-    struct partition *partition = &replica->vnodes->partitions[delta->partition];
-    struct clock theirs;
+    struct vnode *partition = &replica->vnodes->partitions[delta->partition];
+    struct dotset theirs;
     bool fresh = false;
 
-    clock_init(&theirs);
-    (void)clock_add(&theirs, version->dot);
+    dotset_init(&theirs);
+    (void)dotset_add(&theirs, version->dot);
     for (uint32_t i = 0; i < delta->write.joined_count; i++) {
-        (void)clock_add(&theirs, delta->write.joined[i]);
+        (void)dotset_add(&theirs, delta->write.joined[i]);
     }
-    partition_join_key(partition, object, &theirs, version, 1, delta->write.replaced,
-                       delta->write.replaced_count, &replica->env->step);
-    clock_release(&theirs);
+    vnode_join_key(partition, object, &theirs, version, 1, delta->write.replaced,
+                   delta->write.replaced_count, &replica->env->step);
+    dotset_release(&theirs);
     for (uint32_t i = 0; i <= delta->write.joined_count; i++) {
         struct dot dot = i < delta->write.joined_count ? delta->write.joined[i] : version->dot;
         fresh = vnode_add_dot(replica->vnodes, delta->partition, dot, delta->key) || fresh;
     }
-    object_tidy(object, &partition->clock);
+    object_prune_residual(object, &partition->clock);
     return fresh;
 }
 
@@ -135,7 +136,7 @@ static bool apply_joined(struct replica *replica, const struct message *delta,
 static bool apply_delta(struct replica *replica, const struct message *delta,
                         const struct version *version, struct object *object)
 {
-    struct partition *partition = &replica->vnodes->partitions[delta->partition];
+    struct vnode *partition = &replica->vnodes->partitions[delta->partition];
 
     if (MUTANT(hint_overwrites) && delta->request >> 63 != 0) {
         object->versions_count = 0;
@@ -143,8 +144,8 @@ static bool apply_delta(struct replica *replica, const struct message *delta,
     if (delta->write.joined_count > 0) {
         return apply_joined(replica, delta, version, object);
     }
-    if (!partition_apply(partition, object, version, delta->write.replaced,
-                         delta->write.replaced_count, &replica->env->step)) {
+    if (!vnode_apply(partition, object, version, delta->write.replaced, delta->write.replaced_count,
+                     &replica->env->step)) {
         return false;
     }
     vnode_log(replica->vnodes, delta->partition, version->dot, delta->key);
@@ -167,8 +168,8 @@ static bool apply_repair(struct replica *replica, const struct message *message,
             versions[count++] = repair->versions[i];
         }
     }
-    return partition_repair(&replica->vnodes->partitions[message->partition], object, versions,
-                            count, repair->obsolete, repair->obsolete_count, &env->step);
+    return vnode_repair(&replica->vnodes->partitions[message->partition], object, versions, count,
+                        repair->obsolete, repair->obsolete_count, &env->step);
 }
 
 static void on_delta(struct replica *replica, uint16_t from, const struct message *delta,
@@ -185,7 +186,8 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
     struct object object = object_clone(before, &env->step);
 
     if (local.payload_absent &&
-        !object_recall(before, &replica->vnodes->partitions[delta->partition].clock, &local)) {
+        !object_fill_payload(before, &replica->vnodes->partitions[delta->partition].clock,
+                             &local)) {
         send_refusal(env, from, delta, REFUSE_VALUE);
         return;
     }
@@ -217,7 +219,7 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
 static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
                       const struct object *before, uint64_t sequence)
 {
-    struct partition *partition = &replica->vnodes->partitions[repair->partition];
+    struct vnode *partition = &replica->vnodes->partitions[repair->partition];
     struct object object = object_clone(before, &replica->env->step);
     bool changed = false;
 
@@ -227,17 +229,18 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
     if (apply_repair(replica, repair, &repair->repair, &object)) {
         if (MUTANT(read_repair_adds_dots)) {
             for (uint32_t i = 0; i < repair->repair.versions_count; i++) {
-                (void)clock_add(&partition->clock, repair->repair.versions[i].dot);
+                (void)dotset_add(&partition->clock, repair->repair.versions[i].dot);
             }
         }
         replica->env->stats.read_repair_applied++;
         changed = true;
     }
     /* What somebody's clock has comes by log as well, and says there what it has replaced. */
-    changed = (MUTANT(read_repair_takes_orphans) &&
-               !vnode_is_syncing(replica->vnodes, repair->partition) &&
-               vnode_adopt_key(replica->vnodes, repair->partition, NULL, repair->key, &object)) ||
-              changed;
+    changed =
+        (MUTANT(read_repair_takes_orphans) &&
+         !vnode_is_syncing(replica->vnodes, repair->partition) &&
+         vnode_resolve_orphans(replica->vnodes, repair->partition, NULL, repair->key, &object)) ||
+        changed;
     if (changed) {
         store_save(replica->store, repair->key, &object, before);
         sequence = replica->commit->sequence;
@@ -250,7 +253,7 @@ static bool strain_refuses(const struct replica *replica, const struct message *
 {
     uint32_t most = replica->env->options.requests_max;
 
-    if (replica->env->strain == STRAIN_STOPPED && message->type != MESSAGE_ASK) {
+    if (replica->env->write_stall == WRITE_STALL_STOPPED && message->type != MESSAGE_READ) {
         return true; /* The loop would wait with the store. */
     }
     return replica->store->loads_count >= most ||
@@ -286,18 +289,18 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         return;
     }
     if (disk_space_refuses(env, message)) {
-        send_refusal(env, from, message, REFUSE_NO_ROOM);
+        send_refusal(env, from, message, REFUSE_DISK_FULL);
         return;
     }
     if (replica_index(env, message->partition, env->options.self) < 0) {
-        send_refusal(env, from, message, REFUSE_NOT_OWNER);
+        send_refusal(env, from, message, REFUSE_NOT_REPLICA);
         return;
     }
     if (vnode_sync_reason(replica->vnodes, message->partition) == SYNC_DROPPING) {
         send_refusal(env, from, message, REFUSE_SYNCING); /* It would be deleted as well. */
         return;
     }
-    if (message->type == MESSAGE_ASK && vnode_is_syncing(replica->vnodes, message->partition) &&
+    if (message->type == MESSAGE_READ && vnode_is_syncing(replica->vnodes, message->partition) &&
         !MUTANT(catch_up_serves_reads)) {
         env->stats.replica_rejected_syncing++;
         send_refusal(env, from, message, REFUSE_SYNCING);
@@ -307,9 +310,9 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
     if (result == LOAD_WAITING) {
         return;
     }
-    if (message->type == MESSAGE_ASK) {
+    if (message->type == MESSAGE_READ) {
         on_ask(replica, from, message, &object, sequence);
-    } else if (message->type == MESSAGE_DELTA) {
+    } else if (message->type == MESSAGE_WRITE) {
         on_delta(replica, from, message, &object);
     } else {
         ASSERT(message->type == MESSAGE_REPAIR);

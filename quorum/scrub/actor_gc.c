@@ -41,17 +41,17 @@ void actor_gc_init(struct actor_gc *actor_gc, struct vnode_layer *layer, struct 
 /* All owners have the same dots of earlier generations. */
 static bool is_everywhere(const struct actor_gc *actor_gc, uint16_t index, unsigned generation)
 {
-    const struct partition *partition = &actor_gc->vnodes->partitions[index];
-    const struct holders *holders = &actor_gc->env->replicas[index];
+    const struct vnode *partition = &actor_gc->vnodes->partitions[index];
+    const struct replica_list *holders = &actor_gc->env->replicas[index];
 
-    if (partition->sync != NULL || partition->others_syncing != 0 || holders->old != 0 ||
+    if (partition->sync != NULL || partition->peers_syncing != 0 || holders->old != 0 ||
         actor_gc->env->replica_sets[index].leaving_count > 0) {
         return false;
     }
     for (int i = 0; i < holders->count; i++) {
         if (i != holders->self &&
-            (!partition->seen_valid[i] ||
-             !clock_equal_before(&partition->clock, &partition->seen[i], generation))) {
+            (!partition->report_valid[i] ||
+             !dotset_equal_before(&partition->clock, &partition->reports[i], generation))) {
             return false;
         }
     }
@@ -69,15 +69,15 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
     }
     for (uint32_t i = 0; i < partitions_count; i++) {
         uint32_t p = (actor_gc->next + i) % partitions_count;
-        const struct suspect *suspect = &actor_gc->health->suspects[p];
+        const struct partition_health *suspect = &actor_gc->health->partitions[p];
         const struct comparison *comparison = &actor_gc->scrub->comparisons[p];
         bool owner = env->replicas[p].self >= 0;
         if (owner ? !is_everywhere(actor_gc, (uint16_t)p, generation)
-                  : actor_gc->vnodes->moves[p].keeps ||
+                  : actor_gc->vnodes->handoffs[p].keeps ||
                         actor_gc->vnodes->partitions[p].sync != NULL) {
             return false;
         }
-        bool alike = !suspect->damaged && !suspect->doubted &&
+        bool alike = !suspect->corrupt && !suspect->unverified &&
                      ((comparison->lasting_alike && comparison->compared_ns != 0) ||
                       env->replicas[p].count == 1 || MUTANT(actor_gc_with_orphans));
         unlike = owner && !alike ? MIN(unlike, i) : unlike;

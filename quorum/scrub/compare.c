@@ -103,7 +103,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
 
 void scrub_release(struct scrub *scrub)
 {
-    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         mem_free(scrub->told[i]);
     }
     mem_free(scrub->comparisons);
@@ -162,7 +162,7 @@ static struct bytes sums_of(struct scrub *scrub, uint16_t partition, int64_t lat
     comparable_slots(scrub, first, first + slots, latest_ms, comparable);
     for (uint32_t i = 0; i < slots; i++) {
         uint8_t *at = bytes + DAMAGE_KEYS_SIZE + i * DAMAGE_SLOT_SIZE;
-        at[0] = scrub->summary->unsure[first + i] ? DAMAGE_NONE : comparable[i];
+        at[0] = scrub->summary->unreliable[first + i] ? DAMAGE_NONE : comparable[i];
         be64_set(at + 1, scrub->summary->sums[first + i].all);
         be64_set(at + 9, scrub->summary->sums[first + i].lasting);
     }
@@ -207,7 +207,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     scrub->told_mask = 0;
     scrub->asked_ns = env->now.ns;
     scrub->latest_ms = wall_latest(scrub, 0);
-    scrub->digest = clock_digest(&scrub->vnodes->partitions[partition].clock);
+    scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].clock);
     scrub->asked_mask = comparable_replicas(scrub, partition);
     int self = env->replicas[partition].self;
     unsigned there = (unsigned)__builtin_popcount(scrub->asked_mask);
@@ -251,7 +251,7 @@ void scrub_soon(struct scrub *scrub, uint32_t partition, uint32_t count)
 void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask)
 {
     struct env *env = scrub->env;
-    struct message answer = {.type = MESSAGE_SCRUBBED,
+    struct message answer = {.type = MESSAGE_SCRUB_RESPONSE,
                              .partition = ask->partition,
                              .request = ask->request,
                              .scrub_response = {0}};
@@ -261,7 +261,7 @@ void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask)
         return;
     }
     if (replica_index(env, ask->partition, env->options.self) < 0) {
-        answer.scrub_response.reason = REFUSE_NOT_OWNER;
+        answer.scrub_response.reason = REFUSE_NOT_REPLICA;
     } else if (scrub->vnodes->partitions[ask->partition].sync != NULL) {
         answer.scrub_response.reason = REFUSE_SYNCING;
     } else {
@@ -269,7 +269,7 @@ void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask)
             look_soon(scrub, ask->partition, 1); /* Who is damaged must know before one heals. */
         }
         answer.scrub_response.digest =
-            clock_digest(&scrub->vnodes->partitions[ask->partition].clock);
+            dotset_digest(&scrub->vnodes->partitions[ask->partition].clock);
         answer.scrub_response.wall_ms = wall_told(scrub);
         answer.scrub_response.checksums =
             sums_of(scrub, ask->partition, wall_latest(scrub, ask->scrub.wall_ms));
@@ -310,7 +310,7 @@ static void note_told(struct scrub *scrub, unsigned owner, struct bytes sums)
 static void compare_some(struct scrub *scrub, unsigned count, unsigned self)
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
-    uint8_t *told[QUORUM_OWNERS_MAX];
+    uint8_t *told[QUORUM_REPLICAS_MAX];
     unsigned there = 0, own = 0;
     bool alike = true, differs = false;
     struct damage damage;
@@ -338,7 +338,7 @@ static void compare_some(struct scrub *scrub, unsigned count, unsigned self)
 static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
 {
     struct env *env = scrub->env;
-    const struct suspect *suspect = &scrub->health->suspects[scrub->partition];
+    const struct partition_health *suspect = &scrub->health->partitions[scrub->partition];
     struct comparison *comparison = &scrub->comparisons[scrub->partition];
     struct damage damage;
 
@@ -365,7 +365,7 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
         health_set_verified(scrub->health, scrub->partition);
     }
     bool odd = damage_has(&damage, self) && !comparison->torn;
-    if (suspect->doubted && (odd || (differs && count == 2)) && !MUTANT(comparison_ignored)) {
+    if (suspect->unverified && (odd || (differs && count == 2)) && !MUTANT(comparison_ignored)) {
         /* It was to be expected. Of two owners, too, this is the damaged one. */
         health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
     } else if (!damage_has(&damage, self) || MUTANT(comparison_ignored)) {
@@ -408,7 +408,7 @@ void scrub_on_told(struct scrub *scrub, uint16_t from, const struct message *tol
     if (scrub->told_mask == scrub->asked_mask) {
         scrub->request = 0;
         /* What was written meanwhile makes it another time. */
-        if (clock_digest(&scrub->vnodes->partitions[told->partition].clock) == scrub->digest) {
+        if (dotset_digest(&scrub->vnodes->partitions[told->partition].clock) == scrub->digest) {
             compare_end(scrub, count, (unsigned)self);
         }
     }
@@ -424,9 +424,9 @@ static void compare_next(struct scrub *scrub)
 
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = (scrub->next + i) % partitions;
-        const struct suspect *suspect = &scrub->health->suspects[p];
+        const struct partition_health *suspect = &scrub->health->partitions[p];
         const struct comparison *comparison = &scrub->comparisons[p];
-        if (suspect->since_ns != 0 && !suspect->damaged &&
+        if (suspect->since_ns != 0 && !suspect->corrupt &&
             env->now.ns - comparison->looked_ns >= (uint64_t)CONFIRM_MS * 1000000) {
             scrub->comparisons[p].looked_ns = env->now.ns;
             compare_begin(scrub, (uint16_t)p);
@@ -451,9 +451,9 @@ void scrub_on_timer(void *context)
 {
     struct scrub *scrub = context;
     struct env *env = scrub->env;
-    bool doubts = scrub->health->doubted_count > 0 && scrub->hurry == 0;
-    uint32_t doubted = doubts ? startup_check_next(scrub) : UINT32_MAX;
-    uint64_t wait_ms = scrub->hurry > 0 || doubted != UINT32_MAX ? COMPARE_BUSY_MS : COMPARE_MS;
+    bool may_lack = scrub->health->unverified_count > 0 && scrub->hurry == 0;
+    uint32_t unverified = may_lack ? startup_check_next(scrub) : UINT32_MAX;
+    uint64_t wait_ms = scrub->hurry > 0 || unverified != UINT32_MAX ? COMPARE_BUSY_MS : COMPARE_MS;
 
     if (scrub->at_ns == 0) {
         scrub->at_ns = env->now.ns + (uint64_t)FIRST_MS * 1000000;
@@ -470,9 +470,9 @@ void scrub_on_timer(void *context)
     if (scrub->request != 0 && env->now.ns - scrub->asked_ns < (uint64_t)COMPARE_MS * 1000000) {
         return; /* Answers are on their way. */
     }
-    if (doubted != UINT32_MAX) {
-        scrub->next = (doubted + 1) % env->options.partitions_count;
-        compare_begin(scrub, (uint16_t)doubted);
+    if (unverified != UINT32_MAX) {
+        scrub->next = (unverified + 1) % env->options.partitions_count;
+        compare_begin(scrub, (uint16_t)unverified);
         return;
     }
     compare_next(scrub);
@@ -498,8 +498,8 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
          p <= slot_partition((uint16_t)last, partitions); p++) {
         if (replica_index(env, (uint16_t)p, env->options.self) >= 0) {
             out->reading += disk_scan_is_due(scrub->disk_scan, (uint16_t)p);
-            out->damaged +=
-                scrub->health->suspects[p].damaged || vnode_is_syncing(scrub->vnodes, (uint16_t)p);
+            out->damaged += scrub->health->partitions[p].corrupt ||
+                            vnode_is_syncing(scrub->vnodes, (uint16_t)p);
             out->unread_ms = MAX(out->unread_ms, disk_scan_age_ms(scrub->disk_scan, (uint16_t)p));
         }
     }

@@ -69,7 +69,7 @@ struct scrub {
     uint64_t digest;   /* Of our dot set when it began. */
     int64_t latest_ms; /* The latest wall clock of the replicas. */
     uint32_t asked_mask, told_mask;
-    uint8_t *told[QUORUM_OWNERS_MAX]; /* The checksums of each replica. */
+    uint8_t *told[QUORUM_REPLICAS_MAX]; /* The checksums of each replica. */
 
     struct turn turn; /* rebuild_turn.h */
 

@@ -154,10 +154,10 @@ uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
 static void slot_end(struct disk_scan *disk_scan)
 {
     const struct content *sum = &disk_scan->summary->sums[disk_scan->slot];
-    bool unsure = disk_scan->summary->unsure[disk_scan->slot];
+    bool unreliable = disk_scan->summary->unreliable[disk_scan->slot];
 
     if (disk_scan->changed[disk_scan->slot] == 0 && !MUTANT(scrub_checks_nothing)) {
-        disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unsure);
+        disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unreliable);
         summary_set_slot(disk_scan->summary, disk_scan->slot, disk_scan->sum);
     } else {
         disk_scan->unseen = true;
@@ -170,7 +170,7 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
 {
     struct object object;
 
-    if (!key_is_placed(entry->key)) {
+    if (!key_has_slot(entry->key)) {
         return;
     }
     while (disk_scan->slot < key_slot(entry->key)) {
@@ -202,7 +202,7 @@ static void partition_end(struct disk_scan *disk_scan)
     while (disk_scan->slot < end) {
         slot_end(disk_scan);
     }
-    if (memchr(disk_scan->summary->unsure + first, true, end - first) != NULL) {
+    if (memchr(disk_scan->summary->unreliable + first, true, end - first) != NULL) {
         disk_scan_request(disk_scan,
                           disk_scan->partition); /* Written to while it was read: once more. */
     }
@@ -214,7 +214,7 @@ static void partition_end(struct disk_scan *disk_scan)
         health_mark_corrupt(disk_scan->health, disk_scan->partition,
                             "its records are not what was written");
     } else if (disk_scan->unseen &&
-               disk_scan->health->suspects[disk_scan->partition].lacks != LACKS_NOTHING) {
+               disk_scan->health->partitions[disk_scan->partition].loss != LOSS_NONE) {
         disk_scan_request(disk_scan, disk_scan->partition);
     } else {
         health_on_intact(disk_scan->health, disk_scan->partition);
@@ -356,7 +356,7 @@ void disk_scan_on_timer(void *context)
     disk_scan->at_ns = env->now.ns + (uint64_t)IDLE_MS * 1000000;
     if (disk_scan->health->file_corrupt && may_begin_anew(disk_scan)) {
         health_set_file_corrupt(disk_scan->health, false);
-        env->options.io.rotten(env->options.io.context);
+        env->options.io.discard_store(env->options.io.context);
         return;
     }
     if (!summary_is_complete(disk_scan->summary)) {

@@ -32,7 +32,7 @@ static bool is_healed(const struct scrub *scrub, uint16_t partition)
 {
     enum sync_reason reason = vnode_sync_reason(scrub->vnodes, partition);
 
-    return reason == SYNC_AMNESIAC || reason == SYNC_DAMAGED;
+    return reason == SYNC_DATA_LOSS || reason == SYNC_CORRUPT;
 }
 
 /* All other owners are there, and none of them is healed itself. Those that are merely behind may
@@ -40,7 +40,7 @@ static bool is_healed(const struct scrub *scrub, uint16_t partition)
 static bool may_heal(const struct scrub *scrub, uint16_t partition)
 {
     const struct env *env = scrub->env;
-    const struct suspect *suspect = &scrub->health->suspects[partition];
+    const struct partition_health *suspect = &scrub->health->partitions[partition];
     unsigned count;
     const uint16_t *owners = replicas_of(env, partition, &count);
 
@@ -50,9 +50,9 @@ static bool may_heal(const struct scrub *scrub, uint16_t partition)
             return false;
         }
     }
-    return suspect->damaged && !is_healed(scrub, partition) &&
+    return suspect->corrupt && !is_healed(scrub, partition) &&
            placement_has_other_copy(env, partition) && suspect->not_before_ns <= env->now.ns &&
-           scrub->vnodes->partitions[partition].others_forgot == 0;
+           scrub->vnodes->partitions[partition].peers_rebuilding == 0;
 }
 
 static void ask_others(struct scrub *scrub, uint16_t partition)
@@ -78,7 +78,7 @@ void rebuild_turn_next(struct scrub *scrub)
     const struct turn *turn = &scrub->turn;
     uint32_t partitions = scrub->env->options.partitions_count;
 
-    if (scrub->health->damaged_count == 0 ||
+    if (scrub->health->corrupt_count == 0 ||
         (turn->request != 0 && scrub->env->now.ns - turn->asked_ns < (uint64_t)TURN_MS * 1000000)) {
         return;
     }
@@ -89,7 +89,7 @@ void rebuild_turn_next(struct scrub *scrub)
     }
     for (uint32_t i = 1; i <= partitions; i++) {
         uint16_t p = (uint16_t)((turn->partition + i) % partitions);
-        if (scrub->health->suspects[p].damaged && may_heal(scrub, p)) {
+        if (scrub->health->partitions[p].corrupt && may_heal(scrub, p)) {
             ask_others(scrub, p);
             return;
         }
@@ -100,7 +100,7 @@ void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct me
 {
     struct turn *turn = &scrub->turn;
     bool asking = turn->request != 0 && turn->partition == ask->partition;
-    struct message answer = {.type = MESSAGE_SCRUBBED,
+    struct message answer = {.type = MESSAGE_SCRUB_RESPONSE,
                              .partition = ask->partition,
                              .request = ask->request,
                              .scrub_response = {0}};
@@ -133,8 +133,8 @@ bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct m
     }
     if (answer->scrub_response.clock !=
         NULL) { /* It may have all that we have: then it is told already. */
-        partition_seen(&scrub->vnodes->partitions[turn->partition], (unsigned)owner,
-                       &answer->scrub_response.clock->clock);
+        vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)owner,
+                         &answer->scrub_response.clock->clock);
     }
     turn->said_mask |= 1U << owner;
     (void)replicas_of(env, turn->partition, &count);

@@ -97,15 +97,15 @@ void startup_check_run(void *context)
     }
     env->stats.startup_check_failures++;
     env_log(env, 3, "the store is not what was written: something has vanished from it; %s",
-            scrub->health->doubted_count > 0 ? "all is compared with the other owners"
-                                             : "there is no other copy");
+            scrub->health->unverified_count > 0 ? "all is compared with the other owners"
+                                                : "there is no other copy");
     scrub->doubted_until_ns = env->now.ns + (uint64_t)DOUBT_MS * 1000000;
     health_update_total(scrub->health);
 }
 
 uint32_t comparable_replicas(const struct scrub *scrub, uint16_t partition)
 {
-    const struct holders *holders = &scrub->env->replicas[partition];
+    const struct replica_list *holders = &scrub->env->replicas[partition];
     uint32_t there = 0;
 
     for (unsigned i = 0; i < holders->count; i++) {
@@ -117,16 +117,16 @@ uint32_t comparable_replicas(const struct scrub *scrub, uint16_t partition)
 /* Others are there, and had the same clocks when they last told. */
 static bool is_in_step(const struct scrub *scrub, uint16_t index)
 {
-    const struct partition *partition = &scrub->vnodes->partitions[index];
-    const struct holders *holders = &scrub->env->replicas[index];
+    const struct vnode *partition = &scrub->vnodes->partitions[index];
+    const struct replica_list *holders = &scrub->env->replicas[index];
 
     if (holders->self < 0) {
         return false; /* Who has left compares with nobody. */
     }
     uint32_t others = comparable_replicas(scrub, index) & ~(1U << holders->self);
     for (unsigned i = 0; i < holders->count; i++) {
-        if ((others >> i & 1) != 0 &&
-            (!partition->seen_valid[i] || !clock_equal(&partition->seen[i], &partition->clock))) {
+        if ((others >> i & 1) != 0 && (!partition->report_valid[i] ||
+                                       !dotset_equal(&partition->reports[i], &partition->clock))) {
             return false;
         }
     }
@@ -140,7 +140,7 @@ uint32_t startup_check_next(const struct scrub *scrub)
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = (scrub->next + i) % partitions;
         if (health_is_unverified(scrub->health, (uint16_t)p) &&
-            !scrub->health->suspects[p].damaged && is_in_step(scrub, (uint16_t)p)) {
+            !scrub->health->partitions[p].corrupt && is_in_step(scrub, (uint16_t)p)) {
             return p;
         }
     }
@@ -152,17 +152,17 @@ uint32_t startup_check_next(const struct scrub *scrub)
 static bool others_wait(const struct scrub *scrub, uint16_t index)
 {
     const struct env *env = scrub->env;
-    const struct partition *partition = &scrub->vnodes->partitions[index];
+    const struct vnode *partition = &scrub->vnodes->partitions[index];
     unsigned count;
     const uint16_t *owners = replicas_of(env, index, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] != env->options.self &&
-            (!member_is_live(env, owners[i]) || (partition->others_syncing >> i & 1) == 0)) {
+            (!member_is_live(env, owners[i]) || (partition->peers_syncing >> i & 1) == 0)) {
             return false;
         }
     }
-    return count > 1 && partition->others_forgot == 0;
+    return count > 1 && partition->peers_rebuilding == 0;
 }
 
 void startup_check_on_timer(struct scrub *scrub)
@@ -170,7 +170,7 @@ void startup_check_on_timer(struct scrub *scrub)
     struct env *env = scrub->env;
     uint64_t began_ns = scrub->doubted_until_ns - (uint64_t)DOUBT_MS * 1000000;
 
-    for (uint32_t p = 0; p < env->options.partitions_count && scrub->health->doubted_count > 0;
+    for (uint32_t p = 0; p < env->options.partitions_count && scrub->health->unverified_count > 0;
          p++) {
         if (health_is_unverified(scrub->health, (uint16_t)p) && others_wait(scrub, (uint16_t)p) &&
             env->now.ns - began_ns > (uint64_t)WAIT_MS * 1000000) {
@@ -178,19 +178,19 @@ void startup_check_on_timer(struct scrub *scrub)
                                 "something may have vanished from it, and the others wait for it");
         }
     }
-    if (scrub->health->doubted_count == 0 || env->now.ns < scrub->doubted_until_ns) {
+    if (scrub->health->unverified_count == 0 || env->now.ns < scrub->doubted_until_ns) {
         return;
     }
-    uint32_t before = scrub->health->doubted_count;
+    uint32_t before = scrub->health->unverified_count;
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        if (!scrub->health->suspects[p]
-                 .damaged) { /* Of the others it is known, until they are healed. */
+        if (!scrub->health->partitions[p]
+                 .corrupt) { /* Of the others it is known, until they are healed. */
             health_set_verified(scrub->health, (uint16_t)p);
         }
     }
     scrub->doubted_until_ns = UINT64_MAX;
-    if (scrub->health->doubted_count < before) {
+    if (scrub->health->unverified_count < before) {
         env_log(env, 2, "%u partitions could not be compared with another owner yet",
-                before - scrub->health->doubted_count);
+                before - scrub->health->unverified_count);
     }
 }

@@ -69,7 +69,7 @@ static struct message_key covered_only(struct transfers *transfers,
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < key.versions_count; i++) {
-        if (clock_has(&chunk->clock->clock, key.versions[i].dot)) {
+        if (dotset_has(&chunk->clock->clock, key.versions[i].dot)) {
             versions[count++] = key.versions[i];
         }
     }
@@ -122,7 +122,7 @@ static void tell_lost(struct transfers *transfers, const struct transfer *transf
 static void keep_own(struct transfers *transfers, const struct transfer *transfer,
                      struct message_key *theirs, const struct object *own)
 {
-    const struct clock *clock = &transfers->vnodes->partitions[transfer->partition].clock;
+    const struct dotset *clock = &transfers->vnodes->partitions[transfer->partition].clock;
     struct object held = {0};
     uint32_t count = theirs->versions_count;
 
@@ -138,12 +138,12 @@ static void keep_own(struct transfers *transfers, const struct transfer *transfe
     }
     for (uint32_t i = 0; i < own->versions_count; i++) {
         const struct version *version = &own->versions[i];
-        bool gone = version->kind == VERSION_TOMBSTONE || version->kind == VERSION_CLEAR ||
-                    object_explains(&held, version);
+        bool gone = version->kind == VERSION_TOMBSTONE ||
+                    version->kind == VERSION_RANGE_TOMBSTONE || object_explains(&held, version);
         for (uint32_t j = 0; j < theirs->residual_count; j++) {
             gone = gone || dot_equal(theirs->residual[j], version->dot);
         }
-        if (!gone && clock_has(clock, version->dot) && object_find(&held, version->dot) == NULL) {
+        if (!gone && dotset_has(clock, version->dot) && object_find(&held, version->dot) == NULL) {
             held.versions[count++] = *version;
         }
     }
@@ -171,21 +171,21 @@ static void join_key(struct transfers *transfers, struct transfer *transfer, str
     }
     lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
                             theirs.versions_count);
-    partition_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
-                       &transfer->chunk->clock->clock, theirs.versions, theirs.versions_count,
-                       theirs.residual, theirs.residual_count, &env->step);
+    vnode_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
+                   &transfer->chunk->clock->clock, theirs.versions, theirs.versions_count,
+                   theirs.residual, theirs.residual_count, &env->step);
     env->stats.sync_keys++;
     bool last = transfer->joined_count + 1U >= transfer_joins_needed(transfers, transfer);
-    bool adopted =
-        (transfer->progress.reason == SYNC_AMNESIAC || transfer->progress.reason == SYNC_DAMAGED) &&
-        last &&
-        vnode_adopt_key(transfers->vnodes, transfer->partition, &transfer->chunk->clock->clock, key,
-                        &object);
+    bool adopted = (transfer->progress.reason == SYNC_DATA_LOSS ||
+                    transfer->progress.reason == SYNC_CORRUPT) &&
+                   last &&
+                   vnode_resolve_orphans(transfers->vnodes, transfer->partition,
+                                         &transfer->chunk->clock->clock, key, &object);
     orphan_set_note(transfers->orphans, key, &object, &transfer->chunk->clock->clock);
     if (last) {
         tell_lost(transfers, transfer, key, &object);
     }
-    if (adopted || !object_same(&object, before) || transfer->progress.reason == SYNC_DAMAGED) {
+    if (adopted || !object_same(&object, before) || transfer->progress.reason == SYNC_CORRUPT) {
         store_save(transfers->store, key, &object, before);
         note_saved(transfers, transfer);
     }
@@ -212,7 +212,7 @@ static bool join_lost(struct transfers *transfers, struct transfer *transfer, st
     }
     store_discard(transfers->store, key);
     object_init(&none);
-    object_tidy(&object, &transfers->vnodes->partitions[transfer->partition].clock);
+    object_prune_residual(&object, &transfers->vnodes->partitions[transfer->partition].clock);
     transfer->joining = true;
     store_save(transfers->store, key, &object, &none);
     transfer->joining = false;
@@ -236,11 +236,11 @@ static void sender_waits(struct transfers *transfers, struct transfer *transfer)
 /* The whole of one owner's state is here. */
 static void sender_done(struct transfers *transfers, struct transfer *transfer)
 {
-    struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
-    partition_join_clock(partition, &transfer->progress.clock);
+    vnode_join_clock(partition, &transfer->progress.clock);
     vnode_checkpoint(transfers->vnodes, transfer->partition);
-    if (transfer->joined_count < QUORUM_OWNERS_MAX &&
+    if (transfer->joined_count < QUORUM_REPLICAS_MAX &&
         !transfer_has_joined(transfer, transfer->sender)) {
         transfer->joined[transfer->joined_count++] = transfer->sender;
     }
@@ -269,16 +269,16 @@ static void transfer_on_durable(void *context, const struct durable_waiter *wait
 
 static void chunk_joined(struct transfers *transfers, struct transfer *transfer)
 {
-    const struct clock *clock = &transfer->chunk->clock->clock;
+    const struct dotset *clock = &transfer->chunk->clock->clock;
     bool ended = transfer->chunk->complete && transfer->cut.size == 0;
 
     if (transfer->progress.cursor.size == 0) {
-        clock_copy(&transfer->progress.clock, clock);
+        dotset_copy(&transfer->progress.clock, clock);
     } else {
-        clock_intersect(&transfer->progress.clock, clock);
+        dotset_intersect(&transfer->progress.clock, clock);
     }
     if (MUTANT(chunk_early_vector)) {
-        partition_join_clock(&transfers->vnodes->partitions[transfer->partition], clock);
+        vnode_join_clock(&transfers->vnodes->partitions[transfer->partition], clock);
     }
     struct buf cursor;
     buf_init(&cursor, SIZE_MAX);

@@ -17,58 +17,58 @@
 
 void catchup_begin_push(struct transfers *transfers, uint16_t partition)
 {
-    struct partition *p = &transfers->vnodes->partitions[partition];
-    struct clock lacking;
+    struct vnode *p = &transfers->vnodes->partitions[partition];
+    struct dotset lacking;
 
-    clock_init(&lacking);
+    dotset_init(&lacking);
     if (transfers->by_partition[partition] != NULL) {
-        clock_copy(&lacking, &transfers->by_partition[partition]->goal); /* Of a TRUNCATED one. */
+        dotset_copy(&lacking, &transfers->by_partition[partition]->goal); /* Of a TRUNCATED one. */
         transfer_free(transfers, transfers->by_partition[partition]);
     }
-    struct transfer *transfer = transfer_new(transfers, partition, SYNC_DAMAGED);
-    transfer->progress.telling = true;
+    struct transfer *transfer = transfer_new(transfers, partition, SYNC_CORRUPT);
+    transfer->progress.sending_writes = true;
     transfer->asked_ns = transfers->env->now.ns;
-    clock_copy(&transfer->goal, &p->clock);
-    clock_copy(&transfer->progress.clock, &lacking);
-    clock_release(&lacking);
-    partition_mark_changed(p);
+    dotset_copy(&transfer->goal, &p->clock);
+    dotset_copy(&transfer->progress.clock, &lacking);
+    dotset_release(&lacking);
+    vnode_mark_changed(p);
     transfers->at_ns = 0;
 }
 
 /* It is again what it was before: READY, or TRUNCATED. */
 static void stop_telling(struct transfers *transfers, uint16_t partition)
 {
-    struct partition *p = &transfers->vnodes->partitions[partition];
-    struct clock lacking;
+    struct vnode *p = &transfers->vnodes->partitions[partition];
+    struct dotset lacking;
 
-    clock_init(&lacking);
-    clock_copy(&lacking, &transfers->by_partition[partition]->progress.clock);
+    dotset_init(&lacking);
+    dotset_copy(&lacking, &transfers->by_partition[partition]->progress.clock);
     transfer_free(transfers, transfers->by_partition[partition]);
-    partition_mark_changed(p);
+    vnode_mark_changed(p);
     transfers->env->stats.scrub_rebuilds_cancelled++;
     if (lacking.count > 0) {
         transfer_begin(transfers, partition, SYNC_TRUNCATED);
-        clock_join(&transfers->by_partition[partition]->goal, &lacking);
+        dotset_join(&transfers->by_partition[partition]->goal, &lacking);
         transfer_save(transfers, transfers->by_partition[partition]);
     }
-    clock_release(&lacking);
+    dotset_release(&lacking);
 }
 
 void catchup_cancel_push(struct transfers *transfers, uint16_t partition)
 {
-    ASSERT(transfers->by_partition[partition]->progress.telling);
+    ASSERT(transfers->by_partition[partition]->progress.sending_writes);
     stop_telling(transfers, partition);
     handoff_next(transfers, partition);
 }
 
 void catchup_end(struct transfers *transfers, uint16_t partition)
 {
-    struct partition *p = &transfers->vnodes->partitions[partition];
+    struct vnode *p = &transfers->vnodes->partitions[partition];
 
     ASSERT(transfers->by_partition[partition] != NULL);
     enum sync_reason reason = transfers->by_partition[partition]->progress.reason;
-    if (reason == SYNC_DAMAGED) {
-        partition_claim(p, &transfers->by_partition[partition]->goal); /* What all had applied. */
+    if (reason == SYNC_CORRUPT) {
+        vnode_claim(p, &transfers->by_partition[partition]->goal); /* What all had applied. */
         transfers->env->stats.scrub_rebuilds_completed++;
         health_recheck(transfers->health);
         vnodes_notify_rebuild(transfers->vnodes); /* Another owner's copy may be waiting. */
@@ -76,13 +76,13 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
                               partition); /* Is all readable that was written anew? */
     }
     transfer_free(transfers, transfers->by_partition[partition]);
-    partition_mark_changed(p);
+    vnode_mark_changed(p);
     vnodes_notify_caught_up(transfers->vnodes, partition);
-    if (sync_is_silent(reason) && reason != SYNC_DROPPING) {
+    if (sync_excludes_from_quorum(reason) && reason != SYNC_DROPPING) {
         /* The other replicas have yet to learn that this vnode counts again. */
         readiness_reset(transfers->readiness, partition, true /* wait */);
     }
-    transfers->env->stats.transfers_completed += reason < SYNC_DAMAGED;
+    transfers->env->stats.transfers_completed += reason < SYNC_CORRUPT;
     transfer_delete_record(transfers, partition);
     orphan_set_retry(transfers->orphans);
     handoff_next(transfers, partition);
@@ -90,17 +90,18 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
 
 void catchup_on_replicas(struct transfers *transfers, uint16_t index)
 {
-    struct partition *partition = &transfers->vnodes->partitions[index];
+    struct vnode *partition = &transfers->vnodes->partitions[index];
 
     if (transfers->by_partition[index] != NULL &&
-        transfers->by_partition[index]->progress.telling) {
+        transfers->by_partition[index]->progress.sending_writes) {
         stop_telling(transfers, index);
     }
     struct transfer *transfer = transfers->by_partition[index];
     if (transfer == NULL || transfer->progress.reason == SYNC_DROPPING) {
         return;
     }
-    if (sync_is_silent(transfer->progress.reason) && transfers->env->replicas[index].self >= 0) {
+    if (sync_excludes_from_quorum(transfer->progress.reason) &&
+        transfers->env->replicas[index].self >= 0) {
         transfer_chunk_release(transfer);
         transfer->asking = transfer->again = false;
         transfer->joined_count = 0;
@@ -112,18 +113,18 @@ void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         return;
     }
     transfer_free(transfers, transfer);
-    partition_mark_changed(partition);
+    vnode_mark_changed(partition);
     transfer_delete_record(transfers, index);
 }
 
 void catchup_begin(struct transfers *transfers, uint16_t index, uint32_t replicas)
 {
-    const struct partition *partition = &transfers->vnodes->partitions[index];
+    const struct vnode *partition = &transfers->vnodes->partitions[index];
 
     transfer_begin(transfers, index, SYNC_TRUNCATED);
     for (unsigned i = 0; i < transfers->env->replicas[index].count; i++) {
-        if ((replicas >> i & 1) != 0 && partition->seen_valid[i]) {
-            clock_join(&transfers->by_partition[index]->goal, &partition->seen[i]);
+        if ((replicas >> i & 1) != 0 && partition->report_valid[i]) {
+            dotset_join(&transfers->by_partition[index]->goal, &partition->reports[i]);
         }
     }
     transfer_save(transfers, transfers->by_partition[index]);

@@ -34,7 +34,7 @@ enum {
 
 void cleanup_begin(struct transfers *transfers, uint16_t index)
 {
-    partition_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
+    vnode_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
     handoff_state_set_dropped(transfers->vnodes, index);
     transfer_discard_vnode(transfers, index);
     transfer_begin(transfers, index, SYNC_DROPPING);
@@ -119,7 +119,7 @@ bool cleanup_step(struct transfers *transfers, struct transfer *transfer)
         transfers->at_ns = MIN(transfers->at_ns, transfers->joins.until_ns);
         return true;
     }
-    yield_begin(&transfers->throttle, &transfers->joins, env->now.ns);
+    throttle_begin(&transfers->throttle, &transfers->joins, env->now.ns);
     if (transfer->progress.cursor.size > 0) {
         uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
         memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);

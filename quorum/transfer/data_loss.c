@@ -21,7 +21,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
     ASSERT(epoch > transfers->epochs->noted[self]);
     reroute_on_data_loss(transfers->coordinator);
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        partition_reset_peer_status(&transfers->vnodes->partitions[p]);
+        vnode_reset_peer_status(&transfers->vnodes->partitions[p]);
     }
     commit_discard_log(
         transfers->commit); /* Log entries of writes that are forgotten with the clock. */
@@ -31,11 +31,11 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
         if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_DROPPING) {
             continue;
         }
-        if (owner || transfers->vnodes->moves[p].keeps) {
+        if (owner || transfers->vnodes->handoffs[p].keeps) {
             transfer_reset_vnode(transfers, (uint16_t)p);
         }
         if (owner) {
-            transfer_begin(transfers, (uint16_t)p, SYNC_AMNESIAC);
+            transfer_begin(transfers, (uint16_t)p, SYNC_DATA_LOSS);
         }
     }
     /* No entry of the old log may come back into a clock at the next start. */
@@ -48,7 +48,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
 void data_loss_accept(struct transfers *transfers)
 {
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
-        if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_AMNESIAC) {
+        if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_DATA_LOSS) {
             catchup_end(transfers, (uint16_t)p);
         }
     }

@@ -43,14 +43,14 @@ void handoff_on_transfer_done(struct transfers *transfers, const struct transfer
 static void tell_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
 {
     struct message message = {
-        .type = MESSAGE_SYNC_ASK, .partition = partition, .chunk_request.drained = true};
+        .type = MESSAGE_CHUNK_REQUEST, .partition = partition, .chunk_request.drained = true};
 
     send_when_durable(transfers->commit, leaver, &message, commit_newest(transfers->commit));
 }
 
 void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
 {
-    if (owners_leaves(&transfers->env->replica_sets[partition], leaver) &&
+    if (replica_sets_is_leaving(&transfers->env->replica_sets[partition], leaver) &&
         !handoff_has_drained(transfers->vnodes, partition, leaver)) {
         handoff_state_add_drained(transfers->vnodes, partition, leaver);
         tell_drained(transfers, partition, leaver);
@@ -59,7 +59,7 @@ void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_
 
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition)
 {
-    const struct move *move = &transfers->vnodes->moves[partition];
+    const struct handoff_state *move = &transfers->vnodes->handoffs[partition];
 
     for (unsigned i = 0; i < move->drained_count; i++) {
         if (member_is_live(transfers->env, move->drained[i])) {
@@ -72,7 +72,7 @@ void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_
 {
     int owner = replica_index(transfers->env, partition, from);
 
-    if (owner >= 0 && transfers->vnodes->moves[partition].keeps &&
+    if (owner >= 0 && transfers->vnodes->handoffs[partition].keeps &&
         handoff_state_confirm(transfers->vnodes, partition, (unsigned)owner)) {
         cleanup_begin(transfers, partition);
     }
@@ -86,8 +86,8 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
         return;
     }
     if (env->replicas[partition].self < 0) {
-        bool waits = owners_leaves(&env->replica_sets[partition], env->options.self);
-        if (transfers->vnodes->moves[partition].keeps && (!waits || MUTANT(no_drain))) {
+        bool waits = replica_sets_is_leaving(&env->replica_sets[partition], env->options.self);
+        if (transfers->vnodes->handoffs[partition].keeps && (!waits || MUTANT(no_drain))) {
             cleanup_begin(transfers, partition); /* Given up: nobody will ask for it any more. */
         }
     } else if (handoff_must_join(transfers->vnodes, partition)) {
@@ -99,12 +99,12 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
 
 /* Members only ever go from `leaving` within one epoch, whatever order the news come in. */
 static void leaving_shrink(struct transfers *transfers, uint16_t partition,
-                           const struct owners *told)
+                           const struct replica_sets *told)
 {
     if (!placement_shrink_leaving(transfers->env, partition, told)) {
         return;
     }
-    partition_recheck_tombstones(&transfers->vnodes->partitions[partition]);
+    vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
     handoff_state_save(transfers->vnodes, partition);
     struct transfer *transfer = transfers->by_partition[partition];
     if (transfer != NULL && transfer->progress.reason == SYNC_DRAINING) {
@@ -116,7 +116,7 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
 /* Nobody owns a partition alone before it has said, durably, that it has joined the old owners. So
  * who knows nothing of that, and whose disk has lost something before, has lost that, too. */
 static bool has_forgotten(const struct transfers *transfers, uint16_t partition,
-                          const struct holders *before)
+                          const struct replica_list *before)
 {
     const struct env *env = transfers->env;
 
@@ -125,12 +125,13 @@ static bool has_forgotten(const struct transfers *transfers, uint16_t partition,
            env->replica_sets[partition].old.count == 0 && !MUTANT(restored_replica_skips_transfer);
 }
 
-static void owners_change(struct transfers *transfers, uint16_t index, const struct owners *owners)
+static void owners_change(struct transfers *transfers, uint16_t index,
+                          const struct replica_sets *owners)
 {
-    struct holders before = transfers->env->replicas[index];
+    struct replica_list before = transfers->env->replicas[index];
 
     placement_set(transfers->env, index, owners);
-    partition_on_replicas(&transfers->vnodes->partitions[index]);
+    vnode_on_replicas(&transfers->vnodes->partitions[index]);
     handoff_state_reset(transfers->vnodes, index,
                         before.self >= 0 &&
                             vnode_sync_reason(transfers->vnodes, index) != SYNC_DROPPING);
@@ -141,7 +142,7 @@ static void owners_change(struct transfers *transfers, uint16_t index, const str
     quarantine_on_replicas(transfers->quarantine, index);
     if (has_forgotten(transfers, index, &before)) {
         transfer_reset_vnode(transfers, index);
-        transfer_begin(transfers, index, SYNC_AMNESIAC);
+        transfer_begin(transfers, index, SYNC_DATA_LOSS);
     }
     vnodes_notify_replicas(transfers->vnodes, index);
     health_on_replicas(transfers->health, index);
@@ -153,21 +154,21 @@ static void owners_change(struct transfers *transfers, uint16_t index, const str
 }
 
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
-                          const struct owners *owners)
+                          const struct replica_sets *owners)
 {
     struct env *env = transfers->env;
-    const struct owners *known = &env->replica_sets[partition];
+    const struct replica_sets *known = &env->replica_sets[partition];
 
     ASSERT(partition < env->options.partitions_count);
-    ASSERT(owners_are_sound(owners, env->options.members_count));
+    ASSERT(replica_sets_are_valid(owners, env->options.members_count));
     if (owners->epoch > known->epoch) {
         owners_change(transfers, partition, owners);
     } else if (owners->epoch == known->epoch) {
         leaving_shrink(transfers, partition, owners);
         if (placement_update(env, partition, owners)) {
             /* Who was being filled when it died will not be whole any more. */
-            partition_set_peers_rebuilding(&transfers->vnodes->partitions[partition],
-                                           env->replicas[partition].lost, false);
+            vnode_set_peers_rebuilding(&transfers->vnodes->partitions[partition],
+                                       env->replicas[partition].lost, false);
         }
     }
 }

@@ -3,7 +3,7 @@
 
 #include "base/base.h"
 
-struct owners;
+struct replica_sets;
 struct transfer;
 struct transfers;
 
@@ -11,7 +11,7 @@ struct transfers;
  * changes only `leaving`, which shrinks, and the fallbacks. After a start the quorum remembers the
  * last epoch it obeyed: call it again with what is known, in any order. The members exist. */
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
-                          const struct owners *owners);
+                          const struct replica_sets *owners);
 /* Begin what this vnode has to do next for the change of its owners, if nothing is under way. */
 void handoff_next(struct transfers *transfers, uint16_t partition);
 /* All that `transfer` was begun for is joined. */

@@ -2,7 +2,7 @@
  * (model/partition_model.py).
  *
  *      READY --its turn, all others are there--> telling --they have all that it had, or time is
- * up--> ^                                          |        SYNC_DAMAGED --joined enough--> READY
+ * up--> ^                                          |        SYNC_CORRUPT --joined enough--> READY
  *        +------------one of them is away-----------+
  *
  * A record is gone or not what it was, and the clock claims it: who joined others with that clock
@@ -50,51 +50,51 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition)
  * of them had been healed nobody would know what was replaced long ago: who has missed that, or has
  * left, would bring it back. So this is claimed again at the end, when what they hold of it is here
  * (catchup_end). None of them lacks it, so nobody waits for it. */
-static void common_clock(const struct transfers *transfers, uint16_t index, struct clock *common)
+static void common_clock(const struct transfers *transfers, uint16_t index, struct dotset *common)
 {
     const struct env *env = transfers->env;
-    const struct partition *partition = &transfers->vnodes->partitions[index];
+    const struct vnode *partition = &transfers->vnodes->partitions[index];
     unsigned count;
     const uint16_t *owners = replicas_of(env, index, &count);
 
     if (count > 1) {
-        clock_copy(common, &partition->clock);
+        dotset_copy(common, &partition->clock);
     }
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] == env->options.self || replica_is_lost(env, index, i)) {
             continue;
         }
-        if (!partition->seen_valid[i]) {
+        if (!partition->report_valid[i]) {
             common->count = 0;
             return;
         }
-        clock_intersect(common, &partition->seen[i]);
+        dotset_intersect(common, &partition->reports[i]);
     }
 }
 
-/* Clock, log and unreadable records go; SYNC_DAMAGED begins, or begins anew. */
+/* Clock, log and unreadable records go; SYNC_CORRUPT begins, or begins anew. */
 static void rebuild_discard(struct transfers *transfers, uint16_t partition)
 {
     const struct transfer *transfer = transfers->by_partition[partition];
-    struct clock before, common;
+    struct dotset before, common;
 
-    clock_init(&before);
-    clock_init(&common);
-    clock_copy(&before, &transfers->vnodes->partitions[partition].clock);
+    dotset_init(&before);
+    dotset_init(&common);
+    dotset_copy(&before, &transfers->vnodes->partitions[partition].clock);
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
-        clock_copy(&common, &transfer->goal); /* It begins anew. */
+        dotset_copy(&common, &transfer->goal); /* It begins anew. */
     } else if (!MUTANT(rebuild_drops_vector)) {
         common_clock(transfers, partition, &common);
     }
     health_on_rebuild(transfers->health, partition);
     /* All in one batch: no crash finds a clock without what it claims. */
     transfer_discard_vnode(transfers, partition);
-    transfer_begin(transfers, partition, SYNC_DAMAGED);
-    clock_join(&transfers->by_partition[partition]->goal,
-               MUTANT(rebuild_claims_lost_dots) ? &before : &common);
+    transfer_begin(transfers, partition, SYNC_CORRUPT);
+    dotset_join(&transfers->by_partition[partition]->goal,
+                MUTANT(rebuild_claims_lost_dots) ? &before : &common);
     transfer_save(transfers, transfers->by_partition[partition]);
-    clock_release(&before);
-    clock_release(&common);
+    dotset_release(&before);
+    dotset_release(&common);
     vnodes_notify_rebuild(transfers->vnodes);
     /* Last: who is told begins the next operation at once, which must find the vnode SYNCING. */
     reroute_on_vnode_reset(transfers->coordinator, partition);
@@ -102,9 +102,9 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
 
 void rebuild_restart(struct transfers *transfers, uint16_t partition)
 {
-    if (vnode_sync_reason(transfers->vnodes, partition) == SYNC_AMNESIAC) {
+    if (vnode_sync_reason(transfers->vnodes, partition) == SYNC_DATA_LOSS) {
         transfer_reset_vnode(transfers, partition);
-        transfer_begin(transfers, partition, SYNC_AMNESIAC);
+        transfer_begin(transfers, partition, SYNC_DATA_LOSS);
         (void)store_discard_partition(transfers->store, partition);
         return;
     }
@@ -116,14 +116,14 @@ void rebuild_restart(struct transfers *transfers, uint16_t partition)
  * cannot be read here. */
 static bool tell(struct transfers *transfers, struct transfer *transfer, int owner, uint16_t member)
 {
-    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
     struct message_clock clock = {.partition = transfer->partition,
-                                  .clock = partition->seen[owner]};
-    struct message missing = {.type = MESSAGE_MISSING,
+                                  .clock = partition->reports[owner]};
+    struct message missing = {.type = MESSAGE_PULL,
                               .partition = transfer->partition,
                               .epoch = transfers->env->replicas[transfer->partition].epoch,
                               .pull.clock = &clock};
-    uint64_t digest = clock_digest(&clock.clock) | 1; /* 0: it was sent nothing. */
+    uint64_t digest = dotset_digest(&clock.clock) | 1; /* 0: it was sent nothing. */
 
     if (transfer->told[owner] == digest) {
         return false;
@@ -138,7 +138,7 @@ static bool tell(struct transfers *transfers, struct transfer *transfer, int own
 static bool tell_others(struct transfers *transfers, struct transfer *transfer, bool *told)
 {
     struct env *env = transfers->env;
-    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
     bool due = env->now.ns >= transfer->tell_at_ns;
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
@@ -150,12 +150,12 @@ static bool tell_others(struct transfers *transfers, struct transfer *transfer, 
             replica_is_lost(env, transfer->partition, (unsigned)owner)) {
             continue;
         }
-        if (partition->others_forgot != 0 || !member_is_live(env, sources[i])) {
+        if (partition->peers_rebuilding != 0 || !member_is_live(env, sources[i])) {
             return false;
         }
-        bool has =
-            partition->seen_valid[owner] && clock_covers(&partition->seen[owner], &transfer->goal);
-        bool can = !has && (!due || !partition->seen_valid[owner] ||
+        bool has = partition->report_valid[owner] &&
+                   dotset_covers(&partition->reports[owner], &transfer->goal);
+        bool can = !has && (!due || !partition->report_valid[owner] ||
                             tell(transfers, transfer, owner, sources[i]));
         *told = *told && !can;
     }
@@ -172,7 +172,7 @@ bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
     uint16_t partition = transfer->partition;
     bool told;
 
-    ASSERT(transfer->progress.telling);
+    ASSERT(transfer->progress.sending_writes);
     if (!tell_others(transfers, transfer, &told)) {
         catchup_cancel_push(transfers, partition); /* They need us; nothing is lost yet. */
         return false;

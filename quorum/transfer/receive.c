@@ -83,8 +83,8 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                                              sizeof(transfers->by_partition[0]));
     map_init(&transfers->by_id);
     transfers->id_last = transfers->env->id_last;
-    transfers->throttle.first_ms = YIELD_SYNC_MS;
-    transfers->throttle.most_ms = YIELD_SYNC_MOST_MS;
+    transfers->throttle.first_ms = THROTTLE_TRANSFER_MS;
+    transfers->throttle.most_ms = THROTTLE_TRANSFER_MAX_MS;
     vnodes_observe(transfers->vnodes,
                    (struct vnode_observer){.context = transfers, .on_change = on_change});
 }
@@ -113,7 +113,7 @@ static void ask(struct transfers *transfers, struct transfer *transfer)
     env->stats.transfer_batches_retried += transfer->again;
     transfer->again = true;
     struct message message = {
-        .type = MESSAGE_SYNC_ASK,
+        .type = MESSAGE_CHUNK_REQUEST,
         .partition = transfer->partition,
         .request = transfer->ask,
         .chunk_request.after = buf_bytes(&transfer->progress.cursor),
@@ -187,10 +187,10 @@ static void scan_own(struct transfers *transfers, struct transfer *transfer)
 bool transfer_step(struct transfers *transfers, struct transfer *transfer)
 {
     struct env *env = transfers->env;
-    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
     uint64_t waited_ns = env->now.ns - transfer->asked_ns;
 
-    if (transfers->commit->durable < transfers->vnodes->moves[transfer->partition].log_floor &&
+    if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor &&
         !MUTANT(checkpoint_unsynced)) {
         transfers->waits_for_sync = true; /* A power failure could still bring back the clock. */
         return true;
@@ -198,7 +198,7 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
     if (transfer->progress.reason == SYNC_DROPPING) {
         return cleanup_step(transfers, transfer);
     }
-    if (transfer->progress.telling) {
+    if (transfer->progress.sending_writes) {
         return rebuild_push_step(transfers, transfer);
     }
     if (waited_ns > (uint64_t)REFUSED_MS * 1000000) {
@@ -217,7 +217,7 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
     }
     transfer->asking = false;
     bool goal =
-        clock_covers(&partition->clock, &transfer->goal) ||
+        dotset_covers(&partition->clock, &transfer->goal) ||
         (transfer_is_in_step(transfers, transfer->partition) && !MUTANT(transfer_waits_for_lost));
     /* Where there is nobody to ask only an operator can say that it is enough. */
     unsigned needed = transfer_joins_needed(transfers, transfer);
@@ -242,7 +242,7 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
         transfers->at_ns = MIN(transfers->at_ns, transfers->joins.until_ns);
         return true;
     }
-    yield_begin(&transfers->throttle, &transfers->joins, env->now.ns);
+    throttle_begin(&transfers->throttle, &transfers->joins, env->now.ns);
     ask(transfers, transfer);
     return true;
 }
@@ -291,7 +291,7 @@ bool transfers_delay_clients(const struct transfers *transfers)
 {
     /* Where no client waits nobody needs to be spared. */
     return transfers->throttle.requests > 0 &&
-           yield_is_late(&transfers->throttle, transfers->env->now.ns);
+           throttle_is_overloaded(&transfers->throttle, transfers->env->now.ns);
 }
 
 static uint64_t work_at_ns(const struct transfers *transfers)
@@ -321,9 +321,9 @@ void transfer_on_timer(void *context)
     uint32_t partitions = env->options.partitions_count, active = 0;
 
     if (!transfer_is_on(transfers)) {
-        yield_end(&transfers->throttle, env->now.ns);
+        throttle_end(&transfers->throttle, env->now.ns);
     } else if (transfers->throttle.at_ns <= env->now.ns) {
-        yield_beat(&transfers->throttle, env->now.ns, env->requests_in_flight);
+        throttle_tick(&transfers->throttle, env->now.ns, env->requests_in_flight);
         transfers->throttle.alone =
             env->now.ns - env->last_request_ns >= (uint64_t)ALONE_MS * 1000000;
     }

@@ -45,7 +45,7 @@ enum {
 static void job_release(struct sync_job *job)
 {
     buf_release(&job->from);
-    clock_release(&job->clock);
+    dotset_release(&job->clock);
 }
 
 /* The asker cannot be sent anything now: read the chunk again once it can. */
@@ -104,9 +104,9 @@ void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct me
         return;
     }
     bool holds = replica_index(env, partition, env->options.self) >= 0 ||
-                 transfers->vnodes->moves[partition].keeps;
+                 transfers->vnodes->handoffs[partition].keeps;
     if (!holds || replica_index(env, partition, from) < 0) {
-        refuse(transfers, from, partition, ask->request, REFUSE_NOT_OWNER);
+        refuse(transfers, from, partition, ask->request, REFUSE_NOT_REPLICA);
         return;
     }
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
@@ -137,7 +137,7 @@ void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct me
                              .anew = ask->chunk_request.rebuilding,
                              .held = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
-    clock_init(&job->clock);
+    dotset_init(&job->clock);
     buf_put_bytes(&job->from, ask->chunk_request.after);
     transfer_send_step(transfers);
 }
@@ -147,7 +147,7 @@ void transfer_send_turn(struct transfers *transfers)
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         struct sync_job *job = &transfers->sender.jobs[i];
         if (job->scan_id == 0) {
-            clock_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
+            dotset_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
             job->clock_ready = true;
         }
     }
@@ -296,7 +296,7 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
                      const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct message_clock clock = {.partition = job->partition, .clock = job->clock};
-    struct message chunk = {.type = MESSAGE_SYNC_CHUNK,
+    struct message chunk = {.type = MESSAGE_CHUNK,
                             .partition = job->partition,
                             .request = job->request,
                             .chunk.clock = &clock};
@@ -313,7 +313,7 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
         bytes = chunk_keys(transfers, entries, end, &chunk);
     }
     if (bytes == 0) {
-        if (transfers->vnodes->moves[job->partition].keeps) {
+        if (transfers->vnodes->handoffs[job->partition].keeps) {
             transfer_discard_vnode(transfers, job->partition); /* Nobody heals it: send the rest. */
         }
         tell_unsent(transfers, job->partition);
@@ -390,7 +390,7 @@ static void job_scan(struct transfers *transfers, struct sync_job *job)
     job->scan_id = SYNC_ID | ++transfers->id_last;
     job->sequence = transfers->commit->sequence;
     uint32_t keys = env->options.transfer_chunk_keys;
-    if (transfers->throttle.rest_ms >= YIELD_MANY_MS) {
+    if (transfers->throttle.rest_ms >= THROTTLE_OVERLOAD_MS) {
         keys = MAX(keys / YIELD_PARTS, 1U); /* Clients wait for a whole piece. */
     }
     /* One more than is sent: it shows whether the last slot ends. */
@@ -419,11 +419,11 @@ void transfer_send_step(struct transfers *transfers)
             continue; /* Several may ask at once: they take turns. */
         }
         if (!transfers->commit->batch_open) {
-            clock_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
+            dotset_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
             job->clock_ready = true;
         }
         if (job->clock_ready) {
-            yield_begin(&transfers->throttle, &transfers->sends, transfers->env->now.ns);
+            throttle_begin(&transfers->throttle, &transfers->sends, transfers->env->now.ns);
             job_scan(transfers, job);
             scans++;
         }

@@ -16,8 +16,8 @@ enum { GONE_MS = 5000 }; /* A sender that is away so long is given up. */
 unsigned transfer_joins_needed(const struct transfers *transfers, const struct transfer *transfer)
 {
     const struct env *env = transfers->env;
-    const struct owner_set *set = placement_authoritative_set(env, transfer->partition);
-    unsigned self = owner_set_index(set, env->options.self) >= 0, others = set->count - self;
+    const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
+    unsigned self = replica_set_index(set, env->options.self) >= 0, others = set->count - self;
     unsigned most = MAX(set->count - set->w, set->count - set->r) + 1U;
 
     if (transfer->progress.reason == SYNC_JOINING) {
@@ -26,7 +26,7 @@ unsigned transfer_joins_needed(const struct transfers *transfers, const struct t
     if (transfer->progress.reason == SYNC_DRAINING) {
         return 1;
     }
-    if (transfer->progress.reason == SYNC_DAMAGED) { /* It has told them all that it could read. */
+    if (transfer->progress.reason == SYNC_CORRUPT) { /* It has told them all that it could read. */
         others = placement_other_copies(env, transfer->partition);
     }
     return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, most);
@@ -36,7 +36,7 @@ const uint16_t *transfer_sources(const struct transfers *transfers, const struct
                                  unsigned *count)
 {
     const struct env *env = transfers->env;
-    const struct owners *owners = &env->replica_sets[transfer->partition];
+    const struct replica_sets *owners = &env->replica_sets[transfer->partition];
 
     if (transfer->progress.reason == SYNC_TRUNCATED) {
         return replicas_of(env, transfer->partition, count);
@@ -45,7 +45,7 @@ const uint16_t *transfer_sources(const struct transfers *transfers, const struct
         *count = owners->leaving_count;
         return owners->leaving;
     }
-    const struct owner_set *set = placement_authoritative_set(env, transfer->partition);
+    const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
     *count = set->count;
     return set->members;
 }
@@ -63,14 +63,14 @@ bool transfer_has_joined(const struct transfer *transfer, uint16_t member)
 bool transfer_is_in_step(const struct transfers *transfers, uint16_t index)
 {
     const struct env *env = transfers->env;
-    const struct partition *partition = &transfers->vnodes->partitions[index];
+    const struct vnode *partition = &transfers->vnodes->partitions[index];
     unsigned count;
     const uint16_t *owners = replicas_of(env, index, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] != env->options.self && !replica_is_lost(env, index, i) &&
-            (!member_is_live(env, owners[i]) || !partition->seen_valid[i] ||
-             !clock_covers(&partition->clock, &partition->seen[i]))) {
+            (!member_is_live(env, owners[i]) || !partition->report_valid[i] ||
+             !dotset_covers(&partition->clock, &partition->reports[i]))) {
             return false;
         }
     }
@@ -81,7 +81,7 @@ bool transfer_is_in_step(const struct transfers *transfers, uint16_t index)
 static uint64_t worth_of(const struct transfers *transfers, const struct transfer *transfer,
                          unsigned owner, uint16_t member)
 {
-    const struct partition *partition = &transfers->vnodes->partitions[transfer->partition];
+    const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
     if (member == transfers->env->options.self || !member_is_live(transfers->env, member) ||
         (transfer->refused >> owner & 1) != 0) {
@@ -93,8 +93,8 @@ static uint64_t worth_of(const struct transfers *transfers, const struct transfe
     if (transfer->progress.reason != SYNC_TRUNCATED) {
         return transfer_has_joined(transfer, member) ? 0 : 1;
     }
-    return partition->seen_valid[owner]
-               ? clock_missing_count(&partition->seen[owner], &partition->clock)
+    return partition->report_valid[owner]
+               ? dotset_missing_count(&partition->reports[owner], &partition->clock)
                : 0;
 }
 

@@ -60,7 +60,8 @@ void store_epochs_send(struct store_epochs *epochs, uint16_t member)
         }
     }
     if (size > 0) {
-        struct message message = {.type = MESSAGE_EPOCHS, .store_epochs.entries = {bytes, size}};
+        struct message message = {.type = MESSAGE_STORE_EPOCHS,
+                                  .store_epochs.entries = {bytes, size}};
         send_message(env, member, &message);
     }
 }
@@ -88,7 +89,7 @@ void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epo
     for (uint32_t p = 0; p < env->options.partitions_count && member != self; p++) {
         int owner = replica_index(env, (uint16_t)p, member);
         if (owner >= 0) {
-            partition_unsee(&epochs->vnodes->partitions[p], (unsigned)owner);
+            vnode_discard_report(&epochs->vnodes->partitions[p], (unsigned)owner);
             vnodes_notify_replica_reset(epochs->vnodes, (uint16_t)p, (unsigned)owner);
         }
     }
@@ -121,7 +122,7 @@ void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
 bool store_epoch_is_current(struct store_epochs *epochs, uint16_t from,
                             const struct message *message)
 {
-    if (message->type == MESSAGE_EPOCHS || epochs->announced[from] >= epochs->noted[from] ||
+    if (message->type == MESSAGE_STORE_EPOCHS || epochs->announced[from] >= epochs->noted[from] ||
         MUTANT(stale_epoch_ack)) {
         return true;
     }

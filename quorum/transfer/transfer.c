@@ -39,8 +39,8 @@ struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
     transfer->progress.reason = reason;
     transfer->sender = QUORUM_MEMBER_NONE;
     buf_init(&transfer->progress.cursor, SIZE_MAX);
-    clock_init(&transfer->progress.clock);
-    clock_init(&transfer->goal);
+    dotset_init(&transfer->progress.clock);
+    dotset_init(&transfer->goal);
     (*count_of(transfers, reason))++;
     transfers->by_partition[partition] = transfer;
     vnode_set_sync(transfers->vnodes, partition, &transfer->progress);
@@ -52,8 +52,8 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     transfers->by_partition[transfer->partition] = NULL;
     vnode_set_sync(transfers->vnodes, transfer->partition, NULL);
     buf_release(&transfer->progress.cursor);
-    clock_release(&transfer->progress.clock);
-    clock_release(&transfer->goal);
+    dotset_release(&transfer->progress.clock);
+    dotset_release(&transfer->goal);
     transfer_chunk_release(transfer);
     (void)map_remove(&transfers->by_id, transfer->ask);
     (*count_of(transfers, transfer->progress.reason))--;
@@ -94,8 +94,8 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     }
     buf_put_varint(&value, transfer->progress.cursor.size);
     buf_put_bytes(&value, buf_bytes(&transfer->progress.cursor));
-    clock_encode(&transfer->progress.clock, &value);
-    clock_encode(&transfer->goal, &value);
+    dotset_encode(&transfer->progress.clock, &value);
+    dotset_encode(&transfer->goal, &value);
     commit_set_meta(transfers->commit, record_name(&transfers->env->step, transfer->partition),
                     arena_copy_bytes(&transfers->env->step, buf_bytes(&value)));
     buf_release(&value);
@@ -115,7 +115,7 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     uint8_t reason = reader_u8(&in);
     uint16_t sender = reader_be16(&in);
     uint8_t joined = reader_u8(&in);
-    if (reason == SYNC_NONE || reason >= SYNC_REASONS || joined > QUORUM_OWNERS_MAX) {
+    if (reason == SYNC_NONE || reason >= SYNC_REASONS || joined > QUORUM_REPLICAS_MAX) {
         return ERR_MALFORMED;
     }
     struct transfer *transfer = transfer_new(transfers, partition, (enum sync_reason)reason);
@@ -129,10 +129,10 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     transfer->again = size > 0; /* The chunk behind it may have been on its way. */
     enum err err = in.failed ? ERR_MALFORMED : OK;
     if (err == OK) {
-        err = clock_decode(&transfer->progress.clock, &in, SYNC_INTERVALS_MAX);
+        err = dotset_decode(&transfer->progress.clock, &in, SYNC_INTERVALS_MAX);
     }
     if (err == OK) {
-        err = clock_decode(&transfer->goal, &in, SYNC_INTERVALS_MAX);
+        err = dotset_decode(&transfer->goal, &in, SYNC_INTERVALS_MAX);
     }
     if (err != OK || !reader_done(&in)) {
         transfer_free(transfers, transfer);
@@ -143,15 +143,15 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
 
 void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_reason reason)
 {
-    struct partition *p = &transfers->vnodes->partitions[partition];
+    struct vnode *p = &transfers->vnodes->partitions[partition];
 
     ASSERT(reason != SYNC_NONE);
     if (transfers->by_partition[partition] != NULL) {
         transfer_free(transfers, transfers->by_partition[partition]);
     }
     struct transfer *transfer = transfer_new(transfers, partition, reason);
-    transfers->env->stats.transfers_started += reason < SYNC_DAMAGED;
-    partition_mark_changed(p); /* So that the others are told. */
+    transfers->env->stats.transfers_started += reason < SYNC_CORRUPT;
+    vnode_mark_changed(p); /* So that the others are told. */
     transfer_save(transfers, transfer);
     transfers->at_ns = 0;
 }

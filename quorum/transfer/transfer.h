@@ -47,19 +47,19 @@ struct slot_sum {
 /* A vnode that is SYNCING. What is durable of it: see transfer_save. */
 struct transfer {
     uint16_t partition;
-    struct sync_progress progress;      /* Published to the vnode. */
-    uint16_t joined[QUORUM_OWNERS_MAX]; /* Members whose full state is here; not TRUNCATED. */
+    struct sync_progress progress;        /* Published to the vnode. */
+    uint16_t joined[QUORUM_REPLICAS_MAX]; /* Members whose full state is here; not TRUNCATED. */
     uint8_t joined_count;
-    uint16_t sender;   /* Whose chunks are being joined, QUORUM_MEMBER_NONE: nobody's. */
-    struct clock goal; /* TRUNCATED: what was lacking. Telling: what the others have to have. Then:
+    uint16_t sender;    /* Whose chunks are being joined, QUORUM_MEMBER_NONE: nobody's. */
+    struct dotset goal; /* TRUNCATED: what was lacking. Telling: what the others have to have. Then:
                           what all had, which is claimed again at the end. */
 
     /* Not durable. */
-    uint64_t told[QUORUM_OWNERS_MAX]; /* Telling: digest of an owner's clock when it was told. */
-    uint64_t tell_at_ns;              /* The others are looked at, and told, again. */
-    uint64_t ask;                     /* Number of the last SYNC_ASK. */
-    bool asking;                      /* No chunk has come yet. */
-    bool again;                       /* The next question repeats one, or an earlier run's. */
+    uint64_t told[QUORUM_REPLICAS_MAX]; /* Telling: digest of an owner's clock when it was told. */
+    uint64_t tell_at_ns;                /* The others are looked at, and told, again. */
+    uint64_t ask;                       /* Number of the last SYNC_ASK. */
+    bool asking;                        /* No chunk has come yet. */
+    bool again;                         /* The next question repeats one, or an earlier run's. */
     uint64_t asked_ns;
     uint64_t gone_ns; /* Since when the sender has not been there; 0: it is. */
     uint32_t refused; /* Bit i: source i would not send; asked again after a while. */
@@ -81,7 +81,7 @@ struct sync_job {
     uint16_t member, partition;
     uint64_t request;
     struct buf from;
-    struct clock clock; /* Judges the chunk: never younger than what the scan sees. */
+    struct dotset clock; /* Judges the chunk: never younger than what the scan sees. */
     bool clock_ready;
     bool anew;         /* It has given up its clock. */
     bool forgotten;    /* The vnode's clock has been given up since the question came. */
@@ -140,8 +140,8 @@ struct transfers {
     struct transfer_sender sender;
 
     /* Both directions share one throttle, but neither waits for the other. */
-    struct yield throttle;
-    struct yield_kind joins, sends;
+    struct throttle throttle;
+    struct throttle_work joins, sends;
 };
 
 MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t partition,

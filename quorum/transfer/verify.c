@@ -47,7 +47,7 @@ static bool slot_is_whole(const struct transfers *transfers, uint32_t slot,
                           const struct slot_sum *read)
 {
     return transfers->summary->written[slot] >= read->sequence ||
-           transfers->summary->unsure[slot] || transfers->summary->sums[slot].all == read->sum;
+           transfers->summary->unreliable[slot] || transfers->summary->sums[slot].all == read->sum;
 }
 
 /* The slot in which the chunk begins: its sum so far, if this member has been sent that part. */
@@ -63,14 +63,14 @@ static struct slot_sum sum_so_far(const struct sync_job *job, const struct slot_
 bool transfer_is_whole(struct transfers *transfers, const struct sync_job *job,
                        const struct quorum_scanned *entries, size_t end, size_t count, bool more)
 {
-    const struct suspect *suspect = &transfers->health->suspects[job->partition];
+    const struct partition_health *suspect = &transfers->health->partitions[job->partition];
     uint32_t partitions = transfers->env->options.partitions_count;
     uint32_t slot = slot_partition_first(job->partition, partitions);
     uint32_t slots_end = slot + SLOTS_COUNT / partitions;
     struct slot_sum *last =
         &transfers->sender.sent[(job->member * 31U + job->partition) % SENT_SUMS];
     struct slot_sum read = sum_so_far(job, last);
-    bool whole = !suspect->damaged && !suspect->doubted && suspect->lacks == LACKS_NOTHING &&
+    bool whole = !suspect->corrupt && !suspect->unverified && suspect->loss == LOSS_NONE &&
                  suspect->since_ns == 0 && transfers->health->mismatch != job->partition;
 
     if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {

@@ -72,14 +72,14 @@ uint64_t cache_hash(const struct cache *cache, struct bytes key)
     return hash_seeded(key, cache->seed);
 }
 
-void cache_ahead_slot(const struct cache *cache, uint64_t hash)
+void cache_prefetch_slot(const struct cache *cache, uint64_t hash)
 {
     if (cache->count > 0) {
-        mem_ahead(&cache->slots[(size_t)hash & (cache->capacity - 1)], CACHE_AHEAD_SLOTS_SIZE);
+        mem_prefetch(&cache->slots[(size_t)hash & (cache->capacity - 1)], CACHE_AHEAD_SLOTS_SIZE);
     }
 }
 
-void cache_ahead_entry(const struct cache *cache, uint64_t hash)
+void cache_prefetch_entry(const struct cache *cache, uint64_t hash)
 {
     if (cache->count == 0) {
         return;
@@ -87,7 +87,7 @@ void cache_ahead_entry(const struct cache *cache, uint64_t hash)
     size_t at = (size_t)hash & (cache->capacity - 1);
     while (cache->slots[at].entry != NULL) {
         if (cache->slots[at].hash == hash) {
-            mem_ahead(cache->slots[at].entry, CACHE_AHEAD_ENTRY_SIZE);
+            mem_prefetch(cache->slots[at].entry, CACHE_AHEAD_ENTRY_SIZE);
             return;
         }
         at = (at + 1) & (cache->capacity - 1);

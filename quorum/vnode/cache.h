@@ -46,6 +46,6 @@ struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct byte
 /* Bring what cache_find(key) will touch into the processor's caches: the slot first; the entry once
  * the slot is there. `hash` is cache_hash's. Nothing of the cache changes. */
 uint64_t cache_hash(const struct cache *cache, struct bytes key);
-void cache_ahead_slot(const struct cache *cache, uint64_t hash);
-void cache_ahead_entry(const struct cache *cache, uint64_t hash);
+void cache_prefetch_slot(const struct cache *cache, uint64_t hash);
+void cache_prefetch_entry(const struct cache *cache, uint64_t hash);
 struct bytes cache_record(const struct cache_entry *entry);

@@ -136,12 +136,12 @@ bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entr
 
 /* True when every clock has the dot; else note which one has not. The one that kept the entry
  * before is asked first: as a rule it is the owner that is away, and keeps this one as well. */
-static bool dotlog_covered(struct dotlog *log, const struct clock *const *clocks,
+static bool dotlog_covered(struct dotlog *log, const struct dotset *const *clocks,
                            unsigned clocks_count, struct dot dot)
 {
     for (unsigned i = 0; i < clocks_count; i++) {
         unsigned at = (log->keeper + i) % clocks_count;
-        if (!clock_has(clocks[at], dot)) {
+        if (!dotset_has(clocks[at], dot)) {
             log->keeper = at;
             log->keepers |= 1U << at;
             return false;
@@ -153,7 +153,7 @@ static bool dotlog_covered(struct dotlog *log, const struct clock *const *clocks
 /* Drop the entries from byte `from` on that every one of `clocks` has, as far as they are synced.
  */
 static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segments,
-                                    const struct clock *const *clocks, unsigned clocks_count,
+                                    const struct dotset *const *clocks, unsigned clocks_count,
                                     size_t from)
 {
     size_t at = from, kept = from, size = log->entries.size;
@@ -187,7 +187,7 @@ static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segment
     return dropped;
 }
 
-void dotlog_look_again(struct dotlog *log)
+void dotlog_rescan(struct dotlog *log)
 {
     log->scanned = 0;
     log->keepers = 0;
@@ -229,7 +229,7 @@ void dotlog_clear(struct dotlog *log, struct segments *segments)
         segments_drop(segments, entry.segment);
     }
     buf_clear_shrink(&log->entries, 4096);
-    dotlog_look_again(log);
+    dotlog_rescan(log);
     log->walked += at;
     log->count = 0;
     log->synced = 0;
@@ -247,14 +247,14 @@ size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
 }
 
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
-                        const struct clock *const *clocks, unsigned clocks_count, size_t bytes_max,
+                        const struct dotset *const *clocks, unsigned clocks_count, size_t bytes_max,
                         uint32_t changed)
 {
     bool again = (log->keepers & changed) != 0 || clocks_count == 0;
 
     ASSERT(log->scanned <= log->entries.size);
     if (again) {
-        dotlog_look_again(log);
+        dotlog_rescan(log);
     }
     /* What nobody needs goes first: it must not cost an entry that somebody does. */
     uint32_t dropped = 0;

@@ -58,14 +58,14 @@ bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entr
  * that, or having been appended since, makes worth a look is looked at: with one owner away a log
  * is long and all that is in it stays for that owner. Return how many were dropped. */
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
-                        const struct clock *const *clocks, unsigned clocks_count, size_t bytes_max,
+                        const struct dotset *const *clocks, unsigned clocks_count, size_t bytes_max,
                         uint32_t changed);
 /* Drop all entries. */
 void dotlog_clear(struct dotlog *log, struct segments *segments);
 /* Walk on from here, with dotlog_next, to see the entries of segments from `unsynced` on. */
 size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced);
 /* The next dotlog_collect has other clocks: it looks at everything. */
-void dotlog_look_again(struct dotlog *log);
+void dotlog_rescan(struct dotlog *log);
 /* Only what passes `bytes_max`, the oldest first. Return how many were dropped. */
 uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t bytes_max);
 

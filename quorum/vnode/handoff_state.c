@@ -21,7 +21,7 @@ static void put_members(struct buf *out, const uint16_t *members, unsigned count
     }
 }
 
-static void put_set(struct buf *out, const struct owner_set *set)
+static void put_set(struct buf *out, const struct replica_set *set)
 {
     buf_put_u8(out, set->r);
     buf_put_u8(out, set->w);
@@ -32,8 +32,8 @@ static void put_set(struct buf *out, const struct owner_set *set)
  * drained, keeps u8, log floor u64, actor and counter of the last dot issued before. */
 void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
 {
-    const struct owners *owners = &vnodes->env->replica_sets[partition];
-    const struct move *move = &vnodes->moves[partition];
+    const struct replica_sets *owners = &vnodes->env->replica_sets[partition];
+    const struct handoff_state *move = &vnodes->handoffs[partition];
     uint8_t name[3] = {'o'};
     struct buf value;
 
@@ -65,19 +65,19 @@ static uint8_t get_members(struct reader *in, uint16_t *members, unsigned count_
     return in->failed ? 0 : count;
 }
 
-static void get_set(struct reader *in, struct owner_set *set)
+static void get_set(struct reader *in, struct replica_set *set)
 {
     set->r = reader_u8(in);
     set->w = reader_u8(in);
-    set->count = get_members(in, set->members, OWNERS_SET_MAX);
+    set->count = get_members(in, set->members, REPLICA_SET_MAX);
 }
 
 enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct bytes value)
 {
     struct env *env = vnodes->env;
     struct reader in = reader_of(value);
-    struct owners owners = {0};
-    struct move move = {0};
+    struct replica_sets owners = {0};
+    struct handoff_state move = {0};
 
     if (index >= env->options.partitions_count) {
         return ERR_MALFORMED;
@@ -88,18 +88,18 @@ enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct byt
     owners.epoch = reader_be64(&in);
     get_set(&in, &owners.old);
     get_set(&in, &owners.new);
-    owners.leaving_count = get_members(&in, owners.leaving, OWNERS_LEAVING_MAX);
+    owners.leaving_count = get_members(&in, owners.leaving, REPLICAS_LEAVING_MAX);
     move.joined_epoch = reader_be64(&in);
-    move.drained_count = get_members(&in, move.drained, OWNERS_LEAVING_MAX);
+    move.drained_count = get_members(&in, move.drained, REPLICAS_LEAVING_MAX);
     move.keeps = reader_u8(&in) != 0;
     move.log_floor = reader_be64(&in);
     struct dot issued = {reader_be64(&in), 0};
     issued.counter = reader_be64(&in);
-    if (!reader_done(&in) || !owners_are_sound(&owners, env->options.members_count)) {
+    if (!reader_done(&in) || !replica_sets_are_valid(&owners, env->options.members_count)) {
         return ERR_MALFORMED;
     }
     placement_set(env, index, &owners); /* Its fallbacks are told anew. */
-    vnodes->moves[index] = move;
+    vnodes->handoffs[index] = move;
     vnodes->partitions[index].issued = issued;
     return OK;
 }
@@ -110,8 +110,8 @@ enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct byt
 unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct env *env = vnodes->env;
-    const struct owner_set *old = &env->replica_sets[partition].old;
-    const struct owner_set *new = &env->replica_sets[partition].new;
+    const struct replica_set *old = &env->replica_sets[partition].old;
+    const struct replica_set *new = &env->replica_sets[partition].new;
     bool alike = old->count == new->count && old->r == new->r && old->w == new->w;
 
     if (old->count == 0 || !placement_is_new_replica(env, partition) ||
@@ -126,7 +126,7 @@ unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
 
 bool handoff_must_join(const struct vnodes *vnodes, uint16_t partition)
 {
-    return vnodes->moves[partition].joined_epoch != vnodes->env->replica_sets[partition].epoch &&
+    return vnodes->handoffs[partition].joined_epoch != vnodes->env->replica_sets[partition].epoch &&
            handoff_joins_needed(vnodes, partition) > 0;
 }
 
@@ -141,12 +141,12 @@ bool handoff_is_joined(const struct vnodes *vnodes, uint16_t partition)
 {
     return placement_is_new_replica(vnodes->env, partition) &&
            !vnode_is_syncing(vnodes, partition) && !handoff_must_join(vnodes, partition) &&
-           vnodes->moves[partition].joined_sequence <= vnodes->commit->durable;
+           vnodes->handoffs[partition].joined_sequence <= vnodes->commit->durable;
 }
 
 bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16_t leaver)
 {
-    const struct move *move = &vnodes->moves[partition];
+    const struct handoff_state *move = &vnodes->handoffs[partition];
 
     for (unsigned i = 0; i < move->drained_count; i++) {
         if (move->drained[i] == leaver) {
@@ -158,7 +158,7 @@ bool handoff_has_drained(const struct vnodes *vnodes, uint16_t partition, uint16
 
 bool handoff_must_drain(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct owners *owners = &vnodes->env->replica_sets[partition];
+    const struct replica_sets *owners = &vnodes->env->replica_sets[partition];
 
     for (unsigned i = 0; i < owners->leaving_count; i++) {
         if (!handoff_has_drained(vnodes, partition, owners->leaving[i])) {
@@ -175,7 +175,7 @@ bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition)
 
 bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct move *move = &vnodes->moves[partition];
+    const struct handoff_state *move = &vnodes->handoffs[partition];
 
     return vnodes->env->replicas[partition].self < 0 && !move->keeps &&
            move->dropped_sequence <= vnodes->commit->durable;
@@ -183,7 +183,7 @@ bool handoff_is_released(const struct vnodes *vnodes, uint16_t partition)
 
 void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_data)
 {
-    struct move *move = &vnodes->moves[partition];
+    struct handoff_state *move = &vnodes->handoffs[partition];
 
     move->drained_count = 0;
     move->holders = 0;
@@ -192,7 +192,7 @@ void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_dat
 
 void handoff_state_set_joined(struct vnodes *vnodes, uint16_t partition)
 {
-    struct move *move = &vnodes->moves[partition];
+    struct handoff_state *move = &vnodes->handoffs[partition];
 
     move->joined_epoch = vnodes->env->replica_sets[partition].epoch;
     move->joined_sequence = vnodes->commit->sequence;
@@ -201,22 +201,22 @@ void handoff_state_set_joined(struct vnodes *vnodes, uint16_t partition)
 
 void handoff_state_clear_joined(struct vnodes *vnodes, uint16_t partition)
 {
-    vnodes->moves[partition].joined_epoch = 0;
+    vnodes->handoffs[partition].joined_epoch = 0;
 }
 
 void handoff_state_add_drained(struct vnodes *vnodes, uint16_t partition, uint16_t leaver)
 {
-    struct move *move = &vnodes->moves[partition];
+    struct handoff_state *move = &vnodes->handoffs[partition];
 
-    ASSERT(move->drained_count < OWNERS_LEAVING_MAX);
+    ASSERT(move->drained_count < REPLICAS_LEAVING_MAX);
     move->drained[move->drained_count++] = leaver;
     handoff_state_save(vnodes, partition);
 }
 
 bool handoff_state_confirm(struct vnodes *vnodes, uint16_t partition, unsigned replica)
 {
-    const struct holders *replicas = &vnodes->env->replicas[partition];
-    struct move *move = &vnodes->moves[partition];
+    const struct replica_list *replicas = &vnodes->env->replicas[partition];
+    struct handoff_state *move = &vnodes->handoffs[partition];
 
     move->holders |= (uint16_t)(1U << replica);
     return move->holders == (replicas->new | replicas->old);
@@ -224,20 +224,20 @@ bool handoff_state_confirm(struct vnodes *vnodes, uint16_t partition, unsigned r
 
 void handoff_state_set_dropped(struct vnodes *vnodes, uint16_t partition)
 {
-    vnodes->moves[partition].keeps = false;
-    vnodes->moves[partition].dropped_sequence = vnodes->commit->sequence;
+    vnodes->handoffs[partition].keeps = false;
+    vnodes->handoffs[partition].dropped_sequence = vnodes->commit->sequence;
 }
 
 void handoff_state_keep_last_dot(struct vnodes *vnodes, uint16_t index)
 {
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
     uint64_t actor = vnodes->env->options.actor;
 
-    partition->issued = (struct dot){actor, partition_next_dot(partition, actor).counter - 1};
+    partition->issued = (struct dot){actor, vnode_next_dot(partition, actor).counter - 1};
 }
 
 void handoff_state_void_log(struct vnodes *vnodes, uint16_t partition)
 {
-    vnodes->moves[partition].log_floor = vnodes->commit->sequence;
+    vnodes->handoffs[partition].log_floor = vnodes->commit->sequence;
     handoff_state_save(vnodes, partition);
 }

@@ -9,10 +9,10 @@
 struct vnodes;
 
 /* What this node has done for a partition whose owners changed. Durable: see handoff_state_save. */
-struct move {
+struct handoff_state {
     uint64_t joined_epoch; /* The joint epoch whose old owners have been joined here. */
     uint64_t joined_sequence;
-    uint16_t drained[OWNERS_LEAVING_MAX]; /* In this epoch: leavers whose full state is here. */
+    uint16_t drained[REPLICAS_LEAVING_MAX]; /* In this epoch: leavers whose full state is here. */
     uint8_t drained_count;
     bool keeps; /* We own it no more and have all that we had. */
     uint64_t dropped_sequence;

@@ -29,28 +29,28 @@ void health_init(struct health *health, struct quarantine *quarantine, struct or
         .quarantine = quarantine,
         .orphans = orphans,
     };
-    health->suspects =
-        mem_alloc_zero(health->env->options.partitions_count, sizeof(struct suspect));
+    health->partitions =
+        mem_alloc_zero(health->env->options.partitions_count, sizeof(struct partition_health));
     health->mismatch = UINT32_MAX;
 }
 
 void health_release(struct health *health)
 {
-    mem_free(health->suspects);
+    mem_free(health->partitions);
 }
 
 void health_mark_corrupt(struct health *health, uint16_t partition, const char *what)
 {
     struct env *env = health->env;
-    struct suspect *suspect = &health->suspects[partition];
+    struct partition_health *suspect = &health->partitions[partition];
 
-    if (suspect->damaged || !placement_has_other_copy(env, partition) ||
-        vnode_sync_reason(health->vnodes, partition) == SYNC_DAMAGED ||
+    if (suspect->corrupt || !placement_has_other_copy(env, partition) ||
+        vnode_sync_reason(health->vnodes, partition) == SYNC_CORRUPT ||
         replica_index(env, partition, env->options.self) < 0) {
         return;
     }
-    suspect->damaged = true;
-    health->damaged_count++;
+    suspect->corrupt = true;
+    health->corrupt_count++;
     health_recheck(health);
     env->stats.scrub_corrupt_vnodes++;
     env_log(env, 2, "partition %u is damaged here and will be healed from its other owners: %s",
@@ -59,12 +59,12 @@ void health_mark_corrupt(struct health *health, uint16_t partition, const char *
 
 void health_on_unreadable(struct health *health, struct bytes key)
 {
-    if (!key_is_placed(key)) {
+    if (!key_has_slot(key)) {
         return;
     }
     uint16_t partition = partition_of_key(health->env, key);
     if (vnode_sync_reason(health->vnodes, partition) == SYNC_DROPPING ||
-        (health->env->replicas[partition].self < 0 && !health->vnodes->moves[partition].keeps)) {
+        (health->env->replicas[partition].self < 0 && !health->vnodes->handoffs[partition].keeps)) {
         /* It is being deleted, or was: nobody would ever give it up. The first pass misses it. */
         if (!summary_is_complete(health->summary)) {
             summary_forget_total(health->summary);
@@ -77,7 +77,7 @@ void health_on_unreadable(struct health *health, struct bytes key)
 
 void health_recheck(struct health *health)
 {
-    if (health->damaged_count + health->doubted_count > 0) {
+    if (health->corrupt_count + health->unverified_count > 0) {
         vnodes_notify_recheck(health->vnodes);
     }
 }
@@ -94,56 +94,56 @@ static struct bytes record_name(struct health *health, uint16_t partition)
 /* The partition has been read, or is healed: what is there is all there was. */
 static void health_clear_loss(struct health *health, uint16_t partition)
 {
-    struct suspect *suspect = &health->suspects[partition];
+    struct partition_health *suspect = &health->partitions[partition];
 
-    if (suspect->lacks != LACKS_NOTHING) {
-        suspect->lacks = LACKS_NOTHING;
+    if (suspect->loss != LOSS_NONE) {
+        suspect->loss = LOSS_NONE;
         commit_put_meta(health->commit, record_name(health, partition), NULL);
     }
 }
 
 void health_on_intact(struct health *health, uint16_t partition)
 {
-    struct suspect *suspect = &health->suspects[partition];
+    struct partition_health *suspect = &health->partitions[partition];
 
     suspect->tries = 0;
     suspect->not_before_ns = 0;
-    if (!suspect->damaged) {
+    if (!suspect->corrupt) {
         health_clear_loss(health, partition);
     }
-    if (suspect->damaged && !placement_has_other_copy(health->env, partition)) {
-        suspect->damaged = false; /* What could not be read was replaced, or given up. */
-        health->damaged_count--;
+    if (suspect->corrupt && !placement_has_other_copy(health->env, partition)) {
+        suspect->corrupt = false; /* What could not be read was replaced, or given up. */
+        health->corrupt_count--;
     }
 }
 
 void health_on_replicas(struct health *health, uint16_t partition)
 {
     struct env *env = health->env;
-    struct suspect *suspect = &health->suspects[partition];
+    struct partition_health *suspect = &health->partitions[partition];
 
     suspect->since_ns = 0;
     bool owner = env->replicas[partition].self >= 0;
     if (!owner) {
         health_clear_loss(health, partition);
     }
-    if (suspect->damaged && !owner) {
-        suspect->damaged = false;
-        health->damaged_count--;
+    if (suspect->corrupt && !owner) {
+        suspect->corrupt = false;
+        health->corrupt_count--;
     }
-    if ((!owner && !health->vnodes->moves[partition].keeps) ||
+    if ((!owner && !health->vnodes->handoffs[partition].keeps) ||
         !placement_has_other_copy(env, partition)) {
         health_set_verified(health, partition); /* There is nobody left to ask, or who asks. */
     }
-    if (suspect->gave_up && (!owner || placement_has_other_copy(env, partition))) {
-        suspect->gave_up = false;
+    if (suspect->discarded && (!owner || placement_has_other_copy(env, partition))) {
+        suspect->discarded = false;
         health_mark_corrupt(health, partition, "others have what was given up");
     }
 }
 
 void health_on_rebuild(struct health *health, uint16_t partition)
 {
-    struct suspect *suspect = &health->suspects[partition];
+    struct partition_health *suspect = &health->partitions[partition];
     uint64_t wait_ms = (uint64_t)RETRY_HEAL_MS << suspect->tries;
 
     /* The cache may hold what is on the disk no more: the sums would not follow what is saved. */
@@ -151,25 +151,25 @@ void health_on_rebuild(struct health *health, uint16_t partition)
 
     health_set_verified(health, partition);
     health_clear_loss(health, partition);
-    if (suspect->damaged) { /* Not when it begins anew. */
+    if (suspect->corrupt) { /* Not when it begins anew. */
         suspect->tries = (uint8_t)MIN(suspect->tries + 1, (int)RETRY_DOUBLED_MAX);
         suspect->not_before_ns = health->env->now.ns + wait_ms * 1000000;
-        suspect->damaged = false;
+        suspect->corrupt = false;
         suspect->since_ns = 0;
-        health->damaged_count--;
+        health->corrupt_count--;
     }
 }
 
 void health_suspect_loss(struct health *health, uint16_t partition, bool sure)
 {
-    struct suspect *suspect = &health->suspects[partition];
-    enum lacks lacks = sure ? LACKS_SOMETHING : LACKS_PERHAPS;
+    struct partition_health *suspect = &health->partitions[partition];
+    enum loss lacks = sure ? LOSS_CERTAIN : LOSS_SUSPECTED;
 
     if (!placement_has_other_copy(health->env, partition)) {
         return;
     }
-    if (lacks > suspect->lacks) {
-        suspect->lacks = lacks;
+    if (lacks > suspect->loss) {
+        suspect->loss = lacks;
         commit_set_meta(health->commit, record_name(health, partition),
                         sure ? BYTES_LITERAL("2") : BYTES_LITERAL("1"));
         vnodes_notify_suspect(health->vnodes, partition);
@@ -184,30 +184,31 @@ enum err health_recover(struct health *health, uint16_t partition, struct bytes 
     if (partition >= health->env->options.partitions_count || value.size != 1) {
         return ERR_MALFORMED;
     }
-    health->suspects[partition].lacks = value.data[0] == '2' ? LACKS_SOMETHING : LACKS_PERHAPS;
+    health->partitions[partition].loss = value.data[0] == '2' ? LOSS_CERTAIN : LOSS_SUSPECTED;
     return OK;
 }
 
 void health_on_start(struct health *health, uint16_t partition)
 {
-    enum lacks lacks = health->suspects[partition].lacks;
+    enum loss lacks = health->partitions[partition].loss;
 
-    if (lacks == LACKS_SOMETHING) {
+    if (lacks == LOSS_CERTAIN) {
         health_suspect_loss(health, partition, true);
-    } else if (lacks == LACKS_PERHAPS) { /* The sum of all contents tells: scrub/startup_check.c. */
+    } else if (lacks ==
+               LOSS_SUSPECTED) { /* The sum of all contents tells: scrub/startup_check.c. */
         vnodes_notify_suspect(health->vnodes, partition);
     }
 }
 
 bool health_checksums_reliable(const struct health *health)
 {
-    return health->quarantine->records.count == 0 && health->damaged_count == 0 &&
-           memchr(health->summary->unsure, true, SLOTS_COUNT) == NULL;
+    return health->quarantine->records.count == 0 && health->corrupt_count == 0 &&
+           memchr(health->summary->unreliable, true, SLOTS_COUNT) == NULL;
 }
 
 void health_update_total(struct health *health)
 {
-    if (health->doubted_count == 0 && summary_is_complete(health->summary) &&
+    if (health->unverified_count == 0 && summary_is_complete(health->summary) &&
         health_checksums_reliable(health)) {
         summary_accept_total(health->summary);
     }
@@ -222,13 +223,13 @@ void health_on_emptied(struct health *health, uint16_t partition)
 
 bool health_is_unverified(const struct health *health, uint16_t partition)
 {
-    return health->suspects[partition].doubted;
+    return health->partitions[partition].unverified;
 }
 
 bool health_may_lack_siblings(const struct health *health, uint16_t partition)
 {
     return health_is_unverified(health, partition) ||
-           health->suspects[partition].lacks != LACKS_NOTHING;
+           health->partitions[partition].loss != LOSS_NONE;
 }
 
 /* A plain value or tombstone alone was written after all that may be lacking, and replaced it. */
@@ -247,11 +248,11 @@ bool health_may_lack(const struct health *health, uint16_t partition, const stru
 
 void health_set_verified(struct health *health, uint16_t partition)
 {
-    struct suspect *suspect = &health->suspects[partition];
+    struct partition_health *suspect = &health->partitions[partition];
 
-    if (suspect->doubted) {
-        suspect->doubted = false;
-        health->doubted_count--;
+    if (suspect->unverified) {
+        suspect->unverified = false;
+        health->unverified_count--;
         health_update_total(health);
     }
 }
@@ -270,7 +271,7 @@ void health_note_peer_syncing(struct health *health, uint16_t partition, uint16_
     int owner = peer_replica_index(health, partition, member);
 
     if (owner >= 0 &&
-        partition_set_peer_syncing(&health->vnodes->partitions[partition], (unsigned)owner, on)) {
+        vnode_set_peer_syncing(&health->vnodes->partitions[partition], (unsigned)owner, on)) {
         orphan_set_retry(health->orphans);
         health_recheck(health);
     }
@@ -281,34 +282,34 @@ void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint
     int owner = peer_replica_index(health, partition, member);
 
     if (owner >= 0) {
-        partition_set_peers_rebuilding(&health->vnodes->partitions[partition], 1U << owner, true);
+        vnode_set_peers_rebuilding(&health->vnodes->partitions[partition], 1U << owner, true);
     }
 }
 
 void health_set_unverified(struct health *health, uint16_t partition)
 {
-    health->doubted_count += !health->suspects[partition].doubted;
-    health->suspects[partition].doubted = true;
+    health->unverified_count += !health->partitions[partition].unverified;
+    health->partitions[partition].unverified = true;
 }
 
 void health_set_outlier(struct health *health, uint16_t partition, uint64_t since_ns)
 {
-    health->suspects[partition].since_ns = since_ns;
+    health->partitions[partition].since_ns = since_ns;
 }
 
 void health_note_discarded(struct health *health, uint16_t partition)
 {
-    health->suspects[partition].gave_up = true;
+    health->partitions[partition].discarded = true;
 }
 
 void health_allow_rebuild(struct health *health, uint16_t partition)
 {
-    health->suspects[partition].not_before_ns = 0;
+    health->partitions[partition].not_before_ns = 0;
 }
 
 void health_reset_backoff(struct health *health, uint16_t partition)
 {
-    health->suspects[partition].tries = 0;
+    health->partitions[partition].tries = 0;
 }
 
 void health_set_mismatch(struct health *health, uint32_t partition)

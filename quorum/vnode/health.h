@@ -15,17 +15,17 @@ struct quarantine;
 struct summary;
 struct vnodes;
 
-enum lacks { LACKS_NOTHING, LACKS_PERHAPS, LACKS_SOMETHING };
+enum loss { LOSS_NONE, LOSS_SUSPECTED, LOSS_CERTAIN };
 
 /* What is thought of a partition's records here. */
-struct suspect {
+struct partition_health {
     uint64_t since_ns;      /* It is the odd one out since then; 0: it is not. */
     uint64_t not_before_ns; /* Not healed again before. */
     uint8_t tries;
-    bool damaged;     /* To be healed when all owners are there and say yes. */
-    bool doubted;     /* What it lacks may have vanished: see quorum/scrub/startup_check.c. */
-    bool gave_up;     /* Of what could not be read here its new owners may have something. */
-    enum lacks lacks; /* The same of siblings: see quorum/coordinator/notfound.c. */
+    bool corrupt;    /* To be healed when all owners are there and say yes. */
+    bool unverified; /* What it lacks may have vanished: see quorum/scrub/startup_check.c. */
+    bool discarded;  /* Of what could not be read here its new owners may have something. */
+    enum loss loss;  /* The same of siblings: see quorum/coordinator/notfound.c. */
 };
 
 /* What is known or suspected about the integrity of each local partition. */
@@ -37,8 +37,8 @@ struct health {
     struct quarantine *quarantine;
     struct orphan_set *orphans;
 
-    struct suspect *suspects; /* By partition. */
-    uint32_t damaged_count, doubted_count;
+    struct partition_health *partitions; /* By partition. */
+    uint32_t corrupt_count, unverified_count;
     uint32_t
         mismatch; /* The partition in which the running scrub found a mismatch; UINT32_MAX: none. */
     bool file_corrupt; /* A table file cannot be read. */

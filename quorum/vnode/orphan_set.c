@@ -137,10 +137,10 @@ static bool fold_wanted(const struct orphan_set *orphans, const struct object *o
 }
 
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
-                     const struct clock *theirs)
+                     const struct dotset *theirs)
 {
     uint16_t index = partition_of_key(orphans->env, key);
-    const struct clock *clock = &orphans->vnodes->partitions[index].clock;
+    const struct dotset *clock = &orphans->vnodes->partitions[index].clock;
 
     if (theirs == NULL && orphans->vnodes->partitions[index].sync != NULL) {
         return; /* Its clock says little: what is joined is noted with that of its sender. */
@@ -148,13 +148,13 @@ void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct dot dot = object->versions[i].dot;
         bool implied = (object->versions[i].flags & VERSION_IMPLIED) != 0;
-        if (!implied && !clock_has(clock, dot) && (theirs == NULL || !clock_has(theirs, dot))) {
+        if (!implied && !dotset_has(clock, dot) && (theirs == NULL || !dotset_has(theirs, dot))) {
             note_dot(orphans, index, key, dot, false);
         }
     }
     for (uint32_t i = 0; i < object->residual_count; i++) {
         struct dot dot = object->residual[i];
-        if (!clock_has(clock, dot) && (theirs == NULL || !clock_has(theirs, dot))) {
+        if (!dotset_has(clock, dot) && (theirs == NULL || !dotset_has(theirs, dot))) {
             note_dot(orphans, index, key, dot, false);
         }
     }
@@ -169,7 +169,7 @@ bool orphan_set_has_any(const struct orphan_set *orphans)
     LIST_FOR (link, &orphans->notes) {
         const struct note *note = CONTAINER_OF(link, struct note, link);
         if (!note->folds &&
-            !clock_has(&orphans->vnodes->partitions[note->partition].clock, note->dot)) {
+            !dotset_has(&orphans->vnodes->partitions[note->partition].clock, note->dot)) {
             return true;
         }
     }
@@ -198,13 +198,13 @@ void orphan_set_retry(struct orphan_set *orphans)
 /* An owner that is there has the dot, as it said: its log brings it. */
 static bool is_known(const struct orphan_set *orphans, const struct note *note)
 {
-    const struct partition *partition = &orphans->vnodes->partitions[note->partition];
+    const struct vnode *partition = &orphans->vnodes->partitions[note->partition];
     unsigned count;
 
     (void)replicas_of(orphans->env, note->partition, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (replica_is_ready(orphans->vnodes, note->partition, i) && partition->seen_valid[i] &&
-            clock_has(&partition->seen[i], note->dot)) {
+        if (replica_is_ready(orphans->vnodes, note->partition, i) && partition->report_valid[i] &&
+            dotset_has(&partition->reports[i], note->dot)) {
             return true;
         }
     }
@@ -224,7 +224,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
     LIST_FOR_SAFE (link, after, &orphans->notes) {
         struct note *note = CONTAINER_OF(link, struct note, link);
         bool owner = replica_index(env, note->partition, env->options.self) >= 0;
-        bool known = clock_has(&orphans->vnodes->partitions[note->partition].clock, note->dot);
+        bool known = dotset_has(&orphans->vnodes->partitions[note->partition].clock, note->dot);
         if (!owner || (known && !note->folds)) {
             note_free(orphans, note);
         } else if (note->due_ns <= env->now.ns && begun < OPEN_MAX &&

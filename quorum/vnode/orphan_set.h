@@ -5,7 +5,7 @@
 #include "base/list.h"
 #include "base/map.h"
 
-struct clock;
+struct dotset;
 struct env;
 struct object;
 struct vnodes;
@@ -34,7 +34,7 @@ void orphan_set_release(struct orphan_set *orphans);
 /* Note what the object names and neither our clock nor `theirs` has. NULL: the vnode is READY, or
  * nothing is noted. */
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
-                     const struct clock *theirs);
+                     const struct dotset *theirs);
 /* Other owners are there, or READY, than before: what could not be settled may be now. */
 void orphan_set_retry(struct orphan_set *orphans);
 /* Something is stored here that is in no clock, as far as is known. */

@@ -24,8 +24,8 @@ enum { UNREADABLE_MAX = 65536 };
  * and not with our clock, which claims what is lost. */
 struct gathered {
     struct buf record;
-    struct clock clock;
-    uint16_t heard[OWNERS_LEAVING_MAX];
+    struct dotset clock;
+    uint16_t heard[REPLICAS_LEAVING_MAX];
     uint8_t heard_count;
 };
 
@@ -54,7 +54,7 @@ static void gathered_free(struct unreadable *one)
 {
     if (one->gathered != NULL) {
         buf_release(&one->gathered->record);
-        clock_release(&one->gathered->clock);
+        dotset_release(&one->gathered->clock);
         mem_free(one->gathered);
         one->gathered = NULL;
     }
@@ -132,7 +132,7 @@ static bool has_heard(const struct gathered *gathered, uint16_t member)
 static bool has_heard_all(const struct quarantine *quarantine, uint16_t partition,
                           const struct gathered *gathered)
 {
-    const struct owners *owners = &quarantine->env->replica_sets[partition];
+    const struct replica_sets *owners = &quarantine->env->replica_sets[partition];
 
     for (unsigned i = 0; i < owners->leaving_count; i++) {
         if (!MUTANT(repair_from_first_leaver) &&
@@ -145,20 +145,20 @@ static bool has_heard_all(const struct quarantine *quarantine, uint16_t partitio
 }
 
 bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
-                       const struct message_key *theirs, const struct clock *clock,
+                       const struct message_key *theirs, const struct dotset *clock,
                        struct object *together)
 {
     struct env *env = quarantine->env;
     struct unreadable *one =
         map_get(&quarantine->records, hash_seeded(theirs->key, env->options.hash_seed));
-    struct partition blank;
+    struct vnode blank;
     struct object before;
 
     ASSERT(one != NULL);
     if (one->gathered == NULL) {
         one->gathered = mem_alloc_zero(1, sizeof(*one->gathered));
         buf_init(&one->gathered->record, SIZE_MAX);
-        clock_init(&one->gathered->clock);
+        dotset_init(&one->gathered->clock);
     }
     struct gathered *gathered = one->gathered;
     struct bytes record = arena_copy_bytes(&env->step, buf_bytes(&gathered->record));
@@ -168,18 +168,18 @@ bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
         ASSERT(err == OK);
     }
     *together = object_clone(&before, &env->step);
-    partition_init(&blank);
-    clock_copy(&blank.clock, &gathered->clock);
-    partition_join_key(&blank, together, clock, theirs->versions, theirs->versions_count,
-                       theirs->residual, theirs->residual_count, &env->step);
-    partition_release(&blank);
-    clock_join(&gathered->clock, clock);
-    object_tidy(together, &gathered->clock);
+    vnode_init(&blank);
+    dotset_copy(&blank.clock, &gathered->clock);
+    vnode_join_key(&blank, together, clock, theirs->versions, theirs->versions_count,
+                   theirs->residual, theirs->residual_count, &env->step);
+    vnode_release(&blank);
+    dotset_join(&gathered->clock, clock);
+    object_prune_residual(together, &gathered->clock);
     buf_clear(&gathered->record);
     if (!object_is_empty(together)) {
         object_encode(together, theirs->key, &gathered->record);
     }
-    if (!has_heard(gathered, leaver) && gathered->heard_count < OWNERS_LEAVING_MAX) {
+    if (!has_heard(gathered, leaver) && gathered->heard_count < REPLICAS_LEAVING_MAX) {
         gathered->heard[gathered->heard_count++] = leaver;
     }
     return has_heard_all(quarantine, partition_of_key(env, theirs->key), gathered);

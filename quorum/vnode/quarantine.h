@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 #include "base/map.h"
 
-struct clock;
+struct dotset;
 struct env;
 struct message_key;
 struct object;
@@ -30,7 +30,7 @@ void quarantine_on_saved(struct quarantine *quarantine, struct bytes key);
 /* At its only owner: join what one who leaves holds of it with what the others have told. Return
  * true when all have: then `together` is the best there is, and empty where nobody has it. */
 bool quarantine_gather(struct quarantine *quarantine, uint16_t leaver,
-                       const struct message_key *theirs, const struct clock *clock,
+                       const struct message_key *theirs, const struct dotset *clock,
                        struct object *together);
 void quarantine_on_replicas(struct quarantine *quarantine, uint16_t partition);
 /* Take `key` out of the set. A key from quarantine_keys is invalid afterwards. */

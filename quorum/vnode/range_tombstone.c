@@ -20,7 +20,7 @@
 
 /* ---- Looking through clears ---- */
 
-static bool applies(const struct clear *clear, struct bytes key)
+static bool applies(const struct range_tombstone *clear, struct bytes key)
 {
     return clear->database == KEY_DATABASE_ALL || clear->database == key_database(key);
 }
@@ -28,14 +28,14 @@ static bool applies(const struct clear *clear, struct bytes key)
 /* False, in a moment, where nothing is being cleared. */
 static bool is_concerned(const struct vnodes *vnodes, struct bytes key)
 {
-    return vnodes->range_tombstones_count > 0 && !key_is_clear(key) &&
-           vnodes->partitions[partition_of_key(vnodes->env, key)].clears_count > 0;
+    return vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key) &&
+           vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_held > 0;
 }
 
-static void see_one(const struct partition *partition, const struct clear *clear,
+static void see_one(const struct vnode *partition, const struct range_tombstone *clear,
                     struct object *object, struct arena *arena)
 {
-    const struct clock none = {0};
+    const struct dotset none = {0};
     const struct version tombstone = {
         .dot = clear->dot,
         .timestamp = clear->timestamp,
@@ -45,11 +45,11 @@ static void see_one(const struct partition *partition, const struct clear *clear
 
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
-        if (clock_has(&clear->gone, dot)) {
+        if (dotset_has(&clear->gone, dot)) {
             object_drop(object, dot, arena);
         }
     }
-    object_tidy(object, &partition->clock);
+    object_prune_residual(object, &partition->clock);
     (void)object_insert(object, &none, &tombstone, arena);
 }
 
@@ -59,33 +59,33 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
     if (!is_concerned(vnodes, key)) {
         return;
     }
-    const struct partition *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-    for (uint32_t i = 0; i < partition->clears_count; i++) {
-        if (applies(&partition->clears[i], key)) {
-            see_one(partition, &partition->clears[i], object, &vnodes->env->step);
+    const struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
+        if (applies(&partition->range_tombstones[i], key)) {
+            see_one(partition, &partition->range_tombstones[i], object, &vnodes->env->step);
         }
     }
-    for (uint32_t i = 0; i < partition->clears_count && !implied; i++) {
-        if (applies(&partition->clears[i], key)) {
-            object_forget(object, partition->clears[i].dot);
+    for (uint32_t i = 0; i < partition->range_tombstones_held && !implied; i++) {
+        if (applies(&partition->range_tombstones[i], key)) {
+            object_remove(object, partition->range_tombstones[i].dot);
         }
     }
-    object_tidy(object, &partition->clock);
+    object_prune_residual(object, &partition->clock);
 }
 
-const struct clock *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
-                                         struct clock *room)
+const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
+                                          struct dotset *room)
 {
-    const struct partition *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    const struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
 
-    clock_init(room);
+    dotset_init(room);
     if (!is_concerned(vnodes, key)) {
         return &partition->clock;
     }
-    clock_copy(room, &partition->clock);
-    for (uint32_t i = 0; i < partition->clears_count; i++) {
-        if (applies(&partition->clears[i], key)) {
-            clock_join(room, &partition->clears[i].gone);
+    dotset_copy(room, &partition->clock);
+    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
+        if (applies(&partition->range_tombstones[i], key)) {
+            dotset_join(room, &partition->range_tombstones[i].gone);
         }
     }
     return room;
@@ -94,25 +94,27 @@ const struct clock *range_tombstone_dots(const struct vnodes *vnodes, struct byt
 uint64_t range_tombstone_sequence(const struct vnodes *vnodes, struct bytes key)
 {
     return is_concerned(vnodes, key)
-               ? vnodes->partitions[partition_of_key(vnodes->env, key)].clears_sequence
+               ? vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_sequence
                : 0;
 }
 
 bool range_tombstone_changed(const struct vnodes *vnodes, struct bytes key, uint64_t sequence)
 {
-    return vnodes->partitions[partition_of_key(vnodes->env, key)].clears_sequence >= sequence;
+    return vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_sequence >=
+           sequence;
 }
 
 bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint64_t *came)
 {
-    const struct partition *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    const struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
     bool concerns = false;
 
     *came = 0;
-    for (uint32_t i = 0; i < partition->clears_count && !key_is_clear(key); i++) {
-        if (applies(&partition->clears[i], key)) {
+    for (uint32_t i = 0; i < partition->range_tombstones_held && !key_is_range_tombstone(key);
+         i++) {
+        if (applies(&partition->range_tombstones[i], key)) {
             concerns = true;
-            *came = MAX(*came, partition->clears[i].sequence);
+            *came = MAX(*came, partition->range_tombstones[i].sequence);
         }
     }
     return concerns;
@@ -120,38 +122,40 @@ bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint6
 
 /* ---- Which there are ---- */
 
-struct bytes range_tombstone_encode(const struct clock *gone, struct arena *arena)
+struct bytes range_tombstone_encode(const struct dotset *gone, struct arena *arena)
 {
     struct buf payload;
 
     buf_init(&payload, SIZE_MAX);
-    clock_encode(gone, &payload);
+    dotset_encode(gone, &payload);
     struct bytes out = arena_copy_bytes(arena, buf_bytes(&payload));
     buf_release(&payload);
     return out;
 }
 
-static const struct clear *find(const struct clear *clears, uint32_t count, struct dot dot)
+static const struct range_tombstone *find(const struct range_tombstone *range_tombstones,
+                                          uint32_t count, struct dot dot)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (dot_equal(clears[i].dot, dot)) {
-            return &clears[i];
+        if (dot_equal(range_tombstones[i].dot, dot)) {
+            return &range_tombstones[i];
         }
     }
     return NULL;
 }
 
-bool range_tombstone_decode(const struct version *version, uint8_t database, struct clear *out)
+bool range_tombstone_decode(const struct version *version, uint8_t database,
+                            struct range_tombstone *out)
 {
     struct reader in = reader_of(version->payload);
 
-    *out =
-        (struct clear){.dot = version->dot, .timestamp = version->timestamp, .database = database};
-    clock_init(&out->gone);
-    bool good = version->kind == VERSION_CLEAR && clock_decode(&out->gone, &in, UINT32_MAX) == OK &&
-                reader_done(&in);
+    *out = (struct range_tombstone){
+        .dot = version->dot, .timestamp = version->timestamp, .database = database};
+    dotset_init(&out->gone);
+    bool good = version->kind == VERSION_RANGE_TOMBSTONE &&
+                dotset_decode(&out->gone, &in, UINT32_MAX) == OK && reader_done(&in);
     if (!good) {
-        clock_release(&out->gone);
+        dotset_release(&out->gone);
     }
     return good;
 }
@@ -159,33 +163,35 @@ bool range_tombstone_decode(const struct version *version, uint8_t database, str
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
                               uint64_t sequence)
 {
-    struct partition *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-    struct clear *old = partition->clears;
-    uint32_t old_count = partition->clears_count;
+    struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+    struct range_tombstone *old = partition->range_tombstones;
+    uint32_t old_count = partition->range_tombstones_held;
     uint32_t count = 0;
     bool fresh = false;
 
-    struct clear *clears = mem_alloc((old_count + object->versions_count + 1) * sizeof(*clears));
+    struct range_tombstone *range_tombstones =
+        mem_alloc((old_count + object->versions_count + 1) * sizeof(*range_tombstones));
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (range_tombstone_decode(&object->versions[i], key_database(key), &clears[count])) {
-            const struct clear *known = find(old, old_count, clears[count].dot);
-            clears[count].sequence = known != NULL ? known->sequence : sequence;
+        if (range_tombstone_decode(&object->versions[i], key_database(key),
+                                   &range_tombstones[count])) {
+            const struct range_tombstone *known = find(old, old_count, range_tombstones[count].dot);
+            range_tombstones[count].sequence = known != NULL ? known->sequence : sequence;
             fresh = fresh || known == NULL;
             count++;
         }
     }
     for (uint32_t i = 0; i < old_count; i++) {
         if (old[i].database != key_database(key)) {
-            clears[count++] = old[i];
+            range_tombstones[count++] = old[i];
         } else {
-            clock_release(&old[i].gone);
+            dotset_release(&old[i].gone);
         }
     }
     mem_free(old);
     vnodes->range_tombstones_count += count;
     vnodes->range_tombstones_count -= old_count;
-    partition->clears = clears;
-    partition->clears_sequence = MAX(partition->clears_sequence, sequence);
-    partition->clears_count = count;
+    partition->range_tombstones = range_tombstones;
+    partition->range_tombstones_sequence = MAX(partition->range_tombstones_sequence, sequence);
+    partition->range_tombstones_held = count;
     return fresh;
 }

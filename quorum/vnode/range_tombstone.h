@@ -8,17 +8,18 @@
 #include "base/bytes.h"
 
 struct arena;
-struct clear;
-struct clock;
+struct range_tombstone;
+struct dotset;
 struct object;
 struct version;
 struct vnodes;
 
 /* Return the payload of a range tombstone that deletes the dots `gone`, allocated from `arena`. */
-struct bytes range_tombstone_encode(const struct clock *gone, struct arena *arena);
+struct bytes range_tombstone_encode(const struct dotset *gone, struct arena *arena);
 /* Decode a range tombstone. Return false if `version` is not a valid one; otherwise the caller
  * releases `out->gone`. */
-bool range_tombstone_decode(const struct version *version, uint8_t database, struct clear *out);
+bool range_tombstone_decode(const struct version *version, uint8_t database,
+                            struct range_tombstone *out);
 /* Replace the range tombstones of the key's database with those in `object`, written in batch
  * `sequence` (0: before the start). Return true if one of them is new. */
 bool range_tombstones_replace(struct vnodes *vnodes, struct bytes key, const struct object *object,
@@ -29,8 +30,8 @@ void range_tombstone_apply(struct vnodes *vnodes, struct bytes key, struct objec
                            bool implied);
 /* The clock that says what is known to be gone of a key: the partition's, with the dots of clears.
  * `room` is initialised in any case; the caller releases it. */
-const struct clock *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
-                                         struct clock *room);
+const struct dotset *range_tombstone_dots(const struct vnodes *vnodes, struct bytes key,
+                                          struct dotset *room);
 /* What must be durable before a key may be shown as clears leave it. */
 uint64_t range_tombstone_sequence(const struct vnodes *vnodes, struct bytes key);
 /* Since that batch a clear of the key's partition has come or gone. What a scan that began with it

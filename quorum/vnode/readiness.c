@@ -37,7 +37,7 @@ void readiness_release(struct readiness *readiness)
 void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
 {
     struct env *env = readiness->env;
-    const struct holders *holders = &env->replicas[partition];
+    const struct replica_list *holders = &env->replicas[partition];
     uint64_t wait_ms = wait ? env->options.clock_exchange_ms + REPORT_MARGIN_MS : 0;
 
     readiness->by_partition[partition] = (struct vnode_readiness){
@@ -49,9 +49,9 @@ void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
 void readiness_update(struct readiness *readiness, uint16_t index)
 {
     struct env *env = readiness->env;
-    const struct partition *partition = &readiness->vnodes->partitions[index];
+    const struct vnode *partition = &readiness->vnodes->partitions[index];
     struct vnode_readiness *state = &readiness->by_partition[index];
-    const struct holders *holders = &env->replicas[index];
+    const struct replica_list *holders = &env->replicas[index];
     bool covers_all = true;
 
     if (!state->behind || env->now.ns < state->not_before_ns) {
@@ -65,7 +65,8 @@ void readiness_update(struct readiness *readiness, uint16_t index)
         if ((int)i == holders->self || !replica_is_ready(readiness->vnodes, index, i)) {
             continue;
         }
-        if (partition->seen_valid[i] && clock_covers(&partition->clock, &partition->seen[i])) {
+        if (partition->report_valid[i] &&
+            dotset_covers(&partition->clock, &partition->reports[i])) {
             state->covered |= 1U << i;
         }
         covers_all = covers_all && (state->covered >> i & 1) != 0;
@@ -78,7 +79,7 @@ void readiness_on_live(struct readiness *readiness, uint16_t member)
     struct env *env = readiness->env;
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        const struct holders *holders = &env->replicas[p];
+        const struct replica_list *holders = &env->replicas[p];
         int returned = replica_index(env, (uint16_t)p, member);
         unsigned live_before = 0;
         for (int i = 0; i < holders->count; i++) {
@@ -87,7 +88,7 @@ void readiness_on_live(struct readiness *readiness, uint16_t member)
         }
         if (returned >= 0 && 2 * live_before <= holders->count) {
             readiness_reset(readiness, (uint16_t)p,
-                            readiness->vnodes->partitions[p].seen_valid[returned]);
+                            readiness->vnodes->partitions[p].report_valid[returned]);
         }
     }
 }

@@ -24,15 +24,15 @@ bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned 
         return !vnode_is_syncing(vnodes, partition);
     }
     return member_is_live(env, member) &&
-           (vnodes->partitions[partition].others_syncing >> owner & 1) == 0;
+           (vnodes->partitions[partition].peers_syncing >> owner & 1) == 0;
 }
 
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
 {
     enum sync_reason reason = vnode_sync_reason(vnodes, partition);
 
-    return reason == SYNC_AMNESIAC || reason == SYNC_DROPPING ||
-           (reason == SYNC_DAMAGED && !vnodes->partitions[partition].sync->telling);
+    return reason == SYNC_DATA_LOSS || reason == SYNC_DROPPING ||
+           (reason == SYNC_CORRUPT && !vnodes->partitions[partition].sync->sending_writes);
 }
 
 bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
@@ -41,7 +41,7 @@ bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, stru
     const struct sync_progress *sync = vnodes->partitions[partition].sync;
 
     return sync != NULL && sync->cursor.size > 0 && !MUTANT(transfer_applies_late_write) &&
-           bytes_compare(key, buf_bytes(&sync->cursor)) <= 0 && clock_has(&sync->clock, dot);
+           bytes_compare(key, buf_bytes(&sync->cursor)) <= 0 && dotset_has(&sync->clock, dot);
 }
 
 bool vnodes_lost_data(const struct vnodes *vnodes)
@@ -51,8 +51,8 @@ bool vnodes_lost_data(const struct vnodes *vnodes)
 
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct owners *owners = &vnodes->env->replica_sets[partition];
-    const struct holders *holders = &vnodes->env->replicas[partition];
+    const struct replica_sets *owners = &vnodes->env->replica_sets[partition];
+    const struct replica_list *holders = &vnodes->env->replicas[partition];
     unsigned live = 0, live_old = 0;
 
     for (unsigned i = 0; i < holders->count; i++) {
@@ -66,7 +66,7 @@ bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
 
 void vnode_set_sync(struct vnodes *vnodes, uint16_t partition, const struct sync_progress *sync)
 {
-    vnodes->lost_data_count -= vnode_sync_reason(vnodes, partition) == SYNC_AMNESIAC;
+    vnodes->lost_data_count -= vnode_sync_reason(vnodes, partition) == SYNC_DATA_LOSS;
     vnodes->partitions[partition].sync = sync;
-    vnodes->lost_data_count += vnode_sync_reason(vnodes, partition) == SYNC_AMNESIAC;
+    vnodes->lost_data_count += vnode_sync_reason(vnodes, partition) == SYNC_DATA_LOSS;
 }

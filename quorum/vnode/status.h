@@ -29,5 +29,5 @@ static inline bool vnode_is_syncing(const struct vnodes *vnodes, uint16_t partit
 {
     const struct sync_progress *sync = vnodes->partitions[partition].sync;
 
-    return sync != NULL && sync_is_silent(sync->reason);
+    return sync != NULL && sync_excludes_from_quorum(sync->reason);
 }

@@ -182,7 +182,7 @@ bool store_peek(struct store *store, struct bytes key, struct object *object, ui
     return true;
 }
 
-void store_hear(struct store *store, const struct object *object)
+void store_observe_timestamps(struct store *store, const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count && !MUTANT(hlc_reset_on_restart); i++) {
         hlc_observe(store->env, object->versions[i].timestamp);
@@ -244,7 +244,7 @@ void store_save(struct store *store, struct bytes key, struct object *object,
 {
     struct bytes record = {NULL, 0};
 
-    if (store->vnodes->range_tombstones_count > 0 && !key_is_clear(key)) {
+    if (store->vnodes->range_tombstones_count > 0 && !key_is_range_tombstone(key)) {
         change_seen(store, key, object, before);
     } else {
         summary_on_change(store->summary, key, before, object);
@@ -259,7 +259,7 @@ void store_save(struct store *store, struct bytes key, struct object *object,
         object_encode(object, key, &store->scratch);
         record = buf_bytes(&store->scratch);
     }
-    if (key_is_clear(key)) { /* Its payloads may lie in the entry that goes now. */
+    if (key_is_range_tombstone(key)) { /* Its payloads may lie in the entry that goes now. */
         store_save_range_tombstone(store, key, object, record);
     }
     (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
@@ -286,7 +286,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
     if (err == OK) {
         (void)cache_put(&store->cache, key, record, 0, store->commit->durable);
         if (record.size > 0) {
-            store_hear(store, &object);
+            store_observe_timestamps(store, &object);
             vnodes_notify_load(store->vnodes, key, &object);
         }
     } else {
@@ -306,7 +306,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
     mem_free(load);
 }
 
-void store_ahead_keys(struct store *store, const struct message_key *keys, uint32_t count)
+void store_prefetch_keys(struct store *store, const struct message_key *keys, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         store_ahead(store, keys[i].key);
@@ -321,7 +321,7 @@ enum load_result store_load_first(struct store *store, const struct message_key 
     if (store_peek(store, keys->key, object, &sequence)) {
         return LOAD_READY;
     }
-    store_ahead_keys(store, keys + 1, count - 1);
+    store_prefetch_keys(store, keys + 1, count - 1);
     return store_load(store, keys->key, waiter, object, &sequence);
 }
 

@@ -67,13 +67,13 @@ void store_init(struct store *store, struct health *health);
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record);
 /* A record was read from the disk: whatever is written from now on ranks above it. The bound of the
  * hybrid clock says that as well, but a power failure can take it and leave later commits. */
-void store_hear(struct store *store, const struct object *object);
+void store_observe_timestamps(struct store *store, const struct object *object);
 /* Decode the object of `key` when its record is in the cache; else register the waiter and read it.
  * `sequence` receives the sequence that must be durable before the object may be revealed. */
 enum load_result store_load(struct store *store, struct bytes key, struct load_waiter waiter,
                             struct object *object, uint64_t *sequence);
 /* Have those read that are not in memory. */
-void store_ahead_keys(struct store *store, const struct message_key *keys, uint32_t count);
+void store_prefetch_keys(struct store *store, const struct message_key *keys, uint32_t count);
 /* As store_load, of the first key. It is read last, so that the others are there when it is. */
 enum load_result store_load_first(struct store *store, const struct message_key *keys,
                                   uint32_t count, struct load_waiter waiter, struct object *object);

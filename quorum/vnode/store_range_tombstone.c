@@ -27,14 +27,15 @@ void store_save_range_tombstone(struct store *store, struct bytes key, const str
 
 void store_drop_range_tombstones(struct store *store, uint16_t index)
 {
-    const struct partition *partition = &store->vnodes->partitions[index];
+    const struct vnode *partition = &store->vnodes->partitions[index];
     uint16_t slot = (uint16_t)slot_partition_first(index, store->env->options.partitions_count);
     struct object none;
 
     object_init(&none);
-    while (partition->clears_count > 0) {
-        uint8_t database = partition->clears[0].database;
-        store_save(store, key_encode_clear(&store->env->step, database, slot), &none, &none);
+    while (partition->range_tombstones_held > 0) {
+        uint8_t database = partition->range_tombstones[0].database;
+        store_save(store, key_encode_range_tombstone(&store->env->step, database, slot), &none,
+                   &none);
     }
 }
 
@@ -42,21 +43,21 @@ bool store_restore_range_tombstone(struct store *store, struct bytes key)
 {
     struct env *env = store->env;
 
-    if (!key_is_clear(key)) {
+    if (!key_is_range_tombstone(key)) {
         return false;
     }
-    const struct partition *partition = &store->vnodes->partitions[partition_of_key(env, key)];
-    struct object object = {.versions =
-                                ARENA_ARRAY(&env->step, struct version, partition->clears_count)};
+    const struct vnode *partition = &store->vnodes->partitions[partition_of_key(env, key)];
+    struct object object = {
+        .versions = ARENA_ARRAY(&env->step, struct version, partition->range_tombstones_held)};
 
-    for (uint32_t i = 0; i < partition->clears_count; i++) {
-        const struct clear *clear = &partition->clears[i];
+    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
+        const struct range_tombstone *clear = &partition->range_tombstones[i];
         if (clear->database == key_database(key)) {
             struct bytes gone = range_tombstone_encode(&clear->gone, &env->step);
             object.versions[object.versions_count++] = (struct version){
                 .dot = clear->dot,
                 .timestamp = clear->timestamp,
-                .kind = VERSION_CLEAR,
+                .kind = VERSION_RANGE_TOMBSTONE,
                 .flags = VERSION_CAUSAL,
                 .payload = gone,
                 .payload_size = gone.size,
@@ -81,11 +82,11 @@ enum err store_recover_range_tombstone(struct store *store, uint16_t partition, 
         return ERR_MALFORMED;
     }
     uint32_t slot = slot_partition_first(partition, env->options.partitions_count);
-    struct bytes key = key_encode_clear(&env->step, database, (uint16_t)slot);
+    struct bytes key = key_encode_range_tombstone(&env->step, database, (uint16_t)slot);
     enum err err = object_decode(record, key, &env->step, &object);
     if (err == OK && range_tombstones_replace(store->vnodes, key, &object, 0)) {
         summary_on_range_tombstone(store->summary, partition, database);
-        partition_note_tombstone(&store->vnodes->partitions[partition], key, true);
+        vnode_note_tombstone(&store->vnodes->partitions[partition], key, true);
     }
     return err;
 }

@@ -45,7 +45,7 @@ void summary_init(struct summary *summary, struct sweep_schedule *schedule)
     };
     summary->sums = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->sums[0]));
     summary->written = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->written[0]));
-    summary->unsure = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->unsure[0]));
+    summary->unreliable = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->unreliable[0]));
     summary->counts = mem_alloc_zero(partitions, sizeof(summary->counts[0]));
     summary->hidden = mem_alloc_zero(partitions, sizeof(summary->hidden[0]));
     buf_init(&summary->next_key, SIZE_MAX);
@@ -57,7 +57,7 @@ void summary_release(struct summary *summary)
 {
     mem_free(summary->sums);
     mem_free(summary->written);
-    mem_free(summary->unsure);
+    mem_free(summary->unreliable);
     mem_free(summary->counts);
     mem_free(summary->hidden);
     buf_release(&summary->next_key);
@@ -78,7 +78,7 @@ struct content summary_checksum(struct bytes key, const struct object *object)
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_TOMBSTONE || version->kind == VERSION_CLEAR) {
+        if (version->kind == VERSION_TOMBSTONE || version->kind == VERSION_RANGE_TOMBSTONE) {
             continue;
         }
         name = name == 0 ? hash_xxh3(key) : name;
@@ -111,13 +111,13 @@ bool summary_slot_is_empty(const struct summary *summary, struct bytes key)
 {
     uint16_t slot = key_slot(key);
 
-    return summary->verified && summary->sums[slot].all == 0 && !summary->unsure[slot];
+    return summary->verified && summary->sums[slot].all == 0 && !summary->unreliable[slot];
 }
 
 void summary_prefetch(const struct summary *summary, struct bytes key)
 {
     if (key.size >= 2) {
-        mem_ahead(&summary->sums[be16_at(key.data) % SLOTS_COUNT], sizeof(struct content));
+        mem_prefetch(&summary->sums[be16_at(key.data) % SLOTS_COUNT], sizeof(struct content));
     }
 }
 
@@ -272,7 +272,7 @@ void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end)
         if (any && sweep_schedule_is_swept(summary->schedule,
                                            index)) { /* The clears themselves may go now. */
             memset(summary->hidden[index], 0, sizeof(summary->hidden[index]));
-            partition_recheck_tombstones(&summary->vnodes->partitions[index]);
+            vnode_recheck_tombstones(&summary->vnodes->partitions[index]);
         }
     }
 }
@@ -325,7 +325,7 @@ static uint64_t sum_of(const struct summary *summary, uint32_t first, uint32_t s
 void summary_on_lost(struct summary *summary, struct bytes key)
 {
     summary->content_known = false;
-    summary->unsure[key_slot(key)] = true;
+    summary->unreliable[key_slot(key)] = true;
 }
 
 bool summary_check_pending(const struct summary *summary)
@@ -406,7 +406,7 @@ void summary_set_slot(struct summary *summary, uint32_t slot, struct content con
 {
     summary->sums_all += content.all - summary->sums[slot].all;
     summary->sums[slot] = content;
-    summary->unsure[slot] = false;
+    summary->unreliable[slot] = false;
 }
 
 void summary_invalidate(struct summary *summary, uint16_t partition)
@@ -414,7 +414,7 @@ void summary_invalidate(struct summary *summary, uint16_t partition)
     uint32_t first, end;
 
     partition_slots(summary->env, partition, &first, &end);
-    memset(summary->unsure + first, true, end - first);
+    memset(summary->unreliable + first, true, end - first);
 }
 
 void summary_on_emptied(struct summary *summary, uint16_t partition)

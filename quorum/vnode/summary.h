@@ -38,7 +38,7 @@ struct summary {
     /* By slot. */
     struct content *sums;
     uint64_t *written; /* The sequence of the last batch that changed the slot. */
-    bool *unsure;      /* The checksum is unreliable until the scrub has recomputed it. */
+    bool *unreliable;  /* The checksum is unreliable until the scrub has recomputed it. */
 
     uint64_t sums_all;  /* The total of `sums`. */
     uint64_t content;   /* The total that the disk should have; stored with every commit. */

@@ -47,7 +47,7 @@ bool object_has_tombstone(const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
         uint8_t kind = object->versions[i].kind;
-        if (kind == VERSION_TOMBSTONE || kind == VERSION_CLEAR) {
+        if (kind == VERSION_TOMBSTONE || kind == VERSION_RANGE_TOMBSTONE) {
             return true;
         }
     }
@@ -65,14 +65,13 @@ void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
 void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *object, bool fresh)
 {
-    struct partition *partition =
-        &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
+    struct vnode *partition = &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
 
     if (!object_has_tombstone(object)) {
         return;
     }
     if (partition->tombstones.size < TOMBSTONES_NOTED_MAX) {
-        partition_note_tombstone(partition, key, fresh);
+        vnode_note_tombstone(partition, key, fresh);
     } else {
         sweep_schedule_slot(schedule, key_slot(key), wall_clock_ms(schedule->env) + RETRY_MS);
     }

@@ -4,32 +4,32 @@
 
 #include <string.h>
 
-void partition_init(struct partition *partition)
+void vnode_init(struct vnode *partition)
 {
-    *partition = (struct partition){0};
-    clock_init(&partition->clock);
+    *partition = (struct vnode){0};
+    dotset_init(&partition->clock);
     dotlog_init(&partition->log);
     buf_init(&partition->tombstones, SIZE_MAX);
     partition->clock_version = 1;
 }
 
-void partition_release(struct partition *partition)
+void vnode_release(struct vnode *partition)
 {
-    clock_release(&partition->clock);
+    dotset_release(&partition->clock);
     dotlog_release(&partition->log);
-    for (unsigned i = 0; i < PARTITION_OWNERS_MAX; i++) {
-        clock_release(&partition->seen[i]);
+    for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
+        dotset_release(&partition->reports[i]);
     }
     buf_release(&partition->tombstones);
-    for (uint32_t i = 0; i < partition->clears_count; i++) {
-        clock_release(&partition->clears[i].gone);
+    for (uint32_t i = 0; i < partition->range_tombstones_held; i++) {
+        dotset_release(&partition->range_tombstones[i].gone);
     }
-    mem_free(partition->clears);
+    mem_free(partition->range_tombstones);
 }
 
-struct dot partition_next_dot(const struct partition *partition, uint64_t actor)
+struct dot vnode_next_dot(const struct vnode *partition, uint64_t actor)
 {
-    uint64_t last = clock_last(&partition->clock, actor);
+    uint64_t last = dotset_last(&partition->clock, actor);
 
     if (partition->issued.actor == actor && !MUTANT(return_reuses_dots)) {
         last = MAX(last, partition->issued.counter);
@@ -37,11 +37,10 @@ struct dot partition_next_dot(const struct partition *partition, uint64_t actor)
     return (struct dot){actor, last + 1};
 }
 
-bool partition_apply(struct partition *partition, struct object *object,
-                     const struct version *version, const struct dot *replaced,
-                     uint32_t replaced_count, struct arena *arena)
+bool vnode_apply(struct vnode *partition, struct object *object, const struct version *version,
+                 const struct dot *replaced, uint32_t replaced_count, struct arena *arena)
 {
-    bool known = clock_has(&partition->clock, version->dot);
+    bool known = dotset_has(&partition->clock, version->dot);
     bool tombstone = version->kind == VERSION_TOMBSTONE;
 
     /* A delta that comes twice changes nothing: its dot is covered, and so are those it replaced or
@@ -55,19 +54,19 @@ bool partition_apply(struct partition *partition, struct object *object,
     for (uint32_t i = 0; i < replaced_count; i++) {
         object_drop(object, replaced[i], arena);
         if (MUTANT(replaced_dots_added)) {
-            (void)clock_add(&partition->clock, replaced[i]);
+            (void)dotset_add(&partition->clock, replaced[i]);
         }
     }
-    (void)clock_add(&partition->clock, version->dot);
+    (void)dotset_add(&partition->clock, version->dot);
     partition->clock_version++;
     partition->tombstones_due = true; /* Our clock may cover the reports now. */
-    object_tidy(object, &partition->clock);
+    object_prune_residual(object, &partition->clock);
     return true;
 }
 
-bool partition_repair(const struct partition *partition, struct object *object,
-                      const struct version *versions, uint32_t versions_count,
-                      const struct dot *obsolete, uint32_t obsolete_count, struct arena *arena)
+bool vnode_repair(const struct vnode *partition, struct object *object,
+                  const struct version *versions, uint32_t versions_count,
+                  const struct dot *obsolete, uint32_t obsolete_count, struct arena *arena)
 {
     bool changed = false;
 
@@ -95,13 +94,13 @@ bool partition_repair(const struct partition *partition, struct object *object,
         }
     }
     if (changed) {
-        object_tidy(object, &partition->clock);
+        object_prune_residual(object, &partition->clock);
     }
     return changed;
 }
 
-uint32_t partition_adopt(struct partition *partition, const struct object *object, uint64_t actor,
-                         const struct clock *theirs, uint32_t *adopted)
+uint32_t vnode_claim_orphans(struct vnode *partition, const struct object *object, uint64_t actor,
+                             const struct dotset *theirs, uint32_t *adopted)
 {
     uint64_t issuer = dot_issuer((struct dot){actor, 1});
     uint32_t count = 0;
@@ -113,7 +112,7 @@ uint32_t partition_adopt(struct partition *partition, const struct object *objec
         bool past = dot.actor != actor ||
                     (partition->issued.actor == actor && dot.counter <= partition->issued.counter);
         if (dot_issuer(dot) == issuer && past && !implied &&
-            (theirs == NULL || !clock_has(theirs, dot)) && clock_add(&partition->clock, dot)) {
+            (theirs == NULL || !dotset_has(theirs, dot)) && dotset_add(&partition->clock, dot)) {
             adopted[count++] = i;
         }
     }
@@ -143,14 +142,14 @@ static bool versions_have(const struct version *versions, uint32_t count, struct
     return false;
 }
 
-void partition_join_key(const struct partition *partition, struct object *object,
-                        const struct clock *theirs, const struct version *versions,
-                        uint32_t versions_count, const struct dot *residual,
-                        uint32_t residual_count, struct arena *arena)
+void vnode_join_key(const struct vnode *partition, struct object *object,
+                    const struct dotset *theirs, const struct version *versions,
+                    uint32_t versions_count, const struct dot *residual, uint32_t residual_count,
+                    struct arena *arena)
 {
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
-        bool covered = clock_has(theirs, dot) || dots_have(residual, residual_count, dot);
+        bool covered = dotset_has(theirs, dot) || dots_have(residual, residual_count, dot);
         if (covered && !versions_have(versions, versions_count, dot) &&
             !MUTANT(merge_keeps_obsolete)) {
             /* Residual until the clock is joined, so that a late repair cannot bring it back. */
@@ -161,62 +160,62 @@ void partition_join_key(const struct partition *partition, struct object *object
         (void)object_insert(object, &partition->clock, &versions[i], arena);
     }
     for (uint32_t i = 0; i < residual_count; i++) {
-        if (!clock_has(&partition->clock, residual[i])) {
+        if (!dotset_has(&partition->clock, residual[i])) {
             object_drop(object, residual[i], arena);
         }
     }
-    object_tidy(object, &partition->clock);
+    object_prune_residual(object, &partition->clock);
 }
 
-void partition_join_clock(struct partition *partition, const struct clock *theirs)
+void vnode_join_clock(struct vnode *partition, const struct dotset *theirs)
 {
-    clock_join(&partition->clock, theirs);
+    dotset_join(&partition->clock, theirs);
     partition->clock_version++;
     partition->checkpoint_due = true;
     partition->tombstones_due = true;
 }
 
-void partition_seen(struct partition *partition, unsigned owner, const struct clock *clock)
+void vnode_set_report(struct vnode *partition, unsigned owner, const struct dotset *clock)
 {
-    ASSERT(owner < PARTITION_OWNERS_MAX);
-    if (partition->seen_valid[owner] && clock_equal(&partition->seen[owner], clock)) {
+    ASSERT(owner < VNODE_REPLICAS_MAX);
+    if (partition->report_valid[owner] && dotset_equal(&partition->reports[owner], clock)) {
         return; /* Told again after a new connection. */
     }
-    clock_copy(&partition->seen[owner], clock);
-    partition->seen_valid[owner] = true;
+    dotset_copy(&partition->reports[owner], clock);
+    partition->report_valid[owner] = true;
     partition->reports_changed |= 1U << owner;
     partition->tombstones_due = true;
 }
 
-void partition_unsee(struct partition *partition, unsigned owner)
+void vnode_discard_report(struct vnode *partition, unsigned owner)
 {
-    ASSERT(owner < PARTITION_OWNERS_MAX);
-    partition->seen_valid[owner] = false;
-    partition->told[owner] = 0;
+    ASSERT(owner < VNODE_REPLICAS_MAX);
+    partition->report_valid[owner] = false;
+    partition->sent_version[owner] = 0;
 }
 
 /* Collect the reports of all other owners. Return false while one is missing. */
-static bool partition_reports(const struct partition *partition, unsigned owners_count,
-                              unsigned self, const struct clock **reports, unsigned *count)
+static bool partition_reports(const struct vnode *partition, unsigned owners_count, unsigned self,
+                              const struct dotset **reports, unsigned *count)
 {
     *count = 0;
     for (unsigned i = 0; i < owners_count; i++) {
         if (i == self) {
             continue;
         }
-        if (!partition->seen_valid[i]) {
+        if (!partition->report_valid[i]) {
             if (MUTANT(gc_without_all_reports)) {
                 continue;
             }
             return false;
         }
-        reports[(*count)++] = &partition->seen[i];
+        reports[(*count)++] = &partition->reports[i];
     }
     return true;
 }
 
 /* Which of the reports, numbered as partition_reports does, have changed. */
-static uint32_t partition_changed(struct partition *partition, unsigned owners_count, unsigned self)
+static uint32_t partition_changed(struct vnode *partition, unsigned owners_count, unsigned self)
 {
     uint32_t changed = 0;
     unsigned count = 0;
@@ -230,10 +229,10 @@ static uint32_t partition_changed(struct partition *partition, unsigned owners_c
     return MUTANT(reports_ignored) ? 0 : changed;
 }
 
-uint32_t partition_collect_log(struct partition *partition, struct segments *segments,
-                               unsigned owners_count, unsigned self, size_t bytes_max)
+uint32_t vnode_collect_log(struct vnode *partition, struct segments *segments,
+                           unsigned owners_count, unsigned self, size_t bytes_max)
 {
-    const struct clock *reports[PARTITION_OWNERS_MAX];
+    const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
     uint32_t dropped;
 
@@ -252,27 +251,29 @@ uint32_t partition_collect_log(struct partition *partition, struct segments *seg
     return dropped;
 }
 
-bool partition_settled(const struct partition *partition, struct dot dot, unsigned owners_count,
-                       unsigned self)
+bool vnode_is_replicated(const struct vnode *partition, struct dot dot, unsigned owners_count,
+                         unsigned self)
 {
     for (unsigned i = 0; i < owners_count; i++) {
-        if (i != self && (!partition->seen_valid[i] || !clock_has(&partition->seen[i], dot))) {
+        if (i != self &&
+            (!partition->report_valid[i] || !dotset_has(&partition->reports[i], dot))) {
             return false;
         }
     }
-    return clock_has(&partition->clock, dot);
+    return dotset_has(&partition->clock, dot);
 }
 
-bool partition_may_forget(const struct partition *partition, unsigned owners_count, unsigned self)
+bool vnode_may_collect_tombstones(const struct vnode *partition, unsigned owners_count,
+                                  unsigned self)
 {
-    const struct clock *reports[PARTITION_OWNERS_MAX];
+    const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
 
     if (!partition_reports(partition, owners_count, self, reports, &count)) {
         return false;
     }
     for (unsigned i = 0; i < count; i++) {
-        if (!clock_covers(&partition->clock, reports[i]) && !MUTANT(gc_before_covered)) {
+        if (!dotset_covers(&partition->clock, reports[i]) && !MUTANT(gc_before_covered)) {
             return false;
         }
     }
@@ -291,10 +292,10 @@ static bool hides_counters(const struct object *object, const struct version *to
     return false;
 }
 
-bool partition_forget(const struct partition *partition, struct object *object,
-                      unsigned owners_count, unsigned self)
+bool vnode_collect_tombstones(const struct vnode *partition, struct object *object,
+                              unsigned owners_count, unsigned self)
 {
-    const struct clock *reports[PARTITION_OWNERS_MAX];
+    const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
     bool forgot = false;
 
@@ -305,19 +306,19 @@ bool partition_forget(const struct partition *partition, struct object *object,
         const struct version *version = &object->versions[i - 1];
         bool deletes = version_deletes(version);
         bool covered = deletes && !hides_counters(object, version) &&
-                       clock_has(&partition->clock, version->dot);
+                       dotset_has(&partition->clock, version->dot);
         for (unsigned j = 0; j < count && covered; j++) {
-            covered = clock_has(reports[j], version->dot);
+            covered = dotset_has(reports[j], version->dot);
         }
         if (covered) {
-            object_forget(object, version->dot);
+            object_remove(object, version->dot);
             forgot = true;
         }
     }
     return forgot;
 }
 
-void partition_note_tombstone(struct partition *partition, struct bytes key, bool fresh)
+void vnode_note_tombstone(struct vnode *partition, struct bytes key, bool fresh)
 {
     buf_put_be32(&partition->tombstones, (uint32_t)key.size);
     buf_put_bytes(&partition->tombstones, key);
@@ -325,66 +326,66 @@ void partition_note_tombstone(struct partition *partition, struct bytes key, boo
     partition->tombstones_due = partition->tombstones_due || fresh;
 }
 
-void partition_mark_changed(struct partition *partition)
+void vnode_mark_changed(struct vnode *partition)
 {
     partition->clock_version++;
 }
 
-void partition_claim(struct partition *partition, const struct clock *dots)
+void vnode_claim(struct vnode *partition, const struct dotset *dots)
 {
-    clock_join(&partition->clock, dots);
+    dotset_join(&partition->clock, dots);
 }
 
-void partition_note_reported(struct partition *partition, unsigned replica, uint32_t round)
+void vnode_note_reported(struct vnode *partition, unsigned replica, uint32_t round)
 {
-    partition->told[replica] = partition->clock_version;
-    partition->told_exchange[replica] = round;
+    partition->sent_version[replica] = partition->clock_version;
+    partition->sent_round[replica] = round;
 }
 
-void partition_report_again(struct partition *partition, unsigned replica)
+void vnode_report_again(struct vnode *partition, unsigned replica)
 {
-    partition->told[replica] = 0;
+    partition->sent_version[replica] = 0;
 }
 
-bool partition_set_peer_syncing(struct partition *partition, unsigned replica, bool syncing)
+bool vnode_set_peer_syncing(struct vnode *partition, unsigned replica, bool syncing)
 {
-    uint32_t bit = 1U << replica, before = partition->others_syncing;
+    uint32_t bit = 1U << replica, before = partition->peers_syncing;
 
-    partition->others_syncing = syncing ? before | bit : before & ~bit;
-    partition->others_forgot &= partition->others_syncing;
+    partition->peers_syncing = syncing ? before | bit : before & ~bit;
+    partition->peers_rebuilding &= partition->peers_syncing;
     return !syncing && (before & bit) != 0;
 }
 
-void partition_set_peers_rebuilding(struct partition *partition, uint32_t replicas, bool rebuilding)
+void vnode_set_peers_rebuilding(struct vnode *partition, uint32_t replicas, bool rebuilding)
 {
-    uint32_t before = partition->others_forgot;
+    uint32_t before = partition->peers_rebuilding;
 
-    partition->others_forgot = rebuilding ? before | replicas : before & ~replicas;
+    partition->peers_rebuilding = rebuilding ? before | replicas : before & ~replicas;
 }
 
-void partition_reset_peer_status(struct partition *partition)
+void vnode_reset_peer_status(struct vnode *partition)
 {
-    partition->others_syncing = partition->others_forgot = 0;
+    partition->peers_syncing = partition->peers_rebuilding = 0;
 }
 
-void partition_on_replicas(struct partition *partition)
+void vnode_on_replicas(struct vnode *partition)
 {
-    for (unsigned i = 0; i < PARTITION_OWNERS_MAX; i++) {
-        partition_unsee(partition, i);
+    for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
+        vnode_discard_report(partition, i);
     }
-    partition_reset_peer_status(partition);
+    vnode_reset_peer_status(partition);
     partition->reports_changed = 0;
     partition->tombstones_due = true;
-    dotlog_look_again(&partition->log);
+    dotlog_rescan(&partition->log);
 }
 
-void partition_recheck_tombstones(struct partition *partition)
+void vnode_recheck_tombstones(struct vnode *partition)
 {
     partition->tombstones_due = true;
 }
 
-struct bytes partition_take_tombstones(struct partition *partition, uint32_t budget,
-                                       struct arena *arena, uint32_t *count)
+struct bytes vnode_take_tombstones(struct vnode *partition, uint32_t budget, struct arena *arena,
+                                   uint32_t *count)
 {
     struct bytes queued = buf_bytes(&partition->tombstones);
     size_t size = 0;
@@ -400,7 +401,7 @@ struct bytes partition_take_tombstones(struct partition *partition, uint32_t bud
     return taken;
 }
 
-void partition_clear_tombstones(struct partition *partition, size_t keep_size)
+void vnode_clear_tombstones(struct vnode *partition, size_t keep_size)
 {
     buf_clear_shrink(&partition->tombstones, keep_size);
     partition->tombstones_count = 0;

@@ -15,10 +15,10 @@ void vnodes_init(struct vnodes *vnodes, struct commit *commit)
     uint32_t count = commit->env->options.partitions_count;
 
     *vnodes = (struct vnodes){.env = commit->env, .commit = commit};
-    vnodes->partitions = mem_alloc_zero(count, sizeof(struct partition));
-    vnodes->moves = mem_alloc_zero(count, sizeof(struct move));
+    vnodes->partitions = mem_alloc_zero(count, sizeof(struct vnode));
+    vnodes->handoffs = mem_alloc_zero(count, sizeof(struct handoff_state));
     for (uint32_t i = 0; i < count; i++) {
-        partition_init(&vnodes->partitions[i]);
+        vnode_init(&vnodes->partitions[i]);
     }
     segments_init(&vnodes->segments);
 }
@@ -26,10 +26,10 @@ void vnodes_init(struct vnodes *vnodes, struct commit *commit)
 void vnodes_release(struct vnodes *vnodes)
 {
     for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
-        partition_release(&vnodes->partitions[i]);
+        vnode_release(&vnodes->partitions[i]);
     }
     mem_free(vnodes->partitions);
-    mem_free(vnodes->moves);
+    mem_free(vnodes->handoffs);
     segments_release(&vnodes->segments);
 }
 
@@ -40,8 +40,8 @@ enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, str
     if (partition >= vnodes->env->options.partitions_count) {
         return ERR_MALFORMED;
     }
-    struct clock *clock = &vnodes->partitions[partition].clock;
-    enum err err = clock_decode(clock, &in, CLOCK_INTERVALS_MAX);
+    struct dotset *clock = &vnodes->partitions[partition].clock;
+    enum err err = dotset_decode(clock, &in, CLOCK_INTERVALS_MAX);
     if (MUTANT(recovered_vector_too_high) && err == OK && clock->count > 0) {
         clock->intervals[clock->count - 1].last += 2;
     }
@@ -63,13 +63,13 @@ enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct 
         uint64_t size = reader_varint(&in);
         struct bytes name = reader_bytes(&in, (size_t)size);
         if (in.failed || partition >= vnodes->env->options.partitions_count || dot.counter == 0 ||
-            dot.counter > CLOCK_COUNTER_MAX) {
+            dot.counter > DOT_COUNTER_MAX) {
             return ERR_MALFORMED;
         }
-        if (segment <= vnodes->moves[partition].log_floor && !MUTANT(dropped_log_returns)) {
+        if (segment <= vnodes->handoffs[partition].log_floor && !MUTANT(dropped_log_returns)) {
             continue; /* What it says was dropped since. */
         }
-        (void)clock_add(&vnodes->partitions[partition].clock, dot);
+        (void)dotset_add(&vnodes->partitions[partition].clock, dot);
         if (!MUTANT(no_log_after_restart)) {
             dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot, segment,
                           name);
@@ -90,7 +90,7 @@ void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
     env_set_actor(env, actor);
     hlc_observe(env, hlc);
     for (uint32_t i = 0; i < env->options.partitions_count && MUTANT(dot_counter_restarts); i++) {
-        struct clock *clock = &vnodes->partitions[i].clock;
+        struct dotset *clock = &vnodes->partitions[i].clock;
         uint32_t kept = 0;
         for (uint32_t j = 0; j < clock->count; j++) {
             if (clock->intervals[j].actor != actor) {
@@ -109,39 +109,39 @@ void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct
 }
 
 /* Without dots whose segments are not synced. Return true when it has none of these. */
-static bool synced_clock(struct vnodes *vnodes, struct partition *partition, struct clock *synced)
+static bool synced_clock(struct vnodes *vnodes, struct vnode *partition, struct dotset *synced)
 {
     size_t at = dotlog_unsynced(&partition->log, vnodes->commit->durable + 1);
     struct dotlog_entry entry;
     bool all = at == partition->log.entries.size || MUTANT(checkpoint_unsynced);
 
-    clock_init(synced);
-    clock_copy(synced, &partition->clock);
+    dotset_init(synced);
+    dotset_copy(synced, &partition->clock);
     while (!all && dotlog_next(&partition->log, &at, &entry)) {
-        clock_remove(synced, entry.dot);
+        dotset_remove(synced, entry.dot);
     }
     return all;
 }
 
 void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
 {
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
     struct buf value;
-    struct clock synced;
+    struct dotset synced;
     char name[32];
 
     struct arena *arena = &vnodes->env->step;
     buf_init(&value, SIZE_MAX);
     bool all = synced_clock(vnodes, partition, &synced);
-    clock_encode(&synced, &value);
-    clock_release(&synced);
+    dotset_encode(&synced, &value);
+    dotset_release(&synced);
     struct bytes copy = arena_copy_bytes(arena, buf_bytes(&value));
     buf_release(&value);
     name[0] = 'c'; /* "c" and the partition's number, see quorum_recover_clock. */
     be16_set((uint8_t *)name + 1, index);
     commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
     partition->checkpoint_due = !all;
-    partition->checkpoint_exchange = vnodes->round;
+    partition->checkpoint_round = vnodes->round;
     vnodes->checkpointed = vnodes->commit->sequence;
 }
 
@@ -156,39 +156,39 @@ void vnodes_delete_segments(struct vnodes *vnodes, size_t steps)
     }
 }
 
-bool vnode_adopt_key(struct vnodes *vnodes, uint16_t index, const struct clock *theirs,
-                     struct bytes key, struct object *object)
+bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct dotset *theirs,
+                           struct bytes key, struct object *object)
 {
     struct env *env = vnodes->env;
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
     uint32_t *places = ARENA_ARRAY(&env->step, uint32_t, object->versions_count);
-    uint32_t count = partition_adopt(partition, object, env->options.actor, theirs, places);
+    uint32_t count = vnode_claim_orphans(partition, object, env->options.actor, theirs, places);
 
     for (uint32_t i = 0; i < count; i++) {
         const struct version *version = &object->versions[places[i]];
         hlc_observe(env, version->timestamp);
         vnode_log(vnodes, index, version->dot, key);
         if (version->kind == VERSION_TOMBSTONE) {
-            partition_note_tombstone(partition, key, true);
+            vnode_note_tombstone(partition, key, true);
         }
         env->stats.orphan_writes_resolved++;
     }
     if (count > 0) {
-        object_tidy(object, &partition->clock);
+        object_prune_residual(object, &partition->clock);
     }
     return count > 0;
 }
 
 void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned generation)
 {
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
 
     if (vnodes->env->replicas[index].self < 0 ||
         (partition->sync != NULL && !MUTANT(actor_gc_during_transfer)) ||
-        generation <= clock_closed(&partition->clock)) {
+        generation <= dotset_closed(&partition->clock)) {
         return; /* It learns it from those whose states it joins. */
     }
-    clock_close(&partition->clock, generation);
+    dotset_close(&partition->clock, generation);
     partition->clock_version++;
     partition->tombstones_due = true;
     vnode_checkpoint(vnodes, index); /* In the batch that says whose epoch it is. */
@@ -200,7 +200,7 @@ unsigned vnodes_actors_max(const struct vnodes *vnodes)
     unsigned most = 0;
 
     for (uint32_t p = 0; p < vnodes->env->options.partitions_count; p++) {
-        const struct clock *clock = &vnodes->partitions[p].clock;
+        const struct dotset *clock = &vnodes->partitions[p].clock;
         unsigned actors = 0;
         for (uint32_t i = 0; i < clock->count && clock->count > most; i++) {
             uint64_t actor = clock->intervals[i].actor;
@@ -216,33 +216,33 @@ unsigned vnodes_closed_generation(const struct vnodes *vnodes)
     unsigned closed = 0;
 
     for (uint32_t p = 0; p < vnodes->env->options.partitions_count; p++) {
-        closed = MAX(closed, clock_closed(&vnodes->partitions[p].clock));
+        closed = MAX(closed, dotset_closed(&vnodes->partitions[p].clock));
     }
     return closed;
 }
 
 bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key)
 {
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
 
-    if (!clock_add(&partition->clock, dot)) {
+    if (!dotset_add(&partition->clock, dot)) {
         return false;
     }
-    partition_mark_changed(partition);
+    vnode_mark_changed(partition);
     vnode_log(vnodes, index, dot, key);
     return true;
 }
 
 void vnode_reset(struct vnodes *vnodes, uint16_t index)
 {
-    struct partition *partition = &vnodes->partitions[index];
+    struct vnode *partition = &vnodes->partitions[index];
 
-    clock_release(&partition->clock);
+    dotset_release(&partition->clock);
     dotlog_clear(&partition->log, &vnodes->segments);
-    for (unsigned i = 0; i < PARTITION_OWNERS_MAX; i++) {
-        partition_unsee(partition, i);
+    for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
+        vnode_discard_report(partition, i);
     }
-    partition_mark_changed(partition);
+    vnode_mark_changed(partition);
     vnode_checkpoint(vnodes, index);
 }
 

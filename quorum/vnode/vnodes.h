@@ -17,13 +17,13 @@ struct vnodes {
     struct env *env;
     struct commit *commit;
 
-    struct partition *partitions;    /* By partition. */
-    struct move *moves;              /* By partition: handoff_state.h. */
+    struct vnode *partitions;        /* By partition. */
+    struct handoff_state *handoffs;  /* By partition: handoff_state.h. */
     struct segments segments;        /* The dot log segments on the disk. */
     uint64_t checkpointed;           /* The sequence of the last checkpoint. */
     uint32_t round;                  /* The number of anti-entropy rounds since the start. */
     uint32_t range_tombstones_count; /* In all partitions. */
-    uint32_t lost_data_count;        /* The vnodes whose sync reason is SYNC_AMNESIAC. */
+    uint32_t lost_data_count;        /* The vnodes whose sync reason is SYNC_DATA_LOSS. */
     struct vnode_observer observers[VNODE_OBSERVERS_MAX];
     unsigned observers_count;
 };
@@ -51,8 +51,8 @@ void vnodes_delete_segments(struct vnodes *vnodes, size_t steps);
  * `theirs` (NULL: nobody else's) has. The vnode is READY, or `theirs` is that of the last owner
  * that an amnesiac has to join. Return true when there was such a version; the caller saves the
  * object, unless it only tells what is stored. */
-bool vnode_adopt_key(struct vnodes *vnodes, uint16_t index, const struct clock *theirs,
-                     struct bytes key, struct object *object);
+bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct dotset *theirs,
+                           struct bytes key, struct object *object);
 /* Log a dot that was just applied. */
 void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key);
 /* Write the dot set into the open batch, without the dots whose log entries are not durable yet. */

@@ -10,7 +10,7 @@
 bool version_hides(const struct version *version, uint64_t stamp)
 {
     bool sibling = version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) != 0;
-    bool counts = version->kind == VERSION_COUNTER || version->kind == VERSION_SPAN;
+    bool counts = version->kind == VERSION_COUNTER || version->kind == VERSION_COUNTER_TTL;
 
     return !sibling && !counts && version->timestamp >= stamp;
 }
@@ -34,12 +34,12 @@ void watermark_on_change(struct vnodes *vnodes, struct bytes key, const struct o
     uint64_t top = object_top_timestamp(before);
 
     if (top > object_top_timestamp(now)) {
-        struct partition *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
-        partition->floor = MAX(partition->floor, top);
+        struct vnode *partition = &vnodes->partitions[partition_of_key(vnodes->env, key)];
+        partition->watermark = MAX(partition->watermark, top);
     }
 }
 
 void watermark_raise(struct vnodes *vnodes, uint16_t partition)
 {
-    vnodes->partitions[partition].floor = vnodes->env->hlc;
+    vnodes->partitions[partition].watermark = vnodes->env->hlc;
 }

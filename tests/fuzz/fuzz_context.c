@@ -202,7 +202,7 @@ static uint32_t dots_of(struct bytes input, struct seen_dot *dots)
         dot.counter = actor_step > 0 ? 0 : dot.counter;
         dot.actor += actor_step;
         uint64_t counter_step = (step & 0x20) == 0 ? 1 + (step & 0x0fU) : UINT64_MAX / 3;
-        if (counter_step > CLOCK_COUNTER_MAX - dot.counter) {
+        if (counter_step > DOT_COUNTER_MAX - dot.counter) {
             break;
         }
         dot.counter += counter_step;

@@ -35,7 +35,7 @@ bool fuzz_is_ours(const struct object *object)
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->timestamp > FUZZ_TIMESTAMP_MAX || version->dot.counter == 0 ||
-            version->expiry_ms < 0 || version->kind > VERSION_SPAN ||
+            version->expiry_ms < 0 || version->kind > VERSION_COUNTER_TTL ||
             version->flags > VERSION_CAUSAL) {
             return false;
         }

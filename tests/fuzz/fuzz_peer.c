@@ -146,7 +146,7 @@ static void hear(struct scene *scene)
                timestamp_limit(1750000001000 + (int64_t)(scene->node.now_ns / 1000000)));
         if (frame.type == WIRE_HELLO) {
             hear_hello(scene, &frame);
-        } else if (frame.type >= MESSAGE_ASK && frame.type < MESSAGE_END) {
+        } else if (frame.type >= MESSAGE_READ && frame.type < MESSAGE_END) {
             struct message message;
             ASSERT(wire_get_message(&frame, &arena, &message) == OK);
             if (frame.request != 0) {

@@ -63,9 +63,9 @@ static void check_object_again(const struct object *object, struct arena *arena)
 static void check_operations(const struct object *object, struct arena *arena)
 {
     struct object copy = object_clone(object, arena);
-    struct clock clock;
+    struct dotset clock;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     (void)object_top(object);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         ASSERT(object_find(object, object->versions[i].dot) == &object->versions[i]);
@@ -78,12 +78,12 @@ static void check_operations(const struct object *object, struct arena *arena)
     for (uint32_t i = 0; i < object->versions_count; i += 2) {
         object_drop(&copy, object->versions[i].dot, arena);
         ASSERT(object_find(&copy, object->versions[i].dot) == NULL);
-        (void)clock_add(&clock, object->versions[i].dot);
+        (void)dotset_add(&clock, object->versions[i].dot);
     }
     check_object_again(&copy, arena);
-    object_tidy(&copy, &clock);
+    object_prune_residual(&copy, &clock);
     check_object_again(&copy, arena);
-    clock_release(&clock);
+    dotset_release(&clock);
 }
 
 static void check_damaged(struct bytes record, struct arena *arena)
@@ -176,38 +176,38 @@ static void check_any_key(uint8_t *data, size_t size)
 static void check_clock(struct bytes bytes)
 {
     struct reader in = reader_of(bytes);
-    struct clock clock, joined;
+    struct dotset clock, joined;
     struct buf again;
 
-    clock_init(&clock);
-    clock_init(&joined);
+    dotset_init(&clock);
+    dotset_init(&joined);
     buf_init(&again, SIZE_MAX);
     struct fuzz_memory memory = fuzz_memory_begin();
-    enum err err = clock_decode(&clock, &in, INTERVALS_MAX);
+    enum err err = dotset_decode(&clock, &in, INTERVALS_MAX);
     ASSERT(fuzz_memory_taken(&memory) <= MEMORY_FACTOR * bytes.size + MEMORY_SLACK);
     fuzz_mark(err == OK ? MARK_CLOCK : MARK_CLOCK_REFUSED);
     ASSERT(err == OK || clock.count == 0);
     if (err == OK) {
         ASSERT(clock.count <= INTERVALS_MAX);
-        clock_encode(&clock, &again);
+        dotset_encode(&clock, &again);
         ASSERT(bytes_equal(buf_bytes(&again),
                            (struct bytes){bytes.data, bytes.size - reader_left(&in)}));
         for (uint32_t i = clock.count; i > 0; i--) { /* From behind: all are moved. */
-            const struct clock_interval *interval = &clock.intervals[i - 1];
-            clock_add_interval(&joined, *interval);
-            ASSERT(clock_has(&clock, (struct dot){interval->actor, interval->first}));
-            ASSERT(clock_has(&clock, (struct dot){interval->actor, interval->last}));
-            ASSERT(clock_last(&clock, interval->actor) >= interval->last);
+            const struct dotset_interval *interval = &clock.intervals[i - 1];
+            dotset_add_interval(&joined, *interval);
+            ASSERT(dotset_has(&clock, (struct dot){interval->actor, interval->first}));
+            ASSERT(dotset_has(&clock, (struct dot){interval->actor, interval->last}));
+            ASSERT(dotset_last(&clock, interval->actor) >= interval->last);
         }
-        ASSERT(clock_equal(&clock, &joined));
-        ASSERT(clock_digest(&clock) == clock_digest(&joined));
-        clock_join(&joined, &clock);
-        ASSERT(clock_equal(&clock, &joined));
-        ASSERT(clock_covers(&clock, &joined));
-        ASSERT(clock_missing_count(&clock, &joined) == 0);
+        ASSERT(dotset_equal(&clock, &joined));
+        ASSERT(dotset_digest(&clock) == dotset_digest(&joined));
+        dotset_join(&joined, &clock);
+        ASSERT(dotset_equal(&clock, &joined));
+        ASSERT(dotset_covers(&clock, &joined));
+        ASSERT(dotset_missing_count(&clock, &joined) == 0);
     }
-    clock_release(&clock);
-    clock_release(&joined);
+    dotset_release(&clock);
+    dotset_release(&joined);
     buf_release(&again);
 }
 

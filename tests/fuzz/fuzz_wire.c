@@ -212,8 +212,8 @@ static void check_keys(const struct message *message)
     for (uint32_t i = 0; i < keys_count; i++) {
         check_key(keys[i].key);
     }
-    for (uint32_t i = 0; message->type == MESSAGE_STATE && i < message->pull_response.logged_count;
-         i++) {
+    for (uint32_t i = 0;
+         message->type == MESSAGE_PULL_RESPONSE && i < message->pull_response.logged_count; i++) {
         check_key(message->pull_response.logged[i].key);
     }
 }
@@ -312,7 +312,7 @@ static void check_message(const struct frame *frame)
     check_tokens(frame->body);
     enum err err = read_message(frame, &arena, &message);
     ASSERT(err == OK || err == ERR_MALFORMED || err == ERR_UNSUPPORTED);
-    bool known = frame->type >= MESSAGE_ASK && frame->type < MESSAGE_END;
+    bool known = frame->type >= MESSAGE_READ && frame->type < MESSAGE_END;
     ASSERT((err == ERR_UNSUPPORTED) == !known);
     fuzz_mark(err == OK ? MARK_MESSAGE : MARK_MALFORMED);
     if (err == OK) {

@@ -30,8 +30,8 @@ static inline void first(struct configuration *made, unsigned members_count, uin
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         struct configured_partition *partition = &made->partitions[p];
         partition->epoch = 1;
-        partition->new.count = (uint8_t)place_owners_count(&place);
-        memcpy(partition->new.members, place_owners(&place, p),
+        partition->new.count = (uint8_t)place_replicas_count(&place);
+        memcpy(partition->new.members, place_replicas(&place, p),
                partition->new.count * sizeof(uint16_t));
     }
     place_release(&place);

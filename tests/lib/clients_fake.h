@@ -254,7 +254,7 @@ static inline void fake_do(struct fake *fake, const struct op *op, uint64_t toke
         old = fake_copy((struct bytes){value->value, value->value_size});
         result.value = old;
     }
-    if (key_is_clear(op->key) && !fails) {
+    if (key_is_range_tombstone(op->key) && !fails) {
         fake_clear(fake, op->key);
     } else if (!fails && op->kind != OP_GET && op->kind != OP_CAUSAL_GET &&
                op->kind != OP_EXPLAIN) {
@@ -534,7 +534,7 @@ static inline void fake_members(struct fake *fake)
     for (uint32_t p = 0; p < 64; p++) {
         struct configured_set *owners = &fake->agreed.partitions[p].new;
         owners->count = 3;
-        memcpy(owners->members, place_owners(&fake->place, p), 3 * sizeof(owners->members[0]));
+        memcpy(owners->members, place_replicas(&fake->place, p), 3 * sizeof(owners->members[0]));
     }
     fake->view = (struct view){
         .agreed = &fake->agreed,

@@ -14,17 +14,17 @@
 
 /* The state that survives a crash. */
 struct durable {
-    struct clock clock;
+    struct dotset clock;
     struct dotlog log;
     struct bytes records[KEYS];
 };
 
 struct replica {
-    struct partition partition;
+    struct vnode partition;
     struct segments segments;
     struct bytes records[KEYS]; /* Empty if the key is not stored. */
     struct durable durable;
-    struct clock reported[NODES]; /* The last durable version vector that each node reported. */
+    struct dotset reported[NODES]; /* The last durable version vector that each node reported. */
     bool reported_valid[NODES];
     uint64_t epoch;
     bool used;
@@ -89,21 +89,21 @@ static inline void log_dot(struct replay *replay, struct replica *replica, struc
 static inline void replica_init(struct replica *replica)
 {
     *replica = (struct replica){.used = true};
-    partition_init(&replica->partition);
+    vnode_init(&replica->partition);
     segments_init(&replica->segments);
-    clock_init(&replica->durable.clock);
+    dotset_init(&replica->durable.clock);
     dotlog_init(&replica->durable.log);
 }
 
 static inline void replica_release(struct replica *replica)
 {
     if (replica->used) {
-        partition_release(&replica->partition);
+        vnode_release(&replica->partition);
         segments_release(&replica->segments);
-        clock_release(&replica->durable.clock);
+        dotset_release(&replica->durable.clock);
         dotlog_release(&replica->durable.log);
         for (unsigned i = 0; i < NODES; i++) {
-            clock_release(&replica->reported[i]);
+            dotset_release(&replica->reported[i]);
         }
         *replica = (struct replica){0};
     }
@@ -113,7 +113,7 @@ static inline void replica_sync(struct replica *replica)
 {
     struct durable *durable = &replica->durable;
 
-    clock_copy(&durable->clock, &replica->partition.clock);
+    dotset_copy(&durable->clock, &replica->partition.clock);
     memcpy(durable->records, replica->records, sizeof(durable->records));
     buf_clear(&durable->log.entries);
     buf_put_bytes(&durable->log.entries, buf_bytes(&replica->partition.log.entries));
@@ -124,11 +124,11 @@ static inline void replica_crash(struct replay *replay, struct replica *replica)
 {
     struct dotlog_entry entry;
 
-    partition_release(&replica->partition);
+    vnode_release(&replica->partition);
     segments_release(&replica->segments);
-    partition_init(&replica->partition);
+    vnode_init(&replica->partition);
     segments_init(&replica->segments);
-    clock_copy(&replica->partition.clock, &replica->durable.clock);
+    dotset_copy(&replica->partition.clock, &replica->durable.clock);
     memcpy(replica->records, replica->durable.records, sizeof(replica->records));
     for (size_t at = 0; dotlog_next(&replica->durable.log, &at, &entry);) {
         log_dot(replay, replica, entry.dot, entry.key);
@@ -147,7 +147,7 @@ static inline void follow_expiry(struct replay *replay, const struct replica *re
         for (uint32_t j = 0; j < object->versions_count; j++) {
             struct version *held = &object->versions[j];
             if (dot_equal(held->dot, versions[i].dot) && held->kind != versions[i].kind &&
-                !clock_has(&replica->partition.clock, held->dot)) {
+                !dotset_has(&replica->partition.clock, held->dot)) {
                 *held = versions[i];
             }
         }
@@ -166,14 +166,15 @@ static inline void apply(struct replay *replay, struct replica *replica, const j
                                         member(line, "hlc"), member(line, "plain"));
 
     version_set_origin(&version, json_object_get(line, "origin"));
-    if (version.payload_absent && !object_recall(&object, &replica->partition.clock, &version)) {
+    if (version.payload_absent &&
+        !object_fill_payload(&object, &replica->partition.clock, &version)) {
         return;
     }
     follow_expiry(replay, replica, &object, &version, 1);
-    if (partition_apply(&replica->partition, &object, &version, replaced->dots, replaced->count,
-                        &replay->arena) ||
-        partition_repair(&replica->partition, &object, NULL, 0, replaced->dots, replaced->count,
-                         &replay->arena)) { /* As a replica does for a known dot. */
+    if (vnode_apply(&replica->partition, &object, &version, replaced->dots, replaced->count,
+                    &replay->arena) ||
+        vnode_repair(&replica->partition, &object, NULL, 0, replaced->dots, replaced->count,
+                     &replay->arena)) { /* As a replica does for a known dot. */
         save(replay, replica, key, &object);
     }
     log_dot(replay, replica, version.dot, key_name(key));
@@ -183,7 +184,7 @@ static inline void apply(struct replay *replay, struct replica *replica, const j
 static inline bool act_write(struct replay *replay, struct replica *replica, const json_t *line)
 {
     uint64_t actor = actor_of(node_of(member(line, "node")), replica->epoch);
-    struct dot dot = partition_next_dot(&replica->partition, actor);
+    struct dot dot = vnode_next_dot(&replica->partition, actor);
     const json_t *context = member(line, "context");
     struct dots replaced;
 
@@ -211,12 +212,12 @@ static inline bool act_increment(struct replay *replay, struct replica *replica,
                                   .actor = actor};
     struct version version = version_of(dot_of(member(line, "dot")), member(line, "value"),
                                         member(line, "hlc"), member(line, "plain"));
-    struct counted counted;
+    struct counter_update counted;
     struct dots own;
 
     dots_of(member(line, "context"), &own);
     bool same = object_increment(&object, &increment, &replay->arena, &counted) == NUMBER_OK &&
-                dot_equal(partition_next_dot(&replica->partition, actor), version.dot) &&
+                dot_equal(vnode_next_dot(&replica->partition, actor), version.dot) &&
                 counted.own_count == own.count && bytes_equal(counted.sum, version.payload) &&
                 (counted.timestamp == 0 || counted.timestamp == version.timestamp);
     apply(replay, replica, line, &own);
@@ -233,14 +234,14 @@ static inline void act_repair(struct replay *replay, struct replica *replica, co
 
     dots_of(member(line, "obsolete"), &obsolete);
     follow_expiry(replay, replica, &object, versions, count);
-    (void)partition_repair(&replica->partition, &object, versions, count, obsolete.dots,
-                           obsolete.count, &replay->arena);
-    object_tidy(&object, &replica->partition.clock);
+    (void)vnode_repair(&replica->partition, &object, versions, count, obsolete.dots, obsolete.count,
+                       &replay->arena);
+    object_prune_residual(&object, &replica->partition.clock);
     save(replay, replica, key, &object);
 }
 
 static inline void join_key(struct replay *replay, struct replica *replica, unsigned key,
-                            const struct clock *theirs, const json_t *versions,
+                            const struct dotset *theirs, const json_t *versions,
                             const json_t *residual)
 {
     struct object object = load(replay, replica, key);
@@ -250,8 +251,8 @@ static inline void join_key(struct replay *replay, struct replica *replica, unsi
 
     dots_of(residual, &gone);
     follow_expiry(replay, replica, &object, held, count);
-    partition_join_key(&replica->partition, &object, theirs, held, count, gone.dots, gone.count,
-                       &replay->arena);
+    vnode_join_key(&replica->partition, &object, theirs, held, count, gone.dots, gone.count,
+                   &replay->arena);
     save(replay, replica, key, &object);
 }
 
@@ -260,7 +261,7 @@ static inline void act_join(struct replay *replay, struct replica *replica, cons
     const json_t *answer = member(line, "answer"), *log = member(answer, "log");
     const json_t *keys = member(answer, "keys");
     bool listed[KEYS] = {false};
-    struct clock theirs;
+    struct dotset theirs;
 
     clock_of(member(answer, "clock"), &theirs);
     for (size_t i = 0; i < json_array_size(keys); i++) {
@@ -278,11 +279,11 @@ static inline void act_join(struct replay *replay, struct replica *replica, cons
     for (size_t i = 0; i < json_array_size(log); i++) {
         const json_t *item = json_array_get(log, i);
         struct dot dot = dot_of(json_array_get(item, 0));
-        (void)clock_add(&replica->partition.clock, dot);
+        (void)dotset_add(&replica->partition.clock, dot);
         log_dot(replay, replica, dot, key_name(key_of(json_array_get(item, 1))));
     }
-    partition_join_clock(&replica->partition, &theirs);
-    clock_release(&theirs);
+    vnode_join_clock(&replica->partition, &theirs);
+    dotset_release(&theirs);
 }
 
 static inline void act_collect(struct replay *replay, struct replica *replica, const json_t *line)
@@ -293,19 +294,19 @@ static inline void act_collect(struct replay *replay, struct replica *replica, c
     for (unsigned i = 0; i < count; i++) {
         unsigned node = node_of(json_array_get(owners, i));
         self = replica == &replay->replicas[node] ? i : self;
-        partition_unsee(&replica->partition, i);
+        vnode_discard_report(&replica->partition, i);
         if (replica->reported_valid[node]) {
-            partition_seen(&replica->partition, i, &replica->reported[node]);
+            vnode_set_report(&replica->partition, i, &replica->reported[node]);
         }
     }
     ASSERT(self < count);
-    (void)partition_collect_log(&replica->partition, &replica->segments, count, self, SIZE_MAX);
-    if (!partition_may_forget(&replica->partition, count, self)) {
+    (void)vnode_collect_log(&replica->partition, &replica->segments, count, self, SIZE_MAX);
+    if (!vnode_may_collect_tombstones(&replica->partition, count, self)) {
         return;
     }
     for (unsigned key = 0; key < KEYS; key++) {
         struct object object = load(replay, replica, key);
-        if (partition_forget(&replica->partition, &object, count, self)) {
+        if (vnode_collect_tombstones(&replica->partition, &object, count, self)) {
             save(replay, replica, key, &object);
         }
     }
@@ -328,7 +329,7 @@ static inline void act_seen(struct replica *replica, const json_t *line)
 {
     unsigned of = node_of(member(line, "of"));
 
-    clock_release(&replica->reported[of]);
+    dotset_release(&replica->reported[of]);
     clock_of(member(line, "told"), &replica->reported[of]);
     replica->reported_valid[of] = true;
 }

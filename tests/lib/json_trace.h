@@ -70,11 +70,11 @@ static inline void dots_of(const json_t *list, struct dots *out)
     }
 }
 
-static inline void clock_of(const json_t *list, struct clock *clock)
+static inline void clock_of(const json_t *list, struct dotset *clock)
 {
-    clock_init(clock);
+    dotset_init(clock);
     for (size_t i = 0; i < json_array_size(list); i++) {
-        (void)clock_add(clock, dot_of(json_array_get(list, i)));
+        (void)dotset_add(clock, dot_of(json_array_get(list, i)));
     }
 }
 
@@ -104,7 +104,7 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
 static inline void version_set_origin(struct version *version, const json_t *origin)
 {
     if (json_is_array(origin)) {
-        version->flags |= VERSION_TOUCHED;
+        version->flags |= VERSION_TTL_UPDATE;
         version->origin = dot_of(json_array_get(origin, 0));
         version->touches = (uint64_t)json_integer_value(json_array_get(origin, 1));
     }

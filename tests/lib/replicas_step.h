@@ -7,7 +7,7 @@
 /* Set the replicas of `partition` as one step of the node, and return the step's effects. The
  * effects are valid until the node's next step. */
 static inline void replicas_step(struct node *core, struct now now, uint16_t partition,
-                                 const struct owners *owners, struct effects *effects)
+                                 const struct replica_sets *owners, struct effects *effects)
 {
     core->now = now;
     arena_reset(&core->step);

@@ -380,7 +380,7 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     for (unsigned i = 0; i < ARRAY_COUNT(DAMAGES); i++) {
         if (line_is(line, DAMAGES[i].command, 3)) {
             bool flush = bytes_equal(line->words[2], BYTES_LITERAL("*"));
-            struct bytes key = flush ? key_encode_clear(&world->step, KEY_DATABASE_ALL, 0)
+            struct bytes key = flush ? key_encode_range_tombstone(&world->step, KEY_DATABASE_ALL, 0)
                                      : key_encode(&world->step, 0, line->words[2]);
             print_line(world, "the record of %s on the disk of %s is %s", format_key(world, key),
                        it->name, DAMAGES[i].words);
@@ -517,11 +517,11 @@ static size_t read_set(struct world *world, const struct line *line, size_t at, 
 }
 
 /* Make all other nodes fallbacks. */
-static void add_fallbacks(const struct world *world, struct owners *owners)
+static void add_fallbacks(const struct world *world, struct replica_sets *owners)
 {
     for (uint16_t i = 0; i < world->nodes_count; i++) {
-        if (owner_set_index(&owners->old, i) < 0 && owner_set_index(&owners->new, i) < 0 &&
-            owners->fallbacks_count < OWNERS_FALLBACKS_MAX) {
+        if (replica_set_index(&owners->old, i) < 0 && replica_set_index(&owners->new, i) < 0 &&
+            owners->fallbacks_count < REPLICAS_FALLBACKS_MAX) {
             owners->fallbacks[owners->fallbacks_count++] = i;
         }
     }
@@ -530,25 +530,25 @@ static void add_fallbacks(const struct world *world, struct owners *owners)
 /* Run the `owners` command, which sets the replicas of partition 0. */
 static bool do_replicas(struct world *world, const struct line *line)
 {
-    struct owners owners = {.epoch = MAX(world->owners.epoch, (uint64_t)1) + 1};
+    struct replica_sets owners = {.epoch = MAX(world->owners.epoch, (uint64_t)1) + 1};
     struct options *options = world->options;
-    size_t at = read_set(world, line, 1, owners.new.members, OWNERS_SET_MAX, &owners.new.count);
+    size_t at = read_set(world, line, 1, owners.new.members, REPLICA_SET_MAX, &owners.new.count);
 
     if (at < line->count && bytes_equal(line->words[at], BYTES_LITERAL("+"))) {
         owners.old = owners.new;
-        at = read_set(world, line, at + 1, owners.new.members, OWNERS_SET_MAX, &owners.new.count);
-        owner_set_shape(&owners.old, options->n, options->r, options->w);
+        at = read_set(world, line, at + 1, owners.new.members, REPLICA_SET_MAX, &owners.new.count);
+        replica_set_init_quorums(&owners.old, options->n, options->r, options->w);
     }
     if (at < line->count && bytes_equal(line->words[at], BYTES_LITERAL("-"))) {
-        at = read_set(world, line, at + 1, owners.leaving, OWNERS_LEAVING_MAX,
+        at = read_set(world, line, at + 1, owners.leaving, REPLICAS_LEAVING_MAX,
                       &owners.leaving_count);
     }
     if (at < line->count || owners.new.count == 0) {
         return false;
     }
-    owner_set_shape(&owners.new, options->n, options->r, options->w);
+    replica_set_init_quorums(&owners.new, options->n, options->r, options->w);
     add_fallbacks(world, &owners);
-    if (!owners_are_sound(&owners, world->nodes_count)) {
+    if (!replica_sets_are_valid(&owners, world->nodes_count)) {
         return false;
     }
     print_line(world, "epoch %u: %s", (unsigned)owners.epoch,
@@ -565,13 +565,13 @@ static bool do_replicas(struct world *world, const struct line *line)
 /* Run `lost NODE`: mark a replica as removed on all running nodes. */
 static bool do_lost(struct world *world, const struct line *line)
 {
-    struct owners *owners = &world->owners;
+    struct replica_sets *owners = &world->owners;
     unsigned node;
 
     if (line->count != 2 || !node_of(world, line->words[1], &node)) {
         return false;
     }
-    int place = owner_set_index(owners_knowing(owners), (uint16_t)node);
+    int place = replica_set_index(replica_sets_authoritative(owners), (uint16_t)node);
     if (place < 0) {
         return false;
     }

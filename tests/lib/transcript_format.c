@@ -21,7 +21,7 @@ const char *format_key(struct world *world, struct bytes key)
     if (key_decode(key, &parts) != OK) {
         return "?";
     }
-    if (parts.tag == KEY_TAG_CLEAR) {
+    if (parts.tag == KEY_TAG_RANGE_TOMBSTONE) {
         return "all keys";
     }
     struct bytes user = strip_padding(parts.user);
@@ -42,9 +42,9 @@ void format_version(struct world *world, struct buf *out, const struct version *
     if (version->kind == VERSION_TOMBSTONE) {
         buf_printf(out, (version->flags & VERSION_IMPLIED) != 0 ? " an implied tombstone"
                                                                 : " a tombstone");
-    } else if (version->kind == VERSION_SPAN) {
+    } else if (version->kind == VERSION_COUNTER_TTL) {
         buf_printf(out, " a span");
-    } else if (version->kind == VERSION_CLEAR) {
+    } else if (version->kind == VERSION_RANGE_TOMBSTONE) {
         buf_printf(out, " a clear");
     } else if (version->payload_absent) {
         buf_printf(out, " of %llu bytes", (unsigned long long)version->payload_size);
@@ -52,7 +52,7 @@ void format_version(struct world *world, struct buf *out, const struct version *
         buf_printf(out, " %s %.*s", version->kind == VERSION_COUNTER ? "counts" : "=",
                    (int)version->payload.size, (char *)version->payload.data);
     }
-    if (version->flags & VERSION_TOUCHED) {
+    if (version->flags & VERSION_TTL_UPDATE) {
         buf_printf(out, ", touched, from");
         format_dots(world, out, &version->origin, 1);
     }
@@ -73,10 +73,10 @@ static void format_versions(struct world *world, struct buf *out, const struct v
     }
 }
 
-void format_clock(struct world *world, struct buf *out, const struct clock *clock)
+void format_clock(struct world *world, struct buf *out, const struct dotset *clock)
 {
     for (uint32_t i = 0; i < clock->count; i++) {
-        const struct clock_interval *interval = &clock->intervals[i];
+        const struct dotset_interval *interval = &clock->intervals[i];
         if (interval->actor == 0) {
             buf_printf(out, " all before generation %llu", (unsigned long long)interval->last);
             continue;
@@ -162,11 +162,11 @@ static const char *format_op(enum op_kind kind)
         [OP_CAUSAL_GET] = "causal get",
         [OP_CAUSAL_SET] = "causal set",
         [OP_CAUSAL_DEL] = "causal del",
-        [OP_TOUCH] = "touch",
+        [OP_EXPIRE] = "touch",
         [OP_INCREMENT] = "increment",
-        [OP_REAP] = "reap",
+        [OP_DELETE_EXPIRED] = "reap",
         [OP_EXPLAIN] = "explain",
-        [OP_SETTLE] = "settle",
+        [OP_RESOLVE_ORPHANS] = "settle",
     };
 
     return text[kind];
@@ -181,7 +181,7 @@ static const char *format_outcome(enum outcome outcome)
         [OUTCOME_BUSY] = "busy",
         [OUTCOME_UNREADABLE] = "unreadable",
         [OUTCOME_TOO_MANY_SIBLINGS] = "too many siblings",
-        [OUTCOME_NO_ROOM] = "no room",
+        [OUTCOME_DISK_FULL] = "no room",
         [OUTCOME_SIBLINGS] = "siblings",
         [OUTCOME_NOT_INTEGER] = "not an integer",
         [OUTCOME_OVERFLOW] = "overflow",
@@ -195,11 +195,11 @@ static const char *format_outcome(enum outcome outcome)
 static const char *format_refusal(enum refuse_reason reason)
 {
     switch (reason) {
-    case REFUSE_NOT_OWNER:
+    case REFUSE_NOT_REPLICA:
         return "I am no owner of it";
     case REFUSE_UNREADABLE:
         return "I cannot read my copy";
-    case REFUSE_NO_ROOM:
+    case REFUSE_DISK_FULL:
         return "my disk is nearly full";
     case REFUSE_BUSY:
         return "I am busy";
@@ -219,10 +219,10 @@ static const char *format_refusal(enum refuse_reason reason)
 static void format_scan(struct world *world, struct buf *out, const struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_LIST:
+    case MESSAGE_SCAN:
         buf_printf(out, "which keys do you hold?");
         return;
-    case MESSAGE_LISTED:
+    case MESSAGE_SCAN_PAGE:
         if (message->scan_page.reason != 0) {
             buf_printf(out, "%s",
                        message->scan_page.reason == REFUSE_EPOCH
@@ -246,7 +246,7 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
                                                 : "what are your contents of p%u?",
                    message->partition);
         return;
-    case MESSAGE_SCRUBBED:
+    case MESSAGE_SCRUB_RESPONSE:
         buf_printf(out, message->scrub_response.reason != 0     ? "not now"
                         : message->scrub_response.clock != NULL ? "yes, nobody else does"
                                                                 : "hashes of my contents");
@@ -267,12 +267,12 @@ static void format_blob(struct buf *out, const struct message *message)
     case MESSAGE_BLOB_OFFER:
         buf_printf(out, "I have a large value: fetch it");
         return;
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         buf_printf(out, message->blob_offer_response.reason == 0
                             ? "all of the large value is durable here"
                             : "I do not take the large value");
         return;
-    case MESSAGE_BLOB_ASK:
+    case MESSAGE_BLOB_REQUEST:
         buf_printf(out, "send me piece %llu", (unsigned long long)message->blob_request.index);
         return;
     default:
@@ -283,15 +283,15 @@ static void format_blob(struct buf *out, const struct message *message)
 /* Format the messages of partition transfer and store epochs. */
 static void format_transfer(struct world *world, struct buf *out, const struct message *message)
 {
-    if (message->type == MESSAGE_EPOCHS) {
+    if (message->type == MESSAGE_STORE_EPOCHS) {
         buf_printf(out, "store epochs:");
         for (size_t i = 0; i + 6 <= message->store_epochs.entries.size; i += 6) {
             buf_printf(out, " n%u=%u", be16_at(message->store_epochs.entries.data + i) + 1U,
                        be32_at(message->store_epochs.entries.data + i + 2));
         }
-    } else if (message->type == MESSAGE_SYNC_ASK && message->chunk_request.drained) {
+    } else if (message->type == MESSAGE_CHUNK_REQUEST && message->chunk_request.drained) {
         buf_printf(out, "all that you had is durable here");
-    } else if (message->type == MESSAGE_SYNC_ASK) {
+    } else if (message->type == MESSAGE_CHUNK_REQUEST) {
         buf_printf(out, "full sync: what do you hold%s%s?",
                    message->chunk_request.after.size > 0 ? " behind " : "",
                    message->chunk_request.after.size > 0
@@ -307,20 +307,20 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
 static void format_message(struct world *world, struct buf *out, const struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_ASK:
+    case MESSAGE_READ:
         buf_printf(out, "what do you hold of %s%s? I hold", format_key(world, message->key),
                    message->read.want_payloads ? "" : " (no values)");
         format_dots(world, out, message->read.dots, message->read.dots_count);
         buf_printf(out, message->read.dots_count == 0 ? " nothing" : "");
         return;
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         format_read_response(world, out, message);
         return;
     case MESSAGE_HINT:
         buf_printf(out, "keep for %s:", world->nodes[message->hint.target].name);
         format_versions(world, out, message->hint.versions, message->hint.versions_count);
         return;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         buf_printf(out, "write %s:", format_key(world, message->key));
         format_versions(world, out, message->write.versions, message->write.versions_count);
         if (message->write.replaced_count > 0) {
@@ -338,17 +338,17 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_REFUSE:
         buf_printf(out, "%s", format_refusal(message->refusal.reason));
         return;
-    case MESSAGE_CLOCKS:
+    case MESSAGE_REPORT:
         buf_printf(out, "durable here:");
         for (uint32_t i = 0; i < message->report.clocks_count; i++) {
             format_clock(world, out, &message->report.clocks[i].clock);
         }
         return;
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         buf_printf(out, "what do I lack? I have");
         format_clock(world, out, &message->pull.clock->clock);
         return;
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         format_state(world, out, message);
         return;
     case MESSAGE_FORWARD:
@@ -362,21 +362,21 @@ static void format_message(struct world *world, struct buf *out, const struct me
                        (char *)message->result.value.data);
         }
         return;
-    case MESSAGE_STAMP:
+    case MESSAGE_TIMESTAMP:
         buf_printf(out, "what does your clock say?");
         return;
-    case MESSAGE_STAMPED:
+    case MESSAGE_TIMESTAMP_RESPONSE:
         buf_printf(out, message->timestamp_response.reason == 0 ? "this" : "it may have forgotten");
         return;
-    case MESSAGE_EPOCHS:
-    case MESSAGE_SYNC_ASK:
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_STORE_EPOCHS:
+    case MESSAGE_CHUNK_REQUEST:
+    case MESSAGE_CHUNK:
         format_transfer(world, out, message);
         return;
-    case MESSAGE_BLOB_ASK:
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_REQUEST:
+    case MESSAGE_BLOB_CHUNK:
     case MESSAGE_BLOB_OFFER:
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         format_blob(out, message);
         return;
     default:
@@ -420,7 +420,7 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
         if (plain != NULL) {
             buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
-                   (message.type != MESSAGE_CLOCKS ||
+                   (message.type != MESSAGE_REPORT ||
                     (world->show_clocks && message.report.clocks_count > 0))) {
             format_message(world, &text, &message);
         }

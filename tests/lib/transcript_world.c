@@ -192,7 +192,7 @@ void world_deliver(struct world *world, unsigned index, struct event *event)
     after_step(world, index, event->type == EVENT_BATCH_END, &effects);
 }
 
-void world_set_replicas(struct world *world, unsigned index, const struct owners *owners)
+void world_set_replicas(struct world *world, unsigned index, const struct replica_sets *owners)
 {
     struct world_node *node = &world->nodes[index];
     struct now now = {world->now_ns,

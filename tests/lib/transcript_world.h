@@ -100,10 +100,10 @@ struct world {
         struct bytes token;
     } saved[WORLD_SAVED_MAX];
     unsigned saved_count;
-    struct owners owners; /* The last `owners` command; epoch 0 if there was none. */
-    struct bytes context; /* The last context in a reply. */
-    struct arena memory;  /* Lives as long as the world. */
-    struct arena step;    /* Reset after each transcript line. */
+    struct replica_sets owners; /* The last `owners` command; epoch 0 if there was none. */
+    struct bytes context;       /* The last context in a reply. */
+    struct arena memory;        /* Lives as long as the world. */
+    struct arena step;          /* Reset after each transcript line. */
     struct buf *out;
     struct load *load; /* The running load, or NULL. */
 };
@@ -124,7 +124,7 @@ void world_pause(struct world *world, unsigned node, uint64_t until_ns);
 /* Set the times of `event`, pass it to a running node, and execute the effects. */
 void world_deliver(struct world *world, unsigned node, struct event *event);
 /* Give a running node the replica set of partition 0. */
-void world_set_replicas(struct world *world, unsigned node, const struct owners *owners);
+void world_set_replicas(struct world *world, unsigned node, const struct replica_sets *owners);
 /* Run all events up to virtual time `at_ns`. */
 void world_run(struct world *world, uint64_t at_ns);
 /* Run the next event or timer. */
@@ -224,7 +224,7 @@ void format_dots(struct world *world, struct buf *out, const struct dot *dots, u
 void format_version(struct world *world, struct buf *out, const struct version *version);
 
 /* Append a version vector, as in " n1:1-3 n2:1". */
-void format_clock(struct world *world, struct buf *out, const struct clock *clock);
+void format_clock(struct world *world, struct buf *out, const struct dotset *clock);
 
 /* -- transcript_print.c */
 /* Print one timestamped line unless world->quiet is set. Printing resets world->step. */

@@ -59,7 +59,7 @@ static inline struct dot *some_dots(struct maker *maker, uint32_t *count)
 static inline struct bytes some_ref(struct maker *maker)
 {
     struct blob_ref ref = {.size = 1 + (number(maker) >> 33),
-                           .piece_size = 1 + (uint32_t)prng_below(&maker->prng, BLOB_PIECE_MAX)};
+                           .chunk_size = 1 + (uint32_t)prng_below(&maker->prng, BLOB_CHUNK_MAX)};
     uint8_t *data = arena_alloc(maker->arena, BLOB_REF_SIZE);
 
     be64_set(ref.id, number(maker));
@@ -90,7 +90,7 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
             versions[i].payload = some_ref(maker);
             versions[i].payload_size = BLOB_REF_SIZE;
         }
-        if (versions[i].flags & VERSION_TOUCHED) {
+        if (versions[i].flags & VERSION_TTL_UPDATE) {
             versions[i].origin = some_dot(maker);
             versions[i].touches = prng_next(&maker->prng) | 1;
         }
@@ -108,20 +108,20 @@ static inline struct seen_dot *some_context(struct maker *maker, uint32_t *count
     return context;
 }
 
-static inline struct clock some_clock(struct maker *maker)
+static inline struct dotset some_clock(struct maker *maker)
 {
-    struct clock clock, copy;
+    struct dotset clock, copy;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     for (uint32_t i = some(maker) * 5; i > 0; i--) {
         uint64_t first = 1 + prng_below(&maker->prng, 100);
-        clock_add_interval(&clock, (struct clock_interval){1 + some(maker), first,
-                                                           first + prng_below(&maker->prng, 9)});
+        dotset_add_interval(&clock, (struct dotset_interval){1 + some(maker), first,
+                                                             first + prng_below(&maker->prng, 9)});
     }
     copy = clock;
     copy.intervals =
         arena_copy(maker->arena, clock.intervals, clock.count * sizeof(clock.intervals[0]));
-    clock_release(&clock);
+    dotset_release(&clock);
     return copy;
 }
 
@@ -133,8 +133,8 @@ static inline struct op some_op(struct maker *maker)
         .sloppy = prng_chance(&maker->prng, 2),
         .keep_expiry = prng_chance(&maker->prng, 2),
         .want_old = prng_chance(&maker->prng, 2),
-        .r = (uint8_t)prng_below(&maker->prng, OWNERS_SET_MAX + 1),
-        .w = (uint8_t)prng_below(&maker->prng, OWNERS_SET_MAX + 1),
+        .r = (uint8_t)prng_below(&maker->prng, REPLICA_SET_MAX + 1),
+        .w = (uint8_t)prng_below(&maker->prng, REPLICA_SET_MAX + 1),
         .timeout_ms = (uint32_t)prng_below(&maker->prng, 60001),
         .expiry_ms = (int64_t)number(maker) - 1000,
         .value = some_bytes(maker, prng_below(&maker->prng, 300)),
@@ -169,13 +169,14 @@ static inline struct op_result some_result(struct maker *maker)
     result.value = result.large ? some_ref(maker) : result.value;
     result.siblings = some_versions(maker, result.siblings_count, false);
     result.context = some_context(maker, &result.context_count);
-    struct owner_view *owners = ARENA_ARRAY(maker->arena, struct owner_view, result.owners_count);
+    struct replica_view *owners =
+        ARENA_ARRAY(maker->arena, struct replica_view, result.owners_count);
     for (uint32_t i = 0; i < result.owners_count; i++) {
-        owners[i] = (struct owner_view){.member = (uint16_t)number(maker),
-                                        .live = prng_chance(&maker->prng, 2),
-                                        .answered = prng_chance(&maker->prng, 2),
-                                        .unreadable = prng_chance(&maker->prng, 2),
-                                        .versions_count = some(maker)};
+        owners[i] = (struct replica_view){.member = (uint16_t)number(maker),
+                                          .live = prng_chance(&maker->prng, 2),
+                                          .answered = prng_chance(&maker->prng, 2),
+                                          .unreadable = prng_chance(&maker->prng, 2),
+                                          .versions_count = some(maker)};
         owners[i].versions = some_versions(maker, owners[i].versions_count, true);
     }
     result.owners = owners;
@@ -231,14 +232,14 @@ static inline struct message_listed *some_listed(struct maker *maker, uint32_t *
 static inline void fill_body(struct maker *maker, struct message *message)
 {
     switch (message->type) {
-    case MESSAGE_ASK:
+    case MESSAGE_READ:
         message->key = some_key(maker);
         message->read.dots = some_dots(maker, &message->read.dots_count);
         message->read.want_payloads = prng_chance(&maker->prng, 2);
         message->read.want_clock = prng_chance(&maker->prng, 2);
         message->read.wall_ms = number(maker);
         return;
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         message->read_response.statuses = some_bytes(maker, some(maker));
         message->read_response.versions_count = some(maker);
         message->read_response.versions =
@@ -248,7 +249,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->read_response.may_lack = prng_chance(&maker->prng, 2);
         message->read_response.wall_ms = number(maker);
         return;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         message->key = some_key(maker);
         message->write.replaced = some_dots(maker, &message->write.replaced_count);
         message->write.versions_count = 1;
@@ -270,16 +271,16 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_REFUSE:
         message->refusal.reason = (enum refuse_reason)some(maker);
         return;
-    case MESSAGE_CLOCKS:
+    case MESSAGE_REPORT:
         message->report.clocks_count = some(maker);
         message->report.clocks = some_clocks(maker, message->report.clocks_count);
         message->report.syncing = some_bytes(maker, 2 * some(maker));
         message->report.digests = some_bytes(maker, 10 * some(maker));
         return;
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         message->pull.clock = some_clocks(maker, 1);
         return;
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         message->pull_response.may_lack = prng_chance(&maker->prng, 2);
         message->pull_response.clock = some_clocks(maker, 1);
         message->pull_response.logged = some_logged(maker, &message->pull_response.logged_count);
@@ -297,14 +298,14 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->key = some_key(maker);
         message->result = some_result(maker);
         return;
-    case MESSAGE_LIST:
+    case MESSAGE_SCAN:
         message->scan.after = some_key(maker);
         message->scan.position = number(maker);
         message->scan.position_end = number(maker);
         message->scan.count_max = (uint32_t)prng_below(&maker->prng, 1 << 24);
         message->scan.database = (uint8_t)prng_below(&maker->prng, 16);
         return;
-    case MESSAGE_LISTED:
+    case MESSAGE_SCAN_PAGE:
         message->scan_page.last = some_key(maker);
         message->scan_page.reason = (enum refuse_reason)some(maker);
         message->scan_page.position_end = number(maker);
@@ -313,20 +314,20 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_COUNT:
         message->count.partitions = some_bytes(maker, 2 * some(maker));
         return;
-    case MESSAGE_COUNTED:
+    case MESSAGE_COUNT_RESPONSE:
         message->count_response.reason = (enum refuse_reason)some(maker);
         message->count_response.counts = some_bytes(maker, 16 * some(maker));
         return;
-    case MESSAGE_EPOCHS:
+    case MESSAGE_STORE_EPOCHS:
         message->store_epochs.entries = some_bytes(maker, 6 * some(maker));
         return;
-    case MESSAGE_SYNC_ASK:
+    case MESSAGE_CHUNK_REQUEST:
         message->chunk_request.after = some_key(maker);
         message->chunk_request.drained = prng_chance(&maker->prng, 2);
         message->chunk_request.rebuilding = prng_chance(&maker->prng, 2);
         message->chunk_request.store_epoch = (uint32_t)number(maker);
         return;
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         message->chunk.last = some_key(maker);
         message->chunk.clock = some_clocks(maker, 1);
         message->chunk.keys = some_keys(maker, &message->chunk.keys_count);
@@ -345,19 +346,19 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->scrub.no_majority = prng_chance(&maker->prng, 2);
         message->scrub.wall_ms = number(maker);
         return;
-    case MESSAGE_SCRUBBED:
+    case MESSAGE_SCRUB_RESPONSE:
         message->scrub_response.reason = (enum refuse_reason)some(maker);
         message->scrub_response.clock = prng_chance(&maker->prng, 2) ? some_clocks(maker, 1) : NULL;
         message->scrub_response.digest = number(maker);
         message->scrub_response.wall_ms = number(maker);
         message->scrub_response.checksums = some_bytes(maker, 16 * some(maker));
         return;
-    case MESSAGE_BLOB_ASK:
+    case MESSAGE_BLOB_REQUEST:
         message->blob_request.reason = (enum refuse_reason)some(maker);
         message->blob_request.index = number(maker);
         message->blob_request.ref = some_ref(maker);
         return;
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_CHUNK:
         message->blob_chunk.index = number(maker);
         message->blob_chunk.ref = some_ref(maker);
         message->blob_chunk.stored = some_bytes(maker, prng_below(&maker->prng, 300));
@@ -365,13 +366,13 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_BLOB_OFFER:
         message->blob_offer.ref = some_ref(maker);
         return;
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         message->blob_offer_response.reason = (enum refuse_reason)some(maker);
         message->blob_offer_response.ref = some_ref(maker);
         return;
-    case MESSAGE_STAMP:
+    case MESSAGE_TIMESTAMP:
         return;
-    case MESSAGE_STAMPED:
+    case MESSAGE_TIMESTAMP_RESPONSE:
         message->timestamp_response.reason = (enum refuse_reason)some(maker);
         message->timestamp_response.newest_epoch = number(maker);
         return;

@@ -71,11 +71,11 @@ static bool parse_shape(const char *text, struct shape *shape)
 {
     char rest;
     bool good = sscanf(text, "%u,%u,%u%c", &shape->n, &shape->r, &shape->w, &rest) == 3;
-    good = good && shape->n >= 1 && shape->n <= OWNERS_SET_MAX && shape->r >= 1 &&
+    good = good && shape->n >= 1 && shape->n <= REPLICA_SET_MAX && shape->r >= 1 &&
            shape->r <= shape->n && shape->w >= 1 && shape->w <= shape->n;
     if (!good) {
         (void)fprintf(stderr, "invalid --shape '%s': expected n,r,w with n 1..%d, r and w 1..n\n",
-                      text, OWNERS_SET_MAX);
+                      text, REPLICA_SET_MAX);
     }
     return good;
 }

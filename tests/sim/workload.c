@@ -119,16 +119,16 @@ static const uint64_t LATE_NS = 10ULL * 1000 * 1000 * 1000;
  * catching up. */
 static bool are_in_step(const struct sim *sim, struct bytes stored)
 {
-    const struct clock *first = NULL;
+    const struct dotset *first = NULL;
     bool same = true;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes && same; i++) {
         const struct quorum *quorum = node_is_up(sim, i) ? node_quorum(sim->nodes[i].core) : NULL;
         uint16_t partition = (uint16_t)invariants_partition(sim, stored);
         bool whole = quorum != NULL && quorum_sync_reason(quorum, partition) == SYNC_NONE;
-        const struct clock *clock = whole ? quorum_clock(quorum, partition) : NULL;
+        const struct dotset *clock = whole ? quorum_clock(quorum, partition) : NULL;
         first = first == NULL ? clock : first;
-        same = clock != NULL && clock_equal(clock, first);
+        same = clock != NULL && dotset_equal(clock, first);
     }
     return same;
 }

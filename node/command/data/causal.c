@@ -173,11 +173,11 @@ static void reply_version(struct reply *reply, const struct version *version, in
     reply_bulk_text(reply, "timestamp");
     reply_integer(reply, (int64_t)(version->timestamp >> CONTEXT_HYBRID_SHIFT));
     reply_bulk_text(reply, "kind");
-    reply_bulk_text(reply, expired                              ? "expired"
-                           : version->kind == VERSION_TOMBSTONE ? "tombstone"
-                           : version->kind == VERSION_COUNTER   ? "counter"
-                           : version->kind == VERSION_SPAN      ? "span"
-                                                                : "string");
+    reply_bulk_text(reply, expired                                ? "expired"
+                           : version->kind == VERSION_TOMBSTONE   ? "tombstone"
+                           : version->kind == VERSION_COUNTER     ? "counter"
+                           : version->kind == VERSION_COUNTER_TTL ? "span"
+                                                                  : "string");
     reply_bulk_text(reply, "causal");
     reply_bool(reply, (version->flags & VERSION_CAUSAL) != 0);
     reply_bulk_text(reply, "bytes");
@@ -188,7 +188,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
 }
 
 static void reply_replica(struct reply *reply, const struct view *view,
-                          const struct owner_view *replica, int64_t wall_ms)
+                          const struct replica_view *replica, int64_t wall_ms)
 {
     bool known = replica->member < view->members_count;
 

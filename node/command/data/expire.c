@@ -62,7 +62,7 @@ static bool time_parse(struct invocation *in, int64_t *out)
 
 enum run run_expire(struct invocation *in)
 {
-    struct op op = operation_for_request(in, OP_TOUCH);
+    struct op op = operation_for_request(in, OP_EXPIRE);
 
     if (!condition_parse(in, &op.touch) || !time_parse(in, &op.expiry_ms)) {
         return RUN_REPLIED;
@@ -75,7 +75,7 @@ enum run run_expire(struct invocation *in)
 
 enum run run_persist(struct invocation *in)
 {
-    struct op op = operation_for_request(in, OP_TOUCH);
+    struct op op = operation_for_request(in, OP_EXPIRE);
 
     op.touch = TOUCH_PERSIST;
     in->call->on_op = outcome_on_removed;
@@ -171,7 +171,7 @@ static void on_getex(struct call *call, uint32_t part, const struct op_result *r
 
 enum run run_getex(struct invocation *in)
 {
-    struct op op = operation_for_request(in, in->argc == 2 ? OP_GET : OP_TOUCH);
+    struct op op = operation_for_request(in, in->argc == 2 ? OP_GET : OP_EXPIRE);
     enum expiry_unit unit = EXPIRY_NONE;
     struct bytes number = {NULL, 0};
 
@@ -189,7 +189,7 @@ enum run run_getex(struct invocation *in)
     }
     if (unit != EXPIRY_NONE) {
         enum expiry_error error = expiry_read(in->clients, unit, number, &op.expiry_ms);
-        op.kind = error == EXPIRY_OK ? OP_TOUCH : OP_GET;
+        op.kind = error == EXPIRY_OK ? OP_EXPIRE : OP_GET;
         in->call->variant = (uint8_t)error;
         op.touch |= op.expiry_ms <= in->clients->now.wall_ms ? TOUCH_ENDS : 0;
     }

@@ -54,7 +54,7 @@ enum run run_flush(struct invocation *in)
         if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
             routing_was_local(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
-            fanout->parts[count++].key = key_encode_clear(&fanout->arena, database, slot);
+            fanout->parts[count++].key = key_encode_range_tombstone(&fanout->arena, database, slot);
         }
     }
     /* Use at least majority quorums, whatever the database's options are, so that the flush covers

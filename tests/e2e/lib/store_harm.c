@@ -68,27 +68,27 @@ static enum err age_clock(struct storage *storage, uint16_t partition, unsigned 
 {
     uint8_t name[3] = {'c'};
     struct bytes key = {name, sizeof(name)};
-    struct clock clock;
+    struct dotset clock;
     struct buf value;
 
     be16_set(name + 1, partition);
     buf_init(&value, BYTES_MAX);
-    clock_init(&clock);
+    dotset_init(&clock);
     enum err err = storage_get(storage, STORAGE_META, key, STORAGE_TIER_ALL, &value);
     if (err == OK) {
         struct reader in = reader_of(buf_bytes(&value));
-        err = clock_decode(&clock, &in, INTERVALS_MAX);
+        err = dotset_decode(&clock, &in, INTERVALS_MAX);
     }
     for (uint64_t i = 0; i < actors; i++) {
         uint64_t drawn = (i + 1) * 0x9e3779b97f4a7c15U >> 32; /* Of generation 0. */
-        (void)clock_add_interval(
-            &clock, (struct clock_interval){(GONE_FIRST + i) << 44 | drawn, 1, 1 + drawn % 100000});
+        (void)dotset_add_interval(&clock, (struct dotset_interval){(GONE_FIRST + i) << 44 | drawn,
+                                                                   1, 1 + drawn % 100000});
     }
     buf_clear(&value);
-    clock_encode(&clock, &value);
+    dotset_encode(&clock, &value);
     storage_put(storage, STORAGE_META, key, buf_bytes(&value));
     buf_release(&value);
-    clock_release(&clock);
+    dotset_release(&clock);
     return err == ERR_NOT_FOUND ? OK : err;
 }
 

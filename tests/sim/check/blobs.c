@@ -19,7 +19,7 @@ enum {
 
 static uint32_t chunks_of(const struct blob_ref *ref)
 {
-    return (uint32_t)((ref->size - 1) / ref->piece_size) + 1;
+    return (uint32_t)((ref->size - 1) / ref->chunk_size) + 1;
 }
 
 /* Return the index of the first chunk that `node` lacks, or the chunk count if it has all. */

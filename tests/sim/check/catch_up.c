@@ -27,7 +27,7 @@ static bool is_syncing(const struct sim *sim, unsigned node, uint16_t partition)
 {
     const struct quorum *quorum = quorum_at(sim, node);
     return quorum != NULL && partition < sim->swarm.partitions &&
-           sync_is_silent(quorum_sync_reason(quorum, partition));
+           sync_excludes_from_quorum(quorum_sync_reason(quorum, partition));
 }
 
 /* Return a counter that rises whenever a vnode of `node` begins or ends a catch-up. */
@@ -50,11 +50,11 @@ static uint64_t request_key(unsigned coordinator, unsigned node, uint64_t reques
 static void note(struct sim *sim, unsigned coordinator, unsigned node, const struct frame *frame)
 {
     struct asked asked = {.partition = frame->partition, .boots = sim->nodes[node].boots};
-    uint16_t query = frame->type == MESSAGE_ASK ? frame->flags : 0;
+    uint16_t query = frame->type == MESSAGE_READ ? frame->flags : 0;
     uint64_t id = request_key(coordinator, node, frame->request, query);
     const struct asked *before = map_get(&sim->invariants.asked, id);
     asked.ready = !is_syncing(sim, node, frame->partition);
-    if (asked.ready ? frame->type == MESSAGE_ASK
+    if (asked.ready ? frame->type == MESSAGE_READ
                     : before != NULL && before->ready && before->boots == asked.boots) {
         return;
     }
@@ -101,12 +101,12 @@ void catch_up_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes 
     }
     while (wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
         switch (frame.type) {
-        case MESSAGE_ASK:
-        case MESSAGE_DELTA:
+        case MESSAGE_READ:
+        case MESSAGE_WRITE:
         case MESSAGE_REPAIR:
             note(sim, from, to, &frame);
             break;
-        case MESSAGE_ANSWER:
+        case MESSAGE_READ_RESPONSE:
             check(sim, from, to, frame.request, frame.flags);
             break;
         case MESSAGE_ACKS:

@@ -25,7 +25,7 @@ enum {
 static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, char *detail,
                          size_t size)
 {
-    const struct clock *first = NULL;
+    const struct dotset *first = NULL;
     unsigned first_node = 0;
     *owners = 0;
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -43,9 +43,9 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
                            i + 1);
             return false;
         }
-        const struct clock *clock = quorum_clock(quorum, (uint16_t)partition);
-        const struct owners *now = quorum_owners(quorum, (uint16_t)partition);
-        if (clock == NULL || clock->count == 0 || owner_set_index(&now->new, (uint16_t)i) < 0) {
+        const struct dotset *clock = quorum_clock(quorum, (uint16_t)partition);
+        const struct replica_sets *now = quorum_owners(quorum, (uint16_t)partition);
+        if (clock == NULL || clock->count == 0 || replica_set_index(&now->new, (uint16_t)i) < 0) {
             continue; /* A former replica may keep its version vector. */
         }
         *owners |= 1U << i;
@@ -54,7 +54,7 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *owners, 
                      "the version vector of partition %u on n%u has unissued dots", partition,
                      i + 1);
         }
-        if (first != NULL && !clock_equal(first, clock)) {
+        if (first != NULL && !dotset_equal(first, clock)) {
             (void)snprintf(detail, size, "version vectors of partition %u differ on n%u and n%u",
                            partition, first_node + 1, i + 1);
             return false;
@@ -121,10 +121,10 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
             (void)snprintf(detail, size, "n%u holds a corrupt record", node + 1);
             return false;
         }
-        const struct clock *clock =
+        const struct dotset *clock =
             quorum_clock(node_quorum(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
-            if (!clock_has(clock, object.residual[j])) {
+            if (!dotset_has(clock, object.residual[j])) {
                 (void)snprintf(detail, size, "n%u has a residual dot of %.*s that never arrived",
                                node + 1, (int)MIN(key.size, (size_t)40),
                                (const char *)key.data + 8);
@@ -133,12 +133,12 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
         }
         for (uint32_t j = 0; j < object.versions_count; j++) {
             uint8_t kind = object.versions[j].kind;
-            if (!clock_has(clock, object.versions[j].dot)) {
+            if (!dotset_has(clock, object.versions[j].dot)) {
                 (void)snprintf(detail, size, "n%u has an orphaned write of %.*s", node + 1,
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
-            if (kind == VERSION_TOMBSTONE || kind == VERSION_CLEAR) {
+            if (kind == VERSION_TOMBSTONE || kind == VERSION_RANGE_TOMBSTONE) {
                 (void)snprintf(detail, size, "n%u still holds a tombstone of %.*s", node + 1,
                                (int)MIN(key.size, (size_t)40), (const char *)key.data + 8);
                 return false;

@@ -134,12 +134,12 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
     const struct sim_node *target = &sim->nodes[hint->target];
     const struct quorum *quorum = target->core == NULL ? NULL : node_quorum(target->core);
     if (quorum == NULL || target->durable == 0 ||
-        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_DAMAGED) {
+        quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_CORRUPT) {
         return; /* The target has exited or discarded its version vector since it acknowledged. */
     }
-    const struct clock *clock = quorum_clock(quorum, (uint16_t)hint->partition);
+    const struct dotset *clock = quorum_clock(quorum, (uint16_t)hint->partition);
     for (uint32_t i = 0; i < hint->dots_count; i++) {
-        if (!clock_has(clock, hint->dots[i]) && !is_carried(sim, hint, hint->dots[i])) {
+        if (!dotset_has(clock, hint->dots[i]) && !is_carried(sim, hint, hint->dots[i])) {
             sim_fail(sim, CHECK_HINT,
                      "n%u deletes a hint for n%u, which lacks the write (%" PRIx64 ", %" PRIu64 ")",
                      node + 1, hint->target + 1U, hint->dots[i].actor, hint->dots[i].counter);

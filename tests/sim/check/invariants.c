@@ -110,7 +110,7 @@ static void note_new(struct sim *sim, unsigned node, uint64_t key_hash,
     }
     /* TTL updates and increments keep the timestamp of an earlier write, so they are exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
-               (version->flags & VERSION_TOUCHED) == 0 && version->kind <= VERSION_STRING;
+               (version->flags & VERSION_TTL_UPDATE) == 0 && version->kind <= VERSION_STRING;
     if (own && mset == 0 && version->timestamp <= sim->nodes[node].applied_max &&
         !is_expired_counter(sim, key_hash, version)) {
         sim_fail(sim, CHECK_DOT,
@@ -141,10 +141,10 @@ static void note_issued(struct sim *sim, unsigned partition, struct dot dot)
     *last = MAX(*last, dot.counter);
 }
 
-bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const struct clock *clock)
+bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const struct dotset *clock)
 {
     for (uint32_t i = 0; i < clock->count; i++) {
-        const struct clock_interval *interval = &clock->intervals[i];
+        const struct dotset_interval *interval = &clock->intervals[i];
         if (interval->actor == 0) {
             continue; /* This interval stands for all collected actors. */
         }
@@ -325,7 +325,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
      * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
     bool closed = false;
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
-        closed = closed || clock_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
+        closed = closed || dotset_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
     }
     bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
                       !sim->swarm.faults[FAULT_CORRUPTION] &&

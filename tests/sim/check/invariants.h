@@ -58,7 +58,8 @@ void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_di
  * result. */
 const struct sim_dot *invariants_dot(const struct sim *sim, unsigned partition, struct dot dot);
 /* Return whether every dot in `clock` has been issued. */
-bool invariants_clock_is_true(const struct sim *sim, unsigned partition, const struct clock *clock);
+bool invariants_clock_is_true(const struct sim *sim, unsigned partition,
+                              const struct dotset *clock);
 
 /* Return the partition of a storage key. */
 unsigned invariants_partition(const struct sim *sim, struct bytes key);

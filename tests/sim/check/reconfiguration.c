@@ -47,9 +47,9 @@ static void begin(struct steps *steps)
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         struct configured_set *set = &now->partitions[p].new;
         now->partitions[p].epoch = 1;
-        set->count = (uint8_t)place_owners_count(&place);
+        set->count = (uint8_t)place_replicas_count(&place);
         for (unsigned i = 0; i < set->count; i++) {
-            set->members[i] = place_owners(&place, p)[i];
+            set->members[i] = place_replicas(&place, p)[i];
             steps->holds[p][set->members[i]] = true;
         }
     }

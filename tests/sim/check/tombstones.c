@@ -54,13 +54,13 @@ static bool is_below(uint64_t timestamp, struct dot dot, uint64_t than, struct d
 }
 
 /* Return the version vector of a running, recovered node, or NULL. */
-static const struct clock *clock_of(const struct sim *sim, unsigned node, unsigned partition)
+static const struct dotset *clock_of(const struct sim *sim, unsigned node, unsigned partition)
 {
     const struct sim_node *at = &sim->nodes[node];
     const struct quorum *quorum = at->core == NULL ? NULL : node_quorum(at->core);
     /* A node that lost data or is being rebuilt answers no request until it has caught up. */
     bool counts = quorum != NULL && at->durable > 0 && !at->damaged &&
-                  quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_DAMAGED;
+                  quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_CORRUPT;
     return counts ? quorum_clock(quorum, (uint16_t)partition) : NULL;
 }
 
@@ -74,9 +74,9 @@ static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
         return false;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        const struct clock *clock =
+        const struct dotset *clock =
             clone_is_duplicated(sim, i) ? NULL : clock_of(sim, i, partition);
-        if (clock != NULL && (dot->known >> i & 1) != 0 && clock_has(clock, dot->dot)) {
+        if (clock != NULL && (dot->known >> i & 1) != 0 && dotset_has(clock, dot->dot)) {
             return false;
         }
     }
@@ -89,12 +89,12 @@ static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
 static void note_known(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
                        const struct key_state *before, const struct version *tombstone)
 {
-    const struct clock *own = clock_of(sim, node, partition);
+    const struct dotset *own = clock_of(sim, node, partition);
     for (struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
          dot != NULL && sim->swarm.faults[FAULT_CLONE]; dot = dot->next_of_key) {
         if (is_below(dot->timestamp, dot->dot, tombstone->timestamp, tombstone->dot) &&
             !is_below(dot->timestamp, dot->dot, before->timestamp, before->dot)) {
-            bool has = own != NULL && clock_has(own, dot->dot);
+            bool has = own != NULL && dotset_has(own, dot->dot);
             dot->known = (dot->known & ~(1U << node)) | (uint32_t)has << node;
         }
     }
@@ -103,29 +103,30 @@ static void note_known(struct sim *sim, unsigned node, unsigned partition, uint6
 static void check_collection(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
                              const struct key_state *state, const struct object *object)
 {
-    const struct owners *owners =
+    const struct replica_sets *owners =
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
-        bool owns = owner_set_index(&owners->old, i) >= 0 || owner_set_index(&owners->new, i) >= 0;
+        bool owns =
+            replica_set_index(&owners->old, i) >= 0 || replica_set_index(&owners->new, i) >= 0;
         /* The report may have come from the other process. */
         owns = owns && !clone_is_duplicated(sim, i);
-        const struct clock *clock = owns ? clock_of(sim, i, partition) : NULL;
-        if (clock != NULL && !clock_has(clock, state->dot) &&
+        const struct dotset *clock = owns ? clock_of(sim, i, partition) : NULL;
+        if (clock != NULL && !dotset_has(clock, state->dot) &&
             quorum_owners(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
                 owners->epoch) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
                      node + 1, i + 1U);
         }
     }
-    const struct clock *own = clock_of(sim, node, partition);
+    const struct dotset *own = clock_of(sim, node, partition);
     for (const struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
          own != NULL && dot != NULL; dot = dot->next_of_key) {
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
-        const struct clock *issuer = clock_of(sim, dot->node, partition);
+        const struct dotset *issuer = clock_of(sim, dot->node, partition);
         if ((dot->flags & VERSION_CAUSAL) == 0 && same_boot && issuer != NULL &&
             !is_held_by_one_clone(sim, partition, dot) &&
             is_below(dot->timestamp, dot->dot, state->timestamp, state->dot) &&
-            clock_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
+            dotset_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u collects a tombstone newer than (%" PRIx64 ", %" PRIu64
                      "), which has not yet arrived from n%u",
@@ -200,12 +201,12 @@ static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint6
         sim->workload.value_msets[value] == 0) {
         return false;
     }
-    const struct owners *owners =
+    const struct replica_sets *owners =
         quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
-    const struct clock *own = clock_of(sim, node, partition);
+    const struct dotset *own = clock_of(sim, node, partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes && dot->node == node && own != NULL; i++) {
         const struct key_state *state = state_of(sim, i, key_hash);
-        if (owner_set_index(&owners->new, i) >= 0 && state->held && clock_has(own, state->dot) &&
+        if (replica_set_index(&owners->new, i) >= 0 && state->held && dotset_has(own, state->dot) &&
             is_below(version->timestamp, version->dot, state->timestamp, state->dot)) {
             return false;
         }
@@ -231,7 +232,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     /* A rebuild discards the version vector, so late writes are stored until the rebuild ends. */
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
     bool rebuilds =
-        reason == SYNC_DAMAGED || (reason == SYNC_AMNESIAC && sim->swarm.faults[FAULT_CORRUPTION]);
+        reason == SYNC_CORRUPT || (reason == SYNC_DATA_LOSS && sim->swarm.faults[FAULT_CORRUPTION]);
     if (rebuilds ||
         sim->swarm.flush_percent > 0) { /* FLUSHDB deletes keys without a dot per key. */
         state->shows = false;

@@ -25,7 +25,7 @@ bool data_loss_is_possible(const struct sim *sim)
     return damaged_max(sim) > 0;
 }
 
-static unsigned damaged_count(const struct sim *sim)
+static unsigned corrupt_count(const struct sim *sim)
 {
     unsigned count = sim->clone.made;
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -39,7 +39,7 @@ bool data_loss_is_tolerable(const struct sim *sim)
     const bool *faults = sim->swarm.faults;
     /* Reserve one replica for corruption. */
     unsigned corrupt = faults[FAULT_DATA_LOSS] && faults[FAULT_CORRUPTION];
-    return damaged_count(sim) + corrupt < damaged_max(sim);
+    return corrupt_count(sim) + corrupt < damaged_max(sim);
 }
 
 /* Return whether the peers are certain to detect a rollback to `copy`. Every peer must be up and

@@ -110,7 +110,8 @@ static void damage_record(struct sim *sim, bool silent)
     struct sim_node *node = &sim->nodes[sim->swarm.seed % sim->swarm.shape.nodes];
     struct bytes key;
     uint64_t random = prng_next(&sim->prng);
-    if (!memory_pick(node->storage, STORAGE_DATA, random, &key) || (silent && key_is_clear(key))) {
+    if (!memory_pick(node->storage, STORAGE_DATA, random, &key) ||
+        (silent && key_is_range_tombstone(key))) {
         return;
     }
     if (!silent && members_have_one_copy(sim, invariants_partition(sim, key))) {

@@ -247,11 +247,11 @@ enum { CHANGES_CONCURRENT = 3 }; /* This many changes may overlap with joins. */
 /* Return the shape with N and W raised by one, or with R raised if N is at its maximum. */
 static struct configured_replication other_shape(const struct shape *shape)
 {
-    bool more = shape->n < OWNERS_SET_MAX;
+    bool more = shape->n < REPLICA_SET_MAX;
 
-    return (struct configured_replication){(uint8_t)(shape->n + more),
-                                           (uint8_t)MIN(shape->r + !more, (unsigned)OWNERS_SET_MAX),
-                                           (uint8_t)(shape->w + more)};
+    return (struct configured_replication){
+        (uint8_t)(shape->n + more), (uint8_t)MIN(shape->r + !more, (unsigned)REPLICA_SET_MAX),
+        (uint8_t)(shape->w + more)};
 }
 
 static struct change_request next_change(const struct sim *sim)
@@ -299,7 +299,7 @@ static void change_step(struct sim *sim)
 }
 
 static bool is_set(const struct configuration *known, const struct configured_set *configured,
-                   const struct owner_set *counted)
+                   const struct replica_set *counted)
 {
     uint8_t r = 0, w = 0;
 
@@ -319,7 +319,7 @@ static void check_replica_sets(struct sim *sim, unsigned index)
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        const struct owners *owners = quorum_owners(core->quorum, (uint16_t)p);
+        const struct replica_sets *owners = quorum_owners(core->quorum, (uint16_t)p);
         if (partition->epoch == owners->epoch && !(is_set(known, &partition->old, &owners->old) &&
                                                    is_set(known, &partition->new, &owners->new))) {
             sim_fail(sim, CHECK_CONFIGURATION,

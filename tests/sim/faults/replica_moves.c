@@ -12,7 +12,7 @@ enum { CHOSEN_MAX = 8, HURRY_MS = 20, BEHIND_MS = 10, OTHER_SHAPE_ONE_IN = 8, CA
 
 /* The most recent replica sets of one partition, oldest first. */
 struct chosen {
-    struct owners list[CHOSEN_MAX];
+    struct replica_sets list[CHOSEN_MAX];
     unsigned count;
     uint32_t joined; /* Bit i: node i has caught up in the newest epoch. */
 };
@@ -25,7 +25,7 @@ struct replica_moves {
     struct chosen *partitions;
 };
 
-static struct owners *newest(const struct sim *sim, unsigned partition)
+static struct replica_sets *newest(const struct sim *sim, unsigned partition)
 {
     struct chosen *chosen = &sim->moves->partitions[partition];
     return &chosen->list[chosen->count - 1];
@@ -63,7 +63,7 @@ static const struct quorum *serving(const struct sim *sim, unsigned node)
 }
 
 /* Append a replica set with R and W, as in "n1 n2 n3 2/2". */
-static void put_set(struct buf *out, const struct owner_set *set)
+static void put_set(struct buf *out, const struct replica_set *set)
 {
     for (unsigned i = 0; i < set->count; i++) {
         buf_printf(out, "n%u ", set->members[i] + 1U);
@@ -72,7 +72,7 @@ static void put_set(struct buf *out, const struct owner_set *set)
 }
 
 /* Add a change of the replica set to the trace. */
-static void trace_change(struct sim *sim, unsigned partition, const struct owners *owners,
+static void trace_change(struct sim *sim, unsigned partition, const struct replica_sets *owners,
                          const char *what)
 {
     struct buf text;
@@ -90,18 +90,20 @@ static void trace_change(struct sim *sim, unsigned partition, const struct owner
 /* -- Choosing replica sets. */
 
 /* Make the other nodes fallbacks, up to the limit. */
-static void draw_fallbacks(struct owners *owners, unsigned nodes)
+static void draw_fallbacks(struct replica_sets *owners, unsigned nodes)
 {
     owners->fallbacks_count = 0;
-    for (uint16_t node = 0; node < nodes && owners->fallbacks_count < OWNERS_FALLBACKS_MAX;
+    for (uint16_t node = 0; node < nodes && owners->fallbacks_count < REPLICAS_FALLBACKS_MAX;
          node++) {
-        if (owner_set_index(&owners->old, node) < 0 && owner_set_index(&owners->new, node) < 0) {
+        if (replica_set_index(&owners->old, node) < 0 &&
+            replica_set_index(&owners->new, node) < 0) {
             owners->fallbacks[owners->fallbacks_count++] = node;
         }
     }
 }
 
-static struct owners *choose(struct sim *sim, unsigned partition, const struct owners *owners)
+static struct replica_sets *choose(struct sim *sim, unsigned partition,
+                                   const struct replica_sets *owners)
 {
     struct chosen *chosen = &sim->moves->partitions[partition];
     if (chosen->count == CHOSEN_MAX) {
@@ -110,19 +112,21 @@ static struct owners *choose(struct sim *sim, unsigned partition, const struct o
     }
     chosen->list[chosen->count++] = *owners;
     draw_fallbacks(newest(sim, partition), sim->swarm.shape.nodes);
-    ASSERT(owners_are_sound(newest(sim, partition), sim->swarm.shape.nodes));
+    ASSERT(replica_sets_are_valid(newest(sim, partition), sim->swarm.shape.nodes));
     return newest(sim, partition);
 }
 
 /* Mark as leaving every node that held the partition in `before` and is no longer a replica. */
-static void settle_leaving(struct owners *owners, const struct owners *before, unsigned nodes)
+static void settle_leaving(struct replica_sets *owners, const struct replica_sets *before,
+                           unsigned nodes)
 {
     uint8_t count = 0;
     for (uint16_t node = 0; node < nodes; node++) {
-        bool had = owner_set_index(&before->old, node) >= 0 ||
-                   owner_set_index(&before->new, node) >= 0 || owners_leaves(before, node);
-        bool has =
-            owner_set_index(&owners->old, node) >= 0 || owner_set_index(&owners->new, node) >= 0;
+        bool had = replica_set_index(&before->old, node) >= 0 ||
+                   replica_set_index(&before->new, node) >= 0 ||
+                   replica_sets_is_leaving(before, node);
+        bool has = replica_set_index(&owners->old, node) >= 0 ||
+                   replica_set_index(&owners->new, node) >= 0;
         if (had && !has) {
             owners->leaving[count++] = node;
         }
@@ -131,7 +135,7 @@ static void settle_leaving(struct owners *owners, const struct owners *before, u
 }
 
 /* Choose a random replica set in random order. */
-static void draw_set(struct sim *sim, struct owner_set *set)
+static void draw_set(struct sim *sim, struct replica_set *set)
 {
     struct prng *prng = &sim->moves->prng;
     const struct shape *shape = &sim->swarm.shape;
@@ -151,28 +155,28 @@ static void draw_set(struct sim *sim, struct owner_set *set)
         nodes[i] = nodes[at];
         nodes[at] = i;
     }
-    *set = (struct owner_set){.count = (uint8_t)count};
+    *set = (struct replica_set){.count = (uint8_t)count};
     memcpy(set->members, nodes, count * sizeof(nodes[0]));
     bool same = count == shape->n;
-    owner_set_shape(set, same ? count : count + 1, shape->r, shape->w);
+    replica_set_init_quorums(set, same ? count : count + 1, shape->r, shape->w);
 }
 
-static bool same_set(const struct owner_set *a, const struct owner_set *b)
+static bool same_set(const struct replica_set *a, const struct replica_set *b)
 {
     bool same = a->count == b->count && a->r == b->r && a->w == b->w;
     for (unsigned i = 0; i < a->count; i++) {
-        same = same && owner_set_index(b, a->members[i]) >= 0;
+        same = same && replica_set_index(b, a->members[i]) >= 0;
     }
     return same;
 }
 
 /* Return whether a node of `set` may still be deleting its old copy, and so cannot join a
  * quorum. */
-static bool still_drops(const struct sim *sim, unsigned partition, const struct owner_set *set)
+static bool still_drops(const struct sim *sim, unsigned partition, const struct replica_set *set)
 {
     for (unsigned i = 0; i < set->count; i++) {
         const struct quorum *quorum = serving(sim, set->members[i]);
-        if (owners_leaves(newest(sim, partition), set->members[i])) {
+        if (replica_sets_is_leaving(newest(sim, partition), set->members[i])) {
             return true; /* The cleanup may begin before the node learns of the new set. */
         }
         if (quorum != NULL && quorum_sync_reason(quorum, (uint16_t)partition) == SYNC_DROPPING) {
@@ -184,7 +188,7 @@ static bool still_drops(const struct sim *sim, unsigned partition, const struct 
 
 static void begin_move(struct sim *sim, unsigned partition)
 {
-    struct owners before = *newest(sim, partition), next = before;
+    struct replica_sets before = *newest(sim, partition), next = before;
     next.epoch = ++sim->moves->epoch;
     next.old = before.new;
     draw_set(sim, &next.new);
@@ -205,10 +209,10 @@ static void begin_move(struct sim *sim, unsigned partition)
 /* Finish a handoff with the new replicas, or with the old ones if `cancel` is set. */
 static void end_move(struct sim *sim, unsigned partition, bool cancel)
 {
-    struct owners before = *newest(sim, partition), next = before;
+    struct replica_sets before = *newest(sim, partition), next = before;
     next.epoch = ++sim->moves->epoch;
     next.new = cancel ? before.old : before.new;
-    next.old = (struct owner_set){0};
+    next.old = (struct replica_set){0};
     settle_leaving(&next, &before, sim->swarm.shape.nodes);
     (void)choose(sim, partition, &next);
     sim_mark(sim, cancel ? MARK_MOVE_CANCELLED : MARK_MOVE_ENDED);
@@ -218,7 +222,7 @@ static void end_move(struct sim *sim, unsigned partition, bool cancel)
 /* Return whether every new replica has reported that it has caught up. */
 static bool have_joined(struct sim *sim, unsigned partition)
 {
-    const struct owners *owners = newest(sim, partition);
+    const struct replica_sets *owners = newest(sim, partition);
     uint32_t *joined = &sim->moves->partitions[partition].joined;
     bool all = true;
     for (unsigned i = 0; i < owners->new.count; i++) {
@@ -235,7 +239,7 @@ static bool have_joined(struct sim *sim, unsigned partition)
 
 static void release_leavers(struct sim *sim, unsigned partition)
 {
-    struct owners next = *newest(sim, partition);
+    struct replica_sets next = *newest(sim, partition);
     uint8_t kept = 0;
     for (unsigned i = 0; i < next.leaving_count; i++) {
         const struct quorum *quorum = serving(sim, next.leaving[i]);
@@ -256,7 +260,7 @@ static void release_leavers(struct sim *sim, unsigned partition)
 
 static void advance(struct sim *sim, unsigned partition)
 {
-    const struct owners *owners = newest(sim, partition);
+    const struct replica_sets *owners = newest(sim, partition);
     struct prng *prng = &sim->moves->prng;
     release_leavers(sim, partition);
     if (owners->old.count == 0) {
@@ -273,13 +277,13 @@ static void advance(struct sim *sim, unsigned partition)
 /* -- Delivering replica sets. */
 
 static void deliver_set(struct sim *sim, unsigned node, unsigned partition,
-                        const struct owners *owners)
+                        const struct replica_sets *owners)
 {
     const struct quorum *quorum = serving(sim, node);
     if (quorum == NULL) {
         return;
     }
-    const struct owners *known = quorum_owners(quorum, (uint16_t)partition);
+    const struct replica_sets *known = quorum_owners(quorum, (uint16_t)partition);
     if (known->epoch < owners->epoch ||
         (known->epoch == owners->epoch && known->leaving_count > owners->leaving_count)) {
         trace_line(&sim->trace, sim->now_ns, "n%u learns of epoch %u of partition %u", node + 1,
@@ -340,11 +344,12 @@ void replica_moves_begin(struct sim *sim)
     sim->moves->event.run = moves_run;
     sim->moves->fetch.run = fetch_run;
     for (unsigned p = 0; p < sim->swarm.partitions; p++) {
-        const uint16_t *owners = place_owners(sim->invariants.place, p);
-        struct owners first = {.epoch = 1};
-        first.new.count = (uint8_t)place_owners_count(sim->invariants.place);
+        const uint16_t *owners = place_replicas(sim->invariants.place, p);
+        struct replica_sets first = {.epoch = 1};
+        first.new.count = (uint8_t)place_replicas_count(sim->invariants.place);
         memcpy(first.new.members, owners, first.new.count * sizeof(owners[0]));
-        owner_set_shape(&first.new, sim->swarm.shape.n, sim->swarm.shape.r, sim->swarm.shape.w);
+        replica_set_init_quorums(&first.new, sim->swarm.shape.n, sim->swarm.shape.r,
+                                 sim->swarm.shape.w);
         (void)choose(sim, p, &first);
     }
     if (replica_moves_enabled(sim)) {
@@ -361,10 +366,11 @@ unsigned replica_moves_count(const struct sim *sim, unsigned partition)
 bool replica_moves_settled(const struct sim *sim, char *detail, size_t size)
 {
     for (unsigned p = 0; p < sim->swarm.partitions && replica_moves_enabled(sim); p++) {
-        const struct owners *owners = newest(sim, p);
+        const struct replica_sets *owners = newest(sim, p);
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
             const struct quorum *quorum = serving(sim, node);
-            const struct owners *known = quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
+            const struct replica_sets *known =
+                quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
             if (owners->old.count > 0 || owners->leaving_count > 0 || known == NULL ||
                 known->epoch != owners->epoch || known->leaving_count > 0) {
                 (void)snprintf(detail, size, "the handoff of partition %u has not finished on n%u",

@@ -353,7 +353,7 @@ void node_deliver(struct sim *sim, unsigned index, struct event *event)
 }
 
 void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
-                       const struct owners *owners)
+                       const struct replica_sets *owners)
 {
     struct sim_node *node = &sim->nodes[index];
     struct event event = {.type = EVENT_STATS, .now_ns = node_mono_ns(sim, node)};

@@ -13,7 +13,7 @@ struct sim;
 struct sim_event;
 struct sim_node_events;
 struct sim_disk;
-struct owners;
+struct replica_sets;
 struct recall;
 
 enum machine {
@@ -93,7 +93,7 @@ void node_pause(struct sim *sim, unsigned index, uint64_t until_ns);
 void node_deliver(struct sim *sim, unsigned index, struct event *event);
 /* Give a new replica set for `partition` to a node that is serving and not paused. */
 void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
-                       const struct owners *owners);
+                       const struct replica_sets *owners);
 
 /* Return whether the process is running. */
 bool node_is_up(const struct sim *sim, unsigned index);

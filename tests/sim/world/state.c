@@ -17,12 +17,12 @@ static void print_members(FILE *out, const char *word, const uint16_t *members, 
 static void print_transfer(FILE *out, const struct transfer *transfer)
 {
     static const char *const NAMES[SYNC_REASONS] = {
-        [SYNC_TRUNCATED] = "TRUNCATED", [SYNC_AMNESIAC] = "AMNESIAC", [SYNC_DAMAGED] = "DAMAGED",
-        [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",   [SYNC_DRAINING] = "DRAINING",
+        [SYNC_TRUNCATED] = "TRUNCATED", [SYNC_DATA_LOSS] = "AMNESIAC", [SYNC_CORRUPT] = "DAMAGED",
+        [SYNC_DROPPING] = "DROPPING",   [SYNC_JOINING] = "JOINING",    [SYNC_DRAINING] = "DRAINING",
     };
 
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],
-                  transfer->progress.telling ? " (sending its writes)" : "");
+                  transfer->progress.sending_writes ? " (sending its writes)" : "");
     print_members(out, "copied from", transfer->joined, transfer->joined_count);
     if (transfer->sender != QUORUM_MEMBER_NONE) {
         print_members(out, "asks", &transfer->sender, 1);
@@ -32,13 +32,13 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
 
 static void print_partition(const struct quorum *quorum, unsigned node, uint16_t index, FILE *out)
 {
-    const struct partition *partition = &quorum->vnode.vnodes.partitions[index];
-    const struct owners *owners = &quorum->env.replica_sets[index];
-    const struct suspect *suspect = &quorum->vnode.health.suspects[index];
-    const struct move *move = &quorum->vnode.vnodes.moves[index];
+    const struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
+    const struct replica_sets *owners = &quorum->env.replica_sets[index];
+    const struct partition_health *suspect = &quorum->vnode.health.partitions[index];
+    const struct handoff_state *move = &quorum->vnode.vnodes.handoffs[index];
 
-    if (quorum->transfers.by_partition[index] == NULL && !suspect->damaged && !suspect->doubted &&
-        owners->old.count + owners->leaving_count == 0 && !move->keeps) {
+    if (quorum->transfers.by_partition[index] == NULL && !suspect->corrupt &&
+        !suspect->unverified && owners->old.count + owners->leaving_count == 0 && !move->keeps) {
         return;
     }
     (void)fprintf(out, "n%u partition %u, epoch %u", node + 1, index, (unsigned)owners->epoch);
@@ -48,10 +48,10 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     if (quorum->transfers.by_partition[index] != NULL) {
         print_transfer(out, quorum->transfers.by_partition[index]);
     }
-    (void)fprintf(out, "%s%s%s; others catching up %x, of which empty %x\n",
-                  suspect->damaged ? "; corrupt" : "", suspect->doubted ? "; may lack records" : "",
-                  move->keeps ? "; retains data" : "", partition->others_syncing,
-                  partition->others_forgot);
+    (void)fprintf(
+        out, "%s%s%s; others catching up %x, of which empty %x\n",
+        suspect->corrupt ? "; corrupt" : "", suspect->unverified ? "; may lack records" : "",
+        move->keeps ? "; retains data" : "", partition->peers_syncing, partition->peers_rebuilding);
 }
 
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged)
@@ -63,8 +63,8 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
         return false;
     }
     enum sync_reason reason = quorum_sync_reason(quorum, partition);
-    *damaged = quorum->vnode.health.suspects[partition].damaged || reason == SYNC_DAMAGED ||
-               reason == SYNC_AMNESIAC;
+    *damaged = quorum->vnode.health.partitions[partition].corrupt || reason == SYNC_CORRUPT ||
+               reason == SYNC_DATA_LOSS;
     return true;
 }
 

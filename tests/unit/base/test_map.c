@@ -62,7 +62,7 @@ TEST(nothing_is_found_in_an_empty_map)
 
     map_init(&map);
     ck_assert_ptr_null(map_get(&map, 0));
-    map_ahead(&map, 0);
+    map_prefetch(&map, 0);
     ck_assert_uint_eq(map.capacity, 0);
     ck_assert_ptr_null(map_remove(&map, 0));
     ck_assert_uint_eq(count_by_walking(&map), 0);

@@ -97,7 +97,7 @@ static void first_uneven(struct configuration *made, struct prng *prng)
     }
     place_init(&place, ring, made->members_count, PARTITIONS, made->n, NULL);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
-        memcpy(made->partitions[p].new.members, place_owners(&place, p),
+        memcpy(made->partitions[p].new.members, place_replicas(&place, p),
                made->partitions[p].new.count * sizeof(uint16_t));
     }
     place_release(&place);

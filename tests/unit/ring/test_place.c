@@ -162,13 +162,13 @@ static void check_replicas(const struct shape *shape, const struct place *place)
 {
     unsigned limit = rack_limit(shape);
 
-    CLAIM(place_owners_count(place) == shape_replicas(shape), "owners count");
+    CLAIM(place_replicas_count(place) == shape_replicas(shape), "owners count");
     for (uint32_t p = 0; p < shape->partitions_count; p++) {
-        const uint16_t *replicas = place_owners(place, p);
-        for (unsigned i = 0; i < place_owners_count(place); i++) {
+        const uint16_t *replicas = place_replicas(place, p);
+        for (unsigned i = 0; i < place_replicas_count(place); i++) {
             unsigned same = 0;
             CLAIM(replicas[i] < shape->members_count, "no such member");
-            for (unsigned k = 0; k < place_owners_count(place); k++) {
+            for (unsigned k = 0; k < place_replicas_count(place); k++) {
                 CLAIM(k == i || replicas[k] != replicas[i], "an owner twice");
                 same += same_rack(shape, replicas[k], replicas[i]);
             }
@@ -190,7 +190,7 @@ static void check_fallbacks(const struct shape *shape, const struct place *place
         const uint16_t *fallbacks = place_fallbacks(place, p, &count);
         CLAIM(count == MIN((unsigned)PLACE_FALLBACKS_MAX, others), "%u fallbacks", count);
         for (unsigned i = 0; i < replicas; i++) {
-            holders[i] = place_owners(place, p)[i];
+            holders[i] = place_replicas(place, p)[i];
         }
         for (unsigned i = 0; i < count; i++) {
             bool used = false;
@@ -228,11 +228,11 @@ static uint64_t digest_of(const struct shape *shape, const struct place *place)
     uint64_t digest = 0;
 
     for (uint32_t p = 0; p < shape->partitions_count; p++) {
-        for (unsigned i = 0; i < place_owners_count(place); i++) {
+        for (unsigned i = 0; i < place_replicas_count(place); i++) {
             uint8_t mixed[8];
             be64_set(mixed, digest);
             digest = hash_xxh3_2((struct bytes){mixed, sizeof(mixed)},
-                                 bytes_of(shape->members[place_owners(place, p)[i]].name));
+                                 bytes_of(shape->members[place_replicas(place, p)[i]].name));
         }
     }
     return digest;

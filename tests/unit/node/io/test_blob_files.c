@@ -202,7 +202,7 @@ TEST(a_start_deletes_values_that_the_store_does_not_know)
 static void note(uint8_t number)
 {
     uint8_t name[BLOB_NAME_SIZE], head[BLOB_HEAD_SIZE];
-    struct blob_ref ref = {.size = PIECE - 8, .piece_size = PIECE};
+    struct blob_ref ref = {.size = PIECE - 8, .chunk_size = PIECE};
 
     memset(ref.id, number, sizeof(ref.id));
     blob_head_encode(&ref, 0, true, 0, name, head);

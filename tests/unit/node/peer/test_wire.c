@@ -107,7 +107,7 @@ TEST(a_type_that_is_no_message_is_unsupported)
     for (unsigned type = 0; type < 256; type++) {
         struct frame frame = {.type = (uint8_t)type, .body = BYTES_LITERAL("\x80")};
         enum err err = wire_get_message(&frame, &arena, &message);
-        bool known = type >= MESSAGE_ASK && type < MESSAGE_END;
+        bool known = type >= MESSAGE_READ && type < MESSAGE_END;
         ck_assert((err == ERR_UNSUPPORTED) == !known);
     }
     arena_release(&arena);
@@ -159,16 +159,16 @@ static enum message_type type_with(unsigned field)
 {
     switch (field) {
     case DOTS:
-        return MESSAGE_ASK;
+        return MESSAGE_READ;
     case VERSIONS:
-        return MESSAGE_ANSWER;
+        return MESSAGE_READ_RESPONSE;
     case CLOCKS:
-        return MESSAGE_CLOCKS;
+        return MESSAGE_REPORT;
     case LOGGED:
     case KEYS:
-        return MESSAGE_STATE;
+        return MESSAGE_PULL_RESPONSE;
     case LISTED:
-        return MESSAGE_LISTED;
+        return MESSAGE_SCAN_PAGE;
     default:
         return MESSAGE_FORWARD;
     }
@@ -186,7 +186,7 @@ static enum err decode_field(unsigned field, const long *items)
     arena_init(&arena, 4096);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 2);
-    if (type == MESSAGE_STATE) { /* It needs one dot set: of partition 0, without actors. */
+    if (type == MESSAGE_PULL_RESPONSE) { /* It needs one dot set: of partition 0, without actors. */
         pack_u64(&body, CLOCKS);
         pack_array(&body, 2);
         pack_u64(&body, 0);
@@ -308,11 +308,11 @@ static void set_parts(struct message *message, const struct message_key *state,
                       const struct message_clock *clock)
 {
     switch (message->type) {
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         message->read_response.versions = state->versions;
         message->read_response.versions_count = state->versions_count;
         return;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         message->write.versions = state->versions;
         message->write.versions_count = state->versions_count;
         return;
@@ -324,14 +324,14 @@ static void set_parts(struct message *message, const struct message_key *state,
         message->hint.versions = state->versions;
         message->hint.versions_count = state->versions_count;
         return;
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         message->pull.clock = clock;
         return;
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         message->pull_response =
             (struct message_pull_response){.clock = clock, .keys = state, .keys_count = 1};
         return;
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         message->chunk = (struct message_chunk){.clock = clock, .keys = state, .keys_count = 1};
         return;
     default:
@@ -342,7 +342,7 @@ static void set_parts(struct message *message, const struct message_key *state,
 /* A message without what its type needs would make everyone behind look for it. */
 TEST(a_message_without_what_its_type_needs_is_refused)
 {
-    struct clock clock = {0};
+    struct dotset clock = {0};
     const struct version value = {.dot = {1, 1}, .kind = VERSION_STRING};
     const struct version no_payload = {
         .dot = {1, 1}, .kind = VERSION_STRING, .payload_absent = true, .payload_size = 5};
@@ -350,7 +350,7 @@ TEST(a_message_without_what_its_type_needs_is_refused)
     struct arena arena;
 
     arena_init(&arena, 4096);
-    for (int type = MESSAGE_ASK; type < MESSAGE_END; type++) {
+    for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
         for (unsigned parts = 0; parts < 16; parts++) {
             bool key = parts & 1, one_clock = parts & 2, version = parts & 4, payload = parts & 8;
             struct message sent, got;
@@ -369,29 +369,29 @@ TEST(a_message_without_what_its_type_needs_is_refused)
             ck_assert_int_eq(wire_next(buf_bytes(&bytes), 1000, &frame, &used), OK);
             bool whole = true;
             switch (sent.type) {
-            case MESSAGE_ASK:
+            case MESSAGE_READ:
             case MESSAGE_FORWARD:
             case MESSAGE_RESULT:
                 whole = key;
                 break;
-            case MESSAGE_DELTA:
+            case MESSAGE_WRITE:
             case MESSAGE_HINT:
                 whole = key && version && payload;
                 break;
             case MESSAGE_REPAIR:
                 whole = key && (!version || payload);
                 break;
-            case MESSAGE_MISSING:
+            case MESSAGE_PULL:
                 whole = one_clock;
                 break;
-            case MESSAGE_STATE:
-            case MESSAGE_SYNC_CHUNK:
+            case MESSAGE_PULL_RESPONSE:
+            case MESSAGE_CHUNK:
                 whole = one_clock && (!version || payload);
                 break;
-            case MESSAGE_BLOB_ASK:
-            case MESSAGE_BLOB:
+            case MESSAGE_BLOB_REQUEST:
+            case MESSAGE_BLOB_CHUNK:
             case MESSAGE_BLOB_OFFER:
-            case MESSAGE_BLOB_HAVE:
+            case MESSAGE_BLOB_OFFER_RESPONSE:
                 whole = false; /* They name a large value. */
                 break;
             default:

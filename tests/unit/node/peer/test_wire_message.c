@@ -69,7 +69,7 @@ static bool result_equal(const struct op_result *a, const struct op_result *b)
                 a->owners_count == b->owners_count;
 
     for (uint32_t i = 0; same && i < a->owners_count; i++) {
-        const struct owner_view *x = &a->owners[i], *y = &b->owners[i];
+        const struct replica_view *x = &a->owners[i], *y = &b->owners[i];
         same = x->member == y->member && x->live == y->live && x->answered == y->answered &&
                x->unreadable == y->unreadable &&
                versions_equal(x->versions, y->versions, x->versions_count, y->versions_count);
@@ -83,7 +83,7 @@ static bool clocks_equal(const struct message_clock *a, const struct message_clo
     bool same = a_count == b_count;
 
     for (uint32_t i = 0; same && i < a_count; i++) {
-        same = a[i].partition == b[i].partition && clock_equal(&a[i].clock, &b[i].clock);
+        same = a[i].partition == b[i].partition && dotset_equal(&a[i].clock, &b[i].clock);
     }
     return same;
 }
@@ -128,11 +128,11 @@ static bool listed_equal(const struct message_listed *a, const struct message_li
 static bool body_equal(const struct message *a, const struct message *b)
 {
     switch (a->type) {
-    case MESSAGE_ASK:
+    case MESSAGE_READ:
         return dots_equal(a->read.dots, b->read.dots, a->read.dots_count, b->read.dots_count) &&
                a->read.want_payloads == b->read.want_payloads &&
                a->read.want_clock == b->read.want_clock && a->read.wall_ms == b->read.wall_ms;
-    case MESSAGE_ANSWER:
+    case MESSAGE_READ_RESPONSE:
         return bytes_equal(a->read_response.statuses, b->read_response.statuses) &&
                versions_equal(a->read_response.versions, b->read_response.versions,
                               a->read_response.versions_count, b->read_response.versions_count) &&
@@ -141,7 +141,7 @@ static bool body_equal(const struct message *a, const struct message *b)
                a->read_response.nothing_to_flush == b->read_response.nothing_to_flush &&
                a->read_response.may_lack == b->read_response.may_lack &&
                a->read_response.wall_ms == b->read_response.wall_ms;
-    case MESSAGE_DELTA:
+    case MESSAGE_WRITE:
         return dots_equal(a->write.replaced, b->write.replaced, a->write.replaced_count,
                           b->write.replaced_count) &&
                versions_equal(a->write.versions, b->write.versions, a->write.versions_count,
@@ -161,15 +161,15 @@ static bool body_equal(const struct message *a, const struct message *b)
         return bytes_equal(a->acks.ids, b->acks.ids);
     case MESSAGE_REFUSE:
         return a->refusal.reason == b->refusal.reason;
-    case MESSAGE_CLOCKS:
+    case MESSAGE_REPORT:
         return clocks_equal(a->report.clocks, b->report.clocks, a->report.clocks_count,
                             b->report.clocks_count) &&
                bytes_equal(a->report.syncing, b->report.syncing) &&
                bytes_equal(a->report.digests, b->report.digests);
-    case MESSAGE_MISSING:
+    case MESSAGE_PULL:
         return clocks_equal(a->pull.clock, b->pull.clock, a->pull.clock != NULL,
                             b->pull.clock != NULL);
-    case MESSAGE_STATE:
+    case MESSAGE_PULL_RESPONSE:
         return a->pull_response.may_lack == b->pull_response.may_lack &&
                clocks_equal(a->pull_response.clock, b->pull_response.clock,
                             a->pull_response.clock != NULL, b->pull_response.clock != NULL) &&
@@ -183,11 +183,11 @@ static bool body_equal(const struct message *a, const struct message *b)
         return op_equal(&a->forward.op, &b->forward.op) && a->forward.sent_ms == b->forward.sent_ms;
     case MESSAGE_RESULT:
         return result_equal(&a->result, &b->result);
-    case MESSAGE_LIST:
+    case MESSAGE_SCAN:
         return bytes_equal(a->scan.after, b->scan.after) && a->scan.position == b->scan.position &&
                a->scan.position_end == b->scan.position_end &&
                a->scan.count_max == b->scan.count_max && a->scan.database == b->scan.database;
-    case MESSAGE_LISTED:
+    case MESSAGE_SCAN_PAGE:
         return bytes_equal(a->scan_page.last, b->scan_page.last) &&
                a->scan_page.reason == b->scan_page.reason &&
                a->scan_page.position_end == b->scan_page.position_end &&
@@ -195,17 +195,17 @@ static bool body_equal(const struct message *a, const struct message *b)
                             b->scan_page.listed_count);
     case MESSAGE_COUNT:
         return bytes_equal(a->count.partitions, b->count.partitions);
-    case MESSAGE_COUNTED:
+    case MESSAGE_COUNT_RESPONSE:
         return a->count_response.reason == b->count_response.reason &&
                bytes_equal(a->count_response.counts, b->count_response.counts);
-    case MESSAGE_EPOCHS:
+    case MESSAGE_STORE_EPOCHS:
         return bytes_equal(a->store_epochs.entries, b->store_epochs.entries);
-    case MESSAGE_SYNC_ASK:
+    case MESSAGE_CHUNK_REQUEST:
         return bytes_equal(a->chunk_request.after, b->chunk_request.after) &&
                a->chunk_request.drained == b->chunk_request.drained &&
                a->chunk_request.rebuilding == b->chunk_request.rebuilding &&
                a->chunk_request.store_epoch == b->chunk_request.store_epoch;
-    case MESSAGE_SYNC_CHUNK:
+    case MESSAGE_CHUNK:
         return bytes_equal(a->chunk.last, b->chunk.last) &&
                clocks_equal(a->chunk.clock, b->chunk.clock, a->chunk.clock != NULL,
                             b->chunk.clock != NULL) &&
@@ -222,29 +222,29 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_SCRUB:
         return a->scrub.wants_rebuild == b->scrub.wants_rebuild &&
                a->scrub.no_majority == b->scrub.no_majority && a->scrub.wall_ms == b->scrub.wall_ms;
-    case MESSAGE_SCRUBBED:
+    case MESSAGE_SCRUB_RESPONSE:
         return a->scrub_response.reason == b->scrub_response.reason &&
                clocks_equal(a->scrub_response.clock, b->scrub_response.clock,
                             a->scrub_response.clock != NULL, b->scrub_response.clock != NULL) &&
                a->scrub_response.digest == b->scrub_response.digest &&
                a->scrub_response.wall_ms == b->scrub_response.wall_ms &&
                bytes_equal(a->scrub_response.checksums, b->scrub_response.checksums);
-    case MESSAGE_BLOB_ASK:
+    case MESSAGE_BLOB_REQUEST:
         return a->blob_request.reason == b->blob_request.reason &&
                a->blob_request.index == b->blob_request.index &&
                bytes_equal(a->blob_request.ref, b->blob_request.ref);
-    case MESSAGE_BLOB:
+    case MESSAGE_BLOB_CHUNK:
         return a->blob_chunk.index == b->blob_chunk.index &&
                bytes_equal(a->blob_chunk.ref, b->blob_chunk.ref) &&
                bytes_equal(a->blob_chunk.stored, b->blob_chunk.stored);
     case MESSAGE_BLOB_OFFER:
         return bytes_equal(a->blob_offer.ref, b->blob_offer.ref);
-    case MESSAGE_BLOB_HAVE:
+    case MESSAGE_BLOB_OFFER_RESPONSE:
         return a->blob_offer_response.reason == b->blob_offer_response.reason &&
                bytes_equal(a->blob_offer_response.ref, b->blob_offer_response.ref);
-    case MESSAGE_STAMP:
+    case MESSAGE_TIMESTAMP:
         return true;
-    case MESSAGE_STAMPED:
+    case MESSAGE_TIMESTAMP_RESPONSE:
         return a->timestamp_response.reason == b->timestamp_response.reason &&
                a->timestamp_response.newest_epoch == b->timestamp_response.newest_epoch;
     case MESSAGE_END:
@@ -279,7 +279,7 @@ TEST(every_field_of_every_type_comes_back_and_survives_a_copy)
     arena_init(&arena, 1 << 14);
     arena_init(&copies, 1 << 14);
     for (int round = 0; round < ROUNDS; round++) {
-        for (int type = MESSAGE_ASK; type < MESSAGE_END; type++, count++) {
+        for (int type = MESSAGE_READ; type < MESSAGE_END; type++, count++) {
             struct message sent = some_message(&maker, (enum message_type)type), got;
             struct buf bytes;
             struct frame frame;
@@ -315,7 +315,7 @@ TEST(a_part_of_a_frame_is_incomplete_and_a_part_of_a_body_malformed)
     prng_init(&maker.prng, 2);
     arena_init(&arena, 1 << 14);
     arena_init(&decoded, 1 << 14);
-    for (int type = MESSAGE_ASK; type < MESSAGE_END; type++) {
+    for (int type = MESSAGE_READ; type < MESSAGE_END; type++) {
         struct message sent = some_message(&maker, (enum message_type)type);
         struct buf bytes;
         put(&bytes, &sent);
@@ -354,7 +354,7 @@ TEST(a_flipped_bit_never_passes_the_checksum_and_does_no_harm_behind_it)
         size_t used = 0;
         if (flip % 100 == 0) {
             arena_reset(&arena);
-            sent = some_message(&maker, (enum message_type)(MESSAGE_ASK + flip / 100 % 15));
+            sent = some_message(&maker, (enum message_type)(MESSAGE_READ + flip / 100 % 15));
             buf_release(&bytes);
             put(&bytes, &sent);
         }

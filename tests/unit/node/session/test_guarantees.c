@@ -68,14 +68,15 @@ TEST(a_range_tombstone_drops_only_the_keys_in_its_range)
     struct bytes b = key_encode(&arena, 1, BYTES_LITERAL("b"));
     record(&guarantees, guarantees_key_hash(a), 100, true, false);
     record(&guarantees, guarantees_key_hash(b), 100, true, false);
-    guarantees_record_range_delete(&guarantees, key_encode_clear(&arena, 0, key_slot(a)),
+    guarantees_record_range_delete(&guarantees, key_encode_range_tombstone(&arena, 0, key_slot(a)),
                                    SLOTS_COUNT, 200);
     ck_assert_uint_eq(guarantees.count, 2); /* The range tombstone is for another database. */
     guarantees_record_range_delete(
-        &guarantees, key_encode_clear(&arena, KEY_DATABASE_ALL, key_slot(a)), SLOTS_COUNT, 200);
+        &guarantees, key_encode_range_tombstone(&arena, KEY_DATABASE_ALL, key_slot(a)), SLOTS_COUNT,
+        200);
     ck_assert_uint_eq(guarantees.count, 1);
     ck_assert(!accepts(&guarantees, guarantees_key_hash(b), 50, false, false));
-    guarantees_record_range_delete(&guarantees, key_encode_clear(&arena, 1, 0), 1, 200);
+    guarantees_record_range_delete(&guarantees, key_encode_range_tombstone(&arena, 1, 0), 1, 200);
     ck_assert_uint_eq(guarantees.count, 0);
     arena_release(&arena);
 }

@@ -95,7 +95,7 @@ static void on_send(void *context, uint16_t member, const struct message *messag
 {
     (void)context;
     ck_assert_uint_eq(member, SOURCE);
-    ck_assert_int_eq(message->type, MESSAGE_BLOB_ASK);
+    ck_assert_int_eq(message->type, MESSAGE_BLOB_REQUEST);
     asked.request[message->blob_request.ref.data[13]][message->blob_request.index] =
         message->request;
     asked.open++;
@@ -122,7 +122,7 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
 static void on_put_piece(void *context, struct bytes key, struct bytes checksum, struct bytes piece)
 {
     (void)context;
-    ck_assert_uint_eq(key.size, BLOB_PIECE_KEY_SIZE);
+    ck_assert_uint_eq(key.size, BLOB_CHUNK_KEY_SIZE);
     ck_assert_uint_eq(checksum.size + piece.size, 9); /* Of one byte. */
 }
 
@@ -144,9 +144,9 @@ static void begin_fetching(void)
     asked = (struct asked){0};
     env.options.blob_bytes_per_second = (uint64_t)1024 * MB;
     env.options.io = (struct quorum_io){
-        .send = on_send, .put = on_put, .put_piece = on_put_piece, .read = on_read};
+        .send = on_send, .put = on_put, .put_chunk = on_put_piece, .read = on_read};
     for (unsigned i = 0; i < VALUES; i++) {
-        refs[i] = (struct blob_ref){.size = PIECES, .piece_size = 1, .id = {(uint8_t)i}};
+        refs[i] = (struct blob_ref){.size = PIECES, .chunk_size = 1, .id = {(uint8_t)i}};
         blob_fetch(&blobs, blob_take(&blobs, &refs[i], 0), SOURCE);
     }
     blobs_on_timer(&blobs);
@@ -156,12 +156,12 @@ static void begin_fetching(void)
 static void answer_from(unsigned value, unsigned first, unsigned end)
 {
     for (unsigned i = first; i < end; i++) {
-        uint8_t stored[9] = {0}, key[BLOB_PIECE_KEY_SIZE] = {(uint8_t)value}, ref[BLOB_REF_SIZE];
+        uint8_t stored[9] = {0}, key[BLOB_CHUNK_KEY_SIZE] = {(uint8_t)value}, ref[BLOB_REF_SIZE];
         struct bytes name = {key, sizeof(key)};
         be32_set(key + BLOB_ID_SIZE, i);
         be64_set(stored, hash_xxh3_2(name, (struct bytes){stored + 8, 1}));
         blob_ref_encode(&refs[value], ref);
-        struct message piece = {.type = MESSAGE_BLOB,
+        struct message piece = {.type = MESSAGE_BLOB_CHUNK,
                                 .request = asked.request[value][i],
                                 .blob_chunk.index = i,
                                 .blob_chunk.ref = {ref, sizeof(ref)},
@@ -216,7 +216,7 @@ TEST(half_as_many_once_some_were_lost)
 TEST(a_disk_that_gets_full_meanwhile_takes_no_more_pieces)
 {
     begin_fetching();
-    env.members[0].room = ROOM_NONE;
+    env.members[0].disk_space = DISK_SPACE_FULL;
     env.now.ns += MS;
     asked.open = 0;
     answer(0);
@@ -267,7 +267,7 @@ TEST(what_nothing_names_any_more_stays_while_it_is_fetched)
 {
     uint8_t ref[BLOB_REF_SIZE];
     struct message ask = {
-        .type = MESSAGE_BLOB_ASK, .request = 1, .blob_request.ref = {ref, sizeof(ref)}};
+        .type = MESSAGE_BLOB_REQUEST, .request = 1, .blob_request.ref = {ref, sizeof(ref)}};
 
     begin_fetching();
     fetch_first();

@@ -114,14 +114,14 @@ static void start_set(struct fixture *fixture)
 
     coordinator_start(&fixture->coordinator, &op, (struct op_waiter){on_done, fixture, 1});
     store_on_read(&fixture->layer.store, fixture->read_id, ERR_NOT_FOUND, (struct bytes){NULL, 0});
-    ck_assert_int_eq(fixture->sent->type, MESSAGE_ASK);
+    ck_assert_int_eq(fixture->sent->type, MESSAGE_READ);
 }
 
 /* Answer that the peer has nothing. The request is in its write phase afterwards. */
 static void answer_not_found(struct fixture *fixture)
 {
     const struct message answer = {
-        .type = MESSAGE_ANSWER,
+        .type = MESSAGE_READ_RESPONSE,
         .partition = fixture->sent->partition,
         .request = fixture->sent->request,
         .question = fixture->sent->question,
@@ -129,7 +129,7 @@ static void answer_not_found(struct fixture *fixture)
     };
 
     request_on_answer(&fixture->coordinator, PEER, &answer);
-    ck_assert_int_eq(fixture->sent->type, MESSAGE_DELTA);
+    ck_assert_int_eq(fixture->sent->type, MESSAGE_WRITE);
 }
 
 static void time_out(struct fixture *fixture)

@@ -10,7 +10,7 @@ static const uint64_t MS = 1000000;
 static uint64_t asked(struct latency *latency, uint64_t number, uint64_t now_ns, uint64_t took_ns)
 {
     latency_sent(latency, number, now_ns);
-    latency_heard(latency, number, now_ns + took_ns);
+    latency_received(latency, number, now_ns + took_ns);
     return now_ns + took_ns;
 }
 
@@ -28,7 +28,7 @@ TEST(who_falls_silent_is_slow_within_a_few_answer_times)
     latency_sent(&latency, 3, now + 2 * MS); /* Others do not hide how long the first has waited. */
     ck_assert(!slow(&latency, MS, now + 3 * MS));
     ck_assert(slow(&latency, MS, now + 3 * MS + 1));
-    latency_heard(&latency, 3, now + 4 * MS);
+    latency_received(&latency, 3, now + 4 * MS);
     ck_assert(slow(&latency, MS, now + 4 * MS));
 }
 
@@ -39,9 +39,9 @@ TEST(who_was_slow_is_fast_again_after_a_dozen_fast_answers)
 
     ck_assert(slow(&latency, MS, now));
     while (slow(&latency, MS, now)) {
-        ck_assert(!latency_probes(&latency, now + LATENCY_PROBE_MS * MS - 1));
+        ck_assert(!latency_probe_is_due(&latency, now + LATENCY_PROBE_MS * MS - 1));
         now += LATENCY_PROBE_MS * MS;
-        ck_assert(latency_probes(&latency, now));
+        ck_assert(latency_probe_is_due(&latency, now));
         now = asked(&latency, number++, now, MS);
     }
     ck_assert_uint_le(number, 14);
@@ -65,8 +65,8 @@ TEST(a_lost_question_is_given_up)
     uint64_t give_up = LATENCY_GIVE_UP_MS * MS;
 
     latency_sent(&latency, 1, MS);
-    ck_assert(!latency_probes(&latency, MS + give_up - 1));
-    ck_assert(latency_probes(&latency, MS + give_up));
+    ck_assert(!latency_probe_is_due(&latency, MS + give_up - 1));
+    ck_assert(latency_probe_is_due(&latency, MS + give_up));
     uint64_t now = asked(&latency, 2, MS + give_up, MS);
     ck_assert_uint_lt(latency_expected_ns(&latency, now), give_up);
     ck_assert(slow(&latency, MS, now));
@@ -79,7 +79,7 @@ TEST(who_has_too_much_to_do_is_left_alone_for_a_while)
 
     latency_busy(&latency, now);
     ck_assert(slow(&latency, 10 * MS, now));
-    ck_assert(!latency_probes(&latency, now));
+    ck_assert(!latency_probe_is_due(&latency, now));
 }
 
 UNIT_MAIN(who_falls_silent_is_slow_within_a_few_answer_times,

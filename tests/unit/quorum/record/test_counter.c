@@ -28,15 +28,15 @@ static struct version version_at(uint64_t actor, uint64_t counter, uint8_t kind,
 static const char *shown(const struct version *versions, uint32_t count, struct arena *arena)
 {
     struct object object;
-    struct clock clock;
+    struct dotset clock;
     struct version out;
 
     object_init(&object);
-    clock_init(&clock);
+    dotset_init(&clock);
     for (uint32_t i = 0; i < count; i++) {
         (void)object_insert(&object, &clock, &versions[i], arena);
     }
-    if (!object_show(&object, NOW_MS, arena, &out)) {
+    if (!object_visible_value(&object, NOW_MS, arena, &out)) {
         return NULL;
     }
     return arena_printf(arena, "%.*s", (int)out.payload.size, (const char *)out.payload.data);
@@ -187,7 +187,7 @@ TEST(an_increment_goes_on_from_its_own_sum)
     };
     struct object object = {.versions = versions, .versions_count = ARRAY_COUNT(versions)};
     struct increment increment = {.amount = bytes_of("5"), .actor = 2, .wall_ms = NOW_MS};
-    struct counted counted;
+    struct counter_update counted;
 
     arena_init(&arena, 4096);
     ck_assert_int_eq(object_increment(&object, &increment, &arena, &counted), NUMBER_OK);
@@ -220,14 +220,14 @@ TEST(the_span_of_a_key_ends_all_that_was_counted_before)
     struct version span, next;
 
     arena_init(&arena, 4096);
-    ck_assert_ptr_eq(object_touched(&object, NOW_MS - 1, &arena, &span), &span);
+    ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS - 1, &arena, &span), &span);
     ck_assert_uint_eq(span.timestamp, 50);
     span.dot = (struct dot){1, 1};
     span.expiry_ms = NOW_MS;
     struct version held[] = {span, a, unseen};
     object = (struct object){.versions = held, .versions_count = 3};
     ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS - 1)), NOW_MS);
-    ck_assert_ptr_eq(object_touched(&object, NOW_MS - 1, &arena, &next), &held[0]);
+    ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS - 1, &arena, &next), &held[0]);
     held[0].expiry_ms = INT64_MAX;
     ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS)), INT64_MAX);
     held[0].expiry_ms = NOW_MS;
@@ -243,7 +243,7 @@ TEST(the_span_of_a_key_ends_all_that_was_counted_before)
     struct version again[] = {span, after};
     object = (struct object){.versions = again, .versions_count = 2};
     ck_assert_int_eq(object_expiry(&object, object_winner(&object, NOW_MS)), 0);
-    ck_assert_ptr_eq(object_touched(&object, NOW_MS, &arena, &next), &next);
+    ck_assert_ptr_eq(object_ttl_base(&object, NOW_MS, &arena, &next), &next);
     next.dot = (struct dot){1, 2};
     next.expiry_ms = 2 * NOW_MS;
     /* The next span takes the place of the first, and what that ended does not come back. */

@@ -73,14 +73,15 @@ TEST(a_clear_has_a_key_in_any_slot_and_none_of_a_client)
 
     arena_init(&arena, 4096);
     for (unsigned database = 0; database <= KEY_DATABASE_ALL; database++) {
-        struct bytes key = key_encode_clear(&arena, (uint8_t)database, (uint16_t)(database * 1000));
-        ck_assert(key_is_clear(key));
+        struct bytes key =
+            key_encode_range_tombstone(&arena, (uint8_t)database, (uint16_t)(database * 1000));
+        ck_assert(key_is_range_tombstone(key));
         ck_assert_int_eq(key_decode(key, &parts), OK);
-        ck_assert_uint_eq(parts.tag, KEY_TAG_CLEAR);
+        ck_assert_uint_eq(parts.tag, KEY_TAG_RANGE_TOMBSTONE);
         ck_assert_uint_eq(parts.slot, database * 1000);
         ck_assert_uint_eq(parts.database, database);
     }
-    ck_assert(!key_is_clear(key_encode(&arena, 0, (struct bytes){NULL, 0})));
+    ck_assert(!key_is_range_tombstone(key_encode(&arena, 0, (struct bytes){NULL, 0})));
     arena_release(&arena);
 }
 
@@ -89,9 +90,9 @@ TEST(what_damage_leaves_of_a_key_may_stand_in_no_slot)
     const uint8_t last[KEY_PREFIX_SIZE + 1] = {(SLOTS_COUNT - 1) >> 8, (SLOTS_COUNT - 1) & 0xff};
     const uint8_t behind[KEY_PREFIX_SIZE + 1] = {SLOTS_COUNT >> 8, SLOTS_COUNT & 0xff};
 
-    ck_assert(key_is_placed((struct bytes){last, sizeof(last)}));
-    ck_assert(!key_is_placed((struct bytes){last, KEY_PREFIX_SIZE}));
-    ck_assert(!key_is_placed((struct bytes){behind, sizeof(behind)}));
+    ck_assert(key_has_slot((struct bytes){last, sizeof(last)}));
+    ck_assert(!key_has_slot((struct bytes){last, KEY_PREFIX_SIZE}));
+    ck_assert(!key_has_slot((struct bytes){behind, sizeof(behind)}));
 }
 
 static struct buf joined(uint16_t slot, uint32_t hash, uint64_t size, struct bytes rest)
@@ -147,7 +148,8 @@ TEST(a_changed_or_shortened_name_is_refused_but_for_the_database_and_the_tag)
             for (unsigned value = 0; value < 256; value++, changes++) {
                 data[at] = (uint8_t)value;
                 enum err err = key_decode((struct bytes){data, key.size}, &parts);
-                bool clear = at == key.size - 1 && value == KEY_TAG_CLEAR; /* It has no hash. */
+                bool clear =
+                    at == key.size - 1 && value == KEY_TAG_RANGE_TOMBSTONE; /* It has no hash. */
                 if (err != ((free && !clear) || value == key.data[at] ? OK : ERR_MALFORMED)) {
                     ck_abort_msg("byte %zu of a key of %zu as %u", at, size, value);
                 }

@@ -59,7 +59,8 @@ static unsigned ranked(const struct config *config, unsigned bits)
     for (unsigned dot = 0; dot < config->dots; dot++) {
         bool top = true;
         for (unsigned other = 0; other < config->dots; other++) {
-            bool higher = version_compare_tag(&config->versions[other], &config->versions[dot]) > 0;
+            bool higher =
+                version_compare_rank(&config->versions[other], &config->versions[dot]) > 0;
             top = top && !((bits >> other & 1) && higher);
         }
         bool causal = config->versions[dot].flags == VERSION_CAUSAL &&
@@ -95,10 +96,10 @@ static struct decision decide(const struct config *config)
 /* -- The answers as they would come. */
 
 /* What `owner` answers when asked about `asked`, as quorum/replica/replica.c does. */
-static struct answer answer_of(const struct config *config, unsigned owner, struct dot *asked,
-                               uint32_t asked_count, struct arena *arena)
+static struct response answer_of(const struct config *config, unsigned owner, struct dot *asked,
+                                 uint32_t asked_count, struct arena *arena)
 {
-    struct answer answer = {.answered = true, .asked = asked, .asked_count = asked_count};
+    struct response answer = {.answered = true, .asked = asked, .asked_count = asked_count};
     struct version *versions = ARENA_ARRAY(arena, struct version, DOTS);
     uint8_t *statuses = arena_alloc_zero(arena, asked_count);
     bool all_held = true;
@@ -123,7 +124,7 @@ static struct answer answer_of(const struct config *config, unsigned owner, stru
 }
 
 /* Ask again, about all that anyone holds; what came before is kept (quorum/coordinator/query.c). */
-static void ask_again(const struct config *config, unsigned owner, struct answer *answer,
+static void ask_again(const struct config *config, unsigned owner, struct response *answer,
                       struct dot *asked, uint32_t asked_count, struct arena *arena)
 {
     struct version *earlier = ARENA_ARRAY(arena, struct version, DOTS);
@@ -141,13 +142,13 @@ static void ask_again(const struct config *config, unsigned owner, struct answer
 }
 
 /* The coordinator's own object; what it covers is in the clock or residual, by turns. */
-static void own_of(const struct config *config, struct object *own, struct clock *clock,
+static void own_of(const struct config *config, struct object *own, struct dotset *clock,
                    struct arena *arena)
 {
-    static const struct clock nothing;
+    static const struct dotset nothing;
 
     object_init(own);
-    clock_init(clock);
+    dotset_init(clock);
     own->versions = ARENA_ARRAY(arena, struct version, DOTS);
     own->versions_capacity = DOTS;
     for (unsigned dot = 0; dot < config->dots; dot++) {
@@ -155,7 +156,7 @@ static void own_of(const struct config *config, struct object *own, struct clock
         if (config->known[0][dot] == HELD) {
             own->versions[own->versions_count++] = *version; /* Not ranked yet, perhaps. */
         } else if (config->known[0][dot] == GONE && dot % 2 == 0) {
-            (void)clock_add(clock, version->dot);
+            (void)dotset_add(clock, version->dot);
         } else if (config->known[0][dot] == GONE) {
             object_drop(own, version->dot, arena);
         }
@@ -165,11 +166,11 @@ static void own_of(const struct config *config, struct object *own, struct clock
 
 /* Ask and merge; asked a second time about all there is, everybody has spoken of everything. Return
  * how often was asked. */
-static int merge(const struct config *config, const struct object *own, const struct clock *clock,
+static int merge(const struct config *config, const struct object *own, const struct dotset *clock,
                  struct arena *arena, struct merged *merged)
 {
-    static const struct clock nothing; /* So that no word is in doubt: that has its own test. */
-    struct answer answers[OWNERS] = {{0}};
+    static const struct dotset nothing; /* So that no word is in doubt: that has its own test. */
+    struct response answers[OWNERS] = {{0}};
     struct dot *asked = ARENA_ARRAY(arena, struct dot, DOTS);
     int rounds = 1;
 
@@ -183,12 +184,12 @@ static int merge(const struct config *config, const struct object *own, const st
     }
     for (;; rounds++) {
         const struct merge_own side = {.object = own, .clock = clock, .applied = &nothing};
-        merge_answers(&side, answers, config->owners, arena, merged);
-        if (merged->unspoken == 0 || rounds == 2) {
+        merge_read_responses(&side, answers, config->owners, arena, merged);
+        if (merged->requery == 0 || rounds == 2) {
             return rounds;
         }
         for (unsigned owner = 1; owner < config->owners; owner++) {
-            if (merged->unspoken >> owner & 1) {
+            if (merged->requery >> owner & 1) {
                 ask_again(config, owner, &answers[owner], merged->held, merged->held_count, arena);
             }
         }
@@ -219,7 +220,7 @@ static bool agrees(const struct config *config, const struct merged *merged)
         had.counts |= twice ? ~0U : bit;
         const struct version *version = &merged->object.versions[i];
         if (version->kind == VERSION_STRING &&
-            (top == NULL || version_compare_tag(version, top) > 0)) {
+            (top == NULL || version_compare_rank(version, top) > 0)) {
             top = version;
         }
     }
@@ -231,13 +232,13 @@ static bool agrees(const struct config *config, const struct merged *merged)
     }
     return had.counts == wanted.counts && had.held == wanted.held && had.lost == wanted.lost &&
            had.same == wanted.same && merged->timestamp_max == wanted.timestamp_max &&
-           merged_winner(merged, 0) == top && merged->unspoken == 0;
+           merged_winner(merged, 0) == top && merged->requery == 0;
 }
 
 static void must_agree(const struct config *config, struct arena *arena, int *again)
 {
     struct object own;
-    struct clock clock;
+    struct dotset clock;
     struct merged merged;
 
     own_of(config, &own, &clock, arena);
@@ -256,7 +257,7 @@ static void must_agree(const struct config *config, struct arena *arena, int *ag
         }
         ck_abort_msg("another decision, held/covered:%.*s", (int)text.size, (char *)text.data);
     }
-    clock_release(&clock);
+    dotset_release(&clock);
     arena_reset(arena);
 }
 
@@ -363,25 +364,25 @@ struct denial_case {
     unsigned deniers;
     bool ahead;    /* The denier has applied something that who holds it has not. */
     bool left_out; /* Its word was in doubt before. */
-    bool gone, doubted;
+    bool gone, unverified;
 };
 
 static void must_judge(const struct denial_case *it, struct arena *arena)
 {
     const struct version held = version_of(1, 10, 0);
     uint8_t gone = DOT_OBSOLETE;
-    struct answer answers[2] = {{0}};
+    struct response answers[2] = {{0}};
     struct object own = {.versions = (struct version[]){held}, .versions_count = 1};
-    struct clock ours, theirs;
+    struct dotset ours, theirs;
     struct merged merged;
 
-    clock_init(&ours);
-    clock_init(&theirs);
-    (void)clock_add(&ours, held.dot);
-    (void)clock_add(&theirs, held.dot);
-    (void)clock_add(it->ahead ? &theirs : &ours, (struct dot){9, 1});
+    dotset_init(&ours);
+    dotset_init(&theirs);
+    (void)dotset_add(&ours, held.dot);
+    (void)dotset_add(&theirs, held.dot);
+    (void)dotset_add(it->ahead ? &theirs : &ours, (struct dot){9, 1});
     for (unsigned i = 0; i < it->deniers; i++) {
-        answers[i] = (struct answer){
+        answers[i] = (struct response){
             .answered = true,
             .asked = &held.dot,
             .asked_count = 1,
@@ -393,12 +394,12 @@ static void must_judge(const struct denial_case *it, struct arena *arena)
         };
     }
     const struct merge_own side = {.object = &own, .clock = &ours, .applied = &ours};
-    merge_answers(&side, answers, it->deniers, arena, &merged);
+    merge_read_responses(&side, answers, it->deniers, arena, &merged);
     ck_assert_int_eq(object_find(&merged.object, held.dot) == NULL, it->gone);
-    ck_assert_uint_eq(merged.doubted, it->doubted);
-    ck_assert(!merged.own_doubted);
-    clock_release(&ours);
-    clock_release(&theirs);
+    ck_assert_uint_eq(merged.unverified, it->unverified);
+    ck_assert(!merged.own_unverified);
+    dotset_release(&ours);
+    dotset_release(&theirs);
 }
 
 TEST(who_has_lost_a_record_is_not_believed)
@@ -407,13 +408,13 @@ TEST(who_has_lost_a_record_is_not_believed)
     counter.kind = VERSION_COUNTER;
     const struct denial_case cases[] = {
         {.deniers = 1},
-        {.deniers = 1, .ahead = true, .doubted = true},
+        {.deniers = 1, .ahead = true, .unverified = true},
         {.deniers = 1, .ahead = true, .left_out = true},
         {.deniers = 2, .ahead = true, .gone = true},
         {.deniers = 1, .beside = version_of(2, 11, 0), .gone = true},
         {.deniers = 1, .beside = version_of(2, 9, 1)},
         {.deniers = 1, .beside = counter},
-        {.deniers = 1, .beside = counter, .ahead = true, .doubted = true},
+        {.deniers = 1, .beside = counter, .ahead = true, .unverified = true},
     };
     struct arena arena;
 

@@ -54,10 +54,10 @@ static bool residual_is(const struct replica *replica, struct object *object, co
     uint32_t count = 0;
     bool same = true;
 
-    object_tidy(object, &replica->partition.clock);
+    object_prune_residual(object, &replica->partition.clock);
     dots_of(list, &wanted);
     for (uint32_t i = 0; i < wanted.count; i++) {
-        if (!clock_has(&replica->partition.clock, wanted.dots[i])) {
+        if (!dotset_has(&replica->partition.clock, wanted.dots[i])) {
             same = same && object_residual_has(object, wanted.dots[i]);
             count++;
         }
@@ -68,11 +68,11 @@ static bool residual_is(const struct replica *replica, struct object *object, co
 /* Return what differs, or NULL. */
 static const char *differs(struct replay *replay, const struct replica *replica, const json_t *line)
 {
-    struct clock clock;
+    struct dotset clock;
 
     clock_of(member(line, "clock"), &clock);
-    bool same_clock = clock_equal(&replica->partition.clock, &clock);
-    clock_release(&clock);
+    bool same_clock = dotset_equal(&replica->partition.clock, &clock);
+    dotset_release(&clock);
     if (!same_clock) {
         return "the clock";
     }

@@ -83,7 +83,7 @@ static bool must_stay(const struct version versions[WORLD], unsigned index)
     bool top = true;
 
     for (unsigned i = 0; i < WORLD; i++) {
-        top = top && (i == index || version_compare_tag(&versions[i], &versions[index]) < 0);
+        top = top && (i == index || version_compare_rank(&versions[i], &versions[index]) < 0);
     }
     return top ||
            (versions[index].flags == VERSION_CAUSAL && versions[index].kind == VERSION_STRING);
@@ -106,11 +106,11 @@ static void order_of(unsigned number, unsigned count, unsigned order[])
 TEST(the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace)
 {
     const struct version writes = version_of(CAUSAL, 3, 1, 9);
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
     int orders = 0;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
     for (unsigned world = 0; world < WORLD_KINDS * WORLD_TIMES; world += 7) {
         struct version versions[WORLD];
@@ -148,10 +148,10 @@ TEST(the_order_of_inserts_and_of_a_replacing_write_leaves_no_trace)
 
 TEST(only_causal_values_and_the_highest_tag_stay)
 {
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
     for (unsigned world = 0; world < WORLD_KINDS * WORLD_TIMES; world++) {
         struct version versions[WORLD];
@@ -170,7 +170,7 @@ TEST(only_causal_values_and_the_highest_tag_stay)
             const struct version *held = object_find(&object, versions[i].dot);
             good = good && (held != NULL) == must_stay(versions, i);
             good = good && object_residual_has(&object, versions[i].dot) == (held == NULL);
-            good = good && version_compare_tag(&versions[i], top) <= 0;
+            good = good && version_compare_rank(&versions[i], top) <= 0;
         }
         if (!good) {
             ck_abort_msg("world %u", world);
@@ -183,15 +183,15 @@ TEST(only_causal_values_and_the_highest_tag_stay)
 TEST(a_version_that_is_known_is_not_inserted_again)
 {
     struct version version = version_of(PLAIN, 1, 1, 5);
-    struct clock clock, empty;
+    struct dotset clock, empty;
     struct arena arena;
     struct object object;
 
-    clock_init(&clock);
-    clock_init(&empty);
+    dotset_init(&clock);
+    dotset_init(&empty);
     arena_init(&arena, 4096);
     object_init(&object);
-    (void)clock_add(&clock, version.dot);
+    (void)dotset_add(&clock, version.dot);
     ck_assert(!object_insert(&object, &clock, &version, &arena));
     ck_assert(object_is_empty(&object));
     ck_assert(object_insert(&object, &empty, &version, &arena));
@@ -203,20 +203,20 @@ TEST(a_version_that_is_known_is_not_inserted_again)
     ck_assert(!object_insert(&object, &empty, &version, &arena));
     ck_assert_ptr_null(object_top(&object));
     ck_assert(object_covers(&object, &empty, version.dot));
-    object_tidy(&object, &clock);
+    object_prune_residual(&object, &clock);
     ck_assert(object_is_empty(&object));
     ck_assert(!object_covers(&object, &empty, version.dot));
-    clock_release(&clock);
+    dotset_release(&clock);
     arena_release(&arena);
 }
 
 TEST(forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered)
 {
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
     struct object object;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
     for (uint64_t covered = 0; covered < 64; covered++) {
         object_init(&object);
@@ -224,23 +224,23 @@ TEST(forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered)
             struct version version = version_of(CAUSAL, 1 + i, 1, 9);
             (void)object_insert(&object, &clock, &version, &arena);
         }
-        object_forget(&object, (struct dot){7, 1}); /* Not held: nothing happens. */
-        object_forget(&object, (struct dot){3, 1});
+        object_remove(&object, (struct dot){7, 1}); /* Not held: nothing happens. */
+        object_remove(&object, (struct dot){3, 1});
         ck_assert_uint_eq(object.versions_count, 5);
         ck_assert_uint_eq(object.residual_count, 0);
         for (uint64_t i = 0; i < 6; i++) {
             object_drop(&object, (struct dot){6 - i, 1}, &arena);
             if (covered >> i & 1) {
-                (void)clock_add(&clock, (struct dot){1 + i, 1});
+                (void)dotset_add(&clock, (struct dot){1 + i, 1});
             }
         }
         ck_assert_uint_eq(object.versions_count, 0);
-        object_tidy(&object, &clock);
+        object_prune_residual(&object, &clock);
         for (uint64_t i = 0; i < 6; i++) {
             bool has = object_residual_has(&object, (struct dot){1 + i, 1});
             ck_assert(has == !(covered >> i & 1));
         }
-        clock_release(&clock);
+        dotset_release(&clock);
         arena_reset(&arena);
     }
     arena_release(&arena);
@@ -250,7 +250,7 @@ TEST(forgetting_leaves_no_residual_and_tidying_only_what_is_not_covered)
 TEST(an_implied_tombstone_leaves_no_residual)
 {
     struct version tombstone = version_of(DELETED, 1, 1, 10), write = version_of(PLAIN, 2, 1, 20);
-    struct clock none = {0};
+    struct dotset none = {0};
     struct object object;
     struct arena arena;
 
@@ -274,11 +274,11 @@ TEST(an_implied_tombstone_leaves_no_residual)
 TEST(an_expired_version_is_a_tombstone_with_the_same_rank)
 {
     struct version version = version_of(CAUSAL, 1, 1, 5), other = version_of(CAUSAL, 2, 1, 6);
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
     struct object object;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
     object_init(&object);
     version.expiry_ms = 1000;
@@ -310,7 +310,7 @@ static struct version touch_of(const struct version *version, struct dot dot)
     touch.dot = dot;
     touch.origin = version_origin(version);
     touch.touches++;
-    touch.flags |= VERSION_TOUCHED;
+    touch.flags |= VERSION_TTL_UPDATE;
     touch.payload = (struct bytes){NULL, 0};
     touch.payload_absent = true;
     return touch;
@@ -327,7 +327,7 @@ TEST(a_touch_ranks_between_its_write_and_every_other)
 
     for (unsigned i = 0; i < ARRAY_COUNT(order); i++) {
         for (unsigned j = 0; j < ARRAY_COUNT(order); j++) {
-            int rank = version_compare_tag(order[i], order[j]);
+            int rank = version_compare_rank(order[i], order[j]);
             ck_assert_int_eq((rank > 0) - (rank < 0), (i > j) - (i < j));
         }
     }
@@ -338,16 +338,16 @@ TEST(a_touch_without_its_value_is_taken_only_where_that_is_known_or_not_needed)
     struct version write = version_of(PLAIN, 5, 9, 7), later = version_of(PLAIN, 1, 1, 8);
     const struct version touch = touch_of(&write, (struct dot){9, 1});
     struct version recalled = touch;
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
     struct object object;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
     object_init(&object);
-    ck_assert(!object_recall(&object, &clock, &recalled));
+    ck_assert(!object_fill_payload(&object, &clock, &recalled));
     ck_assert(object_insert(&object, &clock, &write, &arena));
-    ck_assert(object_recall(&object, &clock, &recalled));
+    ck_assert(object_fill_payload(&object, &clock, &recalled));
     ck_assert(bytes_equal(recalled.payload, write.payload));
     ck_assert(!recalled.payload_absent);
     /* The write has expired here: it is a tombstone, and its value is gone. */
@@ -355,11 +355,11 @@ TEST(a_touch_without_its_value_is_taken_only_where_that_is_known_or_not_needed)
     expired.versions[0].expiry_ms = 1;
     ck_assert_uint_eq(object_expire(&expired, 1, &arena), 1);
     recalled = touch;
-    ck_assert(!object_recall(&expired, &clock, &recalled));
+    ck_assert(!object_fill_payload(&expired, &clock, &recalled));
     ck_assert(recalled.payload_absent);
     /* A later write is here: the touch will not be shown. */
     ck_assert(object_insert(&expired, &clock, &later, &arena));
-    ck_assert(object_recall(&expired, &clock, &recalled));
+    ck_assert(object_fill_payload(&expired, &clock, &recalled));
     ck_assert(!object_insert(&expired, &clock, &recalled, &arena));
     arena_release(&arena);
 }
@@ -368,20 +368,20 @@ TEST(a_touched_span_above_what_ended_an_earlier_one_is_not_ended)
 {
     struct version span = version_of(PLAIN, 3, 1, 7), end = version_of(DELETED, 2, 1, 7);
     struct version later = version_of(DELETED, 2, 2, 8);
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
     struct object object;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
     object_init(&object);
-    span.kind = VERSION_SPAN;
+    span.kind = VERSION_COUNTER_TTL;
     struct version touch = touch_of(&span, (struct dot){3, 2});
     ck_assert(object_insert(&object, &clock, &end, &arena));
     /* It would be kept, without the moment when the one before it ended. */
-    ck_assert(!object_recall(&object, &clock, &touch));
+    ck_assert(!object_fill_payload(&object, &clock, &touch));
     ck_assert(object_insert(&object, &clock, &later, &arena));
-    ck_assert(object_recall(&object, &clock, &touch));
+    ck_assert(object_fill_payload(&object, &clock, &touch));
     ck_assert(!object_insert(&object, &clock, &touch, &arena));
     arena_release(&arena);
 }
@@ -391,12 +391,12 @@ TEST(a_touched_span_above_what_ended_an_earlier_one_is_not_ended)
 TEST(of_two_spans_the_lower_one_ends_with_the_higher_in_any_order)
 {
     struct version lower = version_of(PLAIN, 1, 1, 7), higher = version_of(PLAIN, 2, 1, 7);
-    struct clock clock;
+    struct dotset clock;
     struct arena arena;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     arena_init(&arena, 4096);
-    lower.kind = higher.kind = VERSION_SPAN;
+    lower.kind = higher.kind = VERSION_COUNTER_TTL;
     struct version end = touch_of(&higher, (struct dot){1, 2});
     end.kind = VERSION_TOMBSTONE;
     end.payload_absent = false;
@@ -424,17 +424,17 @@ static struct object some_object(struct prng *prng, unsigned versions, unsigned 
                                  struct arena *arena)
 {
     struct object object;
-    struct clock clock;
+    struct dotset clock;
 
     object_init(&object);
-    clock_init(&clock);
+    dotset_init(&clock);
     for (unsigned i = 0; i < versions; i++) {
         struct version version =
             version_of(CAUSAL, prng_next(prng), prng_next(prng) >> prng_below(prng, 64) | 1, i);
         version.expiry_ms = (int64_t)prng_next(prng);
         version.timestamp = prng_next(prng) & TIMESTAMP_MAX;
         if (prng_chance(prng, 3)) {
-            version.flags |= VERSION_TOUCHED;
+            version.flags |= VERSION_TTL_UPDATE;
             version.touches = prng_next(prng) | 1;
             version.origin = (struct dot){prng_next(prng), prng_next(prng) >> 20 | 1};
         }

@@ -74,15 +74,15 @@ TEST(clocks_of_any_size_fit_into_frames)
                                                   {.name = "n2", .weight = 1}};
     struct now now = {1000000000, 1750000000000};
     struct place place;
-    struct clock clock;
+    struct dotset clock;
     struct buf value;
 
-    clock_init(&clock);
+    dotset_init(&clock);
     for (uint64_t i = 1; i <= ENTRIES; i++) {
-        (void)clock_add(&clock, (struct dot){(1ULL << 44) + i * 977, 1});
+        (void)dotset_add(&clock, (struct dot){(1ULL << 44) + i * 977, 1});
     }
     buf_init(&value, SIZE_MAX);
-    clock_encode(&clock, &value);
+    dotset_encode(&clock, &value);
     place_init(&place, members, 2, PARTITIONS, 2, NULL);
     struct quorum *quorum = start(&place);
     for (uint16_t i = 0; i < PARTITIONS; i++) {
@@ -102,7 +102,7 @@ TEST(clocks_of_any_size_fit_into_frames)
     quorum_free(quorum);
     place_release(&place);
     buf_release(&value);
-    clock_release(&clock);
+    dotset_release(&clock);
 }
 
 UNIT_MAIN(clocks_of_any_size_fit_into_frames)

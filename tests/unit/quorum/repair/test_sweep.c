@@ -180,10 +180,10 @@ TEST(what_many_deletes_took_is_free_once_they_are_forgotten)
     struct now now;
     struct quorum *quorum = start(&place, &arena, &now, keys);
     uint16_t index = partition_of_key(&quorum->env, keys[0].key);
-    struct partition *partition = &quorum->vnode.vnodes.partitions[index];
+    struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
 
     for (unsigned i = 0; i < 1000; i++) {
-        partition_note_tombstone(partition, keys[0].key, true);
+        vnode_note_tombstone(partition, keys[0].key, true);
     }
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 999);
     ck_assert_uint_eq(partition->tombstones_count, 1);

@@ -67,8 +67,8 @@ static void find(struct world *world, unsigned index)
 
     /* Fetching ahead is no use of the entry, and changes nothing. */
     uint64_t hash = cache_hash(&world->cache, key);
-    cache_ahead_slot(&world->cache, hash);
-    cache_ahead_entry(&world->cache, hash);
+    cache_prefetch_slot(&world->cache, hash);
+    cache_prefetch_entry(&world->cache, hash);
     ck_assert_mem_eq(&before, &world->cache, sizeof(before));
     struct cache_entry *entry = cache_find(&world->cache, key);
 

@@ -26,7 +26,7 @@ struct delta {
 };
 
 struct replica {
-    struct partition partition;
+    struct vnode partition;
     struct object object;
     uint64_t hlc;
 };
@@ -68,8 +68,8 @@ static int list_orders(int events[ORDERS][EVENTS])
 static bool apply(struct replica *replica, const struct delta *delta, struct arena *arena)
 {
     replica->hlc = MAX(replica->hlc, delta->version.timestamp);
-    return partition_apply(&replica->partition, &replica->object, &delta->version, delta->replaced,
-                           delta->replaced_count, arena);
+    return vnode_apply(&replica->partition, &replica->object, &delta->version, delta->replaced,
+                       delta->replaced_count, arena);
 }
 
 static void make_write(struct schedule *schedule, int index)
@@ -83,7 +83,7 @@ static void make_write(struct schedule *schedule, int index)
         delta->replaced[delta->replaced_count++] = replica->object.versions[i].dot;
     }
     delta->version = (struct version){
-        .dot = partition_next_dot(&replica->partition, 1 + schedule->nodes[index]),
+        .dot = vnode_next_dot(&replica->partition, 1 + schedule->nodes[index]),
         .timestamp = replica->hlc + 1,
         .kind = kind == DEL ? VERSION_TOMBSTONE : VERSION_STRING,
         .flags = kind == CAUSAL_SET || kind == CAUSAL_BLIND ? VERSION_CAUSAL : 0,
@@ -97,10 +97,10 @@ static void join(struct replica *to, const struct replica *from, struct arena *a
     struct object theirs = object_clone(&from->object, arena);
 
     to->hlc = MAX(to->hlc, from->hlc);
-    partition_join_key(&to->partition, &to->object, &from->partition.clock, theirs.versions,
-                       theirs.versions_count, theirs.residual, theirs.residual_count, arena);
-    partition_join_clock(&to->partition, &from->partition.clock);
-    object_tidy(&to->object, &to->partition.clock);
+    vnode_join_key(&to->partition, &to->object, &from->partition.clock, theirs.versions,
+                   theirs.versions_count, theirs.residual, theirs.residual_count, arena);
+    vnode_join_clock(&to->partition, &from->partition.clock);
+    object_prune_residual(&to->object, &to->partition.clock);
 }
 
 static void repair(struct schedule *schedule)
@@ -123,10 +123,10 @@ static void repair(struct schedule *schedule)
         }
     }
     a->hlc = b->hlc = MAX(a->hlc, b->hlc);
-    (void)partition_repair(&a->partition, &a->object, merged, merged_count, gone, gone_count,
-                           schedule->arena);
-    (void)partition_repair(&b->partition, &b->object, merged, merged_count, gone, gone_count,
-                           schedule->arena);
+    (void)vnode_repair(&a->partition, &a->object, merged, merged_count, gone, gone_count,
+                       schedule->arena);
+    (void)vnode_repair(&b->partition, &b->object, merged, merged_count, gone, gone_count,
+                       schedule->arena);
 }
 
 /* Both tell their clocks, and forget the tombstones that they may. */
@@ -134,13 +134,13 @@ static void collect(struct schedule *schedule)
 {
     for (unsigned self = 0; self < 2; self++) {
         struct replica *replica = &schedule->replicas[self];
-        partition_seen(&replica->partition, 1 - self,
-                       &schedule->replicas[1 - self].partition.clock);
+        vnode_set_report(&replica->partition, 1 - self,
+                         &schedule->replicas[1 - self].partition.clock);
     }
     for (unsigned self = 0; self < 2; self++) {
         struct replica *replica = &schedule->replicas[self];
-        if (partition_may_forget(&replica->partition, 2, self)) {
-            (void)partition_forget(&replica->partition, &replica->object, 2, self);
+        if (vnode_may_collect_tombstones(&replica->partition, 2, self)) {
+            (void)vnode_collect_tombstones(&replica->partition, &replica->object, 2, self);
         }
     }
 }
@@ -177,7 +177,7 @@ static bool must_live(const struct schedule *schedule, int index)
 
     for (int i = 0; i < WRITES; i++) {
         const struct delta *other = &schedule->deltas[i];
-        top = top && version_compare_tag(&other->version, version) <= 0;
+        top = top && version_compare_rank(&other->version, version) <= 0;
         for (uint32_t j = 0; j < other->replaced_count; j++) {
             replaced = replaced || dot_equal(other->replaced[j], version->dot);
         }
@@ -189,7 +189,7 @@ static bool must_live(const struct schedule *schedule, int index)
 static bool ends_alike(struct schedule *schedule)
 {
     struct replica *a = &schedule->replicas[0], *b = &schedule->replicas[1];
-    bool good = clock_equal(&a->partition.clock, &b->partition.clock);
+    bool good = dotset_equal(&a->partition.clock, &b->partition.clock);
     uint32_t live = 0;
 
     for (int i = 0; i < WRITES; i++) { /* All of it once more: nothing may change. */
@@ -211,7 +211,7 @@ static bool ends_alike(struct schedule *schedule)
 static bool run(struct schedule *schedule, enum extra extra, int before)
 {
     for (unsigned i = 0; i < 2; i++) {
-        partition_init(&schedule->replicas[i].partition);
+        vnode_init(&schedule->replicas[i].partition);
         object_init(&schedule->replicas[i].object);
         schedule->replicas[i].hlc = 5 * i; /* Their wall clocks differ. */
     }
@@ -228,8 +228,8 @@ static bool run(struct schedule *schedule, enum extra extra, int before)
         }
     }
     bool good = ends_alike(schedule);
-    partition_release(&schedule->replicas[0].partition);
-    partition_release(&schedule->replicas[1].partition);
+    vnode_release(&schedule->replicas[0].partition);
+    vnode_release(&schedule->replicas[1].partition);
     return good;
 }
 
@@ -274,64 +274,65 @@ static struct version version_at(uint64_t actor, uint64_t counter, enum version_
 
 TEST(counters_of_an_actor_have_no_gaps)
 {
-    struct partition partition;
+    struct vnode partition;
 
-    partition_init(&partition);
+    vnode_init(&partition);
     for (uint64_t counter = 1; counter < 50; counter++) {
-        struct dot dot = partition_next_dot(&partition, 7);
+        struct dot dot = vnode_next_dot(&partition, 7);
         ck_assert_uint_eq(dot.actor, 7);
         ck_assert_uint_eq(dot.counter, counter);
-        (void)clock_add(&partition.clock, dot);
-        (void)clock_add(&partition.clock, (struct dot){6 + counter % 2 * 2, counter * 3});
+        (void)dotset_add(&partition.clock, dot);
+        (void)dotset_add(&partition.clock, (struct dot){6 + counter % 2 * 2, counter * 3});
     }
-    partition_release(&partition);
+    vnode_release(&partition);
 }
 
 TEST(read_repair_leaves_the_clock_alone_and_says_whether_it_changed_anything)
 {
     struct version one = version_at(1, 1, VERSION_STRING), two = version_at(2, 1, VERSION_STRING);
     struct version both[2] = {one, two};
-    struct partition partition;
+    struct vnode partition;
     struct object object;
     struct arena arena;
     struct dot gone = {3, 1};
 
-    partition_init(&partition);
+    vnode_init(&partition);
     object_init(&object);
     arena_init(&arena, 4096);
-    ck_assert(partition_apply(&partition, &object, &one, NULL, 0, &arena));
-    ck_assert(!partition_repair(&partition, &object, &one, 1, NULL, 0, &arena));
-    ck_assert(partition_repair(&partition, &object, both, 2, &gone, 1, &arena));
-    ck_assert(!partition_repair(&partition, &object, both, 2, &gone, 1, &arena));
+    ck_assert(vnode_apply(&partition, &object, &one, NULL, 0, &arena));
+    ck_assert(!vnode_repair(&partition, &object, &one, 1, NULL, 0, &arena));
+    ck_assert(vnode_repair(&partition, &object, both, 2, &gone, 1, &arena));
+    ck_assert(!vnode_repair(&partition, &object, both, 2, &gone, 1, &arena));
     ck_assert_uint_eq(object.versions_count, 2);
     ck_assert(object_residual_has(&object, gone));
     ck_assert_uint_eq(partition.clock.count, 1);
-    ck_assert(!clock_has(&partition.clock, two.dot));
-    ck_assert(partition_repair(&partition, &object, NULL, 0, &one.dot, 1, &arena));
+    ck_assert(!dotset_has(&partition.clock, two.dot));
+    ck_assert(vnode_repair(&partition, &object, NULL, 0, &one.dot, 1, &arena));
     ck_assert_ptr_null(object_find(&object, one.dot));
     ck_assert(!object_residual_has(&object, one.dot)); /* The clock has it. */
-    partition_release(&partition);
+    vnode_release(&partition);
     arena_release(&arena);
 }
 
 /* Who says that it has none has forgotten it; here something may still be there that it deletes. */
 TEST(read_repair_takes_no_delete)
 {
-    static const enum version_kind KINDS[] = {VERSION_TOMBSTONE, VERSION_CLEAR, VERSION_STRING};
+    static const enum version_kind KINDS[] = {VERSION_TOMBSTONE, VERSION_RANGE_TOMBSTONE,
+                                              VERSION_STRING};
 
     for (size_t i = 0; i < ARRAY_COUNT(KINDS); i++) {
         struct version held = version_at(1, 1, KINDS[i]);
-        struct partition partition;
+        struct vnode partition;
         struct object object;
         struct arena arena;
-        partition_init(&partition);
+        vnode_init(&partition);
         object_init(&object);
         arena_init(&arena, 4096);
-        ck_assert(partition_apply(&partition, &object, &held, NULL, 0, &arena));
-        bool taken = partition_repair(&partition, &object, NULL, 0, &held.dot, 1, &arena);
+        ck_assert(vnode_apply(&partition, &object, &held, NULL, 0, &arena));
+        bool taken = vnode_repair(&partition, &object, NULL, 0, &held.dot, 1, &arena);
         ck_assert_int_eq(taken, KINDS[i] == VERSION_STRING);
         ck_assert_int_eq(object_find(&object, held.dot) == NULL, taken);
-        partition_release(&partition);
+        vnode_release(&partition);
         arena_release(&arena);
     }
 }
@@ -342,38 +343,38 @@ static void must_forget(unsigned told, unsigned has, unsigned more)
 {
     struct version gone = version_at(3, 1, VERSION_TOMBSTONE);
     struct version kept = version_at(2, 1, VERSION_STRING);
-    struct partition partition;
+    struct vnode partition;
     struct object object;
     struct arena arena;
 
-    partition_init(&partition);
+    vnode_init(&partition);
     object_init(&object);
     arena_init(&arena, 4096);
-    ck_assert(partition_apply(&partition, &object, &gone, NULL, 0, &arena));
-    ck_assert(partition_apply(&partition, &object, &kept, NULL, 0, &arena));
+    ck_assert(vnode_apply(&partition, &object, &gone, NULL, 0, &arena));
+    ck_assert(vnode_apply(&partition, &object, &kept, NULL, 0, &arena));
     for (unsigned owner = 0; owner < 3; owner += 2) {
-        struct clock clock;
-        clock_init(&clock);
-        (void)clock_add(&clock, kept.dot);
+        struct dotset clock;
+        dotset_init(&clock);
+        (void)dotset_add(&clock, kept.dot);
         if (has >> owner & 1) {
-            (void)clock_add(&clock, gone.dot);
+            (void)dotset_add(&clock, gone.dot);
         }
         if (more >> owner & 1) {
-            (void)clock_add(&clock, (struct dot){9, 1});
+            (void)dotset_add(&clock, (struct dot){9, 1});
         }
-        partition_seen(&partition, owner, &clock);
+        vnode_set_report(&partition, owner, &clock);
         if (!(told >> owner & 1)) {
-            partition_unsee(&partition, owner);
+            vnode_discard_report(&partition, owner);
         }
-        clock_release(&clock);
+        dotset_release(&clock);
     }
-    bool may = partition_may_forget(&partition, 3, 1), all = (told & 5) == 5;
+    bool may = vnode_may_collect_tombstones(&partition, 3, 1), all = (told & 5) == 5;
     ck_assert(may == (all && (more & 5) == 0));
-    ck_assert(partition_forget(&partition, &object, 3, 1) == (all && (has & 5) == 5));
+    ck_assert(vnode_collect_tombstones(&partition, &object, 3, 1) == (all && (has & 5) == 5));
     ck_assert((object_find(&object, gone.dot) == NULL) == (all && (has & 5) == 5));
     ck_assert_ptr_nonnull(object_find(&object, kept.dot));
     ck_assert_uint_eq(object.residual_count, 0);
-    partition_release(&partition);
+    vnode_release(&partition);
     arena_release(&arena);
 }
 
@@ -390,28 +391,28 @@ TEST(a_tombstone_goes_when_all_owners_have_it_and_we_have_all_of_theirs)
 
 TEST(log_entries_stay_while_an_owner_has_not_reported_unless_there_are_too_many)
 {
-    struct partition partition;
+    struct vnode partition;
     struct segments segments;
 
-    partition_init(&partition);
+    vnode_init(&partition);
     segments_init(&segments);
     for (uint64_t i = 1; i <= 10; i++) {
-        (void)clock_add(&partition.clock, (struct dot){1, i});
+        (void)dotset_add(&partition.clock, (struct dot){1, i});
         dotlog_append(&partition.log, &segments, (struct dot){1, i}, i, key);
     }
     size_t size = partition.log.entries.size;
-    partition_seen(&partition, 0, &partition.clock);
-    ck_assert_uint_eq(partition_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 0);
-    ck_assert_uint_eq(partition_collect_log(&partition, &segments, 3, 1, size), 0);
+    vnode_set_report(&partition, 0, &partition.clock);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 0);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size), 0);
     ck_assert(!partition.checkpoint_due);
-    ck_assert_uint_eq(partition_collect_log(&partition, &segments, 3, 1, size - 1), 1);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size - 1), 1);
     ck_assert_uint_eq(partition.log.truncated, 1);
     ck_assert(partition.checkpoint_due); /* Before the segment goes, the clock is put. */
-    partition_seen(&partition, 2, &partition.clock);
-    ck_assert_uint_eq(partition_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 9);
+    vnode_set_report(&partition, 2, &partition.clock);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 9);
     ck_assert_uint_eq(partition.log.truncated, 1);
-    ck_assert_uint_eq(partition_collect_log(&partition, &segments, 3, 1, 0), 0);
-    partition_release(&partition);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, 0), 0);
+    vnode_release(&partition);
     segments_release(&segments);
 }
 
