@@ -58,7 +58,7 @@ static void pass_slots(const struct quorum *quorum, const struct message *messag
         ahead->hash = cache_hash(&quorum->vnode.store.cache, message->key);
         ahead->partition = partition_at(quorum, message->partition);
         cache_prefetch_slot(&quorum->vnode.store.cache, ahead->hash);
-        mem_prefetch(ahead->partition, offsetof(struct vnode, seen));
+        mem_prefetch(ahead->partition, offsetof(struct vnode, reports));
     } else if (message->type == MESSAGE_READ_RESPONSE) {
         map_prefetch(&quorum->coordinator.requests, message->request);
     }
@@ -87,7 +87,7 @@ static void pass_request_slots(const struct quorum *quorum, struct ahead *ahead)
         ahead->partition = partition_at(quorum, ahead->request->partition);
         cache_prefetch_slot(&quorum->vnode.store.cache, ahead->request->key_hash);
         mem_prefetch(ahead->request->op.key.data, REQUEST_HEAD_SIZE);
-        mem_prefetch(ahead->partition, offsetof(struct vnode, seen));
+        mem_prefetch(ahead->partition, offsetof(struct vnode, reports));
     }
 }
 
