@@ -60,7 +60,7 @@ static bool check_disk_space(struct coordinator *coordinator, struct request *re
             return true;
         }
         if (writable != 0 && request->origin.member == QUORUM_MEMBER_NONE &&
-            request->op.kind != OP_REAP) {
+            request->op.kind != OP_DELETE_EXPIRED) {
             request_clear_responses(request);
             forward_request(coordinator, request);
             return false;
@@ -70,7 +70,7 @@ static bool check_disk_space(struct coordinator *coordinator, struct request *re
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, needed, got);
     } else {
         coordinator->env->stats.outcome_disk_full++;
-        request_fail_quorum(coordinator, request, OUTCOME_NO_ROOM, NEED_W, writable);
+        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, NEED_W, writable);
     }
     return false;
 }

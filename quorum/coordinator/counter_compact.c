@@ -13,7 +13,7 @@
  * What goes on from the new counter has the earlier ones in its sum, and whoever gets it may never
  * get the fold itself: a connection closes, then we lose power. So until every owner is known to
  * have the fold, what goes on from it replaces the earlier counters as well. That is remembered by
- * this process alone: the record QUORUM_FOLDING_RECORD tells the next one to count under a new
+ * this process alone: the record QUORUM_COMPACTION_RECORD tells the next one to count under a new
  * actor, which goes on from nothing. */
 #include "quorum/coordinator/counter_compact.h"
 
@@ -63,13 +63,13 @@ void counter_compact_release(struct coordinator *coordinator)
 static bool is_on_all_replicas(const struct coordinator *coordinator,
                                const struct counter_compaction *compaction)
 {
-    const struct partition *partition = &coordinator->vnodes->partitions[compaction->partition];
+    const struct vnode *partition = &coordinator->vnodes->partitions[compaction->partition];
     unsigned count;
     const uint16_t *owners = replicas_of(coordinator->env, compaction->partition, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (owners[i] != coordinator->env->options.self &&
-            (!partition->seen_valid[i] || !clock_has(&partition->seen[i], compaction->dot))) {
+            (!partition->report_valid[i] || !dotset_has(&partition->reports[i], compaction->dot))) {
             return false;
         }
     }
@@ -89,20 +89,20 @@ void counter_compact_prune(struct coordinator *coordinator)
         }
     }
     if (coordinator->compactions == NULL) {
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), NULL);
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
     }
 }
 
 void counter_compact_record(struct coordinator *coordinator, const struct request *request,
                             struct dot dot)
 {
-    const struct counted *counted = request->counter.counted;
+    const struct counter_update *counted = request->counter.counted;
     struct counter_compaction *compaction =
         mem_alloc_zero(1, sizeof(*compaction) + request->op.key.size);
 
     if (coordinator->compactions == NULL) {
         const struct bytes yes = BYTES_LITERAL("1");
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), &yes);
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), &yes);
     }
     compaction->next = coordinator->compactions;
     compaction->partition = request->partition;
@@ -120,7 +120,7 @@ void counter_compact_record(struct coordinator *coordinator, const struct reques
 const struct dot *counter_compact_replaced(struct coordinator *coordinator, struct request *request,
                                            uint32_t *count)
 {
-    const struct counted *counted = request->counter.counted;
+    const struct counter_update *counted = request->counter.counted;
     const struct dot *replaced = counted->own;
 
     *count = counted->own_count;
@@ -156,7 +156,7 @@ static bool all_replicas_hold(const struct request *request, struct dot dot)
         bool reported = false;
         if (i != request->self &&
             (!request->query.responses[i].answered ||
-             answer_status(&request->query.responses[i], dot, &reported) != DOT_HELD)) {
+             response_status(&request->query.responses[i], dot, &reported) != DOT_HELD)) {
             return false;
         }
     }
@@ -167,15 +167,16 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
                              const struct merged *merged)
 {
     struct env *env = coordinator->env;
-    const struct holders *holders = &env->replicas[request->partition];
-    struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
+    const struct replica_list *holders = &env->replicas[request->partition];
+    struct counter_update *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
     uint64_t actor = env->options.actor;
 
     counter_compact_prune(coordinator);
     if (!orphan_set_is_quiet(coordinator->orphans) ||
         coordinator->compactions_count == COMPACTIONS_MAX || holders->old != 0 ||
         env->replica_sets[request->partition].leaving_count > 0 ||
-        !object_fold(&merged->object, actor, request->wall_ms, &request->arena, counted) ||
+        !object_compact_counters(&merged->object, actor, request->wall_ms, &request->arena,
+                                 counted) ||
         !disk_space_here(env, false)) {
         return false;
     }

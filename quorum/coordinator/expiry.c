@@ -38,8 +38,8 @@ void expiry_before_query(const struct coordinator *coordinator, struct request *
 /* Does it tell, in any way, whether the key is there? */
 static bool reveals_existence(const struct request *request)
 {
-    return request_reads_key(request) && request->op.kind != OP_REAP &&
-           !request_queries_all(request) && !key_is_clear(request->op.key);
+    return request_reads_key(request) && request->op.kind != OP_DELETE_EXPIRED &&
+           !request_queries_all(request) && !key_is_range_tombstone(request->op.key);
 }
 
 bool expiry_needs_majority(const struct request *request)

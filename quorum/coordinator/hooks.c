@@ -29,7 +29,7 @@ static bool handle_unreadable(struct coordinator *coordinator, struct request *r
 
     if (unrecoverable && (request->op.kind == OP_DEL || !request_reads_key(request))) {
         local->object = &EMPTY;
-        if (request->op.stamp > coordinator->vnodes->partitions[request->partition].floor) {
+        if (request->op.stamp > coordinator->vnodes->partitions[request->partition].watermark) {
             watermark_raise(coordinator->vnodes, request->partition);
         }
         return true;
@@ -71,7 +71,7 @@ bool hooks_before_decision(struct coordinator *coordinator, struct request *requ
     const struct object *local = found->local.object;
 
     ASSERT(request->state == REQUEST_DECIDING);
-    if (merged->own_vanished) {
+    if (merged->own_loss_detected) {
         lost_record_confirm(coordinator->health, request->partition);
     }
     if (coordinator->fence->promised > 0 && !merged->same &&
@@ -104,7 +104,7 @@ static void avoid_read_repair(struct coordinator *coordinator, struct request *r
         request_clear_responses(request);
         forward_request(coordinator, request);
     } else {
-        request_fail_quorum(coordinator, request, OUTCOME_NO_ROOM, NEED_W,
+        request_fail_quorum(coordinator, request, OUTCOME_DISK_FULL, NEED_W,
                             request_writable(coordinator, request));
     }
 }

@@ -105,9 +105,9 @@ struct version put_new_version(struct coordinator *coordinator, const struct req
                                uint64_t after)
 {
     const struct op *op = &request->op;
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct version version = {
-        .dot = partition_next_dot(partition, coordinator->env->options.actor),
+        .dot = vnode_next_dot(partition, coordinator->env->options.actor),
         .timestamp = op->stamp != 0 ? op->stamp : hlc_next(coordinator->env, after),
         .kind = VERSION_TOMBSTONE,
     };
@@ -129,7 +129,7 @@ static struct message *write_message(struct request *request, const struct new_v
     struct message *message = ARENA_ARRAY(&request->arena, struct message, 1);
 
     *message = (struct message){
-        .type = MESSAGE_DELTA,
+        .type = MESSAGE_WRITE,
         .partition = request->partition,
         .request = request->id,
         .key = request->op.key,
@@ -145,7 +145,7 @@ void put_apply(struct coordinator *coordinator, struct request *request,
                const struct operation *operation, const struct query_result *found)
 {
     struct arena *step = &coordinator->env->step;
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct object updated = object_clone(found->local.object, step);
 
     ASSERT(request->state == REQUEST_DECIDING);
@@ -156,8 +156,8 @@ void put_apply(struct coordinator *coordinator, struct request *request,
     }
     struct new_version write = operation->build(coordinator, request, found);
     ASSERT(write.version.dot.actor == coordinator->env->options.actor);
-    bool is_new = partition_apply(partition, &updated, &write.version, write.replaced,
-                                  write.replaced_count, step);
+    bool is_new = vnode_apply(partition, &updated, &write.version, write.replaced,
+                              write.replaced_count, step);
     ASSERT(is_new);
 
     request->result.dot = write.version.dot;

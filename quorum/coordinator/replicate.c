@@ -20,7 +20,7 @@ static void count_ack(struct coordinator *coordinator, struct request *request, 
 
 void replicate_start(struct coordinator *coordinator, struct request *request)
 {
-    ASSERT(request->write.message->type == MESSAGE_DELTA);
+    ASSERT(request->write.message->type == MESSAGE_WRITE);
     ASSERT(request->write.acked == 0);
     request_move(coordinator, request, REQUEST_WRITING);
     request_set_timer(coordinator, request, request->deadline_ns);
@@ -64,7 +64,7 @@ void replicate_on_ack(struct coordinator *coordinator, uint16_t from, uint64_t i
     struct env *env = coordinator->env;
     struct request *request = request_find(coordinator, id & ~HINT_ID);
 
-    latency_heard(&env->members[from].latencies[LATENCY_ACK], id, env->now.ns);
+    latency_received(&env->members[from].latencies[LATENCY_ACK], id, env->now.ns);
     if (request == NULL || request->state != REQUEST_WRITING) {
         return;
     }

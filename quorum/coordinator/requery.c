@@ -42,13 +42,13 @@ bool requery_untrusted(struct coordinator *coordinator, struct request *request,
     /* The record may have been evicted during the query phase, and then not found on the disk. */
     bool lost_locally = request->query.had_value && found->local.object->versions_count == 0;
 
-    if (merged->own_doubted || lost_locally) {
+    if (merged->own_unverified || lost_locally) {
         forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
         return true;
     }
     uint32_t untried =
         request_ready(coordinator, request) & ~request_responders(request) & ~request->failed;
-    uint32_t untrusted = merged->doubted | (untried != 0 ? merged->vouched : 0);
+    uint32_t untrusted = merged->unverified | (untried != 0 ? merged->vouched : 0);
     if (untrusted == 0) {
         return false;
     }
@@ -65,7 +65,7 @@ bool requery_untrusted(struct coordinator *coordinator, struct request *request,
 bool requery_incomplete(struct coordinator *coordinator, struct request *request,
                         const struct merged *merged)
 {
-    if (merged->unspoken == 0) {
+    if (merged->requery == 0) {
         return false;
     }
     request->query.dots =
@@ -74,14 +74,14 @@ bool requery_incomplete(struct coordinator *coordinator, struct request *request
     reopen_query(coordinator, request);
     uint32_t ready = request_ready(coordinator, request);
     for (unsigned i = 0; i < request->replicas_count; i++) {
-        if ((merged->unspoken >> i & 1) == 0) {
+        if ((merged->requery >> i & 1) == 0) {
             continue;
         }
         if ((ready >> i & 1) != 0) {
             query_send(coordinator, request, i);
         } else {
             request->query.responded &= ~(1U << i);
-            request->query.responses[i] = (struct answer){0};
+            request->query.responses[i] = (struct response){0};
             request->failed |= 1U << i;
         }
     }
@@ -110,7 +110,7 @@ bool requery_without_differing(struct coordinator *coordinator, struct request *
     }
     for (unsigned i = 0; i < request->replicas_count; i++) {
         if ((request->query.responded >> i & 1) != 0 &&
-            !answer_is_same(local, &request->query.responses[i])) {
+            !response_is_same(local, &request->query.responses[i])) {
             differing |= 1U << i;
         }
     }

@@ -12,7 +12,7 @@
 
 static bool deletes_key(const struct request *request)
 {
-    ASSERT(request->op.kind == OP_TOUCH);
+    ASSERT(request->op.kind == OP_EXPIRE);
     return (request->op.touch & TOUCH_ENDS) != 0;
 }
 
@@ -102,7 +102,7 @@ struct new_version ttl_update_build(struct coordinator *coordinator, struct requ
         return put_build(coordinator, request, found);
     }
     const struct version *value =
-        object_touched(merged, request->wall_ms, &request->arena, &created);
+        object_ttl_base(merged, request->wall_ms, &request->arena, &created);
     struct dot *dots = put_replaced_dots(request, found, &count);
     ASSERT(value != NULL);
     struct new_version write = {.version = *value, .replaced = dots};
@@ -112,13 +112,13 @@ struct new_version ttl_update_build(struct coordinator *coordinator, struct requ
         }
     }
     struct version *version = &write.version;
-    version->dot = partition_next_dot(&coordinator->vnodes->partitions[request->partition],
-                                      coordinator->env->options.actor);
+    version->dot = vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
+                                  coordinator->env->options.actor);
     version->timestamp = MUTANT(ttl_update_new_timestamp)
                              ? hlc_next(coordinator->env, value->timestamp)
                              : value->timestamp;
     if (value != &created) {
-        version->flags |= VERSION_TOUCHED;
+        version->flags |= VERSION_TTL_UPDATE;
         version->origin = version_origin(value);
         version->touches = value->touches + 1;
     }
@@ -139,7 +139,7 @@ void ttl_update_amend(struct coordinator *coordinator, struct request *request,
         increment_amend(coordinator, request, found, updated);
     }
     if (message->write.versions_count > 1 ||
-        (message->write.versions[0].flags & VERSION_TOUCHED) == 0) {
+        (message->write.versions[0].flags & VERSION_TTL_UPDATE) == 0) {
         return;
     }
     /* A replica that lacks the value replies REFUSE_VALUE, and then gets the full message. */

@@ -22,7 +22,7 @@
 void write_at_before_query(const struct coordinator *coordinator, struct request *request,
                            const struct object *object)
 {
-    request->stamped.watermark = coordinator->vnodes->partitions[request->partition].floor;
+    request->stamped.watermark = coordinator->vnodes->partitions[request->partition].watermark;
     request->stamped.newest = request->op.stamp != 0 ? object_top_timestamp(object) : 0;
 }
 
@@ -45,7 +45,7 @@ static bool is_overtaken(const struct request *request, const struct object *obj
                      any_supersedes(request->query.known, request->query.known_count, stamp);
 
     for (unsigned i = 0; i < request->replicas_count && !overtaken; i++) {
-        const struct answer *answer = &request->query.responses[i];
+        const struct response *answer = &request->query.responses[i];
         overtaken =
             answer->answered && any_supersedes(answer->versions, answer->versions_count, stamp);
     }
@@ -62,7 +62,8 @@ static bool is_above_watermark(const struct coordinator *coordinator, const stru
         const struct version *version = &object->versions[i];
         holds = holds || (version_hides(version, 0) && (version->flags & VERSION_IMPLIED) == 0);
     }
-    return holds || request->op.stamp > coordinator->vnodes->partitions[request->partition].floor ||
+    return holds ||
+           request->op.stamp > coordinator->vnodes->partitions[request->partition].watermark ||
            MUTANT(mset_ignores_watermark);
 }
 
@@ -82,7 +83,8 @@ static bool all_replicas_responded(const struct coordinator *coordinator,
     uint32_t responded = request_responders(request);
 
     return (surviving_replicas(coordinator, request) & ~responded) == 0 &&
-           request->stamped.watermark == coordinator->vnodes->partitions[request->partition].floor;
+           request->stamped.watermark ==
+               coordinator->vnodes->partitions[request->partition].watermark;
 }
 
 /* Ask all owners. False: one of them is not there. */
