@@ -11,7 +11,7 @@ static bool contributes(const struct object *object, const struct version *versi
     if (version->kind == VERSION_COUNTER) {
         return !counter_is_hidden(object, version, wall_ms);
     }
-    return (version->kind == VERSION_STRING || version->kind == VERSION_SPAN) &&
+    return (version->kind == VERSION_STRING || version->kind == VERSION_COUNTER_TTL) &&
            !version_is_gone(version, wall_ms) && !dot_equal(version->dot, winner->dot);
 }
 
@@ -21,7 +21,7 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     struct txn_record record = {.key = key};
     struct version shown;
 
-    if (!object_show(object, wall_ms, arena, &shown)) {
+    if (!object_visible_value(object, wall_ms, arena, &shown)) {
         return record;
     }
     ASSERT(!shown.payload_absent);
