@@ -1,0 +1,85 @@
+/* quorum/txn/attempt.h - one attempt to execute a list of jobs and commit them as one transaction.
+ *
+ *     load the declared keys -> execute each program in order -> commit -> ended
+ *                                  |                    ^
+ *                                  +-> load other keys -+
+ *
+ * All programs share one view. Each has its own savepoint, limits and result, so a program that
+ * fails leaves the others intact. A program with a token also reads and writes the token's record.
+ * The attempt makes progress only inside txn_attempt_run, and does a bounded number of loads and
+ * executions in each call. */
+#pragma once
+
+#include "quorum/txn/commit.h"
+#include "quorum/txn/job.h"
+#include "quorum/txn/view.h"
+
+struct env;
+
+struct txn_attempt_hooks {
+    /* What the attempt was waiting for has happened. The hook must not call txn_attempt_run. */
+    void (*wake)(void *context);
+    /* `job` has used a key that no job declared. Return false to evict the job. */
+    bool (*may_use)(void *context, struct txn_job *job, struct bytes key);
+    /* `job` has no effect on this attempt and is in no list. It must be routed again. */
+    void (*on_evict)(void *context, struct txn_job *job);
+    void *context;
+};
+
+enum txn_attempt_progress {
+    TXN_ATTEMPT_WAITING, /* hooks.wake will be called. */
+    TXN_ATTEMPT_YIELDED, /* Run the attempt again on a later turn of the event loop. */
+    TXN_ATTEMPT_ENDED,   /* The result is valid. */
+};
+
+enum txn_attempt_phase {
+    TXN_ATTEMPT_EXECUTING,
+    TXN_ATTEMPT_COMMITTING,
+    TXN_ATTEMPT_DECIDED,
+};
+
+struct txn_attempt {
+    struct env *env;
+    struct txn_protocol *protocol;
+    struct txn_attempt_hooks hooks;
+    struct list *jobs;
+    struct txn_view *view;
+    enum txn_attempt_phase phase;
+    bool running;        /* txn_attempt_run is on the stack. */
+    uint64_t timeout_ns; /* For one read, and for the commit. */
+    uint32_t declared;   /* The entries of the view below this index are declared keys. */
+
+    /* Loads. `wanted` is a queue of the entries whose read has not started. */
+    uint32_t *wanted;
+    uint32_t wanted_first, wanted_count, wanted_capacity;
+    uint32_t loads_in_flight;
+    uint32_t loads_budget;        /* Reads that may still start in this call. */
+    enum txn_status load_failure; /* Of the last failed read; else TXN_STATUS_DONE. */
+
+    /* The position of the execution. */
+    struct list *cursor; /* The current job, or `jobs` at the end. */
+    uint32_t program;    /* The current program of that job. */
+    bool resuming;       /* The current program has yielded. */
+    struct txn_savepoint job_start, program_start;
+
+    /* The result. The programs' results are in the jobs, and count only after TXN_COMMITTED. */
+    enum txn_outcome outcome;
+    uint16_t blocker, partition; /* As in struct txn_commit_result. */
+    uint32_t *accessed;          /* The entry of each key that was committed or validated. */
+    uint32_t accessed_count;
+    const uint64_t *stale; /* TXN_CONFLICT: the hashes of some keys that caused the conflict. */
+    uint32_t stale_count;
+};
+
+/* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,
+ * except by eviction. The attempt must stay at its address. */
+void txn_attempt_init(struct txn_attempt *attempt, struct env *env, struct txn_protocol *protocol,
+                      struct list *jobs, struct txn_attempt_hooks hooks);
+/* Free an attempt that has ended, or whose protocol will call no more waiters. */
+void txn_attempt_release(struct txn_attempt *attempt);
+/* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
+enum txn_attempt_progress txn_attempt_run(struct txn_attempt *attempt);
+/* Return the status that corresponds to an outcome other than TXN_CONFLICT. */
+enum txn_status txn_status_of(enum txn_outcome outcome);
+/* Return the extra time in ns that a transaction of `keys_count` keys is given. */
+uint64_t txn_allowance_ns(size_t keys_count);

@@ -1,0 +1,251 @@
+/* quorum/txn/job.c - the memory of a job, and the encoding of jobs and their results.
+ *
+ * Integers are varints unless a width is given, and a string is its length and its bytes.
+ *
+ *     job:    hops u8, read_only u8, timeout_ms, left_ms, started_ms be64,
+ *             count of keys, each a string; count of programs, each: code, token
+ *     reply:  declined u8, contended u8, coordinator be16; unless declined, for each program:
+ *             status u8, replayed u8, partition be16, output */
+#include "quorum/txn/job.h"
+
+#include "base/hash.h"
+#include "quorum/record/key.h"
+#include "quorum/record/replicas.h"
+
+enum { ARENA_BLOCK_SIZE = 512 };
+
+struct txn_job *txn_job_new(void)
+{
+    struct txn_job *job = mem_alloc_zero(1, sizeof(*job));
+
+    arena_init(&job->arena, ARENA_BLOCK_SIZE);
+    buf_init(&job->output, SIZE_MAX);
+    list_init(&job->link);
+    list_init(&job->all);
+    job->origin = QUORUM_MEMBER_NONE;
+    return job;
+}
+
+void txn_job_free(struct txn_job *job)
+{
+    ASSERT(list_empty(&job->link));
+    ASSERT(list_empty(&job->all));
+    arena_release(&job->arena);
+    buf_release(&job->output);
+    mem_free(job);
+}
+
+/* Return a copy of an array, with room for `capacity` items. The arena keeps the old array. */
+static void *grown(struct arena *arena, const void *items, size_t count, size_t capacity,
+                   size_t item_size)
+{
+    void *larger = arena_alloc(arena, capacity * item_size);
+
+    ASSERT(count < capacity);
+    if (count > 0) {
+        memcpy(larger, items, count * item_size);
+    }
+    return larger;
+}
+
+void txn_job_add_key(struct txn_job *job, struct bytes key)
+{
+    if (job->keys_count == job->keys_capacity) {
+        job->keys_capacity = MAX(1U, 2 * job->keys_capacity);
+        job->keys =
+            grown(&job->arena, job->keys, job->keys_count, job->keys_capacity, sizeof(*job->keys));
+    }
+    job->keys[job->keys_count++] =
+        (struct txn_key){arena_copy_bytes(&job->arena, key), hash_xxh3(key)};
+}
+
+static void add_program(struct txn_job *job, struct bytes code, struct bytes token, uint64_t id)
+{
+    ASSERT(job->programs_count < TXN_JOB_PROGRAMS_MAX);
+    ASSERT(token.size <= TXN_TOKEN_SIZE_MAX);
+    if (job->programs_count == job->programs_capacity) {
+        job->programs_capacity = MAX(1U, 2 * job->programs_capacity);
+        job->programs = grown(&job->arena, job->programs, job->programs_count,
+                              job->programs_capacity, sizeof(*job->programs));
+    }
+    job->programs[job->programs_count++] = (struct txn_program){
+        .code = arena_copy_bytes(&job->arena, code),
+        .token = arena_copy_bytes(&job->arena, token),
+        .id = id,
+    };
+    job->size += code.size + token.size;
+}
+
+void txn_job_append(struct txn_job *job, const struct txn_request *request, uint64_t id)
+{
+    ASSERT(!job->sealed);
+    if (job->programs_count == 0) {
+        job->read_only = true;
+        for (uint32_t i = 0; i < request->keys_count; i++) {
+            txn_job_add_key(job, request->keys[i]);
+            job->size += request->keys[i].size;
+        }
+    }
+    if (request->token.size > 0) {
+        txn_job_add_key(job, key_encode(&job->arena, TXN_DATABASE_TOKENS, request->token));
+    }
+    job->read_only = job->read_only && request->read_only && request->token.size == 0;
+    job->local = job->local || request->local;
+    job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
+    add_program(job, request->program, request->token, id);
+}
+
+size_t txn_request_size(const struct txn_request *request)
+{
+    size_t size = request->program.size + request->token.size;
+
+    for (uint32_t i = 0; i < request->keys_count; i++) {
+        size += request->keys[i].size;
+    }
+    return size;
+}
+
+void txn_job_fail(struct txn_job *job, enum txn_status status, uint16_t partition)
+{
+    ASSERT(status != TXN_STATUS_DONE);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        job->programs[i].status = status;
+        job->programs[i].partition = partition;
+    }
+}
+
+struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
+{
+    ASSERT(index < job->programs_count);
+    const struct txn_program *program = &job->programs[index];
+    struct txn_result result = {.status = program->status, .partition = program->partition};
+
+    if (program->status == TXN_STATUS_DONE) {
+        ASSERT(program->output_start + program->output_size <= job->output.size);
+        result.replayed = program->replayed;
+        if (program->output_size > 0) {
+            result.output =
+                (struct bytes){job->output.data + program->output_start, program->output_size};
+        }
+    }
+    return result;
+}
+
+/* -- Encoding. */
+
+static void put_string(struct buf *out, struct bytes string)
+{
+    buf_put_varint(out, string.size);
+    buf_put_bytes(out, string);
+}
+
+static struct bytes get_string(struct reader *in)
+{
+    return reader_bytes(in, (size_t)reader_varint(in));
+}
+
+static uint32_t get_number(struct reader *in, uint32_t max)
+{
+    uint64_t number = reader_varint(in);
+
+    in->failed = in->failed || number > max;
+    return in->failed ? 0 : (uint32_t)number;
+}
+
+void txn_job_encode(const struct txn_job *job, uint32_t left_ms, struct buf *out)
+{
+    ASSERT(!job->local);
+    buf_put_u8(out, (uint8_t)(job->hops + 1));
+    buf_put_u8(out, job->read_only);
+    buf_put_varint(out, job->timeout_ms);
+    buf_put_varint(out, left_ms);
+    buf_put_be64(out, (uint64_t)job->started_ms);
+    buf_put_varint(out, job->keys_count);
+    for (uint32_t i = 0; i < job->keys_count; i++) {
+        put_string(out, job->keys[i].key);
+    }
+    buf_put_varint(out, job->programs_count);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        put_string(out, job->programs[i].code);
+        put_string(out, job->programs[i].token);
+    }
+}
+
+static void decode_keys_and_programs(struct txn_job *job, struct reader *in)
+{
+    for (uint32_t left = get_number(in, UINT32_MAX); left > 0 && !in->failed; left--) {
+        struct bytes key = get_string(in);
+        struct key_parts parts;
+        in->failed = in->failed || key_decode(key, &parts) != OK || parts.tag != KEY_TAG_STRING;
+        if (!in->failed) {
+            txn_job_add_key(job, key);
+            job->size += key.size;
+        }
+    }
+    for (uint32_t left = get_number(in, TXN_JOB_PROGRAMS_MAX); left > 0 && !in->failed; left--) {
+        struct bytes code = get_string(in);
+        struct bytes token = get_string(in);
+        in->failed = in->failed || token.size > TXN_TOKEN_SIZE_MAX;
+        if (!in->failed) {
+            add_program(job, code, token, 0);
+        }
+    }
+}
+
+struct txn_job *txn_job_decode(struct bytes body, uint32_t *left_ms)
+{
+    struct reader in = reader_of(body);
+    struct txn_job *job = txn_job_new();
+
+    job->hops = reader_u8(&in);
+    job->read_only = reader_u8(&in) != 0;
+    job->timeout_ms = get_number(&in, UINT32_MAX);
+    uint32_t left = get_number(&in, UINT32_MAX);
+    job->started_ms = (int64_t)reader_be64(&in);
+    decode_keys_and_programs(job, &in);
+    if (!reader_done(&in) || job->programs_count == 0 || job->hops == 0) {
+        txn_job_free(job);
+        return NULL;
+    }
+    *left_ms = left;
+    return job;
+}
+
+void txn_job_encode_reply(const struct txn_job *job, struct txn_job_reply reply, struct buf *out)
+{
+    ASSERT(job != NULL || reply.declined);
+    buf_put_u8(out, reply.declined);
+    buf_put_u8(out, reply.contended);
+    buf_put_be16(out, reply.coordinator);
+    for (uint32_t i = 0; !reply.declined && i < job->programs_count; i++) {
+        struct txn_result result = txn_job_result(job, i);
+        buf_put_u8(out, (uint8_t)result.status);
+        buf_put_u8(out, result.replayed);
+        buf_put_be16(out, result.partition);
+        put_string(out, result.output);
+    }
+}
+
+bool txn_job_decode_reply(struct txn_job *job, struct bytes body, struct txn_job_reply *reply)
+{
+    struct reader in = reader_of(body);
+
+    reply->declined = reader_u8(&in) != 0;
+    reply->contended = reader_u8(&in) != 0;
+    reply->coordinator = reader_be16(&in);
+    buf_clear(&job->output);
+    for (uint32_t i = 0; !reply->declined && i < job->programs_count; i++) {
+        struct txn_program *program = &job->programs[i];
+        uint8_t status = reader_u8(&in);
+        if (status >= TXN_STATUS_END) {
+            return false;
+        }
+        program->status = (enum txn_status)status;
+        program->replayed = reader_u8(&in) != 0;
+        program->partition = reader_be16(&in);
+        program->output_start = job->output.size;
+        buf_put_bytes(&job->output, get_string(&in));
+        program->output_size = job->output.size - program->output_start;
+    }
+    return reader_done(&in);
+}

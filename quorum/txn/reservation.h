@@ -1,0 +1,61 @@
+/* quorum/txn/reservation.h - keeps other writers away from a transaction that keeps conflicting.
+ *
+ * Transactions are optimistic, so a stream of plain writes could invalidate one for ever. After
+ * repeated conflicts, the coordinator announces a reservation of the keys to all nodes. Each node
+ * then delays the plain writes of its own clients, and its younger transactions, on those keys.
+ *
+ * A reservation is advisory and is kept only in memory. It ends when its holder releases it or after
+ * a short time, and a plain write is delayed by at most a quarter of its timeout. Safety never
+ * depends on a reservation. */
+#pragma once
+
+#include "base/list.h"
+#include "quorum/coordinator/request.h"
+#include "quorum/txn/job.h"
+
+enum { TXN_RESERVATION_KEYS_MAX = 4096 };
+
+/* A reservation as it is announced. */
+struct txn_reservation {
+    uint16_t member;        /* The holder. */
+    uint64_t id;            /* Chosen by the holder. A second announcement replaces the first. */
+    int64_t started_ms;     /* Unix ms at which the oldest job of the holder's batch began. */
+    uint32_t hold_ms;       /* The duration; 0 releases the reservation. */
+    const uint64_t *hashes; /* Of the keys, as in struct txn_key. */
+    uint32_t hashes_count;  /* At most TXN_RESERVATION_KEYS_MAX. */
+};
+
+/* The functions through which delayed work continues. */
+struct txn_reservation_hooks {
+    void (*start_write)(void *context, const struct op *op, struct op_waiter waiter);
+    void (*on_release)(void *context); /* A reservation has ended. */
+    void *context;
+};
+
+struct txn_reservations {
+    struct env *env;
+    struct txn_reservation_hooks hooks;
+    struct list active, writes; /* Reservations and delayed writes, oldest first. */
+    uint32_t active_count, writes_count;
+    struct timer timer; /* The next end of a reservation or of a write's delay. */
+};
+
+/* Initialize an empty set. */
+void txn_reservations_init(struct txn_reservations *reservations, struct env *env,
+                           struct txn_reservation_hooks hooks);
+/* Free all memory. Delayed writes are dropped without a callback. */
+void txn_reservations_release(struct txn_reservations *reservations);
+/* Apply a copy of this node's own reservation, and send it to all live members. */
+void txn_reservations_announce(struct txn_reservations *reservations,
+                               const struct txn_reservation *reservation);
+/* Apply MESSAGE_TXN_RESERVE, and return the reservation, whose hashes live in the step arena. A
+ * malformed message is ignored, and the result then has no hashes. */
+struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
+                                                   uint16_t from, const struct message *message);
+/* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */
+bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
+                                  struct op_waiter waiter);
+/* Return true if another node has reserved a key of `job` for a transaction that began before
+ * `started_ms`. The member index breaks a tie. */
+bool txn_reservations_block(const struct txn_reservations *reservations, const struct txn_job *job,
+                            int64_t started_ms);
