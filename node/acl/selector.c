@@ -498,7 +498,7 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
             return ACL_DENIED_COMMAND;
         }
     }
-    uint32_t count = selector->any_key ? 0 : command_keys(command, argc, &first, &step);
+    uint32_t count = selector->any_key ? 0 : command_keys(command, argv, argc, &first, &step);
     const char *flags = count == 0 ? "not_key" : command_key_flags(command, argv, argc);
     for (uint32_t i = 0; i < count && strcmp(flags, "not_key") != 0; i++) {
         *at = first + i * step;

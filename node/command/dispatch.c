@@ -98,7 +98,7 @@ static bool look_up(struct invocation *in)
 static bool check_keys(struct invocation *in)
 {
     uint32_t first = 0, step = 0;
-    uint32_t count = command_keys(in->command, in->argc, &first, &step);
+    uint32_t count = command_keys(in->command, in->argv, in->argc, &first, &step);
     bool needs_one_slot = in->session->listener_mode == LISTENER_CLUSTER && count > 1;
     unsigned slot = needs_one_slot ? slot_of(in->argv[first]) : 0;
 

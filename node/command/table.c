@@ -37,7 +37,7 @@
  *     name, arity, traits, flags, ACL categories, first key, last key, key step, key flags, tips,
  *     since, group,
  *     summary,
- *     syntax, handler, variant
+ *     syntax, handler, variant, and for a command that transactions can run, its pure function
  *
  * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
  * what the command does in Ringfort. */
@@ -59,6 +59,8 @@ enum {
     NO_AUTH = COMMAND_NO_AUTH,
     SUBSCRIBER = COMMAND_SUBSCRIBER,
 };
+
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* The last column is optional. */
 
 static const struct command ROWS[] = {
 #include "node/command/table_bitmap.h"

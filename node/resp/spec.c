@@ -146,8 +146,16 @@ bool command_arity_fits(const struct command *command, uint32_t argc)
     return command->arity >= 0 ? argc == required_args(command) : argc >= required_args(command);
 }
 
-uint32_t command_keys(const struct command *command, uint32_t argc, uint32_t *first, uint32_t *step)
+uint32_t command_keys(const struct command *command, const struct bytes *argv, uint32_t argc,
+                      uint32_t *first, uint32_t *step)
 {
+    if ((command->traits & COMMAND_NUMKEYS) != 0) {
+        int64_t count = 0;
+        *first = 3;
+        *step = 1;
+        bool is_valid = argc > 3 && bytes_to_i64(argv[2], &count) && count > 0 && count <= argc - 3;
+        return is_valid ? (uint32_t)count : 0;
+    }
     if (command->first == 0 || (uint32_t)command->first >= argc) {
         return 0;
     }

@@ -49,6 +49,12 @@ enum command_trait {
     COMMAND_NO_LOOKUP = 1 << 22,     /* A read that counts as neither a hit nor a miss. */
     COMMAND_RESTORE = 1 << 23,       /* The keyspace event is "restore" instead of "set". */
     COMMAND_MONITOR_AFTER = 1 << 24, /* MONITOR shows the command after it has run, as in Redis. */
+
+    /* Transactions. */
+    COMMAND_NUMKEYS = 1 << 25, /* Argument 2 is the number of keys, which follow it. */
+    /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for
+     * each command that it calls. Such a command also has COMMAND_READ or COMMAND_WRITE. */
+    COMMAND_SCRIPT = 1 << 26,
 };
 
 enum {
@@ -66,6 +72,15 @@ enum run {
 
 enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR };
 
+/* The result of a data command (node/types/data.h). */
+enum data_status {
+    DATA_DONE,       /* One reply, which may be an error, has been appended. */
+    DATA_NOT_LOADED, /* A record is being loaded. Repeat the command, or the program, later. */
+    DATA_ABORT, /* The transaction has failed and writes nothing. The caller must end at once. */
+    DATA_YIELD, /* Call the command again later; its writes and its partial reply are kept. */
+};
+
+struct data_call;
 struct invocation;
 
 struct command {
@@ -81,6 +96,8 @@ struct command {
     const char *syntax; /* Arguments, in the grammar of node/command/admin/command.c. */
     enum run (*run)(struct invocation *);
     uint8_t variant; /* Distinguishes commands that share a handler. */
+    /* Run the command inside a transaction. NULL if it cannot be part of one. */
+    enum data_status (*apply)(struct data_call *);
 };
 
 struct command_table {
@@ -122,9 +139,9 @@ bool command_arity_fits(const struct command *command, uint32_t argc);
 bool command_accesses_data(const struct command *command);
 
 /* Return the number of keys in a request of `argc` arguments. If there are any, key i is argument
- * `*first + i * *step`. */
-uint32_t command_keys(const struct command *command, uint32_t argc, uint32_t *first,
-                      uint32_t *step);
+ * `*first + i * *step`. With COMMAND_NUMKEYS, an invalid number counts as 0. */
+uint32_t command_keys(const struct command *command, const struct bytes *argv, uint32_t argc,
+                      uint32_t *first, uint32_t *step);
 /* Return the key flags of a request, as COMMAND GETKEYSANDFLAGS reports them. The flags of SET
  * depend on its GET option. The command must have keys. */
 const char *command_key_flags(const struct command *command, const struct bytes *argv,

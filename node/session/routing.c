@@ -402,7 +402,7 @@ bool routing_redirect(struct invocation *in)
     bool hands_over = is_leaving || is_refresh_due(in);
     uint32_t first, step;
     if ((!hands_over && view->lost == 0) || view->place == NULL ||
-        command_keys(in->command, in->argc, &first, &step) == 0) {
+        command_keys(in->command, in->argv, in->argc, &first, &step) == 0) {
         return false;
     }
     unsigned slot = slot_of(in->argv[first]);

@@ -269,7 +269,7 @@ enum run run_command_getkeys(struct invocation *in)
         reply_error(&in->reply, "ERR Invalid number of arguments specified for command");
         return RUN_REPLIED;
     }
-    uint32_t count = command_keys(command, inner.argc, &first, &step);
+    uint32_t count = command_keys(command, inner.argv, inner.argc, &first, &step);
     reply_array(&in->reply, count);
     for (uint32_t i = 0; i < count; i++) {
         if (with_flags) {

@@ -34,11 +34,11 @@ TEST(keys_are_counted_from_first_last_and_step)
 {
     uint32_t first = 0, step = 0;
 
-    ck_assert_uint_eq(command_keys(&ROWS[2], 7, &first, &step), 3);
+    ck_assert_uint_eq(command_keys(&ROWS[2], NULL, 7, &first, &step), 3);
     ck_assert_uint_eq(first, 1);
     ck_assert_uint_eq(step, 2);
-    ck_assert_uint_eq(command_keys(&ROWS[2], 1, &first, &step), 0);
-    ck_assert_uint_eq(command_keys(&ROWS[1], 2, &first, &step), 0);
+    ck_assert_uint_eq(command_keys(&ROWS[2], NULL, 1, &first, &step), 0);
+    ck_assert_uint_eq(command_keys(&ROWS[1], NULL, 2, &first, &step), 0);
 }
 END_TEST
 
