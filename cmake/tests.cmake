@@ -94,6 +94,8 @@ add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/m
 add_test(NAME silent_loss_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py --mutants)
 add_test(NAME sibling_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py)
 add_test(NAME sibling_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py --mutants)
+add_test(NAME txn_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_world.py 360 1)
+add_test(NAME txn_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_scenarios.py 6)
 busy(15 hint_model topology_model range_tombstone_model partition_model mset_model blob_model silent_loss_model)
 
 # Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
