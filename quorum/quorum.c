@@ -110,8 +110,9 @@ uint64_t quorum_hlc(const struct quorum *quorum)
 bool quorum_idle(const struct quorum *quorum)
 {
     return quorum->env.requests_in_flight == 0 && quorum->vnode.store.loads_count == 0 &&
-           quorum->vnode.commit.waiters_count == 0 && quorum->key_scans.all.count == 0 &&
-           quorum->dbsize.all.count == 0 && quorum->timestamps.all.count == 0;
+           quorum->vnode.commit.waiters_count == 0 && quorum->key_scans.requests.count == 0 &&
+           quorum->key_scans.local_scans.count == 0 && quorum->dbsize.all.count == 0 &&
+           quorum->timestamps.all.count == 0;
 }
 
 const struct clock *quorum_clock(const struct quorum *quorum, uint16_t partition)

@@ -1,20 +1,17 @@
-/* quorum/coordinator/counter_compact.c - one counter of a node, instead of one for each of its
- * unclean starts.
+/* quorum/coordinator/counter_compact.c - merges the counters that this node wrote under earlier
+ * actors.
  *
- * A node that starts anew after an unclean stop counts on under a new actor, since the last sum of
- * the earlier one may be known to others only. So a key that goes on being counted would grow with
- * each such start. The earlier counters are folded into the present one (model/partition_model.py,
- * fold) when all owners have answered and hold the same last sum of each, some seconds after
- * members were last seen to come or go: what an earlier life had sent has arrived by then, or is
- * lost with its connection. Only their own node folds them: two that did it would count twice. The
- * new one has the highest rank of theirs; having been asked, every owner ranks what it writes from
- * now on above that, so what would have ended one of them ends the new one.
+ * A compaction requires that all replicas hold the same last sum of each old actor, and that
+ * membership has been stable for some seconds, so that no write of an old actor is still in flight.
+ * Only the node that wrote the counters compacts them, because two compactions would count them
+ * twice. The new counter takes the highest timestamp of the old ones. Every replica has been
+ * queried and will use higher timestamps, so a write that would have replaced an old counter also
+ * replaces the new one.
  *
- * What goes on from the new counter has the earlier ones in its sum, and whoever gets it may never
- * get the fold itself: a connection closes, then we lose power. So until every owner is known to
- * have the fold, what goes on from it replaces the earlier counters as well. That is remembered by
- * this process alone: the record QUORUM_FOLDING_RECORD tells the next one to count under a new
- * actor, which goes on from nothing. */
+ * Later increments include the old sums, and can reach a replica that has missed the compaction.
+ * They therefore replace the old counters too, until every replica has the compaction. That list is
+ * kept in memory only. While it is not empty, QUORUM_FOLDING_RECORD makes the next process start
+ * with a new actor. */
 #include "quorum/coordinator/counter_compact.h"
 
 #include "base/mutant.h"
@@ -32,22 +29,23 @@
 
 enum { COMPACTIONS_MAX = 1024 };
 
-/* A fold that some owner may lack. */
+/* A compaction that some replica may lack. */
 struct counter_compaction {
     struct counter_compaction *next;
     uint16_t partition;
-    struct dot dot; /* Its own, */
+    struct dot dot; /* The new counter. */
     uint32_t replaced_count;
-    struct dot *replaced; /* and those of the earlier counters. */
+    struct dot *replaced; /* The old counters. Owned. */
     size_t key_size;
     uint8_t key[];
 };
 
-static void compaction_free(struct coordinator *coordinator, struct counter_compaction **at)
+static void compaction_free(struct coordinator *coordinator, struct counter_compaction **link)
 {
-    struct counter_compaction *compaction = *at;
+    struct counter_compaction *compaction = *link;
 
-    *at = compaction->next;
+    ASSERT(coordinator->compactions_count > 0);
+    *link = compaction->next;
     coordinator->compactions_count--;
     mem_free(compaction->replaced);
     mem_free(compaction);
@@ -65,10 +63,10 @@ static bool is_on_all_replicas(const struct coordinator *coordinator,
 {
     const struct partition *partition = &coordinator->vnodes->partitions[compaction->partition];
     unsigned count;
-    const uint16_t *owners = replicas_of(coordinator->env, compaction->partition, &count);
+    const uint16_t *replicas = replicas_of(coordinator->env, compaction->partition, &count);
 
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != coordinator->env->options.self &&
+        if (replicas[i] != coordinator->env->options.self &&
             (!partition->seen_valid[i] || !clock_has(&partition->seen[i], compaction->dot))) {
             return false;
         }
@@ -81,14 +79,15 @@ void counter_compact_prune(struct coordinator *coordinator)
     if (coordinator->compactions == NULL) {
         return;
     }
-    for (struct counter_compaction **at = &coordinator->compactions; *at != NULL;) {
-        if (is_on_all_replicas(coordinator, *at)) {
-            compaction_free(coordinator, at);
+    for (struct counter_compaction **link = &coordinator->compactions; *link != NULL;) {
+        if (is_on_all_replicas(coordinator, *link)) {
+            compaction_free(coordinator, link);
         } else {
-            at = &(*at)->next;
+            link = &(*link)->next;
         }
     }
     if (coordinator->compactions == NULL) {
+        ASSERT(coordinator->compactions_count == 0);
         commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), NULL);
     }
 }
@@ -100,9 +99,11 @@ void counter_compact_record(struct coordinator *coordinator, const struct reques
     struct counter_compaction *compaction =
         mem_alloc_zero(1, sizeof(*compaction) + request->op.key.size);
 
+    ASSERT(coordinator->compactions_count < COMPACTIONS_MAX);
+    ASSERT(counted->own_count > 0);
     if (coordinator->compactions == NULL) {
-        const struct bytes yes = BYTES_LITERAL("1");
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), &yes);
+        const struct bytes present = BYTES_LITERAL("1");
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), &present);
     }
     compaction->next = coordinator->compactions;
     compaction->partition = request->partition;
@@ -123,6 +124,7 @@ const struct dot *counter_compact_replaced(struct coordinator *coordinator, stru
     const struct counted *counted = request->counter.counted;
     const struct dot *replaced = counted->own;
 
+    ASSERT(request->op.kind == OP_INCREMENT);
     *count = counted->own_count;
     if (counted->own_count == 0 || MUTANT(compacted_dots_dropped)) {
         return replaced;
@@ -132,24 +134,24 @@ const struct dot *counter_compact_replaced(struct coordinator *coordinator, stru
         if (!bytes_equal((struct bytes){compaction->key, compaction->key_size}, request->op.key)) {
             continue;
         }
-        struct dot *more =
+        struct dot *combined =
             ARENA_ARRAY(&request->arena, struct dot, *count + compaction->replaced_count);
-        memcpy(more, replaced, *count * sizeof(more[0]));
+        memcpy(combined, replaced, *count * sizeof(combined[0]));
         for (uint32_t i = 0; i < compaction->replaced_count; i++) {
-            bool there = false;
+            bool listed = false;
             for (uint32_t j = 0; j < *count; j++) {
-                there = there || dot_equal(more[j], compaction->replaced[i]);
+                listed = listed || dot_equal(combined[j], compaction->replaced[i]);
             }
-            if (!there) {
-                more[(*count)++] = compaction->replaced[i];
+            if (!listed) {
+                combined[(*count)++] = compaction->replaced[i];
             }
         }
-        replaced = more;
+        replaced = combined;
     }
     return replaced;
 }
 
-/* Every other owner has answered, and holds it. */
+/* Return true if every other replica has responded that it holds `dot`. */
 static bool all_replicas_hold(const struct request *request, struct dot dot)
 {
     for (unsigned i = 0; i < request->replicas_count; i++) {
@@ -167,13 +169,14 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
                              const struct merged *merged)
 {
     struct env *env = coordinator->env;
-    const struct holders *holders = &env->replicas[request->partition];
+    const struct holders *replicas = &env->replicas[request->partition];
     struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
     uint64_t actor = env->options.actor;
 
+    ASSERT(request_queries_all(request));
     counter_compact_prune(coordinator);
     if (!orphan_set_is_quiet(coordinator->orphans) ||
-        coordinator->compactions_count == COMPACTIONS_MAX || holders->old != 0 ||
+        coordinator->compactions_count == COMPACTIONS_MAX || replicas->old != 0 ||
         env->replica_sets[request->partition].leaving_count > 0 ||
         !object_fold(&merged->object, actor, request->wall_ms, &request->arena, counted) ||
         !disk_space_here(env, false)) {
@@ -187,7 +190,7 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
     }
     request->counter.counted = counted;
     request->counter.compacts = true;
-    request->op.kind = OP_INCREMENT; /* By nothing. */
+    request->op.kind = OP_INCREMENT; /* The amount is zero. */
     env->stats.counters_compacted++;
     return true;
 }

@@ -1,13 +1,4 @@
-/* quorum/coordinator/expiry.c - once somebody was told that a value has expired, nobody is shown it
- * any more.
- *
- * Wall clocks differ, so time is a register that only grows (model/expiry_model.py): every question
- * to an owner tells the time, and every answer; whoever hears a later one than his own goes by that
- * (node/peer/clock_skew.c). A read decides by the time at which it asked, which R owners know by
- * then. Where something expires between that and what it has heard since, others may have been told
- * so: it asks again. With 2 R > N any later read asks one who knows. With a smaller R so many
- * owners are asked about what ends soon; who hears nothing answers with fewer, as in
- * coordinator/notfound.c. */
+/* quorum/coordinator/expiry.c - keeps an expired value from reappearing when wall clocks differ. */
 #include "quorum/coordinator/expiry.h"
 
 #include "base/mutant.h"
@@ -15,7 +6,7 @@
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
 
-/* By any two clocks that are as near to each other as they should be. */
+/* Return the largest difference between two wall clocks that are within the allowed drift. */
 static int64_t max_clock_gap_ms(const struct coordinator *coordinator)
 {
     return 2 * (int64_t)coordinator->env->options.max_clock_drift_ms;
@@ -35,7 +26,7 @@ void expiry_before_query(const struct coordinator *coordinator, struct request *
     }
 }
 
-/* Does it tell, in any way, whether the key is there? */
+/* Return true if the result tells a client whether the key exists. */
 static bool reveals_existence(const struct request *request)
 {
     return request_reads_key(request) && request->op.kind != OP_REAP &&
@@ -48,7 +39,6 @@ bool expiry_needs_majority(const struct request *request)
            !MUTANT(expiry_small_quorum);
 }
 
-/* It expires after we asked, and is over by now. */
 static bool expired_during_query(const struct coordinator *coordinator,
                                  const struct request *request, const struct version *versions,
                                  uint32_t count)
@@ -70,5 +60,6 @@ bool expiry_needs_restart(const struct coordinator *coordinator, const struct re
         expired_during_query(coordinator, request, request->query.known,
                              request->query.known_count);
 
+    ASSERT(request->state == REQUEST_DECIDING);
     return over && reveals_existence(request) && !MUTANT(expiry_not_rechecked);
 }

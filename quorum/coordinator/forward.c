@@ -1,8 +1,4 @@
-/* quorum/coordinator/forward.c - operations on keys that others own: passed on to an owner, which
- * coordinates.
- *
- * Once, if it writes: two coordinators would make two writes of it. A read may go to a second owner
- * when the first one is slow, and the first good result counts. */
+/* quorum/coordinator/forward.c - forwards a request to a replica, which coordinates it. */
 #include "quorum/coordinator/forward.h"
 
 #include "base/mutant.h"
@@ -18,15 +14,14 @@
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
 
-/* Where its sender's clock is not known: each second we learn how old a message can be. */
+/* The age that a message is assumed to have at most while its sender's clock is unknown. */
 enum { FORWARD_LATE_MS = 2000 };
 
-/* So long after this process stood still it may read what was sent meanwhile. What its sender says
- * after it has answered a later PING is new. */
+/* For this long after a pause, the process may still read messages that were sent during it. */
 static const uint64_t RESUME_GRACE_NS = 200000000;
 
-/* Who can coordinate, best first: owners that are ready, have not refused it, have room, and are
- * not slow. */
+/* Return the mask of the best replicas to coordinate the request. They are ready and have not
+ * failed it. Replicas with disk space, with the large value, and with low latency are preferred. */
 static uint32_t eligible_coordinators(struct coordinator *coordinator,
                                       const struct request *request)
 {
@@ -36,18 +31,19 @@ static uint32_t eligible_coordinators(struct coordinator *coordinator,
     int self = replica_index(env, request->partition, env->options.self);
     uint32_t others = ~(self >= 0 ? 1U << self : 0);
 
-    /* Whoever has room; when nobody has, let one say so. */
+    /* If no replica has disk space, any of them can report that. */
     ready = ((writable & others) != 0 ? writable : ready) & others & ~request->failed;
     for (unsigned i = 0; i < request->replicas_count; i++) {
         bool stops = env->members[request->replicas[i]].stops && !MUTANT(forward_to_stopping);
         ready &= ~((uint32_t)stops << i);
     }
     if (request->sets[1] != 0) {
-        ready &= request->sets[1]; /* The new ones may still be joining. */
+        ready &= request->sets[1]; /* The new replicas may still be joining. */
     }
-    /* Another one would fetch the value first. */
-    uint32_t holders = ready & blob_holders(coordinator->blobs, request->partition, &request->op);
-    ready = holders != 0 ? holders : ready;
+    /* Any other replica would have to fetch the large value first. */
+    uint32_t with_value =
+        ready & blob_holders(coordinator->blobs, request->partition, &request->op);
+    ready = with_value != 0 ? with_value : ready;
     uint32_t fast = ready & ~snitch_slow_coordinators(env, request->partition, ready);
     return fast != 0 && !MUTANT(double_coordination) ? fast : ready;
 }
@@ -66,6 +62,9 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
         .forward.sent_ms = env->now.ns / 1000000,
     };
 
+    ASSERT(replica < request->replicas_count);
+    ASSERT(request->replicas[replica] != env->options.self);
+    ASSERT(request->origin.member == QUORUM_MEMBER_NONE || MUTANT(forward_loop));
     request_move(coordinator, request, REQUEST_FORWARDED);
     request->forward.to = request->replicas[replica];
     request->epoch = env->replicas[request->partition].epoch;
@@ -74,7 +73,7 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
     latency_sent(&env->members[request->forward.to].latencies[LATENCY_RESULT], request->id,
                  env->now.ns);
     request_set_timer(coordinator, request, request->deadline_ns);
-    if (reads && !request->query.hedged) { /* It asks another owner in its turn. */
+    if (reads && !request->query.hedged) { /* The coordinator needs a round trip too. */
         env->stats.hedgeable_requests++;
         hedge_earn(&coordinator->hedges);
         uint64_t after_ns = 2 * hedging_delay_ns(coordinator, request->forward.to);
@@ -86,16 +85,16 @@ static void forward_to(struct coordinator *coordinator, struct request *request,
 void forward_request(struct coordinator *coordinator, struct request *request)
 {
     bool background = request->op.kind == OP_SETTLE || request->op.kind == OP_REAP;
-    if (background) { /* By another owner as well; or we try again. */
+    if (background) { /* Every replica runs these itself, and retries later. */
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
         return;
     }
     unsigned start = (unsigned)prng_below(&coordinator->env->prng, request->replicas_count);
-    uint32_t able = eligible_coordinators(coordinator, request);
+    uint32_t eligible = eligible_coordinators(coordinator, request);
 
     for (unsigned i = 0; i < request->replicas_count; i++) {
         unsigned replica = (start + i) % request->replicas_count;
-        if ((able >> replica & 1) == 0) {
+        if ((eligible >> replica & 1) == 0) {
             continue;
         }
         forward_to(coordinator, request, replica);
@@ -103,14 +102,14 @@ void forward_request(struct coordinator *coordinator, struct request *request)
             return;
         }
     }
-    if (able == 0 && request->forward.first != QUORUM_MEMBER_NONE) {
-        request->forward.to = request->forward.first; /* It may answer yet. */
+    if (eligible == 0 && request->forward.first != QUORUM_MEMBER_NONE) {
+        request->forward.to = request->forward.first; /* The first may still respond. */
         request->forward.first = QUORUM_MEMBER_NONE;
-    } else if (able == 0 && request->stamped.stale) { /* That takes all owners. */
+    } else if (eligible == 0 && request->stamped.stale) { /* An old timestamp needs all replicas. */
         uint32_t ready = request_ready(coordinator, request) & request->sets[0];
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, replica_count(request->sets[0]),
                      replica_count(ready));
-    } else if (able == 0) {
+    } else if (eligible == 0) {
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->r[0], 0);
     }
 }
@@ -120,6 +119,7 @@ void forward_hedge(struct coordinator *coordinator, struct request *request)
     int slow = replica_index(coordinator->env, request->partition, request->forward.to);
     uint32_t failed = request->failed;
 
+    ASSERT(request->state == REQUEST_FORWARDED);
     if (op_is_write(request->op.kind) || slow < 0) {
         return;
     }
@@ -131,13 +131,14 @@ void forward_hedge(struct coordinator *coordinator, struct request *request)
     request->failed = failed;
 }
 
-/* It met too few owners, and has changed nothing: it may have just started, or stand apart. Another
- * owner may meet more. Return false when there is none. */
+/* Member `from` had no quorum and applied nothing. Another replica may reach more members, so the
+ * request is forwarded to one. Return false if there is none. */
 static bool forward_elsewhere(struct coordinator *coordinator, struct request *request,
                               uint16_t from)
 {
     int replica = replica_index(coordinator->env, request->partition, from);
 
+    ASSERT(request->state == REQUEST_FORWARDED);
     request->failed |= replica < 0 ? 0 : 1U << replica;
     if (replica < 0 || eligible_coordinators(coordinator, request) == 0) {
         return false;
@@ -151,6 +152,7 @@ void forward_on_result(struct coordinator *coordinator, uint16_t from,
 {
     struct request *request = request_find(coordinator, message->request);
 
+    ASSERT(message->type == MESSAGE_RESULT);
     latency_heard(&coordinator->env->members[from].latencies[LATENCY_RESULT], message->request,
                   coordinator->env->now.ns);
     if (request == NULL || request->state != REQUEST_FORWARDED ||
@@ -158,17 +160,17 @@ void forward_on_result(struct coordinator *coordinator, uint16_t from,
         return;
     }
     if (message->result.outcome != OUTCOME_DONE && request->forward.first != QUORUM_MEMBER_NONE) {
-        /* The other one may do better. */
+        /* The other coordinator of the hedged read may still succeed. */
         if (request->forward.to == from) {
             request->forward.to = request->forward.first;
         }
         request->forward.first = QUORUM_MEMBER_NONE;
         return;
     }
-    bool no_room = message->result.outcome == OUTCOME_NO_ROOM;
-    bool may_elsewhere =
-        message->result.outcome == OUTCOME_NO_QUORUM || (no_room && !op_is_write(request->op.kind));
-    if (may_elsewhere && forward_elsewhere(coordinator, request, from)) {
+    bool disk_full = message->result.outcome == OUTCOME_NO_ROOM;
+    bool retry = message->result.outcome == OUTCOME_NO_QUORUM ||
+                 (disk_full && !op_is_write(request->op.kind));
+    if (retry && forward_elsewhere(coordinator, request, from)) {
         return;
     }
     request->result = message->result;
@@ -182,32 +184,35 @@ uint64_t forward_start_by_ns(const struct coordinator *coordinator, uint16_t fro
     const struct lag *lag = &env->members[from].lag;
     uint64_t now_ns = env->now.ns;
     uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
-    uint64_t waits_ns = (uint64_t)message->forward.op.timeout_ms * 1000000;
-    int64_t clock =
+    uint64_t timeout_ns = (uint64_t)message->forward.op.timeout_ms * 1000000;
+    int64_t sender_ns =
         (int64_t)(MIN(message->forward.sent_ms, (uint64_t)INT64_MAX / 4000000) * 1000000);
     bool known = lag->known && message->forward.sent_ms != 0 && !MUTANT(forward_lag_ignored);
 
+    ASSERT(message->type == MESSAGE_FORWARD);
     if (!op_is_write(message->forward.op.kind) || MUTANT(forward_age_ignored)) {
         return 0;
     }
     if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + RESUME_GRACE_NS) {
-        return env->woke_ns - 1; /* Who still waits has another owner write. */
+        return env->woke_ns -
+               1; /* The write is refused, and a waiting sender tries another replica. */
     }
-    if (known && clock + lag->least_ns > (int64_t)(now_ns + RESUME_GRACE_NS)) {
-        return now_ns - 1; /* Sent later than now: our clock has stood still with its machine. */
+    if (known && sender_ns + lag->least_ns > (int64_t)(now_ns + RESUME_GRACE_NS)) {
+        return now_ns - 1; /* The send time is in the future, so this machine was suspended. */
     }
     if (message->forward.op.large) {
         return 0;
     }
     if (!known) {
-        return after_ns + waits_ns + FORWARD_LATE_MS * 1000000ULL;
+        return after_ns + timeout_ns + FORWARD_LATE_MS * 1000000ULL;
     }
-    uint64_t sent_ns = (uint64_t)MAX(clock + lag->most_ns, 0);
-    return MIN(MAX(sent_ns, after_ns), now_ns) + waits_ns;
+    uint64_t sent_ns = (uint64_t)MAX(sender_ns + lag->most_ns, 0);
+    return MIN(MAX(sent_ns, after_ns), now_ns) + timeout_ns;
 }
 
 void forward_on_coordinator_lost(struct coordinator *coordinator, struct request *request)
 {
+    ASSERT(request->state == REQUEST_FORWARDED);
     if (op_is_write(request->op.kind)) {
         request_fail(coordinator, request,
                      MUTANT(forward_lost_means_failed) ? OUTCOME_NO_QUORUM : OUTCOME_UNCERTAIN,
@@ -221,6 +226,7 @@ void forward_on_coordinator_lost(struct coordinator *coordinator, struct request
 void forward_or_refuse(struct coordinator *coordinator, struct request *request,
                        enum refuse_reason reason)
 {
+    ASSERT(request->state != REQUEST_WRITING); /* The write would be applied twice. */
     if (request->origin.member == QUORUM_MEMBER_NONE) {
         forward_request(coordinator, request);
         return;

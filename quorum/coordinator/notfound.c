@@ -1,18 +1,5 @@
-/* quorum/coordinator/notfound.c - with r = 1, whose word is it that a key is not there?
- *
- * What an owner holds it shows at once. But what a disk has lost without a word, and what is on its
- * way here still, looks as if it had never been. So where nothing is held one more owner is asked,
- * as with r = 2. That is a question and no quorum: who hears nothing answers alone, and soon.
- *
- * Where answers prove that a record has vanished (record/merge.c) its owner's copy is healed.
- *
- * Among siblings what is held proves nothing: any may have replaced any other. Had a record of them
- * vanished, and a new one been stored since, "gone" would be believed, and the others would drop
- * what is still there. So whoever is about to store a causal version where it holds nothing must
- * know whether something has been there (model/sibling_model.py): a coordinator asks another owner,
- * unless nothing at all lies in that slot; and what it sends names the siblings that stand beside
- * the new one. Who has one of them in its clock, or has heard nothing, reads its partition again.
- * Until that is done, and what has vanished is healed, what its siblings lack counts nowhere. */
+/* quorum/coordinator/notfound.c - not-found confirmation: queries one more replica before a key is
+ * reported as absent. */
 #include "quorum/coordinator/notfound.h"
 
 #include "base/mutant.h"
@@ -29,7 +16,7 @@
 
 enum { EXTENSION_MS = 100 };
 
-/* It would be a read of this node alone, which holds nothing. */
+/* Return true if the read would be answered from this node alone, which holds nothing. */
 static bool needs_confirmation(struct coordinator *coordinator, const struct request *request)
 {
     return !request->query.had_version && request_wants_payloads(request) &&
@@ -42,22 +29,23 @@ static bool needs_confirmation(struct coordinator *coordinator, const struct req
 
 void notfound_extend_query(struct coordinator *coordinator, struct request *request)
 {
-    bool ends = expiry_needs_majority(request);
+    bool majority = expiry_needs_majority(request);
     bool two = request_is_causal(request) || needs_confirmation(coordinator, request);
     uint8_t wanted[2];
 
+    ASSERT(request->state == REQUEST_LOADING);
     notfound_restore_quorum(request);
     for (unsigned i = 0; i < 2; i++) {
-        unsigned owners = replica_count(request->sets[i]);
-        unsigned more = ends ? owners / 2 + 1 : two ? 2 : 0;
-        wanted[i] = (uint8_t)MAX(MIN(more, owners), request->r[i]);
+        unsigned set_size = replica_count(request->sets[i]);
+        unsigned raised = majority ? set_size / 2 + 1 : two ? 2 : 0;
+        wanted[i] = (uint8_t)MAX(MIN(raised, set_size), request->r[i]);
         request->query.base_r[i] =
             request_is_causal(request) ? MIN(request->r[i], (uint8_t)1) : request->r[i];
     }
     if (memcmp(wanted, request->r, sizeof(wanted)) == 0 && !request_is_causal(request)) {
         return;
     }
-    /* Half of a shorter time: who waited for all of it would not answer at all. */
+    /* The wait leaves at least half of the remaining time for the rest of the request. */
     uint64_t left_ns = request->deadline_ns - MIN(coordinator->env->now.ns, request->deadline_ns);
     request->query.extended_until_ns =
         coordinator->env->now.ns + MIN((uint64_t)EXTENSION_MS * 1000000, left_ns / 2);
@@ -70,6 +58,7 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
 {
     uint16_t partition = request->partition;
 
+    ASSERT(request_is_single_phase(request));
     if (!request_is_causal(request) || object->versions_count > 0 ||
         key_is_clear(request->op.key) ||
         summary_slot_is_empty(coordinator->summary, request->op.key) ||
@@ -88,15 +77,16 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
 {
     bool confirmed = false;
 
+    ASSERT(request->state == REQUEST_DECIDING);
     for (unsigned i = 0; i < request->replicas_count; i++) {
-        const struct answer *answer = &request->query.responses[i];
-        confirmed = confirmed || (answer->answered && !answer->doubts);
-        /* Who has applied all that we have would not hold what has been ended: record/merge.c. */
-        bool sure =
-            answer->clock != NULL &&
-            clock_covers(answer->clock, &coordinator->vnodes->partitions[request->partition].clock);
-        lost_record_check(coordinator->health, request->partition, object, answer->versions,
-                          answer->versions_count, sure);
+        const struct answer *response = &request->query.responses[i];
+        confirmed = confirmed || (response->answered && !response->doubts);
+        /* A replica that has applied all local writes cannot hold a version that they replaced. */
+        bool certain = response->clock != NULL &&
+                       clock_covers(response->clock,
+                                    &coordinator->vnodes->partitions[request->partition].clock);
+        lost_record_check(coordinator->health, request->partition, object, response->versions,
+                          response->versions_count, certain);
     }
     if (!confirmed && object->versions_count == 0) {
         health_suspect_loss(coordinator->health, request->partition, false);
@@ -105,18 +95,19 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
 
 bool notfound_restore_quorum(struct request *request)
 {
-    bool asked = request->query.extended_until_ns != 0;
+    bool raised = request->query.extended_until_ns != 0;
 
-    if (asked) {
+    if (raised) {
         memcpy(request->r, request->query.base_r, sizeof(request->r));
     }
     request->query.extended_until_ns = 0;
-    return asked;
+    return raised;
 }
 
 bool notfound_on_timer(struct coordinator *coordinator, struct request *request)
 {
-    if (request->query.extended_until_ns == 0 || request->state != REQUEST_QUERYING) {
+    ASSERT(request->state == REQUEST_QUERYING);
+    if (request->query.extended_until_ns == 0) {
         return false;
     }
     if (coordinator->env->now.ns < request->query.extended_until_ns) {

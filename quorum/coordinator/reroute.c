@@ -1,9 +1,5 @@
-/* quorum/coordinator/reroute.c - requests in flight follow the owners of their partition.
- *
- * Before anything was written a request begins again with the new owners. In its second round it
- * sends the same message once more, under the new epoch, and ends once W owners of each set that
- * counts now have acknowledged it; acks stay, for what an owner holds durably it holds in any epoch
- * (model/move_model.py, phase2). So nothing fails because a partition moves. */
+/* quorum/coordinator/reroute.c - reroutes the requests in flight after a refusal, or when replicas
+ * or members change. */
 #include "quorum/coordinator/reroute.h"
 
 #include "quorum/coordinator/coordinator.h"
@@ -23,7 +19,9 @@
 
 #include <string.h>
 
-/* The same members in another order of owners; who is none any more is left out. */
+/* -- Changes of the placement. */
+
+/* Translate a replica mask to the new placement. Former replicas are dropped. */
 static uint32_t remap_mask(uint32_t mask, const struct holders *before, const struct holders *now)
 {
     uint32_t moved = 0;
@@ -36,13 +34,14 @@ static uint32_t remap_mask(uint32_t mask, const struct holders *before, const st
     return moved;
 }
 
-/* Who stands in for the same owners as before. One that is an owner now counts by its own copy, and
- * for nobody else: its disk is one. */
+/* Translate the fallbacks to the new placement. A fallback that has become a replica loses its
+ * hint's acknowledgement, because one disk must not count twice. */
 static void remap_fallbacks(struct request *request, const struct holders *before,
                             const struct holders *now)
 {
     uint16_t fallbacks[QUORUM_OWNERS_MAX];
 
+    ASSERT(now->count <= QUORUM_OWNERS_MAX);
     request->write.hinted = remap_mask(request->write.hinted, before, now);
 
     for (unsigned j = 0; j < QUORUM_OWNERS_MAX; j++) {
@@ -69,6 +68,7 @@ static void continue_write(struct coordinator *coordinator, struct request *requ
 {
     const struct holders *now = &coordinator->env->replicas[request->partition];
 
+    ASSERT(request->state == REQUEST_REPAIRING || request->state == REQUEST_WRITING);
     request->write.acked = remap_mask(request->write.acked, before, now);
     remap_fallbacks(request, before, now);
     request->query.queried = request->query.responded = request->failed = request->write.sent =
@@ -91,8 +91,8 @@ static void reroute_request(struct coordinator *coordinator, struct request *req
     case REQUEST_AWAITING_SUSPECTS:
         coordinator_restart(coordinator, request);
         return;
-    case REQUEST_REPLYING:  /* What it shows was true, and stays true. */
-    case REQUEST_FORWARDED: /* Its coordinator follows, or refuses it. */
+    case REQUEST_REPLYING:  /* The result remains valid. */
+    case REQUEST_FORWARDED: /* The coordinator reroutes or refuses the request. */
         request_set_replicas(coordinator, request);
         request->query.queried = request->query.responded = request->failed = 0;
         return;
@@ -123,11 +123,11 @@ void reroute_on_rebuild(struct coordinator *coordinator, uint16_t partition)
 
     ASSERT(vnode_is_syncing(coordinator->vnodes, partition));
     for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
-        /* What a request shows was true, and stays true; what it writes is in the log that the
-         * others are sent; and what was passed on is no matter of this copy. */
-        bool stays = request->state == REQUEST_REPLYING || request->state == REQUEST_WRITING ||
-                     request->state == REQUEST_FORWARDED;
-        if (request->partition == partition && !stays) {
+        /* A computed result remains valid, a write is in the log that the other replicas receive,
+         * and a forwarded request does not use the local copy. */
+        bool unaffected = request->state == REQUEST_REPLYING || request->state == REQUEST_WRITING ||
+                          request->state == REQUEST_FORWARDED;
+        if (request->partition == partition && !unaffected) {
             coordinator_restart(coordinator, request);
         }
     }
@@ -145,6 +145,8 @@ void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition)
         }
     }
 }
+
+/* -- Changes of members. */
 
 static void on_member_changed(struct coordinator *coordinator, struct request *request,
                               uint16_t member, bool live, bool reconnected)
@@ -166,7 +168,8 @@ static void on_member_changed(struct coordinator *coordinator, struct request *r
         request->write.sent &= reconnected ? ~bit : UINT32_MAX;
         if (request->state == REQUEST_WRITING &&
             ((request->write.acked | request->write.sent) & bit) == 0) {
-            replicate_send(coordinator, request, (unsigned)replica); /* It may not have got it. */
+            replicate_send(coordinator, request,
+                           (unsigned)replica); /* The write may have been lost. */
         }
     } else if ((request->query.queried & bit) != 0 && (request->query.responded & bit) == 0) {
         query_on_replica_failed(coordinator, request, (unsigned)replica, OUTCOME_NO_QUORUM);
@@ -178,6 +181,7 @@ void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool li
 {
     struct request_iterator all = request_iterate(coordinator);
 
+    ASSERT(member < coordinator->env->options.members_count);
     if (live) {
         member_reset_latencies(coordinator->env, member);
     }
@@ -192,6 +196,7 @@ static void on_store_epoch(struct coordinator *coordinator, struct request *requ
     uint32_t bit = 1U << replica;
     bool counted = (request->query.responded & bit) != 0;
 
+    ASSERT(replica < request->replicas_count);
     switch (request->state) {
     case REQUEST_LOADING:
     case REQUEST_FORWARDED:
@@ -200,7 +205,7 @@ static void on_store_epoch(struct coordinator *coordinator, struct request *requ
     case REQUEST_DONE:
         return;
     case REQUEST_WRITING:
-        request->write.acked &= ~bit; /* What was acknowledged may be gone. */
+        request->write.acked &= ~bit; /* The acknowledged write may be lost. */
         return;
     case REQUEST_QUERYING:
     case REQUEST_DECIDING:
@@ -248,12 +253,14 @@ void reroute_on_data_loss(struct coordinator *coordinator)
     }
 }
 
+/* -- Pauses and shutdown. */
+
 void reroute_on_resume(struct coordinator *coordinator, uint64_t slept_ns)
 {
     struct request_iterator all = request_iterate(coordinator);
 
     for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
-        request->deadline_ns += slept_ns; /* Its timer looks at the deadline anew. */
+        request->deadline_ns += slept_ns; /* The timer reads the deadline again when it fires. */
     }
 }
 
@@ -268,9 +275,8 @@ void reroute_retry_suspect_waits(struct coordinator *coordinator)
     }
 }
 
-/* A write waits until its deadline for owners whose connection has closed: they may come back, and
- * have it. Who stops does not wait for that. Where a whole cluster stops at once, what was on its
- * way ends as soon as too few owners are left. */
+/* A write normally waits until its deadline for disconnected replicas to return. That wait would
+ * delay the shutdown of a whole cluster. */
 static bool is_stranded(const struct coordinator *coordinator, const struct request *request)
 {
     uint32_t possible =
@@ -299,6 +305,7 @@ void reroute_on_drain(struct coordinator *coordinator)
 {
     struct request_iterator all = request_iterate(coordinator);
 
+    ASSERT(coordinator->env->drain_ns != UINT64_MAX);
     for (struct request *request; (request = request_next(coordinator, &all)) != NULL;) {
         request_set_timer(coordinator, request, request->timer.item.key);
     }
@@ -306,46 +313,48 @@ void reroute_on_drain(struct coordinator *coordinator)
 
 /* -- Refusals. */
 
-/* It has answered: that it is not slow, or that it has too much to do. */
-static void record_refusal_latency(struct member *member, const struct message *refuse,
+/* A refusal counts as a response for replica selection. REFUSE_BUSY marks the member as
+ * overloaded. */
+static void record_refusal_latency(struct member *member, const struct message *refusal,
                                    uint64_t now_ns)
 {
     for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
-        latency_heard(&member->latencies[kind], refuse->request & ~HINT_ID, now_ns);
+        latency_heard(&member->latencies[kind], refusal->request & ~HINT_ID, now_ns);
     }
-    if (refuse->refusal.reason == REFUSE_BUSY) {
+    if (refusal->refusal.reason == REFUSE_BUSY) {
         latency_busy(&member->latencies[LATENCY_ANSWER], now_ns);
     }
 }
 
-/* A REFUSE that says REFUSE_EPOCH: its sender knows newer owners than the message did. */
+/* Handle REFUSE_EPOCH: the sender knows a newer placement than the request used. */
 static void on_newer_epoch(struct coordinator *coordinator, struct request *request, uint16_t from,
-                           const struct message *refuse)
+                           const struct message *refusal)
 {
-    uint64_t epoch = coordinator->env->replicas[refuse->partition].epoch;
+    uint64_t epoch = coordinator->env->replicas[refusal->partition].epoch;
 
-    /* A question has a number: what refuses one that was asked before the request was passed on
-     * does not say that the operation was not begun. */
+    ASSERT(refusal->refusal.reason == REFUSE_EPOCH);
+    /* A refusal with a number is for an earlier read request, and says nothing about the forwarded
+     * operation. */
     if (request == NULL || request->state != REQUEST_FORWARDED || request->forward.to != from ||
-        refuse->question != 0) {
-        return; /* It has begun again with the new owners, or will once we know them. */
+        refusal->question != 0) {
+        return; /* The request restarts when this node learns the new placement. */
     }
     if (request->epoch < epoch) {
-        coordinator_restart(coordinator, request); /* We have learnt of them since. */
+        coordinator_restart(coordinator, request); /* The new placement has arrived meanwhile. */
     } else {
         request_move(coordinator, request, REQUEST_AWAITING_EPOCH);
     }
 }
 
-/* An owner does not take the round's message: end when W cannot be reached any more. */
+/* A replica has refused the write. The request fails if W can no longer be reached. */
 static void on_write_refused(struct coordinator *coordinator, struct request *request,
                              unsigned replica)
 {
     ASSERT(request->state == REQUEST_WRITING);
     request->failed |= 1U << replica;
-    uint32_t left = request_ready(coordinator, request) & ~request->failed;
+    uint32_t remaining = request_ready(coordinator, request) & ~request->failed;
     if (!sloppy_allowed(request) &&
-        !request_has_quorum(request, left | request->write.acked, request->w)) {
+        !request_has_quorum(request, remaining | request->write.acked, request->w)) {
         request_time_out(coordinator, request);
     }
 }
@@ -357,6 +366,7 @@ void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
     struct request *request = request_find(coordinator, message->request & ~HINT_ID);
     int replica = replica_index(env, message->partition, from);
 
+    ASSERT(message->type == MESSAGE_REFUSE);
     record_refusal_latency(&env->members[from], message, env->now.ns);
     if (message->refusal.reason == REFUSE_EPOCH) {
         on_newer_epoch(coordinator, request, from, message);
@@ -366,24 +376,24 @@ void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
         health_note_peer_syncing(coordinator->health, message->partition, from, true);
     }
     if (request != NULL && request->state == REQUEST_FORWARDED && request->forward.to == from &&
-        message->question == 0) { /* For any reason, also one of a newer version. */
+        message->question == 0) { /* The reason may be unknown to this version. */
         request->failed |= replica >= 0 ? 1U << replica : 0;
         request->stamped.stale = request->stamped.stale || message->refusal.reason == REFUSE_STAMP;
-        forward_request(coordinator, request); /* Nothing was applied there: another coordinates. */
+        forward_request(coordinator, request); /* Nothing was applied. */
         return;
     }
     if (message->refusal.reason == REFUSE_NO_ROOM && env->members[from].room == ROOM_ENOUGH) {
-        member_set_disk_space(env, from, ROOM_SHORT); /* Until its next ping says more. */
+        member_set_disk_space(env, from, ROOM_SHORT); /* Until its next ping. */
     }
-    bool round =
+    bool overloaded =
         message->refusal.reason == REFUSE_NO_ROOM || message->refusal.reason == REFUSE_BUSY;
-    bool lacks = message->refusal.reason == REFUSE_VALUE && replica >= 0;
-    if (request != NULL && request->state == REQUEST_WRITING && lacks) {
-        send_message(env, from, request->write.message); /* Whole, this time. */
+    bool lacks_value = message->refusal.reason == REFUSE_VALUE && replica >= 0;
+    if (request != NULL && request->state == REQUEST_WRITING && lacks_value) {
+        send_message(env, from, request->write.message); /* This form includes the value. */
         return;
     }
     if (request != NULL && request->state == REQUEST_WRITING) {
-        if (round && replica >= 0 && request->partition == message->partition) {
+        if (overloaded && replica >= 0 && request->partition == message->partition) {
             on_write_refused(coordinator, request, (unsigned)replica);
         } else {
             sloppy_on_refuse(coordinator, request, from);

@@ -1,5 +1,10 @@
-/* quorum/coordinator/reroute.h - reroutes the requests in flight when replicas or members change.
- */
+/* quorum/coordinator/reroute.h - reroutes the requests in flight after a refusal, or when replicas
+ * or members change.
+ *
+ * A request that has written nothing restarts with the new replicas. A request in its write phase
+ * sends the same write again, and finishes when W replicas of each current set have acknowledged
+ * it. Earlier acknowledgements still count (model/move_model.py), so no request fails because a
+ * partition moves. Every function may end any request. */
 #pragma once
 
 #include "base/base.h"
@@ -8,26 +13,32 @@ struct coordinator;
 struct holders;
 struct message;
 
-/* Our copy is healed and coordinates nothing: what has written nothing goes to another owner. */
+/* Restart the partition's requests that depend on the local copy, which is about to be rebuilt.
+ * They are then forwarded to another replica. */
 void reroute_on_rebuild(struct coordinator *coordinator, uint16_t partition);
-/* Its clock is given up: what is still on its way must not be sent again, since it may have been
- * replaced by now, and nobody here could tell. */
+/* Fail the partition's requests that are in their write phase, because the local dot set was
+ * discarded. Resending such a write could restore a version that has been replaced since. */
 void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition);
-/* It is heard again, or given up. */
+/* Restart the requests that wait for suspect replicas, after a member's reachability has
+ * changed. */
 void reroute_retry_suspect_waits(struct coordinator *coordinator);
-/* The owners of a partition have changed; `before` says who they were. */
+/* Move the partition's requests to its new replicas. `before` is the previous placement. */
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
                          const struct holders *before);
+/* Handle a member that has become reachable or unreachable. `reconnected` means that the connection
+ * is a new one, so messages on the old one may be lost. */
 void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live,
                        bool reconnected);
-/* While an orderly stop drains: end what too few owners are left for. */
+/* During a graceful shutdown, fail the writes that can no longer reach W replicas. */
 void reroute_end_stranded(struct coordinator *coordinator);
-/* What a member said in an older store epoch counts no more. */
+/* Discard the responses and acknowledgements of a member that has lost data since it sent them. */
 void reroute_on_store_epoch(struct coordinator *coordinator, uint16_t member);
-/* This node forgot: what it coordinates ends. */
+/* Fail all requests that this node coordinates, because it has lost data. */
 void reroute_on_data_loss(struct coordinator *coordinator);
+/* Extend all deadlines by `slept_ns`, the time for which the process was paused. */
 void reroute_on_resume(struct coordinator *coordinator, uint64_t slept_ns);
-/* Shorten all requests to the deadline of the graceful shutdown. */
+/* Shorten all timers to the deadline of the graceful shutdown. */
 void reroute_on_drain(struct coordinator *coordinator);
+/* Handle a refusal from member `from`, in any phase of a request. Late refusals are ignored. */
 void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
                         const struct message *message);

@@ -1,10 +1,9 @@
-/* quorum/coordinator/sloppy.c - the coordinator's side of a sloppy quorum: who stands in for which
- * owner.
+/* quorum/coordinator/sloppy.c - sloppy quorum: stores hints on fallbacks in place of unreachable
+ * replicas.
  *
- * Dynamo, section 4.6: the next live nodes on the ring behind the owners. A hint leaves only once
- * our own copy is durable: then an owner's reported clocks hold its dot, no tombstone can be
- * forgotten that has not met it, and a late hint brings nothing back (model/hint_model.py, bug
- * hint_after_forget). One disk counts once: owner i counts by its own ack or by its fallback's. */
+ * A hint is sent only after the write is durable locally. The coordinator's dot set then contains
+ * the write, so tombstone GC waits for it, and a late hint cannot restore a deleted key
+ * (model/hint_model.py). */
 #include "quorum/coordinator/sloppy.h"
 
 #include "base/mutant.h"
@@ -16,7 +15,7 @@
 #include "quorum/env/members.h"
 #include "quorum/vnode/commit.h"
 
-/* The members that stand in for owners of a partition, in order of preference. */
+/* Return the partition's fallbacks in order of preference, and set `count`. */
 static const uint16_t *fallbacks_of(const struct coordinator *coordinator, uint16_t partition,
                                     unsigned *count)
 {
@@ -26,10 +25,11 @@ static const uint16_t *fallbacks_of(const struct coordinator *coordinator, uint1
 
 bool sloppy_allowed(const struct request *request)
 {
-    bool touch = request->op.kind == OP_TOUCH && request->op.one_round; /* Its second round. */
-    bool one_round = request->op.sloppy && (touch || request_is_single_phase(request));
+    bool ttl_update =
+        request->op.kind == OP_TOUCH && request->op.one_round; /* For its write phase. */
+    bool allowed = request->op.sloppy && (ttl_update || request_is_single_phase(request));
 
-    return op_is_write(request->op.kind) && (one_round || MUTANT(hint_counts_in_strict));
+    return op_is_write(request->op.kind) && (allowed || MUTANT(hint_counts_in_strict));
 }
 
 unsigned sloppy_usable_fallbacks(const struct coordinator *coordinator,
@@ -56,7 +56,7 @@ static bool is_in_use(const struct request *request, uint16_t member)
     return false;
 }
 
-/* Bit k, when the member is fallback k of the partition. */
+/* Return bit k if `member` is fallback k of the partition, and otherwise 0. */
 static uint32_t fallback_bit(const struct coordinator *coordinator, const struct request *request,
                              uint16_t member)
 {
@@ -70,15 +70,15 @@ static uint32_t fallback_bit(const struct coordinator *coordinator, const struct
     return bit;
 }
 
-/* The next live fallback that stands in for nobody and was not sent a hint yet. One that was may
- * have refused it, or its queue was full for a moment: the hint itself can fill it. */
+/* Return the first live fallback that has not been sent a hint, or QUORUM_MEMBER_NONE. A fallback
+ * gets only one attempt, because the hint itself may be what overflows its queue. */
 static uint16_t next_fallback(const struct coordinator *coordinator, const struct request *request)
 {
     unsigned count;
     const uint16_t *fallbacks = fallbacks_of(coordinator, request->partition, &count);
 
     for (unsigned k = 0; k < count; k++) {
-        if (fallbacks[k] != coordinator->env->options.self && /* Who has just left may be one. */
+        if (fallbacks[k] != coordinator->env->options.self && /* A former replica can be one. */
             member_is_live(coordinator->env, fallbacks[k]) &&
             (request->write.offered >> k & 1) == 0 && !is_in_use(request, fallbacks[k])) {
             return fallbacks[k];
@@ -89,24 +89,27 @@ static uint16_t next_fallback(const struct coordinator *coordinator, const struc
 
 static void send_hint(struct coordinator *coordinator, struct request *request, unsigned replica)
 {
-    const struct message *round = request->write.message;
+    const struct message *original = request->write.message;
     const struct message hint = {
         .type = MESSAGE_HINT,
-        .partition = round->partition,
-        .request = round->request | HINT_ID,
-        .key = round->key,
+        .partition = original->partition,
+        .request = original->request | HINT_ID,
+        .key = original->key,
         .hint =
             {
-                .versions = round->write.versions,
+                .versions = original->write.versions,
                 .versions_count = 1,
-                .replaced = round->write.replaced,
-                .replaced_count = round->write.replaced_count,
-                .beside = round->write.beside,
-                .beside_count = round->write.beside_count,
+                .replaced = original->write.replaced,
+                .replaced_count = original->write.replaced_count,
+                .beside = original->write.beside,
+                .beside_count = original->write.beside_count,
                 .target = request->replicas[replica],
             },
     };
 
+    ASSERT(original->type == MESSAGE_DELTA);
+    ASSERT(request->write.fallbacks[replica] != QUORUM_MEMBER_NONE);
+    ASSERT(replica != request->self);
     if (MUTANT(delete_leaves_no_hint) && hint.hint.versions[0].kind == VERSION_TOMBSTONE) {
         request->write.hinted |= 1U << replica;
         return;
@@ -117,20 +120,21 @@ static void send_hint(struct coordinator *coordinator, struct request *request, 
 
 void sloppy_send(struct coordinator *coordinator, struct request *request)
 {
+    ASSERT(request->state == REQUEST_WRITING);
     if (!sloppy_allowed(request) || request->write.message->type != MESSAGE_DELTA) {
         return;
     }
-    uint32_t settled = request_ready(coordinator, request) | request->write.acked |
+    uint32_t covered = request_ready(coordinator, request) | request->write.acked |
                        request->write.hinted | request_self_bit(request);
     for (unsigned i = 0; i < request->replicas_count; i++) {
         uint16_t *fallback = &request->write.fallbacks[i];
-        if ((settled >> i & 1) != 0 ||
+        if ((covered >> i & 1) != 0 ||
             (*fallback != QUORUM_MEMBER_NONE && member_is_live(coordinator->env, *fallback))) {
             continue;
         }
         uint16_t next = next_fallback(coordinator, request);
         if (next != QUORUM_MEMBER_NONE) {
-            *fallback = next; /* Else who was asked may answer yet. */
+            *fallback = next; /* Otherwise the earlier fallback may still respond. */
             request->write.offered |= fallback_bit(coordinator, request, next);
             send_hint(coordinator, request, i);
         }
@@ -151,6 +155,7 @@ void sloppy_on_ack(struct coordinator *coordinator, struct request *request, uin
 {
     int replica = replica_of_fallback(request, from);
 
+    ASSERT(request->state == REQUEST_WRITING);
     if (replica >= 0) {
         request->write.hinted |= 1U << replica;
         replicate_count_acks(coordinator, request);

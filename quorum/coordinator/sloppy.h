@@ -1,5 +1,9 @@
-/* quorum/coordinator/sloppy.h - sloppy quorum: chooses fallbacks for unreachable replicas, and
- * sends them hints. */
+/* quorum/coordinator/sloppy.h - sloppy quorum: stores hints on fallbacks in place of unreachable
+ * replicas.
+ *
+ * Dynamo, section 4.6: the fallbacks are the next live nodes on the ring. A replica counts towards
+ * W once, by its own acknowledgement or by that of its fallback. Only writes that are not
+ * linearizable use a sloppy quorum. */
 #pragma once
 
 #include "base/base.h"
@@ -7,22 +11,23 @@
 struct coordinator;
 struct request;
 
-/* A hint has its request's number and this bit: when owners change, who keeps it may have been sent
- * the write itself as well, and an ack of the one says nothing of the other. */
+/* A hint carries the id of its request with this bit set. After a placement change, one member may
+ * receive both the hint and the write, and the two acknowledgements must be distinct. */
 static const uint64_t HINT_ID = 1ULL << 61;
 
-/* The request's write may count fallbacks. */
+/* Return true if hints may count towards the request's write quorum. */
 bool sloppy_allowed(const struct request *request);
-/* How many fallbacks could acknowledge it now in the place of owners that are not ready. */
+/* Return the number of live fallbacks with disk space, or 0 if the request may not use any. */
 unsigned sloppy_usable_fallbacks(const struct coordinator *coordinator,
                                  const struct request *request);
-/* Find a fallback for every owner that is not ready and has none yet. The hint leaves once our own
- * copy is durable. */
+/* Choose a fallback for every replica that is not ready and has none, and send it a hint once the
+ * write is durable locally. */
 void sloppy_send(struct coordinator *coordinator, struct request *request);
-/* A fallback has made it durable, or will not. */
+/* Count the hint on member `from` as durable. The request may have ended on return. */
 void sloppy_on_ack(struct coordinator *coordinator, struct request *request, uint16_t from);
+/* Try another fallback, because member `from` has refused the hint. */
 void sloppy_on_refuse(struct coordinator *coordinator, struct request *request, uint16_t from);
-/* A member went or came, over another connection (`fresh`) or not, or what it acknowledged may be
- * gone (`forgot`). For every request. */
+/* Choose fallbacks again after a change of `member`. Its hint is sent again if it has
+ * `reconnected`, and its acknowledgement is discarded if it has `lost_data`. */
 void sloppy_on_member(struct coordinator *coordinator, struct request *request, uint16_t member,
                       bool reconnected, bool lost_data);

@@ -1,14 +1,11 @@
-/* quorum/coordinator/write_at.c - what a coordinator does with a write whose timestamp is older
- * than the request itself.
+/* quorum/coordinator/write_at.c - writes whose timestamp was chosen in advance, as for MSET.
  *
- * Tombstones are collected because whoever has applied one issues only higher ranks from then on.
- * So nothing is written under a stamp at or below what anybody still holds: that came later, and
- * has overwritten us already; it is brought to W owners, as by a read. What has gone from here may
- * have ranked above the stamp too, but only where a key holds nothing older: all owners have
- * applied such a thing. Each partition keeps a *floor*, the highest rank that any key here has
- * fallen from; at or below it all owners are asked. Where none of them holds anything above the
- * stamp, such a thing is gone everywhere. Where one of them cannot tell, this node writes nothing:
- * another owner may know more, or the whole MSET can begin again. */
+ * If any replica holds a newer version, the write counts as overwritten, and that version is
+ * brought to W replicas as by a read. A newer version may also have been collected already. The
+ * partition's GC watermark is the highest timestamp that has been collected. At or below it, all
+ * replicas are queried, because one of them may still hold that version. If a replica does not
+ * respond, nothing is written here: another replica may coordinate, or the MSET takes a new
+ * timestamp. */
 #include "quorum/coordinator/write_at.h"
 
 #include "base/mutant.h"
@@ -39,20 +36,21 @@ static bool any_supersedes(const struct version *versions, uint32_t count, uint6
 static bool is_overtaken(const struct request *request, const struct object *object)
 {
     uint64_t stamp = request->op.stamp;
-    /* Who was asked about what we held then does not tell its rank, and here it may be gone. */
+    /* Responses omit the versions that the read request listed, and those may be gone locally. */
     bool overtaken = request->stamped.newest >= stamp ||
                      any_supersedes(object->versions, object->versions_count, stamp) ||
                      any_supersedes(request->query.known, request->query.known_count, stamp);
 
     for (unsigned i = 0; i < request->replicas_count && !overtaken; i++) {
-        const struct answer *answer = &request->query.responses[i];
-        overtaken =
-            answer->answered && any_supersedes(answer->versions, answer->versions_count, stamp);
+        const struct answer *response = &request->query.responses[i];
+        overtaken = response->answered &&
+                    any_supersedes(response->versions, response->versions_count, stamp);
     }
     return overtaken && !MUTANT(mset_writes_below);
 }
 
-/* Nothing that ranks above the stamp has gone from this key. */
+/* Return true if no version newer than the write's timestamp can have been collected from the
+ * key. */
 static bool is_above_watermark(const struct coordinator *coordinator, const struct request *request,
                                const struct object *object)
 {
@@ -66,7 +64,7 @@ static bool is_above_watermark(const struct coordinator *coordinator, const stru
            MUTANT(mset_ignores_watermark);
 }
 
-/* Those that may still hold something: who was given up for good does not come back. */
+/* Return the mask of the replicas that have not been declared permanently lost. */
 static uint32_t surviving_replicas(const struct coordinator *coordinator,
                                    const struct request *request)
 {
@@ -75,7 +73,7 @@ static uint32_t surviving_replicas(const struct coordinator *coordinator,
     return all & ~(uint32_t)coordinator->env->replicas[request->partition].lost;
 }
 
-/* All owners have said that they do not hold it, and nothing has gone since. */
+/* Return true if all replicas have responded, and the watermark has not moved meanwhile. */
 static bool all_replicas_responded(const struct coordinator *coordinator,
                                    const struct request *request)
 {
@@ -85,7 +83,7 @@ static bool all_replicas_responded(const struct coordinator *coordinator,
            request->stamped.watermark == coordinator->vnodes->partitions[request->partition].floor;
 }
 
-/* Ask all owners. False: one of them is not there. */
+/* Restart the query phase with all replicas. Return false if one of them is not ready. */
 static bool query_all(struct coordinator *coordinator, struct request *request)
 {
     uint32_t all = surviving_replicas(coordinator, request);
@@ -102,11 +100,12 @@ static bool query_all(struct coordinator *coordinator, struct request *request)
     return true;
 }
 
-/* Nothing is written here. */
+/* Hand the request to another replica without writing. */
 static void refuse(struct coordinator *coordinator, struct request *request)
 {
-    request->failed |=
-        request->query.queried & ~request->query.responded; /* Nor would they coordinate it. */
+    ASSERT(request->op.stamp != 0);
+    request->failed |= request->query.queried &
+                       ~request->query.responded; /* These replicas would not coordinate either. */
     request->stamped.queries_all = false;
     request->stamped.stale = true;
     coordinator->env->stats.stamps_refused++;
@@ -125,6 +124,8 @@ bool write_at_refuses(struct coordinator *coordinator, struct request *request)
 bool write_at_allows(struct coordinator *coordinator, struct request *request,
                      const struct object *object)
 {
+    ASSERT(request->op.stamp != 0);
+    ASSERT(request->state == REQUEST_DECIDING);
     if (is_overtaken(request, object)) {
         request->op.kind = OP_GET;
         request->op.stamp = 0;
@@ -148,6 +149,7 @@ bool write_at_allows_single_phase(struct coordinator *coordinator, struct reques
     bool lasting = true;
     unsigned needed, got;
 
+    ASSERT(request->op.stamp != 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool lasts = version->kind == VERSION_STRING && version->expiry_ms == 0;

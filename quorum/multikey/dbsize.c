@@ -15,24 +15,27 @@
 #include <string.h>
 
 enum {
-    COUNT_AGAIN_MS = 10,   /* Until those who refused are asked again. */
-    SHARE_COUNTED_MIN = 2, /* Partitions. */
+    RETRY_DELAY_MS = 10,       /* The delay before a retry. */
+    SAMPLE_PARTITIONS_MIN = 2, /* An estimate needs this many fully counted partitions. */
 };
 
-struct counting {
+struct count_request {
     uint64_t id, token;
     uint64_t deadline_ns;
-    uint64_t again_ns;                     /* Not 0: nobody is asked until then. */
-    uint64_t turn;                         /* Rises, so that late answers are known. */
-    bool asked[CONFIGURATION_MEMBERS_MAX]; /* Its answer is still to come. */
-    unsigned open;                         /* So many are. */
+    uint64_t retry_ns; /* If not 0, the count waits until then, and restarts. */
+    uint64_t attempt;  /* Identifies late responses. */
+    bool pending[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
+    unsigned pending_count;                  /* The number of those members. */
     struct count_result result;
 };
 
-/* What one member counts of the partitions that it is asked for. */
-struct share {
-    struct count_result counts, whole;    /* All; what is in partitions read to their ends. */
-    uint32_t partitions, counted, filled; /* All; those that have been counted; with any key. */
+/* The key counts of the partitions that one member is responsible for. */
+struct subtotal {
+    struct count_result counts;     /* Of all partitions, as far as they have been scanned. */
+    struct count_result of_counted; /* Of the partitions that the startup scan has finished. */
+    uint32_t partitions;
+    uint32_t counted;  /* The number of finished partitions. */
+    uint32_t nonempty; /* The number of finished partitions that have a key. */
 };
 
 void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
@@ -45,53 +48,57 @@ void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
     map_init(&dbsize->all);
 }
 
-static void share_add(const struct dbsize *dbsize, struct share *share, uint16_t partition)
+static void subtotal_add(const struct dbsize *dbsize, struct subtotal *subtotal, uint16_t partition)
 {
     uint32_t partitions = dbsize->env->options.partitions_count;
     uint32_t end = slot_partition_first(partition, partitions) + SLOTS_COUNT / partitions;
-    struct key_counts own;
+    struct key_counts local;
     bool any = false;
 
+    ASSERT(partition < partitions);
     bool counted = end <= summary_counted_slots(dbsize->summary);
-    summary_counts(dbsize->summary, partition, &own);
+    summary_counts(dbsize->summary, partition, &local);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        share->counts.keys[d] += own.keys[d];
-        share->counts.expires[d] += own.expires[d];
-        share->whole.keys[d] += counted ? own.keys[d] : 0;
-        share->whole.expires[d] += counted ? own.expires[d] : 0;
-        any = any || own.keys[d] > 0;
+        subtotal->counts.keys[d] += local.keys[d];
+        subtotal->counts.expires[d] += local.expires[d];
+        subtotal->of_counted.keys[d] += counted ? local.keys[d] : 0;
+        subtotal->of_counted.expires[d] += counted ? local.expires[d] : 0;
+        any = any || local.keys[d] > 0;
     }
-    share->partitions++;
+    subtotal->partitions++;
     if (counted) {
-        share->counted++;
-        share->filled += any;
+        subtotal->counted++;
+        subtotal->nonempty += any;
     }
 }
 
-/* The first pass after a start has read next to nothing: in a moment it tells more. */
-static bool share_is_early(const struct dbsize *dbsize, const struct share *share)
+/* Return true if the startup scan has not yet counted enough for an estimate. */
+static bool subtotal_is_premature(const struct dbsize *dbsize, const struct subtotal *subtotal)
 {
-    return share->counted < MIN(share->partitions, SHARE_COUNTED_MIN) &&
+    return subtotal->counted < MIN(subtotal->partitions, SAMPLE_PARTITIONS_MIN) &&
            !summary_is_usable(dbsize->summary);
 }
 
-/* While the first pass after a start has not read everything, what it has read tells how much there
- * is in the rest, since keys are hashed. Not so where hash tags keep them together in a few slots.
- */
-static void share_end(struct share *share)
+/* While the startup scan runs, extrapolate from the finished partitions, because hashing spreads
+ * keys evenly. That is skipped if most of them are empty, as with hash tags. */
+static void subtotal_extrapolate(struct subtotal *subtotal)
 {
-    if (share->counted < SHARE_COUNTED_MIN || share->filled <= share->counted / 2) {
+    ASSERT(subtotal->counted <= subtotal->partitions);
+    ASSERT(subtotal->nonempty <= subtotal->counted);
+    if (subtotal->counted < SAMPLE_PARTITIONS_MIN || subtotal->nonempty <= subtotal->counted / 2) {
         return;
     }
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        share->counts.keys[d] = share->whole.keys[d] * share->partitions / share->counted;
-        share->counts.expires[d] = share->whole.expires[d] * share->partitions / share->counted;
+        subtotal->counts.keys[d] =
+            subtotal->of_counted.keys[d] * subtotal->partitions / subtotal->counted;
+        subtotal->counts.expires[d] =
+            subtotal->of_counted.expires[d] * subtotal->partitions / subtotal->counted;
     }
 }
 
-static uint64_t turn_request(const struct counting *counting)
+static uint64_t attempt_id(const struct count_request *request)
 {
-    return counting->id << 24 | (counting->turn & 0xffffff);
+    return request->id << 24 | (request->attempt & 0xffffff);
 }
 
 void dbsize_release(struct dbsize *dbsize)
@@ -102,98 +109,100 @@ void dbsize_release(struct dbsize *dbsize)
     map_release(&dbsize->all);
 }
 
-static void count_done(struct dbsize *dbsize, struct counting *counting, enum outcome outcome)
+static void finish(struct dbsize *dbsize, struct count_request *request, enum outcome outcome)
 {
-    counting->result.outcome = outcome;
-    (void)map_remove(&dbsize->all, counting->id);
-    dbsize->env->options.io.counted(dbsize->env->options.io.context, counting->token,
-                                    &counting->result);
-    mem_free(counting);
+    ASSERT(map_get(&dbsize->all, request->id) == request);
+    ASSERT(outcome != OUTCOME_DONE || request->pending_count == 0);
+    request->result.outcome = outcome;
+    (void)map_remove(&dbsize->all, request->id);
+    dbsize->env->options.io.counted(dbsize->env->options.io.context, request->token,
+                                    &request->result);
+    mem_free(request);
 }
 
-/* Others, while we have just started and do not know yet how many there are. */
-static bool choose_counter(const struct dbsize *dbsize, uint16_t partition, uint16_t *member)
+/* Choose the member that counts a partition. Other replicas are preferred while the local startup
+ * scan runs. Return false if no replica is ready. */
+static bool choose_replica(const struct dbsize *dbsize, uint16_t partition, uint16_t *member)
 {
     const struct env *env = dbsize->env;
-    const struct holders *holders = &env->replicas[partition];
-    uint32_t able = 0, others = 0;
+    const struct holders *replicas = &env->replicas[partition];
+    uint32_t usable = 0, others = 0;
 
-    for (unsigned i = 0; i < holders->count; i++) {
-        bool can = replica_is_ready(dbsize->vnodes, partition, i) &&
-                   !replica_is_joining(env, partition, i);
-        able |= (uint32_t)can << i;
-        others |= (uint32_t)(can && (int)i != holders->self) << i;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        bool ready = replica_is_ready(dbsize->vnodes, partition, i) &&
+                     !replica_is_joining(env, partition, i);
+        usable |= (uint32_t)ready << i;
+        others |= (uint32_t)(ready && (int)i != replicas->self) << i;
     }
     if (!summary_is_complete(dbsize->summary) && others != 0) {
-        able = others;
+        usable = others;
     }
-    return snitch_choose(env, partition, able, 1, member) == 1;
+    return snitch_choose(env, partition, usable, 1, member) == 1;
 }
 
-/* Ask every member that is to count some. Ends the count when a partition has no quorum, or when
- * nobody has to be asked. */
-static void count_begin(struct dbsize *dbsize, struct counting *counting)
+/* Start an attempt. The request ends at once if a partition has no quorum, or if all are local. */
+static void start_attempt(struct dbsize *dbsize, struct count_request *request)
 {
     struct env *env = dbsize->env;
     unsigned members = env->options.members_count;
-    struct buf *asks = arena_alloc_zero(&env->step, sizeof(*asks) * members);
+    struct buf *assigned = arena_alloc_zero(&env->step, sizeof(*assigned) * members);
     bool reachable = true;
 
-    counting->turn++; /* What still comes for the one before is late. */
-    counting->again_ns = 0;
-    counting->open = 0;
-    struct share own = {0};
-    memset(counting->asked, 0, sizeof(counting->asked));
+    request->attempt++; /* Responses to earlier attempts are ignored from now on. */
+    request->retry_ns = 0;
+    request->pending_count = 0;
+    struct subtotal local = {0};
+    memset(request->pending, 0, sizeof(request->pending));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         uint16_t target;
         if (!vnode_has_quorum(dbsize->vnodes, (uint16_t)p) ||
-            !choose_counter(dbsize, (uint16_t)p, &target)) {
+            !choose_replica(dbsize, (uint16_t)p, &target)) {
             reachable = false;
         } else if (target == env->options.self) {
-            share_add(dbsize, &own, (uint16_t)p);
+            subtotal_add(dbsize, &local, (uint16_t)p);
         } else {
-            asks[target].size_max = SIZE_MAX;
-            buf_put_be16(&asks[target], (uint16_t)p);
+            assigned[target].size_max = SIZE_MAX;
+            buf_put_be16(&assigned[target], (uint16_t)p);
         }
     }
-    if (share_is_early(dbsize, &own)) {
-        counting->again_ns = env->now.ns + (uint64_t)COUNT_AGAIN_MS * 1000000;
+    if (subtotal_is_premature(dbsize, &local)) {
+        request->retry_ns = env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
     }
-    share_end(&own);
-    counting->result = own.counts;
+    subtotal_extrapolate(&local);
+    request->result = local.counts;
     for (uint16_t m = 0; m < members; m++) {
-        if (asks[m].size == 0) {
+        if (assigned[m].size == 0) {
             continue;
         }
-        if (counting->again_ns == 0) {
-            struct message ask = {.type = MESSAGE_COUNT,
-                                  .request = turn_request(counting),
-                                  .count.partitions = buf_bytes(&asks[m])};
-            counting->asked[m] = true;
-            counting->open++;
-            send_message(env, m, &ask);
+        if (request->retry_ns == 0) {
+            struct message message = {.type = MESSAGE_COUNT,
+                                      .request = attempt_id(request),
+                                      .count.partitions = buf_bytes(&assigned[m])};
+            request->pending[m] = true;
+            request->pending_count++;
+            send_message(env, m, &message);
         }
-        buf_release(&asks[m]);
+        buf_release(&assigned[m]);
     }
-    if (!reachable || (counting->open == 0 && counting->again_ns == 0)) {
-        count_done(dbsize, counting, reachable ? OUTCOME_DONE : OUTCOME_NO_QUORUM);
+    if (!reachable || (request->pending_count == 0 && request->retry_ns == 0)) {
+        finish(dbsize, request, reachable ? OUTCOME_DONE : OUTCOME_NO_QUORUM);
     }
 }
 
 void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token)
 {
-    struct counting *counting = mem_alloc_zero(1, sizeof(*counting));
+    struct count_request *request = mem_alloc_zero(1, sizeof(*request));
 
-    counting->id = env_next_id(dbsize->env) & 0xffffffffffU;
-    counting->token = token;
-    counting->deadline_ns = dbsize->env->now.ns + (uint64_t)timeout_ms * 1000000;
-    (void)map_set(&dbsize->all, counting->id, counting);
-    count_begin(dbsize, counting);
+    request->id = env_next_id(dbsize->env) & 0xffffffffffU;
+    request->token = token;
+    request->deadline_ns = dbsize->env->now.ns + (uint64_t)timeout_ms * 1000000;
+    (void)map_set(&dbsize->all, request->id, request);
+    start_attempt(dbsize, request);
 }
 
-/* -- Who is asked. */
+/* -- The replica's side. */
 
-/* We have, or had when we last heard of it, every key of the partition. */
+/* Return true if this node is an up-to-date replica of the partition. */
 static bool can_count(const struct dbsize *dbsize, uint16_t partition)
 {
     int self = dbsize->env->replicas[partition].self;
@@ -202,38 +211,39 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
            !replica_is_joining(dbsize->env, partition, (unsigned)self);
 }
 
-static void on_count(struct dbsize *dbsize, uint16_t from, const struct message *message)
+static void on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)
 {
     struct env *env = dbsize->env;
-    struct share share = {0};
+    struct subtotal subtotal = {0};
     uint8_t *bytes = arena_alloc(&env->step, QUORUM_DATABASES * 16);
-    struct message counted = {
+    struct message response = {
         .type = MESSAGE_COUNTED, .request = message->request, .count_response = {0}};
 
+    ASSERT(message->type == MESSAGE_COUNT);
     for (size_t i = 0; i + 2 <= message->count.partitions.size; i += 2) {
         uint16_t partition = be16_at(message->count.partitions.data + i);
         if (partition >= env->options.partitions_count || !can_count(dbsize, partition)) {
-            counted.count_response.reason = REFUSE_NOT_OWNER;
-            send_message(env, from, &counted);
+            response.count_response.reason = REFUSE_NOT_OWNER;
+            send_message(env, from, &response);
             return;
         }
-        share_add(dbsize, &share, partition);
+        subtotal_add(dbsize, &subtotal, partition);
     }
-    if (share_is_early(dbsize, &share)) {
-        counted.count_response.reason = REFUSE_BUSY;
-        send_message(env, from, &counted);
+    if (subtotal_is_premature(dbsize, &subtotal)) {
+        response.count_response.reason = REFUSE_BUSY;
+        send_message(env, from, &response);
         return;
     }
-    share_end(&share);
+    subtotal_extrapolate(&subtotal);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        be64_set(bytes + d * 16, share.counts.keys[d]);
-        be64_set(bytes + d * 16 + 8, share.counts.expires[d]);
+        be64_set(bytes + d * 16, subtotal.counts.keys[d]);
+        be64_set(bytes + d * 16 + 8, subtotal.counts.expires[d]);
     }
-    counted.count_response.counts = (struct bytes){bytes, QUORUM_DATABASES * 16};
-    send_message(env, from, &counted);
+    response.count_response.counts = (struct bytes){bytes, QUORUM_DATABASES * 16};
+    send_message(env, from, &response);
 }
 
-/* -- Answers, time and members. */
+/* -- Responses, timeouts and membership changes. */
 
 static void counts_add(struct count_result *counts, struct bytes bytes)
 {
@@ -243,31 +253,33 @@ static void counts_add(struct count_result *counts, struct bytes bytes)
     }
 }
 
-static void on_counted(struct dbsize *dbsize, uint16_t from, const struct message *message)
+static void on_response(struct dbsize *dbsize, uint16_t from, const struct message *message)
 {
-    struct counting *counting = map_get(&dbsize->all, message->request >> 24);
+    struct count_request *request = map_get(&dbsize->all, message->request >> 24);
 
-    if (counting == NULL || turn_request(counting) != message->request || counting->again_ns != 0 ||
-        !counting->asked[from]) {
+    ASSERT(message->type == MESSAGE_COUNTED);
+    if (request == NULL || attempt_id(request) != message->request || request->retry_ns != 0 ||
+        !request->pending[from]) {
         return;
     }
-    counting->asked[from] = false;
+    ASSERT(request->pending_count > 0);
+    request->pending[from] = false;
     if (message->count_response.reason != 0) {
-        counting->again_ns = dbsize->env->now.ns + (uint64_t)COUNT_AGAIN_MS * 1000000;
+        request->retry_ns = dbsize->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
         return;
     }
-    counts_add(&counting->result, message->count_response.counts);
-    if (--counting->open == 0) {
-        count_done(dbsize, counting, OUTCOME_DONE);
+    counts_add(&request->result, message->count_response.counts);
+    if (--request->pending_count == 0) {
+        finish(dbsize, request, OUTCOME_DONE);
     }
 }
 
 void dbsize_on_message(struct dbsize *dbsize, uint16_t from, const struct message *message)
 {
     if (message->type == MESSAGE_COUNT) {
-        on_count(dbsize, from, message);
+        on_request(dbsize, from, message);
     } else {
-        on_counted(dbsize, from, message);
+        on_response(dbsize, from, message);
     }
 }
 
@@ -277,27 +289,27 @@ uint64_t dbsize_deadline_ns(const void *context)
     uint64_t deadline = UINT64_MAX;
 
     if (dbsize->all.count == 0) {
-        return deadline; /* Asked for after every step. */
+        return deadline; /* The common case: this function runs after every step. */
     }
     MAP_FOR (i, &dbsize->all) {
-        const struct counting *counting = dbsize->all.slots[i].value;
-        deadline = MIN(deadline, counting->deadline_ns);
-        deadline = counting->again_ns != 0 ? MIN(deadline, counting->again_ns) : deadline;
+        const struct count_request *request = dbsize->all.slots[i].value;
+        deadline = MIN(deadline, request->deadline_ns);
+        deadline = request->retry_ns != 0 ? MIN(deadline, request->retry_ns) : deadline;
     }
     return deadline;
 }
 
-/* The first by its id for which it is time, so that the order is the same every time. */
-static struct counting *count_due(const struct dbsize *dbsize)
+/* Return the due request with the lowest id, or NULL. Hash order must not affect behaviour. */
+static struct count_request *next_due(const struct dbsize *dbsize)
 {
-    struct counting *found = NULL;
+    struct count_request *found = NULL;
 
     MAP_FOR (i, &dbsize->all) {
-        struct counting *counting = dbsize->all.slots[i].value;
-        bool due = counting->deadline_ns <= dbsize->env->now.ns ||
-                   (counting->again_ns != 0 && counting->again_ns <= dbsize->env->now.ns);
-        if (due && (found == NULL || counting->id < found->id)) {
-            found = counting;
+        struct count_request *request = dbsize->all.slots[i].value;
+        bool due = request->deadline_ns <= dbsize->env->now.ns ||
+                   (request->retry_ns != 0 && request->retry_ns <= dbsize->env->now.ns);
+        if (due && (found == NULL || request->id < found->id)) {
+            found = request;
         }
     }
     return found;
@@ -305,9 +317,10 @@ static struct counting *count_due(const struct dbsize *dbsize)
 
 void dbsize_drain(struct dbsize *dbsize)
 {
+    ASSERT(dbsize->env->drain_ns != UINT64_MAX);
     MAP_FOR (i, &dbsize->all) {
-        struct counting *counting = dbsize->all.slots[i].value;
-        counting->deadline_ns = MIN(counting->deadline_ns, dbsize->env->drain_ns);
+        struct count_request *request = dbsize->all.slots[i].value;
+        request->deadline_ns = MIN(request->deadline_ns, dbsize->env->drain_ns);
     }
 }
 
@@ -315,11 +328,11 @@ void dbsize_on_timer(void *context)
 {
     struct dbsize *dbsize = context;
 
-    for (struct counting *due = count_due(dbsize); due != NULL; due = count_due(dbsize)) {
+    for (struct count_request *due = next_due(dbsize); due != NULL; due = next_due(dbsize)) {
         if (due->deadline_ns <= dbsize->env->now.ns) {
-            count_done(dbsize, due, OUTCOME_NO_QUORUM);
+            finish(dbsize, due, OUTCOME_NO_QUORUM);
         } else {
-            count_begin(dbsize, due);
+            start_attempt(dbsize, due);
         }
     }
 }
@@ -327,17 +340,18 @@ void dbsize_on_timer(void *context)
 void dbsize_on_resume(struct dbsize *dbsize, uint64_t slept_ns)
 {
     MAP_FOR (i, &dbsize->all) {
-        struct counting *counting = dbsize->all.slots[i].value;
-        counting->deadline_ns += slept_ns;
+        struct count_request *request = dbsize->all.slots[i].value;
+        request->deadline_ns += slept_ns;
     }
 }
 
 void dbsize_on_member(struct dbsize *dbsize, uint16_t member, bool live)
 {
+    ASSERT(member < CONFIGURATION_MEMBERS_MAX);
     MAP_FOR (i, &dbsize->all) {
-        struct counting *counting = dbsize->all.slots[i].value;
-        if (!live && counting->asked[member]) {
-            counting->again_ns = dbsize->env->now.ns; /* With the next timer. */
+        struct count_request *request = dbsize->all.slots[i].value;
+        if (!live && request->pending[member]) {
+            request->retry_ns = dbsize->env->now.ns; /* The next timer event restarts the count. */
         }
     }
 }

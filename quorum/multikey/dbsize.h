@@ -1,10 +1,9 @@
-/* quorum/multikey/dbsize.h - how many keys the whole cluster has (dbsize_start).
+/* quorum/multikey/dbsize.h - DBSIZE: counts the keys of the whole cluster.
  *
- * Each partition is counted by one live owner that is no newcomer: by ourselves where we can, and
- * have read our store since the start. Who is asked refuses all that it was asked for when it has
- * left one of the partitions, or may lack keys of it; then, and when one of those who were asked
- * goes away, all begins again. So a count does not fail because partitions move or a node dies, and
- * leaves out none of them. */
+ * Each partition is counted by one ready replica, preferably the local one. A member refuses if it
+ * no longer replicates one of the requested partitions, or may lack keys. After a refusal or the
+ * loss of a member, the count starts again. It therefore survives partition moves and node
+ * failures, and omits no partition. Shortly after a start, the result is an estimate. */
 #pragma once
 
 #include "base/map.h"
@@ -21,19 +20,26 @@ struct dbsize {
     struct vnodes *vnodes;
     struct summary *summary;
 
-    struct map all; /* By id. */
+    struct map all; /* Each struct count_request, by id. Owned. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
 void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer);
+/* Free all requests without a callback. */
 void dbsize_release(struct dbsize *dbsize);
-/* COUNT, a question of `from`, or COUNTED, its answer. */
+/* Handle a count request or a count response from member `from`. Late responses are ignored. */
 void dbsize_on_message(struct dbsize *dbsize, uint16_t from, const struct message *message);
+/* Restart the counts that wait for `member`, unless it is `live`. */
 void dbsize_on_member(struct dbsize *dbsize, uint16_t member, bool live);
-/* The deadline and the body of this module's task (env/timers.h). */
+/* Return the time of the next retry or timeout, or UINT64_MAX. `context` is the module. */
 uint64_t dbsize_deadline_ns(const void *context);
+/* Run the retries and timeouts that are due. `context` is the module. */
 void dbsize_on_timer(void *context);
-/* None ends later than drain_ns. */
+/* Shorten all deadlines to that of the graceful shutdown. */
 void dbsize_drain(struct dbsize *dbsize);
+/* Extend all deadlines by `slept_ns`, the time for which the process was paused. */
 void dbsize_on_resume(struct dbsize *dbsize, uint64_t slept_ns);
+/* Start a count. The `counted` callback receives `token` exactly once, possibly before this
+ * function returns. The outcome is OUTCOME_NO_QUORUM on a timeout, or if a partition has no
+ * quorum. */
 void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, uint64_t token);

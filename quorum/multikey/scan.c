@@ -1,23 +1,12 @@
-/* quorum/multikey/scan.c - pages of keys from R owners.
- *
- * A page covers a run of partitions whose chosen owners are the same. Each of R owners lists what
- * it holds; a key that all of them hold alive is listed, one that only some hold is read with a
- * quorum first, so that neither a missed write hides a key nor a missed delete shows one.
- *
- * While a partition moves R of the old and R of the new owners list, as for reads. The old ones
- * hold every key; a newcomer may lack most, so what it does not list says nothing.
- *
- * An owner refuses while it counts in no quorum, or when it knows other owners of the range than
- * we do. Then others are asked, and where they do not suffice all of them again a little later: a
- * list does not fail because partitions move. */
+/* quorum/multikey/scan.c - SCAN: merges pages of keys from R replicas. */
 #include "quorum/multikey/scan.h"
 
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
-#include "quorum/multikey/listing.h"
 #include "quorum/multikey/scan_replica.h"
+#include "quorum/multikey/scan_request.h"
 #include "quorum/multikey/scan_targets.h"
 #include "quorum/vnode/layer.h"
 #include "ring/slot.h"
@@ -25,12 +14,12 @@
 #include <stdlib.h>
 
 enum {
-    LIST_VERIFY_MAX = 32,
-    LIST_RESULT_BYTES = 4 * 1024 * 1024, /* No page is added to a result of this size. */
-    LIST_AGAIN_MS = 10,                  /* Until those who refused are asked again. */
+    VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */
+    RESULT_SIZE_MAX = 4 * 1024 * 1024, /* No page is added to a result of this size. */
+    RETRY_DELAY_MS = 10,               /* The delay before replicas that refused are tried again. */
 };
 
-static void page_verify(struct key_scans *scans, struct listing *list);
+static void page_verify(struct key_scans *scans, struct scan_request *request);
 
 void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
                     struct coordinator *coordinator)
@@ -42,270 +31,289 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
         .summary = &layer->summary,
         .coordinator = coordinator,
     };
-    map_init(&scans->all);
+    map_init(&scans->requests);
+    map_init(&scans->local_scans);
 }
 
-static uint64_t page_request(const struct listing *list)
+static uint64_t page_id(const struct scan_request *request)
 {
-    return list->id << 24 | (list->page & 0xffffff);
+    return request->id << 24 | (request->page & 0xffffff);
 }
 
-static void list_free(struct key_scans *scans, struct listing *list)
+static void scan_request_free(struct key_scans *scans, struct scan_request *request)
 {
-    (void)map_remove(&scans->all, list->id);
-    arena_release(&list->arena);
-    arena_release(&list->page_arena);
-    mem_free(list->keys);
-    mem_free(list);
+    ASSERT(map_get(&scans->requests, request->id) == request);
+    (void)map_remove(&scans->requests, request->id);
+    arena_release(&request->arena);
+    arena_release(&request->page_arena);
+    mem_free(request->keys);
+    mem_free(request);
 }
 
 void key_scans_release(struct key_scans *scans)
 {
-    MAP_FOR (i, &scans->all) {
-        uint64_t id = scans->all.slots[i].key;
-        if (id >> 40 != 0) { /* A scan, see scan_new. */
-            mem_free(scans->all.slots[i].value);
-            continue;
-        }
-        struct listing *list = scans->all.slots[i].value;
-        arena_release(&list->arena);
-        arena_release(&list->page_arena);
-        mem_free(list->keys);
-        mem_free(list);
+    MAP_FOR (i, &scans->requests) {
+        struct scan_request *request = scans->requests.slots[i].value;
+        arena_release(&request->arena);
+        arena_release(&request->page_arena);
+        mem_free(request->keys);
+        mem_free(request);
     }
-    map_release(&scans->all);
+    map_release(&scans->requests);
+    MAP_FOR (i, &scans->local_scans) {
+        mem_free(scans->local_scans.slots[i].value);
+    }
+    map_release(&scans->local_scans);
 }
 
-static void list_done(struct key_scans *scans, struct listing *list, enum outcome outcome,
-                      unsigned needed, unsigned got)
+static void finish(struct key_scans *scans, struct scan_request *request, enum outcome outcome,
+                   unsigned needed, unsigned got)
 {
     struct env *env = scans->env;
     struct list_result result = {
         .outcome = outcome,
         .needed = (uint8_t)needed,
         .got = (uint8_t)got,
-        .slot = (uint16_t)MIN(list->position >> 32, (uint64_t)SLOTS_COUNT - 1),
-        .waited_ms = (uint32_t)((env->now.ns - list->start_ns) / 1000000),
-        .keys = list->keys,
-        .keys_count = list->keys_count,
-        .position_next = list->position,
-        .after = list->last,
+        .slot = (uint16_t)MIN(request->position >> 32, (uint64_t)SLOTS_COUNT - 1),
+        .waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000),
+        .keys = request->keys,
+        .keys_count = request->keys_count,
+        .position_next = request->position,
+        .after = request->last,
     };
 
-    env->options.io.listed(env->options.io.context, list->token, &result);
-    list_free(scans, list);
+    env->options.io.listed(env->options.io.context, request->token, &result);
+    scan_request_free(scans, request);
 }
 
-static struct listing *list_new(struct key_scans *scans, uint32_t timeout_ms, uint64_t token)
+static struct scan_request *scan_request_new(struct key_scans *scans, uint32_t timeout_ms,
+                                             uint64_t token)
 {
     struct env *env = scans->env;
-    struct listing *list = mem_alloc_zero(1, sizeof(*list));
+    struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
 
-    list->id = env_next_id(env) & 0xffffffffffU;
-    list->token = token;
-    list->refused = UINT32_MAX;
-    list->silent = QUORUM_MEMBER_NONE;
-    arena_init(&list->arena, 4096);
-    arena_init(&list->page_arena, 4096);
-    list->start_ns = env->now.ns;
-    list->deadline_ns = env->now.ns + (uint64_t)timeout_ms * 1000000;
-    (void)map_set(&scans->all, list->id, list);
-    return list;
+    request->id = env_next_id(env) & 0xffffffffffU;
+    request->token = token;
+    request->refused = UINT32_MAX;
+    request->slow_member = QUORUM_MEMBER_NONE;
+    arena_init(&request->arena, 4096);
+    arena_init(&request->page_arena, 4096);
+    request->start_ns = env->now.ns;
+    request->deadline_ns = env->now.ns + (uint64_t)timeout_ms * 1000000;
+    (void)map_set(&scans->requests, request->id, request);
+    return request;
 }
 
-/* -- The coordinator's side. */
+/* -- Requesting a page. */
 
-static void ask_targets(struct key_scans *scans, struct listing *list)
+static void send_to_targets(struct key_scans *scans, struct scan_request *request)
 {
-    struct message ask = {
+    struct message message = {
         .type = MESSAGE_LIST,
-        .partition = key_scan_newest_partition(scans, list->position, list->position_end),
-        .request = page_request(list),
-        .scan.database = list->query.database,
-        .scan.position = list->position,
-        .scan.position_end = list->position_end,
+        .partition = key_scan_newest_partition(scans, request->position, request->position_end),
+        .request = page_id(request),
+        .scan.database = request->query.database,
+        .scan.position = request->position,
+        .scan.position_end = request->position_end,
         .scan.after =
-            list->position == list->query.position ? list->query.after : (struct bytes){0},
-        .scan.count_max = list->query.count_max - MIN(list->keys_count, list->query.count_max - 1),
+            request->position == request->query.position ? request->query.after : (struct bytes){0},
+        .scan.count_max =
+            request->query.count_max - MIN(request->keys_count, request->query.count_max - 1),
     };
 
-    for (unsigned i = 0; i < list->targets_count; i++) {
-        if (list->targets[i] == scans->env->options.self) {
-            key_scan_read_page(scans, QUORUM_MEMBER_NONE, &ask);
+    ASSERT(request->targets_count > 0);
+    ASSERT(request->position < request->position_end);
+    ASSERT(request->query.count_max > 0);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        if (request->targets[i] == scans->env->options.self) {
+            key_scan_read_page(scans, QUORUM_MEMBER_NONE, &message);
         } else {
-            send_message(scans->env, list->targets[i], &ask);
+            send_message(scans->env, request->targets[i], &message);
         }
     }
 }
 
-/* Too few owners list the partition at present: ask all again later, if any has only refused. */
-static void list_wait(struct key_scans *scans, struct listing *list, unsigned needed)
+/* Too few replicas can list the partition. If some have only refused, all are tried again later.
+ * Otherwise the request fails. */
+static void retry_or_fail(struct key_scans *scans, struct scan_request *request, unsigned needed)
 {
-    if (list->refusers_count == 0 || list->unreadable) {
-        list_done(scans, list, list->unreadable ? OUTCOME_UNREADABLE : OUTCOME_NO_QUORUM, needed,
-                  list->targets_count);
+    ASSERT(request->targets_count < needed);
+    if (request->refusers_count == 0 || request->unreadable) {
+        finish(scans, request, request->unreadable ? OUTCOME_UNREADABLE : OUTCOME_NO_QUORUM, needed,
+               request->targets_count);
         return;
     }
-    list->refusers_count = 0;
-    list->targets_count = needed; /* What is told when the time is up. */
-    list->again_ns = scans->env->now.ns + (uint64_t)LIST_AGAIN_MS * 1000000;
+    request->refusers_count = 0;
+    request->targets_count = needed; /* A timeout reports this number. */
+    request->retry_ns = scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000;
 }
 
-/* Begin the next page, or end the list: also when it has taken long, as among many keys that have
- * been deleted. Who asked goes on from where it ends. */
-static void list_step(struct key_scans *scans, struct listing *list)
+/* Start the next page, or finish the request. A slow request, such as one over many deleted keys,
+ * finishes early, and the client continues from the returned position. */
+static void next_page(struct key_scans *scans, struct scan_request *request)
 {
     uint32_t partitions = scans->env->options.partitions_count;
-    bool late = list->position > list->query.position && scans->env->now.ns > list->enough_ns;
+    bool late =
+        request->position > request->query.position && scans->env->now.ns > request->enough_ns;
 
-    if (late || list->position >= list->query.position_end ||
-        list->keys_count >= list->query.count_max || list->keys_bytes >= LIST_RESULT_BYTES) {
-        list_done(scans, list, OUTCOME_DONE, 0, 0);
+    if (late || request->position >= request->query.position_end ||
+        request->keys_count >= request->query.count_max || request->keys_bytes >= RESULT_SIZE_MAX) {
+        finish(scans, request, OUTCOME_DONE, 0, 0);
         return;
     }
-    uint32_t partition = slot_partition((uint16_t)(list->position >> 32), partitions);
-    list->page++; /* What still comes for the one before is late. */
-    list->again_ns = 0;
-    list->patience_ns = 0;
-    unsigned lacking = key_scan_choose_targets(scans, list, (uint16_t)partition);
-    if (lacking > 0 && list->silent != QUORUM_MEMBER_NONE) {
-        list->silent = QUORUM_MEMBER_NONE; /* There is nobody better. */
-        lacking = key_scan_choose_targets(scans, list, (uint16_t)partition);
+    uint32_t partition = slot_partition((uint16_t)(request->position >> 32), partitions);
+    request->page++; /* Responses for earlier pages are ignored from now on. */
+    request->retry_ns = 0;
+    request->slow_at_ns = 0;
+    unsigned missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
+    if (missing > 0 && request->slow_member != QUORUM_MEMBER_NONE) {
+        request->slow_member = QUORUM_MEMBER_NONE; /* The slow replica is needed. */
+        missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
     }
-    if (lacking > 0) {
-        list_wait(scans, list, list->targets_count + lacking);
+    if (missing > 0) {
+        retry_or_fail(scans, request, request->targets_count + missing);
         return;
     }
     uint32_t end = partition + 1;
-    while (end < partitions && partition != list->refused && end != list->refused &&
-           key_scan_targets_cover(scans, list, (uint16_t)end)) {
+    while (end < partitions && partition != request->refused && end != request->refused &&
+           key_scan_targets_cover(scans, request, (uint16_t)end)) {
         end++;
     }
     uint64_t slot_end = (uint64_t)end * (SLOTS_COUNT / partitions);
-    list->position_end = MIN(slot_end << 32, list->query.position_end);
-    arena_reset(&list->page_arena);
-    list->candidates_count = list->verifying = list->verify_next = 0;
+    request->position_end = MIN(slot_end << 32, request->query.position_end);
+    arena_reset(&request->page_arena);
+    request->candidates_count = request->verifying = request->verify_next = 0;
     for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
-        list->pages[i] = (struct listed_page){0};
+        request->pages[i] = (struct scan_page){0};
     }
-    ask_targets(scans, list);
+    send_to_targets(scans, request);
 }
 
 void key_scan_start(struct key_scans *scans, const struct list_query *query, uint64_t token)
 {
-    struct listing *list = list_new(scans, query->timeout_ms, token);
-    list->query = *query;
-    list->query.after = arena_copy_bytes(&list->arena, query->after);
-    list->query.count_max = MAX(query->count_max, 1U);
-    list->position = query->position;
-    list->enough_ns = scans->env->now.ns + (query->enough_ms != 0 ? query->enough_ms * 1000000ULL
-                                                                  : query->timeout_ms * 500000ULL);
-    list_step(scans, list);
+    struct scan_request *request = scan_request_new(scans, query->timeout_ms, token);
+    request->query = *query;
+    request->query.after = arena_copy_bytes(&request->arena, query->after);
+    request->query.count_max = MAX(query->count_max, 1U);
+    request->position = query->position;
+    request->enough_ns =
+        scans->env->now.ns +
+        (query->enough_ms != 0 ? query->enough_ms * 1000000ULL : query->timeout_ms * 500000ULL);
+    next_page(scans, request);
 }
 
-static void keys_add(struct listing *list, struct bytes user)
+/* -- Merging a page. */
+
+static void keys_add(struct scan_request *request, struct bytes user)
 {
-    if (list->keys_count == list->keys_capacity) {
-        list->keys_capacity = MAX(64U, list->keys_capacity * 2);
-        list->keys = mem_resize(list->keys, list->keys_capacity * sizeof(list->keys[0]));
+    if (request->keys_count == request->keys_capacity) {
+        request->keys_capacity = MAX(64U, request->keys_capacity * 2);
+        request->keys =
+            mem_resize(request->keys, request->keys_capacity * sizeof(request->keys[0]));
     }
-    list->keys[list->keys_count++] = arena_copy_bytes(&list->arena, user);
-    list->keys_bytes += user.size;
+    request->keys[request->keys_count++] = arena_copy_bytes(&request->arena, user);
+    request->keys_bytes += user.size;
 }
 
-static void page_end(struct key_scans *scans, struct listing *list)
+static void page_end(struct key_scans *scans, struct scan_request *request)
 {
-    for (uint32_t i = 0; i < list->candidates_count; i++) {
-        if (list->candidates[i].accepted) {
-            keys_add(list, list->candidates[i].user);
+    ASSERT(request->verifying == 0);
+    ASSERT(request->verify_next == request->candidates_count);
+    for (uint32_t i = 0; i < request->candidates_count; i++) {
+        if (request->candidates[i].accepted) {
+            keys_add(request, request->candidates[i].user);
         }
     }
-    if (list->last.size > 0) {
-        list_done(scans, list, OUTCOME_DONE, 0, 0);
+    if (request->last.size > 0) {
+        finish(scans, request, OUTCOME_DONE, 0, 0);
         return;
     }
-    list->position = list->position_end;
-    list_step(scans, list);
+    request->position = request->position_end;
+    next_page(scans, request);
 }
 
-/* It takes long: the page ends before the first key that has not been read. Keys of one position
- * stay together. */
-static void page_cut(struct listing *list)
+/* Shorten a slow page, so that it ends before the first key that has not been verified. Keys with
+ * the same position stay together. */
+static void page_shorten(struct scan_request *request)
 {
-    uint32_t next = list->verify_next;
+    uint32_t next = request->verify_next;
 
-    if (next == list->candidates_count || list->candidates[next].position == list->position) {
+    ASSERT(next <= request->candidates_count);
+    if (next == request->candidates_count ||
+        request->candidates[next].position == request->position) {
         return;
     }
-    list->position_end = list->candidates[next].position;
-    while (next > 0 && list->candidates[next - 1].position == list->position_end) {
+    request->position_end = request->candidates[next].position;
+    while (next > 0 && request->candidates[next - 1].position == request->position_end) {
         next--;
     }
-    list->candidates_count = list->verify_next = next;
+    request->candidates_count = request->verify_next = next;
 }
 
-static void list_on_op(void *context, uint64_t token, const struct op_result *result)
+static void on_verified(void *context, uint64_t token, const struct op_result *result)
 {
     struct key_scans *scans = context;
-    struct listing *list = map_get(&scans->all, token >> 23);
+    struct scan_request *request = map_get(&scans->requests, token >> 23);
     uint32_t index = token & 0x7fffff;
 
-    if (list == NULL) {
+    if (request == NULL) {
         return;
     }
-    if (index >= list->candidates_count || list->verifying == 0) {
+    if (index >= request->candidates_count || request->verifying == 0) {
         return;
     }
     if (result->outcome != OUTCOME_DONE) {
-        list_done(scans, list, result->outcome, result->needed, result->got);
+        finish(scans, request, result->outcome, result->needed, result->got);
         return;
     }
-    list->candidates[index].accepted = result->found;
-    if (--list->verifying == 0) {
-        page_verify(scans, list);
+    request->candidates[index].accepted = result->found;
+    if (--request->verifying == 0) {
+        page_verify(scans, request);
     }
 }
 
-/* Read with a quorum the keys on which the owners differ, a bounded number at a time. */
-static void page_verify(struct key_scans *scans, struct listing *list)
+/* Read the keys on which the replicas differ with a quorum, in batches of limited size. */
+static void page_verify(struct key_scans *scans, struct scan_request *request)
 {
     struct env *env = scans->env;
-    uint64_t id = list->id, page = list->page;
+    uint64_t id = request->id, page = request->page;
 
-    if (list->verify_next > 0 && env->now.ns > list->enough_ns) {
-        page_cut(list);
+    ASSERT(request->verifying == 0);
+    if (request->verify_next > 0 && env->now.ns > request->enough_ns) {
+        page_shorten(request);
     }
-    list->verifying++; /* Held, so that answers that come at once do not end the page. */
-    while (list->verify_next < list->candidates_count && list->verifying <= LIST_VERIFY_MAX) {
-        uint32_t index = list->verify_next++;
-        struct list_candidate *candidate = &list->candidates[index];
+    request->verifying++; /* Keeps an immediate result from ending the page during the loop. */
+    while (request->verify_next < request->candidates_count &&
+           request->verifying <= VERIFY_IN_FLIGHT_MAX) {
+        uint32_t index = request->verify_next++;
+        struct scan_candidate *candidate = &request->candidates[index];
         if (candidate->live == 0 || candidate->accepted) {
             continue;
         }
         uint64_t left_ms =
-            env->now.ns < list->deadline_ns ? (list->deadline_ns - env->now.ns) / 1000000 : 0;
+            env->now.ns < request->deadline_ns ? (request->deadline_ns - env->now.ns) / 1000000 : 0;
         struct op op = {
             .kind = OP_GET,
-            .key = key_encode(&env->step, list->query.database, candidate->user),
-            .r = list->query.r,
+            .key = key_encode(&env->step, request->query.database, candidate->user),
+            .r = request->query.r,
             .timeout_ms = (uint32_t)MAX(left_ms, 1U),
         };
-        list->verifying++;
+        request->verifying++;
         coordinator_start(scans->coordinator, &op,
-                          (struct op_waiter){list_on_op, scans, id << 23 | (index & 0x7fffff)});
-        list = map_get(&scans->all, id);
-        if (list == NULL || list->page != page) {
+                          (struct op_waiter){on_verified, scans, id << 23 | (index & 0x7fffff)});
+        request = map_get(&scans->requests, id);
+        if (request == NULL || request->page != page) {
             return;
         }
     }
-    if (--list->verifying == 0 && list->verify_next >= list->candidates_count) {
-        page_end(scans, list);
+    if (--request->verifying == 0 && request->verify_next >= request->candidates_count) {
+        page_end(scans, request);
     }
 }
 
 static int candidate_compare(const void *a, const void *b)
 {
-    const struct list_candidate *x = a, *y = b;
+    const struct scan_candidate *x = a, *y = b;
 
     if (x->position != y->position) {
         return x->position < y->position ? -1 : 1;
@@ -313,161 +321,167 @@ static int candidate_compare(const void *a, const void *b)
     return bytes_compare(x->user, y->user);
 }
 
-/* Whether every replica's page reaches this key. */
-static bool page_covers(struct listing *list, const struct message_listed *item)
+/* Return true if every replica's page reaches this key. */
+static bool page_covers(struct scan_request *request, const struct message_listed *item)
 {
-    if (list->last.size == 0) {
-        return item->position < list->position_end && item->position >= list->position;
+    if (request->last.size == 0) {
+        return item->position < request->position_end && item->position >= request->position;
     }
-    return item->position == list->position &&
-           bytes_compare(key_encode(&list->page_arena, list->query.database, item->user),
-                         list->last) <= 0;
+    return item->position == request->position &&
+           bytes_compare(key_encode(&request->page_arena, request->query.database, item->user),
+                         request->last) <= 0;
 }
 
-/* All owners have listed: merge up to where the shortest answer reaches. */
-static void page_merge(struct key_scans *scans, struct listing *list)
+/* Merge the pages of all targets, up to the end of the shortest one. */
+static void page_merge(struct key_scans *scans, struct scan_request *request)
 {
     uint32_t total = 0, kept = 0;
 
-    for (unsigned i = 0; i < list->targets_count; i++) {
-        total += list->pages[i].count;
-        list->position_end = MIN(list->position_end, list->pages[i].position_end);
-        struct bytes last = list->pages[i].last;
-        if (last.size > 0 && (list->last.size == 0 || bytes_compare(last, list->last) < 0)) {
-            list->last = last;
+    ASSERT(request->candidates_count == 0);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        ASSERT(request->pages[i].received);
+        total += request->pages[i].count;
+        request->position_end = MIN(request->position_end, request->pages[i].position_end);
+        struct bytes last = request->pages[i].last;
+        if (last.size > 0 && (request->last.size == 0 || bytes_compare(last, request->last) < 0)) {
+            request->last = last;
         }
     }
-    if (list->last.size > 0 && list->position > list->query.position) {
-        list->last = (struct bytes){0}; /* The next query begins with the crowded position. */
-        list_done(scans, list, OUTCOME_DONE, 0, 0);
+    if (request->last.size > 0 && request->position > request->query.position) {
+        request->last = (struct bytes){0}; /* The next query starts at the colliding keys. */
+        finish(scans, request, OUTCOME_DONE, 0, 0);
         return;
     }
-    list->candidates = ARENA_ARRAY(&list->page_arena, struct list_candidate, total);
+    request->candidates = ARENA_ARRAY(&request->page_arena, struct scan_candidate, total);
     total = 0;
-    for (unsigned i = 0; i < list->targets_count; i++) {
-        for (uint32_t j = 0; j < list->pages[i].count; j++) {
-            const struct message_listed *item = &list->pages[i].listed[j];
-            if (page_covers(list, item)) {
-                list->candidates[total++] = (struct list_candidate){
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        for (uint32_t j = 0; j < request->pages[i].count; j++) {
+            const struct message_listed *item = &request->pages[i].listed[j];
+            if (page_covers(request, item)) {
+                request->candidates[total++] = (struct scan_candidate){
                     .user = item->user,
                     .position = item->position,
                     .live = item->live,
-                    .knowing = item->live && (list->newcomers >> i & 1) == 0,
-                    .gone = !item->live,
+                    .full_copies = item->live && (request->joining >> i & 1) == 0,
+                    .deleted = !item->live,
                 };
             }
         }
     }
-    qsort(list->candidates, total, sizeof(list->candidates[0]), candidate_compare);
+    qsort(request->candidates, total, sizeof(request->candidates[0]), candidate_compare);
     for (uint32_t i = 0; i < total; i++) {
-        struct list_candidate *last = kept > 0 ? &list->candidates[kept - 1] : NULL;
-        if (last != NULL && bytes_equal(last->user, list->candidates[i].user)) {
-            last->live += list->candidates[i].live;
-            last->knowing += list->candidates[i].knowing;
-            last->gone = last->gone || list->candidates[i].gone;
+        struct scan_candidate *last = kept > 0 ? &request->candidates[kept - 1] : NULL;
+        if (last != NULL && bytes_equal(last->user, request->candidates[i].user)) {
+            last->live += request->candidates[i].live;
+            last->full_copies += request->candidates[i].full_copies;
+            last->deleted = last->deleted || request->candidates[i].deleted;
         } else {
-            list->candidates[kept++] = list->candidates[i];
+            request->candidates[kept++] = request->candidates[i];
         }
     }
-    list->candidates_count = kept;
-    unsigned knowing = list->targets_count - (unsigned)__builtin_popcount(list->newcomers);
+    request->candidates_count = kept;
+    unsigned full_copies = request->targets_count - (unsigned)__builtin_popcount(request->joining);
     for (uint32_t i = 0; i < kept; i++) {
-        struct list_candidate *candidate = &list->candidates[i];
-        candidate->accepted = candidate->knowing >= knowing && !candidate->gone;
+        struct scan_candidate *candidate = &request->candidates[i];
+        candidate->accepted = candidate->full_copies >= full_copies && !candidate->deleted;
     }
-    page_verify(scans, list);
+    page_verify(scans, request);
 }
 
-/* An owner does not list the page: begin it again with others. */
-static void page_refused(struct key_scans *scans, struct listing *list, uint16_t from,
-                         const struct message *listed)
+/* Restart the page with other replicas after a refusal. */
+static void page_refused(struct key_scans *scans, struct scan_request *request, uint16_t from,
+                         const struct message *response)
 {
     struct env *env = scans->env;
     uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition((uint16_t)(list->position >> 32), partitions);
-    uint32_t last = slot_partition((uint16_t)((list->position_end - 1) >> 32), partitions);
-    bool inside = listed->partition >= first && listed->partition <= last;
-    uint32_t refused = inside ? listed->partition : first;
+    uint32_t first = slot_partition((uint16_t)(request->position >> 32), partitions);
+    uint32_t last = slot_partition((uint16_t)((request->position_end - 1) >> 32), partitions);
+    bool inside = response->partition >= first && response->partition <= last;
+    uint32_t refused = inside ? response->partition : first;
 
-    if (inside && listed->epoch > env->replicas[refused].epoch) {
-        report_newer_epoch(env, from, (uint16_t)refused, listed->epoch);
+    ASSERT(response->scan_page.reason != 0);
+    if (inside && response->epoch > env->replicas[refused].epoch) {
+        report_newer_epoch(env, from, (uint16_t)refused, response->epoch);
     }
-    if (list->refused != refused) {
-        list->refused = refused;
-        list->refusers_count = 0;
-        list->unreadable = false;
+    if (request->refused != refused) {
+        request->refused = refused;
+        request->refusers_count = 0;
+        request->unreadable = false;
     }
-    if (list->refusers_count < ARRAY_COUNT(list->refusers)) {
-        list->refusers[list->refusers_count++] = from;
+    if (request->refusers_count < ARRAY_COUNT(request->refusers)) {
+        request->refusers[request->refusers_count++] = from;
     }
-    list->unreadable = list->unreadable || listed->scan_page.reason == REFUSE_UNREADABLE;
-    list_step(scans, list);
+    request->unreadable = request->unreadable || response->scan_page.reason == REFUSE_UNREADABLE;
+    next_page(scans, request);
 }
 
-void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct message *listed)
+void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct message *response)
 {
-    struct listing *list = map_get(&scans->all, listed->request >> 24);
-    unsigned answered = 0;
+    struct scan_request *request = map_get(&scans->requests, response->request >> 24);
+    unsigned received = 0;
 
-    if (list == NULL || page_request(list) != listed->request) {
+    ASSERT(response->type == MESSAGE_LISTED);
+    if (request == NULL || page_id(request) != response->request) {
         return;
     }
-    if (listed->scan_page.reason != 0) {
-        page_refused(scans, list, from, listed);
+    if (response->scan_page.reason != 0) {
+        page_refused(scans, request, from, response);
         return;
     }
-    for (unsigned i = 0; i < list->targets_count; i++) {
-        struct listed_page *page = &list->pages[i];
-        if (list->targets[i] == from && !page->answered) {
-            struct message *copy = message_copy(listed, &list->page_arena);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        struct scan_page *page = &request->pages[i];
+        if (request->targets[i] == from && !page->received) {
+            struct message *copy = message_copy(response, &request->page_arena);
             *page =
-                (struct listed_page){true, listed->scan_page.position_end, copy->scan_page.listed,
-                                     copy->scan_page.listed_count, copy->scan_page.last};
+                (struct scan_page){true, response->scan_page.position_end, copy->scan_page.listed,
+                                   copy->scan_page.listed_count, copy->scan_page.last};
         }
-        answered += page->answered;
+        received += page->received;
     }
-    if (answered < list->targets_count && list->silent == QUORUM_MEMBER_NONE) {
-        uint64_t left_ns = list->deadline_ns - MIN(scans->env->now.ns, list->deadline_ns);
-        list->patience_ns = scans->env->now.ns + left_ns / 2;
+    if (received < request->targets_count && request->slow_member == QUORUM_MEMBER_NONE) {
+        uint64_t left_ns = request->deadline_ns - MIN(scans->env->now.ns, request->deadline_ns);
+        request->slow_at_ns = scans->env->now.ns + left_ns / 2;
     }
-    if (answered == list->targets_count && list->candidates_count == 0 && list->verifying == 0) {
-        page_merge(scans, list);
+    if (received == request->targets_count && request->candidates_count == 0 &&
+        request->verifying == 0) {
+        page_merge(scans, request);
     }
 }
 
-/* -- Time and members. */
+/* -- Timeouts and membership changes. */
 
-/* Another member that has not answered the page; QUORUM_MEMBER_NONE: there is none. */
-static uint16_t late_target(const struct key_scans *scans, const struct listing *list)
+/* Return another member whose page is outstanding, or QUORUM_MEMBER_NONE. */
+static uint16_t pending_target(const struct key_scans *scans, const struct scan_request *request)
 {
-    for (unsigned i = 0; i < list->targets_count && list->again_ns == 0; i++) {
-        if (!list->pages[i].answered && list->targets[i] != scans->env->options.self) {
-            return list->targets[i];
+    for (unsigned i = 0; i < request->targets_count && request->retry_ns == 0; i++) {
+        if (!request->pages[i].received && request->targets[i] != scans->env->options.self) {
+            return request->targets[i];
         }
     }
     return QUORUM_MEMBER_NONE;
 }
 
-/* It may have fallen silent, which is known only after peer-alive-ms. False: nobody can take its
- * place, and it is waited for. */
-static bool pass_over(struct key_scans *scans, struct listing *list)
+/* Exclude a slow target, which may have failed without being detected yet. Return false if no other
+ * replica can take its place. */
+static bool skip_slow_target(struct key_scans *scans, struct scan_request *request)
 {
     uint32_t partitions = scans->env->options.partitions_count;
-    struct listing before = *list;
+    struct scan_request before = *request;
 
-    list->silent = late_target(scans, list);
+    ASSERT(request->slow_at_ns != 0);
+    request->slow_member = pending_target(scans, request);
     if (key_scan_choose_targets(
-            scans, list, slot_partition((uint16_t)(list->position >> 32), partitions)) == 0) {
+            scans, request, slot_partition((uint16_t)(request->position >> 32), partitions)) == 0) {
         return true;
     }
-    *list = before;
-    list->patience_ns = 0;
+    *request = before;
+    request->slow_at_ns = 0;
     return false;
 }
 
-static bool is_impatient(const struct key_scans *scans, const struct listing *list)
+static bool has_slow_target(const struct key_scans *scans, const struct scan_request *request)
 {
-    return list->patience_ns != 0 && late_target(scans, list) != QUORUM_MEMBER_NONE;
+    return request->slow_at_ns != 0 && pending_target(scans, request) != QUORUM_MEMBER_NONE;
 }
 
 uint64_t key_scans_deadline_ns(const void *context)
@@ -475,81 +489,77 @@ uint64_t key_scans_deadline_ns(const void *context)
     const struct key_scans *scans = context;
     uint64_t deadline = UINT64_MAX;
 
-    if (scans->all.count == 0) {
-        return deadline; /* Asked for after every step. */
+    if (scans->requests.count == 0) {
+        return deadline; /* The common case: this function runs after every step. */
     }
-    MAP_FOR (i, &scans->all) {
-        if (scans->all.slots[i].key >> 40 == 0) {
-            const struct listing *list = scans->all.slots[i].value;
-            deadline = MIN(deadline, list->deadline_ns);
-            deadline = list->again_ns != 0 ? MIN(deadline, list->again_ns) : deadline;
-            deadline = is_impatient(scans, list) ? MIN(deadline, list->patience_ns) : deadline;
-        }
+    MAP_FOR (i, &scans->requests) {
+        const struct scan_request *request = scans->requests.slots[i].value;
+        deadline = MIN(deadline, request->deadline_ns);
+        deadline = request->retry_ns != 0 ? MIN(deadline, request->retry_ns) : deadline;
+        deadline = has_slow_target(scans, request) ? MIN(deadline, request->slow_at_ns) : deadline;
     }
     return deadline;
 }
 
-/* `member` has gone before it answered, or (MEMBER_NONE) it is time to ask again or to end. */
-static bool list_is_due(const struct key_scans *scans, const struct listing *list, uint16_t member)
+/* Return true if a retry or timeout is due, or if the request waits for `member`, which is
+ * unreachable. `member` may be QUORUM_MEMBER_NONE. */
+static bool is_due(const struct key_scans *scans, const struct scan_request *request,
+                   uint16_t member)
 {
     const struct env *env = scans->env;
 
-    if (list->deadline_ns <= env->now.ns) {
+    if (request->deadline_ns <= env->now.ns) {
         return true;
     }
-    if (list->again_ns != 0) {
-        return list->again_ns <= env->now.ns;
+    if (request->retry_ns != 0) {
+        return request->retry_ns <= env->now.ns;
     }
-    if (is_impatient(scans, list) && list->patience_ns <= env->now.ns) {
+    if (has_slow_target(scans, request) && request->slow_at_ns <= env->now.ns) {
         return true;
     }
-    for (unsigned t = 0; t < list->targets_count && member != QUORUM_MEMBER_NONE; t++) {
-        if (list->targets[t] == member && !list->pages[t].answered) {
+    for (unsigned t = 0; t < request->targets_count && member != QUORUM_MEMBER_NONE; t++) {
+        if (request->targets[t] == member && !request->pages[t].received) {
             return true;
         }
     }
     return false;
 }
 
-/* End the lists whose time is up, and go on with the others that are due. One at a time: ending one
- * may begin another. Lowest id first, so that the order is the same every time. */
-static void lists_go_on(struct key_scans *scans, uint16_t member)
+/* Finish or restart the requests that are due, lowest id first. The search is repeated each time,
+ * because a callback may start another request. */
+static void run_due(struct key_scans *scans, uint16_t member)
 {
     struct env *env = scans->env;
 
     for (;;) {
-        struct listing *found = NULL;
-        MAP_FOR (i, &scans->all) {
-            if (scans->all.slots[i].key >> 40 != 0) {
-                continue;
-            }
-            struct listing *list = scans->all.slots[i].value;
-            if (list_is_due(scans, list, member) && (found == NULL || list->id < found->id)) {
-                found = list;
+        struct scan_request *found = NULL;
+        MAP_FOR (i, &scans->requests) {
+            struct scan_request *request = scans->requests.slots[i].value;
+            if (is_due(scans, request, member) && (found == NULL || request->id < found->id)) {
+                found = request;
             }
         }
         if (found == NULL) {
             return;
         }
         if (found->deadline_ns <= env->now.ns && found->position > found->query.position) {
-            list_done(scans, found, OUTCOME_DONE, 0, 0); /* What is listed is listed. */
+            finish(scans, found, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
         } else if (found->deadline_ns <= env->now.ns) {
-            list_done(scans, found, OUTCOME_NO_QUORUM, MAX(found->targets_count, 1U), 0);
-        } else if (!is_impatient(scans, found) || found->patience_ns > env->now.ns ||
-                   pass_over(scans, found)) {
-            list_step(scans, found);
+            finish(scans, found, OUTCOME_NO_QUORUM, MAX(found->targets_count, 1U), 0);
+        } else if (!has_slow_target(scans, found) || found->slow_at_ns > env->now.ns ||
+                   skip_slow_target(scans, found)) {
+            next_page(scans, found);
         }
     }
 }
 
 void key_scans_drain(struct key_scans *scans)
 {
-    MAP_FOR (i, &scans->all) {
-        if (scans->all.slots[i].key >> 40 == 0) {
-            struct listing *list = scans->all.slots[i].value;
-            list->deadline_ns = MIN(list->deadline_ns, scans->env->drain_ns);
-            list->enough_ns = MIN(list->enough_ns, list->deadline_ns);
-        }
+    ASSERT(scans->env->drain_ns != UINT64_MAX);
+    MAP_FOR (i, &scans->requests) {
+        struct scan_request *request = scans->requests.slots[i].value;
+        request->deadline_ns = MIN(request->deadline_ns, scans->env->drain_ns);
+        request->enough_ns = MIN(request->enough_ns, request->deadline_ns);
     }
 }
 
@@ -557,23 +567,21 @@ void key_scans_on_timer(void *context)
 {
     struct key_scans *scans = context;
 
-    lists_go_on(scans, QUORUM_MEMBER_NONE);
+    run_due(scans, QUORUM_MEMBER_NONE);
 }
 
 void key_scans_on_resume(struct key_scans *scans, uint64_t slept_ns)
 {
-    MAP_FOR (i, &scans->all) {
-        if (scans->all.slots[i].key >> 40 == 0) {
-            struct listing *list = scans->all.slots[i].value;
-            list->deadline_ns += slept_ns;
-            list->enough_ns += slept_ns;
-        }
+    MAP_FOR (i, &scans->requests) {
+        struct scan_request *request = scans->requests.slots[i].value;
+        request->deadline_ns += slept_ns;
+        request->enough_ns += slept_ns;
     }
 }
 
 void key_scans_on_member(struct key_scans *scans, uint16_t member, bool live)
 {
     if (!live) {
-        lists_go_on(scans, member);
+        run_due(scans, member);
     }
 }

@@ -1,9 +1,7 @@
-/* quorum/multikey/scan_replica.c - what one owner lists: a page of its own store, for itself or a
- * member that asks.
+/* quorum/multikey/scan_replica.c - SCAN on a replica: lists one page of the local store.
  *
- * The store steps over each deleted key until a compaction has removed it. So partitions without a
- * key of the database, as the sweep counts them, are passed over: else a few keys behind many
- * deletes, or none at all, would take as long as the deleted ones. */
+ * RocksDB iterates over deleted keys until compaction removes them. Partitions that have no key in
+ * the database are therefore skipped, so that a SCAN after many deletes stays fast. */
 #include "quorum/multikey/scan_replica.h"
 
 #include "base/mutant.h"
@@ -21,17 +19,17 @@
 #include <string.h>
 
 enum {
-    LIST_SCAN_MIN = 64,
-    LIST_BYTES_MAX = 4 * 1024 * 1024,
-    LIST_BYTES_MIN = 896 * 1024, /* With two more keys, this fits the smallest frame limit. */
-    GAP_SLOTS = 256, /* So many without a key in a row are worth another scan behind them. */
+    SCAN_COUNT_MIN = 64,
+    PAGE_SIZE_MAX = 4 * 1024 * 1024,
+    PAGE_SIZE_MIN = 896 * 1024, /* With two more keys, this fits the smallest frame limit. */
+    GAP_SLOTS = 256,            /* After this many empty slots, a new range scan is cheaper. */
 };
 
-/* A scan of the local store for ourselves or for a member that asked. */
-struct list_scan {
+/* A scan of the local store, for this node or for another member. */
+struct local_scan {
     uint64_t id;
-    uint16_t from;    /* QUORUM_MEMBER_NONE: our own list. */
-    uint64_t request; /* Their request, or list id << 20 | page. */
+    uint16_t from;    /* The requesting member; QUORUM_MEMBER_NONE for this node. */
+    uint64_t request; /* The id that the response repeats. */
     uint8_t database;
     uint64_t position, position_end;
     uint32_t count_max;
@@ -40,26 +38,29 @@ struct list_scan {
     uint8_t first[];
 };
 
-static void scan_start(struct key_scans *scans, struct list_scan *scan, uint64_t position,
+static void scan_start(struct key_scans *scans, struct local_scan *scan, uint64_t position,
                        uint32_t bytes_max);
 
-static struct list_scan *scan_new(struct key_scans *scans, uint16_t from, const struct message *ask)
+static struct local_scan *scan_new(struct key_scans *scans, uint16_t from,
+                                   const struct message *message)
 {
-    struct list_scan *scan = mem_alloc_zero(1, sizeof(*scan) + ask->scan.after.size + 1);
+    struct local_scan *scan = mem_alloc_zero(1, sizeof(*scan) + message->scan.after.size + 1);
 
-    if (ask->scan.after.size > 0 && key_position(ask->scan.after) == ask->scan.position) {
-        /* With a zero byte appended, it is the next possible key. */
-        memcpy(scan->first, ask->scan.after.data, ask->scan.after.size);
-        scan->first_size = ask->scan.after.size + 1;
+    ASSERT(message->type == MESSAGE_LIST);
+    ASSERT(message->scan.position < message->scan.position_end);
+    if (message->scan.after.size > 0 &&
+        key_position(message->scan.after) == message->scan.position) {
+        /* A zero byte is appended, which gives the next possible key. */
+        memcpy(scan->first, message->scan.after.data, message->scan.after.size);
+        scan->first_size = message->scan.after.size + 1;
     }
-    /* Bit 40 and above tell a scan from a list in one table. */
-    scan->id = (env_next_id(scans->env) & 0xffffffffffU) | 1ULL << 41;
+    scan->id = env_next_id(scans->env);
     scan->from = from;
-    scan->request = ask->request;
-    scan->database = ask->scan.database;
-    scan->position_end = ask->scan.position_end;
-    scan->count_max = ask->scan.count_max;
-    (void)map_set(&scans->all, scan->id, scan);
+    scan->request = message->request;
+    scan->database = message->scan.database;
+    scan->position_end = message->scan.position_end;
+    scan->count_max = message->scan.count_max;
+    (void)map_set(&scans->local_scans, scan->id, scan);
     return scan;
 }
 
@@ -68,12 +69,13 @@ static uint64_t partition_end(const struct key_scans *scans, uint64_t position)
     uint32_t partitions = scans->env->options.partitions_count;
     uint32_t partition = slot_partition((uint16_t)(position >> 32), partitions);
 
+    ASSERT(position >> 32 < SLOTS_COUNT);
     return (uint64_t)(partition + 1) * (SLOTS_COUNT / partitions) << 32;
 }
 
-/* The first position from `position` on whose partition may hold a key, or the end. */
-static uint64_t pass_over(const struct key_scans *scans, const struct list_scan *scan,
-                          uint64_t position)
+/* Return the first position at or after `position` whose partition may hold a key, or the end. */
+static uint64_t skip_empty(const struct key_scans *scans, const struct local_scan *scan,
+                           uint64_t position)
 {
     uint32_t partitions = scans->env->options.partitions_count;
 
@@ -85,15 +87,16 @@ static uint64_t pass_over(const struct key_scans *scans, const struct list_scan 
     return MIN(position, scan->position_end);
 }
 
-/* Up to where the store must be read from `from` on. What lies between there and the end of the
- * scan, which may come nearer, holds no key. */
-static uint64_t scan_to(const struct key_scans *scans, struct list_scan *scan, uint64_t from)
+/* Return the position up to which the store must be read, starting at `from`. The scan is shortened
+ * at the first large gap, and no key lies between the result and its end. */
+static uint64_t read_limit(const struct key_scans *scans, struct local_scan *scan, uint64_t from)
 {
     uint64_t to = from;
 
+    ASSERT(from <= scan->position_end);
     while (to < scan->position_end) {
         uint64_t end = MIN(partition_end(scans, to), scan->position_end);
-        to = pass_over(scans, scan, end);
+        to = skip_empty(scans, scan, end);
         if (to == scan->position_end || to - end >= (uint64_t)GAP_SLOTS << 32) {
             scan->position_end = to;
             return end;
@@ -104,30 +107,30 @@ static uint64_t scan_to(const struct key_scans *scans, struct list_scan *scan, u
 
 static uint32_t page_bytes(const struct key_scans *scans)
 {
-    return scans->env->options.value_max_bytes > 2ULL * LIST_BYTES_MAX ? LIST_BYTES_MAX
-                                                                       : LIST_BYTES_MIN;
+    return scans->env->options.value_max_bytes > 2ULL * PAGE_SIZE_MAX ? PAGE_SIZE_MAX
+                                                                      : PAGE_SIZE_MIN;
 }
 
-/* How far the entries reach: everything of our database before the returned position is among them.
- */
-static uint64_t scan_reach(const struct list_scan *scan, struct bytes last, bool more)
+/* Return the position before which the entries, ending with `last`, include every key of the
+ * database. */
+static uint64_t covered_until(const struct local_scan *scan, struct bytes last, bool more)
 {
     if (!more) {
         return scan->position_end;
     }
     uint64_t slot = (uint64_t)key_slot(last) << 32;
-    uint64_t reach = key_position(last); /* Others of this position may follow. */
+    uint64_t covered = key_position(last); /* More keys may have this position. */
     if (key_database(last) > scan->database) {
-        reach = slot + (1ULL << 32);
+        covered = slot + (1ULL << 32);
     } else if (key_database(last) < scan->database) {
-        reach = slot;
+        covered = slot;
     }
-    return MIN(reach, scan->position_end);
+    return MIN(covered, scan->position_end);
 }
 
-/* A partition has lost its last clear since the scan began, or got one: what was read alive may be
- * deleted. The next scan shows it as it is now. */
-static bool is_outdated(struct key_scans *scans, const struct list_scan *scan,
+/* Return true if a range tombstone has changed during the scan, so that a key that appears live may
+ * be deleted. The scan is then repeated. */
+static bool is_outdated(struct key_scans *scans, const struct local_scan *scan,
                         const struct quorum_scanned *entries, size_t count)
 {
     struct object object;
@@ -149,26 +152,27 @@ static void on_own_page_durable(void *context, const struct durable_waiter *wait
 {
     struct key_scans *scans = context;
 
+    ASSERT(waiter->message->type == MESSAGE_LISTED);
     key_scan_on_page(scans, scans->env->options.self, waiter->message);
 }
 
-static void list_on_scan(void *context, uint64_t id, enum err err,
-                         const struct quorum_scanned *entries, size_t count, bool more)
+static void on_scanned(void *context, uint64_t id, enum err err,
+                       const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct key_scans *scans = context;
     struct env *env = scans->env;
-    struct list_scan *scan = map_get(&scans->all, id);
-    struct message listed = {.type = MESSAGE_LISTED, .scan_page = {0}};
+    struct local_scan *scan = map_get(&scans->local_scans, id);
+    struct message response = {.type = MESSAGE_LISTED, .scan_page = {0}};
 
     if (scan == NULL) {
         return;
     }
     struct key_parts parts;
-    bool crowded = err == OK && more && count > 0 &&
-                   scan_reach(scan, entries[count - 1].key, more) <= scan->position;
-    if (crowded && key_decode(entries[count - 1].key, &parts) != OK) {
+    bool colliding = err == OK && more && count > 0 &&
+                     covered_until(scan, entries[count - 1].key, more) <= scan->position;
+    if (colliding && key_decode(entries[count - 1].key, &parts) != OK) {
         /* A corrupt key cannot mark the end of a page: read past it. */
-        scan->count_max = MAX(scan->count_max, (uint32_t)LIST_SCAN_MIN) + (uint32_t)count;
+        scan->count_max = MAX(scan->count_max, (uint32_t)SCAN_COUNT_MIN) + (uint32_t)count;
         scan_start(scans, scan, scan->position, UINT32_MAX);
         return;
     }
@@ -176,55 +180,56 @@ static void list_on_scan(void *context, uint64_t id, enum err err,
         scan_start(scans, scan, scan->position, page_bytes(scans));
         return;
     }
-    (void)map_remove(&scans->all, id);
-    listed.request = scan->request;
+    (void)map_remove(&scans->local_scans, id);
+    response.request = scan->request;
     struct message_listed *items = ARENA_ARRAY(&env->step, struct message_listed, count);
     if (err == OK) {
-        listed.scan_page.position_end =
-            count == 0 ? scan->position_end : scan_reach(scan, entries[count - 1].key, more);
-        listed.scan_page.last = crowded ? entries[count - 1].key : listed.scan_page.last;
+        response.scan_page.position_end =
+            count == 0 ? scan->position_end : covered_until(scan, entries[count - 1].key, more);
+        response.scan_page.last = colliding ? entries[count - 1].key : response.scan_page.last;
         for (size_t i = 0; i < count; i++) {
             struct object object;
             if (key_decode(entries[i].key, &parts) != OK || parts.database != scan->database ||
                 parts.tag != KEY_TAG_STRING ||
-                key_position(entries[i].key) >= listed.scan_page.position_end + crowded) {
+                key_position(entries[i].key) >= response.scan_page.position_end + colliding) {
                 continue;
             }
-            /* A damaged record may hold the key: it is listed, and a quorum read decides. */
+            /* A corrupt record is listed as live, and a quorum read decides. */
             bool live = object_decode(entries[i].value, entries[i].key, &env->step, &object) != OK;
             if (!live) {
                 range_tombstone_apply(scans->vnodes, entries[i].key, &object, false);
                 live = object_winner(&object, env->now.wall_ms) != NULL;
             }
-            items[listed.scan_page.listed_count++] =
+            items[response.scan_page.listed_count++] =
                 (struct message_listed){parts.user, key_position(entries[i].key), live};
         }
     } else {
-        listed.scan_page.reason = REFUSE_UNREADABLE;
+        response.scan_page.reason = REFUSE_UNREADABLE;
     }
-    listed.scan_page.listed = items;
+    response.scan_page.listed = items;
     /* What the scan saw may not be durable yet. */
     uint64_t sequence = commit_newest(scans->commit);
     if (scan->from != QUORUM_MEMBER_NONE) {
-        send_when_durable(scans->commit, scan->from, &listed, sequence);
+        send_when_durable(scans->commit, scan->from, &response, sequence);
     } else if (sequence <= scans->commit->durable) {
-        key_scan_on_page(scans, env->options.self, &listed);
+        key_scan_on_page(scans, env->options.self, &response);
     } else {
         struct durable_waiter waiter = {.on_durable = on_own_page_durable, .context = scans};
-        commit_wait_with_message(scans->commit, sequence, waiter, &listed);
+        commit_wait_with_message(scans->commit, sequence, waiter, &response);
     }
     mem_free(scan);
 }
 
-static void scan_start(struct key_scans *scans, struct list_scan *scan, uint64_t position,
+static void scan_start(struct key_scans *scans, struct local_scan *scan, uint64_t position,
                        uint32_t bytes_max)
 {
     struct env *env = scans->env;
     uint8_t *first = arena_alloc(&env->step, KEY_PREFIX_SIZE);
-    uint64_t from = pass_over(scans, scan, position);
-    uint32_t slot_end = (uint32_t)((scan_to(scans, scan, from) + UINT32_MAX) >> 32);
+    uint64_t from = skip_empty(scans, scan, position);
+    uint32_t slot_end = (uint32_t)((read_limit(scans, scan, from) + UINT32_MAX) >> 32);
     struct bytes to = {NULL, 0};
 
+    ASSERT(map_get(&scans->local_scans, scan->id) == scan);
     scan->position = position;
     scan->sequence = scans->commit->sequence;
     be16_set(first, (uint16_t)(from >> 32));
@@ -233,14 +238,15 @@ static void scan_start(struct key_scans *scans, struct list_scan *scan, uint64_t
     if (slot_end < SLOTS_COUNT) {
         to = key_at_slot(&env->step, slot_end);
     }
-    bool nothing = from >= scan->position_end && to.size > 0; /* Asked all the same: it waits. */
+    /* An empty range is still scanned, so that the callback is always asynchronous. */
+    bool nothing = from >= scan->position_end && to.size > 0;
     struct bytes begin = {first, KEY_PREFIX_SIZE};
     if (from == position && scan->first_size > 0) {
         begin = (struct bytes){scan->first, scan->first_size};
     }
-    range_scan(env, (struct scan_waiter){list_on_scan, scans, scan->id},
+    range_scan(env, (struct scan_waiter){on_scanned, scans, scan->id},
                (struct scan_range){nothing ? to : begin, to,
-                                   MAX(scan->count_max, (uint32_t)LIST_SCAN_MIN), bytes_max});
+                                   MAX(scan->count_max, (uint32_t)SCAN_COUNT_MIN), bytes_max});
 }
 
 uint16_t key_scan_newest_partition(const struct key_scans *scans, uint64_t position,
@@ -251,27 +257,31 @@ uint16_t key_scan_newest_partition(const struct key_scans *scans, uint64_t posit
     uint32_t newest = slot_partition((uint16_t)(position >> 32), partitions);
     uint32_t last = slot_partition((uint16_t)((position_end - 1) >> 32), partitions);
 
+    ASSERT(position < position_end);
     for (uint32_t p = newest + 1; p <= last; p++) {
         newest = env->replicas[p].epoch > env->replicas[newest].epoch ? p : newest;
     }
     return (uint16_t)newest;
 }
 
-/* Why the range cannot be listed here, and because of which partition; 0: it can. */
-static enum refuse_reason range_refuses(struct key_scans *scans, uint16_t from,
-                                        const struct message *ask, uint16_t *partition)
+/* Return why this node cannot list the range, and set `partition` to the cause. Return 0 if it
+ * can. */
+static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
+                                      const struct message *message, uint16_t *partition)
 {
     struct env *env = scans->env;
     uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition((uint16_t)(ask->scan.position >> 32), partitions);
-    uint32_t last = slot_partition((uint16_t)((ask->scan.position_end - 1) >> 32), partitions);
+    uint32_t first = slot_partition((uint16_t)(message->scan.position >> 32), partitions);
+    uint32_t last = slot_partition((uint16_t)((message->scan.position_end - 1) >> 32), partitions);
 
-    *partition = key_scan_newest_partition(scans, ask->scan.position, ask->scan.position_end);
+    ASSERT(last < partitions);
+    *partition =
+        key_scan_newest_partition(scans, message->scan.position, message->scan.position_end);
     uint64_t epoch = env->replicas[*partition].epoch;
-    if (ask->epoch != epoch && !MUTANT(no_fence)) {
-        if (ask->epoch > epoch && ask->partition >= first && ask->partition <= last) {
-            *partition = ask->partition;
-            report_newer_epoch(env, from, ask->partition, ask->epoch);
+    if (message->epoch != epoch && !MUTANT(no_fence)) {
+        if (message->epoch > epoch && message->partition >= first && message->partition <= last) {
+            *partition = message->partition;
+            report_newer_epoch(env, from, message->partition, message->epoch);
         }
         return REFUSE_EPOCH;
     }
@@ -287,23 +297,25 @@ static enum refuse_reason range_refuses(struct key_scans *scans, uint16_t from,
     return 0;
 }
 
-void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *ask)
+void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message)
 {
-    scan_start(scans, scan_new(scans, from, ask), ask->scan.position, page_bytes(scans));
+    scan_start(scans, scan_new(scans, from, message), message->scan.position, page_bytes(scans));
 }
 
-void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *ask)
+void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *message)
 {
     uint64_t limit = (uint64_t)SLOTS_COUNT << 32;
 
-    if (ask->scan.position >= ask->scan.position_end || ask->scan.position_end > limit) {
+    if (message->scan.position >= message->scan.position_end ||
+        message->scan.position_end > limit) {
         return;
     }
-    struct message listed = {.type = MESSAGE_LISTED, .request = ask->request, .scan_page = {0}};
-    listed.scan_page.reason = range_refuses(scans, from, ask, &listed.partition);
-    if (listed.scan_page.reason != 0) {
-        send_message(scans->env, from, &listed);
+    struct message response = {
+        .type = MESSAGE_LISTED, .request = message->request, .scan_page = {0}};
+    response.scan_page.reason = check_range(scans, from, message, &response.partition);
+    if (response.scan_page.reason != 0) {
+        send_message(scans->env, from, &response);
         return;
     }
-    key_scan_read_page(scans, from, ask);
+    key_scan_read_page(scans, from, message);
 }

@@ -6,13 +6,13 @@
 struct key_scans;
 struct message;
 
-/* A member asks what this node holds in a range. */
-void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *ask);
-/* Look it up: `key_scan_on_page` gets the answer when `from` is QUORUM_MEMBER_NONE, else that
- * member.
- */
-void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *ask);
-/* The partition of the range whose owners changed last. Epochs are numbers of configurations: who
- * agrees with us on its epoch knows the same owners of the whole range. */
+/* Send member `from` the requested page, or a refusal if this node cannot serve the range. A
+ * request with an invalid range is ignored. */
+void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *message);
+/* Read a page from the local store, and deliver it once its data is durable: to member `from`, or
+ * to key_scan_on_page if `from` is QUORUM_MEMBER_NONE. The range must be valid. */
+void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message);
+/* Return the partition with the highest epoch in a range that is not empty. Two nodes that agree on
+ * this epoch have the same placement for the whole range. */
 uint16_t key_scan_newest_partition(const struct key_scans *scans, uint64_t position,
                                    uint64_t position_end);

@@ -4,74 +4,81 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/snitch.h"
-#include "quorum/multikey/listing.h"
 #include "quorum/multikey/scan.h"
+#include "quorum/multikey/scan_request.h"
 #include "quorum/vnode/status.h"
 
-static unsigned r_of(const struct owner_set *set, unsigned r)
+static unsigned read_quorum(const struct owner_set *set, unsigned r)
 {
     return r == 0 ? set->r : MIN(r, (unsigned)set->count);
 }
 
-static bool has_refused(const struct listing *list, uint16_t partition, uint16_t member)
+/* Return true if `member` has refused the partition, or was too slow. */
+static bool is_excluded(const struct scan_request *request, uint16_t partition, uint16_t member)
 {
-    if (list->silent == member) {
+    if (request->slow_member == member) {
         return true;
     }
-    for (unsigned i = 0; i < list->refusers_count && list->refused == partition; i++) {
-        if (list->refusers[i] == member) {
+    for (unsigned i = 0; i < request->refusers_count && request->refused == partition; i++) {
+        if (request->refusers[i] == member) {
             return true;
         }
     }
     return false;
 }
 
-unsigned key_scan_choose_targets(struct key_scans *scans, struct listing *list, uint16_t partition)
+unsigned key_scan_choose_targets(struct key_scans *scans, struct scan_request *request,
+                                 uint16_t partition)
 {
     struct env *env = scans->env;
-    const struct holders *holders = &env->replicas[partition];
-    const struct owners *owners = &env->replica_sets[partition];
-    unsigned r_new = r_of(&owners->new, list->query.r), r_old = r_of(&owners->old, list->query.r);
-    uint32_t able = 0, old = holders->old, new = holders->new;
+    const struct holders *replicas = &env->replicas[partition];
+    const struct owners *sets = &env->replica_sets[partition];
+    unsigned r_new = read_quorum(&sets->new, request->query.r),
+             r_old = read_quorum(&sets->old, request->query.r);
+    uint32_t usable = 0, old = replicas->old, new = replicas->new;
 
-    for (unsigned i = 0; i < holders->count; i++) {
-        bool can = replica_is_ready(scans->vnodes, partition, i) &&
-                   !has_refused(list, partition, holders->members[i]);
-        able |= (uint32_t)can << i;
+    ASSERT(partition < env->options.partitions_count);
+    for (unsigned i = 0; i < replicas->count; i++) {
+        bool ready = replica_is_ready(scans->vnodes, partition, i) &&
+                     !is_excluded(request, partition, replicas->members[i]);
+        usable |= (uint32_t)ready << i;
     }
-    list->newcomers = 0;
+    request->joining = 0;
     if (old == 0) {
-        list->targets_count = snitch_choose(env, partition, able, r_new, list->targets);
-        return r_new - list->targets_count;
+        request->targets_count = snitch_choose(env, partition, usable, r_new, request->targets);
+        return r_new - request->targets_count;
     }
     unsigned both =
-        snitch_choose(env, partition, able & old & new, MAX(r_old, r_new), list->targets);
-    unsigned lacks_old = r_old - MIN(r_old, both), lacks_new = r_new - MIN(r_new, both);
-    unsigned more =
-        snitch_choose(env, partition, able & old & ~new, lacks_old, list->targets + both);
-    unsigned newcomers =
-        snitch_choose(env, partition, able & new & ~old, lacks_new, list->targets + both + more);
-    list->targets_count = both + more + newcomers;
-    list->newcomers = ((1U << newcomers) - 1) << (both + more);
-    return lacks_old - more + lacks_new - newcomers;
+        snitch_choose(env, partition, usable & old & new, MAX(r_old, r_new), request->targets);
+    unsigned missing_old = r_old - MIN(r_old, both), missing_new = r_new - MIN(r_new, both);
+    unsigned old_only =
+        snitch_choose(env, partition, usable & old & ~new, missing_old, request->targets + both);
+    unsigned joining = snitch_choose(env, partition, usable & new & ~old, missing_new,
+                                     request->targets + both + old_only);
+    request->targets_count = both + old_only + joining;
+    ASSERT(request->targets_count <= QUORUM_OWNERS_MAX);
+    request->joining = ((1U << joining) - 1) << (both + old_only);
+    return missing_old - old_only + missing_new - joining;
 }
 
-bool key_scan_targets_cover(const struct key_scans *scans, const struct listing *list,
+bool key_scan_targets_cover(const struct key_scans *scans, const struct scan_request *request,
                             uint16_t partition)
 {
     const struct env *env = scans->env;
-    const struct holders *holders = &env->replicas[partition];
-    const struct owners *owners = &env->replica_sets[partition];
+    const struct holders *replicas = &env->replicas[partition];
+    const struct owners *sets = &env->replica_sets[partition];
     unsigned old = 0, new = 0;
 
-    for (unsigned i = 0; i < list->targets_count; i++) {
-        int owner = replica_index(env, partition, list->targets[i]);
-        if (owner < 0 || !replica_is_ready(scans->vnodes, partition, (unsigned)owner) ||
-            replica_is_joining(env, partition, (unsigned)owner) != (list->newcomers >> i & 1)) {
+    ASSERT(request->targets_count > 0);
+    for (unsigned i = 0; i < request->targets_count; i++) {
+        int replica = replica_index(env, partition, request->targets[i]);
+        if (replica < 0 || !replica_is_ready(scans->vnodes, partition, (unsigned)replica) ||
+            replica_is_joining(env, partition, (unsigned)replica) != (request->joining >> i & 1)) {
             return false;
         }
-        old += holders->old >> owner & 1;
-        new += holders->new >> owner & 1;
+        old += replicas->old >> replica & 1;
+        new += replicas->new >> replica & 1;
     }
-    return old >= r_of(&owners->old, list->query.r) && new >= r_of(&owners->new, list->query.r);
+    return old >= read_quorum(&sets->old, request->query.r) &&
+           new >= read_quorum(&sets->new, request->query.r);
 }

@@ -4,11 +4,13 @@
 #include "base/base.h"
 
 struct key_scans;
-struct listing;
+struct scan_request;
 
-/* Choose R live owners of a partition that have not refused; while it moves R of both sets, with as
- * many as can be that are in both. Return how many are lacking. */
-unsigned key_scan_choose_targets(struct key_scans *scans, struct listing *list, uint16_t partition);
-/* The targets make a read quorum of this partition as well, and the same ones are newcomers. */
-bool key_scan_targets_cover(const struct key_scans *scans, const struct listing *list,
+/* Set `request->targets` to R ready replicas of the partition that have not refused. While the
+ * partition moves, R of each set are chosen, with as much overlap as possible. Return the number of
+ * replicas that are missing. */
+unsigned key_scan_choose_targets(struct key_scans *scans, struct scan_request *request,
+                                 uint16_t partition);
+/* Return true if the targets are also a read quorum of `partition`, with the same ones joining. */
+bool key_scan_targets_cover(const struct key_scans *scans, const struct scan_request *request,
                             uint16_t partition);

@@ -1,5 +1,4 @@
-/* quorum/multikey/timestamp.c - one timestamp for writes of several keys: above all that had ended
- * before. */
+/* quorum/multikey/timestamp.c - chooses one timestamp for the writes of an MSET. */
 #include "quorum/multikey/timestamp.h"
 
 #include "base/mutant.h"
@@ -19,31 +18,33 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum told { TOLD_NOTHING, TOLD_CLOCK, TOLD_NO_CLOCK }; /* It may have forgotten what it was. */
+/* A member refuses if it has lost data, because its clock may then be too low. */
+enum response_state { RESPONSE_PENDING, RESPONSE_RECEIVED, RESPONSE_REFUSED };
 
-struct stamped {
+struct partition_entry {
     uint16_t partition;
     bool unmet;
-    struct bytes key; /* The first one that is to be written there. Borrowed. */
+    struct bytes key; /* The first key to be written there. Borrowed. */
 };
 
-struct stamping {
+struct timestamp_request {
     uint64_t id, token;
     uint64_t deadline_ns;
-    uint64_t half_ns;  /* Clocks are waited for until then, */
-    uint64_t hurry_ns; /* and in one round those of more than R owners until then. */
-    uint64_t wake_ns;  /* The next of these. */
-    uint64_t epoch;    /* The newest when it began: owners have changed since. */
+    uint64_t half_ns;  /* The end of the wait for clocks. */
+    uint64_t hurry_ns; /* For single-phase writes, the end of the wait for more than R. */
+    uint64_t wake_ns;  /* The earliest of these times that is still ahead. */
+    uint64_t epoch;    /* The newest epoch when the clocks were requested; 0: query again. */
     bool one_round, few;
-    uint8_t told[CONFIGURATION_MEMBERS_MAX]; /* enum told: by each member, since then. */
-    uint32_t count, open; /* Of `partitions`; the first `open` still wait for clocks, */
-    uint32_t late;        /* and of the last `late` too few have come: a key of each is read. */
-    uint32_t reading, timeout_ms, waited_ms;
-    struct op_result why;
-    struct stamped partitions[];
+    uint8_t responses[CONFIGURATION_MEMBERS_MAX]; /* By member: an enum response_state. */
+    uint32_t count, open; /* Entries of `partitions`. The first `open` wait for clocks. */
+    uint32_t late;        /* The last `late` entries got too few clocks, and are read instead. */
+    uint32_t reading;     /* The number of those reads in flight. */
+    uint32_t timeout_ms, waited_ms;
+    struct op_result why; /* The first failure. */
+    struct partition_entry partitions[];
 };
 
-enum meeting { MEETING_OPEN, MEETING_MET, MEETING_HOPELESS };
+enum clock_state { CLOCKS_PENDING, CLOCKS_SUFFICIENT, CLOCKS_INSUFFICIENT };
 
 void timestamps_init(struct timestamps *timestamps, struct vnode_layer *layer,
                      struct coordinator *coordinator)
@@ -64,37 +65,42 @@ void timestamps_release(struct timestamps *timestamps)
     map_release(&timestamps->all);
 }
 
-/* Bit i: owner i is there and has told its clock; or, with `hopeful`, may do so still. */
-static uint32_t owners_there(const struct timestamps *timestamps, const struct stamping *stamping,
-                             uint16_t partition, bool hopeful)
+/* Return the mask of the ready replicas that have sent their clock or, with `include_pending`,
+ * still can. */
+static uint32_t clock_sources(const struct timestamps *timestamps,
+                              const struct timestamp_request *request, uint16_t partition,
+                              bool include_pending)
 {
-    const struct holders *holders = &timestamps->env->replicas[partition];
-    uint32_t there = 0;
+    const struct holders *replicas = &timestamps->env->replicas[partition];
+    uint32_t available = 0;
 
-    for (unsigned i = 0; i < holders->count; i++) {
-        uint16_t member = holders->members[i];
-        enum told told =
-            member == timestamps->env->options.self ? TOLD_CLOCK : stamping->told[member];
-        bool counts = told == TOLD_CLOCK || (told == TOLD_NOTHING && hopeful);
-        there |= (uint32_t)(counts && replica_is_ready(timestamps->vnodes, partition, i)) << i;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        uint16_t member = replicas->members[i];
+        enum response_state state = member == timestamps->env->options.self
+                                        ? RESPONSE_RECEIVED
+                                        : request->responses[member];
+        bool counts = state == RESPONSE_RECEIVED || (state == RESPONSE_PENDING && include_pending);
+        available |= (uint32_t)(counts && replica_is_ready(timestamps->vnodes, partition, i)) << i;
     }
-    return there;
+    return available;
 }
 
-/* It waits for no more clocks of this one. */
-static void turn_late(struct stamping *stamping, uint32_t place)
+/* Stop waiting for clocks of the partition at `index`. */
+static void stop_waiting(struct timestamp_request *request, uint32_t index)
 {
-    struct stamped partition = stamping->partitions[place];
+    struct partition_entry partition = request->partitions[index];
 
+    ASSERT(index < request->open);
+    ASSERT(request->open + request->late <= request->count);
     partition.unmet = true;
-    stamping->partitions[place] = stamping->partitions[--stamping->open];
-    stamping->partitions[stamping->count - ++stamping->late] = partition;
+    request->partitions[index] = request->partitions[--request->open];
+    request->partitions[request->count - ++request->late] = partition;
 }
 
-static void note_why(struct stamping *stamping, const struct op_result *result)
+static void record_failure(struct timestamp_request *request, const struct op_result *result)
 {
-    if (stamping->why.outcome == OUTCOME_DONE) {
-        stamping->why = (struct op_result){
+    if (request->why.outcome == OUTCOME_DONE) {
+        request->why = (struct op_result){
             .outcome = result->outcome == OUTCOME_UNCERTAIN ? OUTCOME_NO_QUORUM : result->outcome,
             .slot = result->slot,
             .needed = result->needed,
@@ -104,191 +110,199 @@ static void note_why(struct stamping *stamping, const struct op_result *result)
     }
 }
 
-static void stamp_done(struct timestamps *timestamps, struct stamping *stamping)
+static void finish(struct timestamps *timestamps, struct timestamp_request *request)
 {
     struct env *env = timestamps->env;
     const struct quorum_io *io = &env->options.io;
 
-    ASSERT(stamping->open == 0);
-    uint16_t *unmet = ARENA_ARRAY(&env->step, uint16_t, stamping->late);
+    ASSERT(map_get(&timestamps->all, request->id) == request);
+    ASSERT(request->open == 0);
+    uint16_t *unmet = ARENA_ARRAY(&env->step, uint16_t, request->late);
     struct stamp_result result = {.timestamp = hlc_next_unique(env), .unmet = unmet};
 
-    for (uint32_t i = stamping->count - stamping->late; i < stamping->count; i++) {
-        const struct stamped *late = &stamping->partitions[i];
+    for (uint32_t i = request->count - request->late; i < request->count; i++) {
+        const struct partition_entry *late = &request->partitions[i];
         if (late->unmet) {
-            note_why(stamping,
-                     &(struct op_result){.outcome = OUTCOME_NO_QUORUM,
-                                         .slot = key_slot(late->key),
-                                         .needed = env->replica_sets[late->partition].new.r,
-                                         .waited_ms = stamping->timeout_ms});
+            record_failure(request,
+                           &(struct op_result){.outcome = OUTCOME_NO_QUORUM,
+                                               .slot = key_slot(late->key),
+                                               .needed = env->replica_sets[late->partition].new.r,
+                                               .waited_ms = request->timeout_ms});
             unmet[result.unmet_count++] = late->partition;
         }
     }
-    result.why = stamping->why;
-    (void)map_remove(&timestamps->all, stamping->id);
-    io->stamped(io->context, stamping->token, &result);
-    mem_free(stamping);
+    result.why = request->why;
+    (void)map_remove(&timestamps->all, request->id);
+    io->stamped(io->context, request->token, &result);
+    mem_free(request);
 }
 
-/* -- Partitions whose owners this node does not reach itself. One that it reaches may reach them.
- * So it reads a key of each: whoever coordinates that has heard R owners before it answers. */
+/* -- Partitions with too few clocks. A forwarded read of one key may still reach R replicas, and
+ * its result advances the local clock. */
 
-static void read_ended(struct timestamps *timestamps, struct stamping *stamping)
+static void count_read(struct timestamps *timestamps, struct timestamp_request *request)
 {
-    if (--stamping->reading == 0) {
-        stamp_done(timestamps, stamping);
+    ASSERT(request->reading > 0);
+    if (--request->reading == 0) {
+        finish(timestamps, request);
     }
 }
 
-/* A key was read that timestamp_start has asked for. */
-static void stamp_on_op(void *context, uint64_t token, const struct op_result *result)
+static void on_read(void *context, uint64_t token, const struct op_result *result)
 {
     struct timestamps *timestamps = context;
-    struct stamping *stamping = map_get(&timestamps->all, token >> 23);
+    struct timestamp_request *request = map_get(&timestamps->all, token >> 23);
 
-    if (stamping == NULL) {
+    if (request == NULL) {
         return;
     }
-    stamping->partitions[token & 0x7fffff].unmet = result->outcome != OUTCOME_DONE;
-    note_why(stamping, result);
-    read_ended(timestamps, stamping);
+    request->partitions[token & 0x7fffff].unmet = result->outcome != OUTCOME_DONE;
+    record_failure(request, result);
+    count_read(timestamps, request);
 }
 
-static void stamp_read(struct timestamps *timestamps, struct stamping *stamping)
+static void read_late_partitions(struct timestamps *timestamps, struct timestamp_request *request)
 {
-    uint64_t left_ns = stamping->deadline_ns - MIN(timestamps->env->now.ns, stamping->deadline_ns);
+    uint64_t left_ns = request->deadline_ns - MIN(timestamps->env->now.ns, request->deadline_ns);
 
-    ASSERT(stamping->open == 0);
-    ASSERT(stamping->reading == 0);
-    stamping->reading = 1 + stamping->late; /* One for ourselves: answers may come at once. */
-    for (uint32_t i = stamping->count - stamping->late; i < stamping->count; i++) {
+    ASSERT(request->open == 0);
+    ASSERT(request->reading == 0);
+    request->reading = 1 + request->late; /* One extra, because results may be immediate. */
+    for (uint32_t i = request->count - request->late; i < request->count; i++) {
         struct op op = {
             .kind = OP_GET,
             .one_round = true,
-            .key = stamping->partitions[i].key,
+            .key = request->partitions[i].key,
             .timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U),
-            .waited_ms = stamping->waited_ms,
+            .waited_ms = request->waited_ms,
         };
         timestamps->env->stats.stamps_read++;
         coordinator_start(timestamps->coordinator, &op,
-                          (struct op_waiter){stamp_on_op, timestamps, stamping->id << 23 | i});
+                          (struct op_waiter){on_read, timestamps, request->id << 23 | i});
     }
-    read_ended(timestamps, stamping);
+    count_read(timestamps, request);
 }
 
 /* -- Clocks. */
 
-/* R owners in `mask`, of the old ones too while they change. */
-static bool suffices(const struct timestamps *timestamps, uint16_t partition, uint32_t mask)
+/* Return true if `mask` is a read quorum of each replica set of the partition. */
+static bool is_read_quorum(const struct timestamps *timestamps, uint16_t partition, uint32_t mask)
 {
-    const struct holders *holders = &timestamps->env->replicas[partition];
-    const struct owners *owners = &timestamps->env->replica_sets[partition];
+    const struct holders *replicas = &timestamps->env->replicas[partition];
+    const struct owners *sets = &timestamps->env->replica_sets[partition];
 
-    return replica_count(mask & holders->new) >= owners->new.r &&
-           (holders->old == 0 || replica_count(mask & holders->old) >= owners->old.r);
+    return replica_count(mask & replicas->new) >= sets->new.r &&
+           (replicas->old == 0 || replica_count(mask & replicas->old) >= sets->old.r);
 }
 
-/* A write in one round goes by what its coordinator holds. So the timestamp shall be above the
- * clock of whoever may coordinate it: all that are there tell. One that is slow is not waited for
- * once R have; where fewer will do for the write it is waited for until hurry_ns. */
-static enum meeting meeting_in_one_round(const struct timestamps *timestamps,
-                                         const struct stamping *stamping, uint16_t partition)
+/* A single-phase write is ordered by its coordinator's record alone, so the timestamp should exceed
+ * the clock of every possible coordinator. A slow replica is not awaited once R have responded. If
+ * the write needs fewer than R replicas, the wait ends at `hurry_ns`. */
+static enum clock_state single_phase_state(const struct timestamps *timestamps,
+                                           const struct timestamp_request *request,
+                                           uint16_t partition)
 {
-    uint32_t told = owners_there(timestamps, stamping, partition, false);
-    uint32_t there = owners_there(timestamps, stamping, partition, true);
+    uint32_t responded = clock_sources(timestamps, request, partition, false);
+    uint32_t available = clock_sources(timestamps, request, partition, true);
     uint64_t now_ns = timestamps->env->now.ns;
 
-    if (!stamping->few &&
-        !suffices(timestamps, partition, now_ns < stamping->half_ns ? there : told)) {
-        return MEETING_HOPELESS;
+    ASSERT(request->one_round);
+    if (!request->few &&
+        !is_read_quorum(timestamps, partition, now_ns < request->half_ns ? available : responded)) {
+        return CLOCKS_INSUFFICIENT;
     }
-    if (told == there || now_ns >= stamping->half_ns) {
-        return MEETING_MET;
+    if (responded == available || now_ns >= request->half_ns) {
+        return CLOCKS_SUFFICIENT;
     }
-    bool enough = suffices(timestamps, partition, told) || !suffices(timestamps, partition, there);
-    uint32_t slow = snitch_slow_coordinators(timestamps->env, partition, there);
-    bool met = now_ns >= stamping->hurry_ns ? enough || stamping->few
-                                            : enough && (there & ~told & ~slow) == 0;
-    return met ? MEETING_MET : MEETING_OPEN;
+    bool enough = is_read_quorum(timestamps, partition, responded) ||
+                  !is_read_quorum(timestamps, partition, available);
+    uint32_t slow = snitch_slow_coordinators(timestamps->env, partition, available);
+    bool met = now_ns >= request->hurry_ns ? enough || request->few
+                                           : enough && (available & ~responded & ~slow) == 0;
+    return met ? CLOCKS_SUFFICIENT : CLOCKS_PENDING;
 }
 
-/* Have enough of its owners told their clocks, or will they? */
-static enum meeting meeting_of(const struct timestamps *timestamps, const struct stamping *stamping,
-                               uint16_t partition)
+/* Return whether enough replicas of the partition have sent their clocks, or still can. */
+static enum clock_state partition_state(const struct timestamps *timestamps,
+                                        const struct timestamp_request *request, uint16_t partition)
 {
     if (MUTANT(mset_timestamp_unqueried)) {
-        return MEETING_MET;
+        return CLOCKS_SUFFICIENT;
     }
-    if (stamping->one_round) {
-        return meeting_in_one_round(timestamps, stamping, partition);
+    if (request->one_round) {
+        return single_phase_state(timestamps, request, partition);
     }
-    if (suffices(timestamps, partition, owners_there(timestamps, stamping, partition, false))) {
-        return MEETING_MET;
+    if (is_read_quorum(timestamps, partition,
+                       clock_sources(timestamps, request, partition, false))) {
+        return CLOCKS_SUFFICIENT;
     }
-    bool hopeful =
-        timestamps->env->now.ns < stamping->half_ns &&
-        suffices(timestamps, partition, owners_there(timestamps, stamping, partition, true));
-    return hopeful ? MEETING_OPEN : MEETING_HOPELESS;
+    bool possible =
+        timestamps->env->now.ns < request->half_ns &&
+        is_read_quorum(timestamps, partition, clock_sources(timestamps, request, partition, true));
+    return possible ? CLOCKS_PENDING : CLOCKS_INSUFFICIENT;
 }
 
-/* Partitions that are met go, hopeless ones are put at the end. From half_ns on none is left. */
-static void sort_partitions(struct timestamps *timestamps, struct stamping *stamping)
+/* Remove the partitions that have a quorum, and move those that cannot get one to the end. From
+ * `half_ns` on, none stays open. */
+static void sort_partitions(struct timestamps *timestamps, struct timestamp_request *request)
 {
-    for (uint32_t i = 0; i < stamping->open;) {
-        enum meeting meeting = meeting_of(timestamps, stamping, stamping->partitions[i].partition);
-        if (meeting == MEETING_OPEN) {
+    for (uint32_t i = 0; i < request->open;) {
+        enum clock_state state =
+            partition_state(timestamps, request, request->partitions[i].partition);
+        if (state == CLOCKS_PENDING) {
             i++;
-        } else if (meeting == MEETING_HOPELESS) {
-            turn_late(stamping, i);
+        } else if (state == CLOCKS_INSUFFICIENT) {
+            stop_waiting(request, i);
         } else {
-            stamping->partitions[i] = stamping->partitions[--stamping->open];
+            request->partitions[i] = request->partitions[--request->open];
         }
     }
 }
 
-static void stamp_look(struct timestamps *timestamps, struct stamping *stamping)
+static void advance(struct timestamps *timestamps, struct timestamp_request *request)
 {
-    if (stamping->reading > 0) {
+    if (request->reading > 0) {
         return;
     }
-    sort_partitions(timestamps, stamping);
-    if (stamping->open == 0) {
-        stamp_read(timestamps, stamping);
+    sort_partitions(timestamps, request);
+    if (request->open == 0) {
+        read_late_partitions(timestamps, request);
     }
 }
 
-/* Ask every owner that is there; who is asked already is asked again. */
-static void stamp_ask(struct timestamps *timestamps, struct stamping *stamping)
+/* Request the clock of every live replica of the open partitions. Earlier responses are
+ * discarded. */
+static void request_clocks(struct timestamps *timestamps, struct timestamp_request *request)
 {
     struct env *env = timestamps->env;
-    bool *asked = arena_alloc_zero(&env->step, env->options.members_count);
+    bool *queried = arena_alloc_zero(&env->step, env->options.members_count);
 
-    stamping->epoch = env->newest_epoch;
-    memset(stamping->told, TOLD_NOTHING, sizeof(stamping->told));
-    asked[env->options.self] = true;
-    for (uint32_t i = 0; i < stamping->open; i++) {
-        const struct holders *holders = &env->replicas[stamping->partitions[i].partition];
-        for (unsigned j = 0; j < holders->count; j++) {
-            uint16_t member = holders->members[j];
-            if (!asked[member] && member_is_live(env, member)) {
-                struct message ask = {.type = MESSAGE_STAMP, .request = stamping->id};
-                asked[member] = true;
-                send_message(env, member, &ask);
+    request->epoch = env->newest_epoch;
+    memset(request->responses, RESPONSE_PENDING, sizeof(request->responses));
+    queried[env->options.self] = true;
+    for (uint32_t i = 0; i < request->open; i++) {
+        const struct holders *replicas = &env->replicas[request->partitions[i].partition];
+        for (unsigned j = 0; j < replicas->count; j++) {
+            uint16_t member = replicas->members[j];
+            if (!queried[member] && member_is_live(env, member)) {
+                struct message message = {.type = MESSAGE_STAMP, .request = request->id};
+                queried[member] = true;
+                send_message(env, member, &message);
             }
         }
     }
 }
 
-/* When it has to look again, after this. */
-static void stamp_arm(struct stamping *stamping, uint64_t now_ns)
+/* Set the time at which the request is next examined. */
+static void set_wake_time(struct timestamp_request *request, uint64_t now_ns)
 {
-    uint64_t hurry_ns = stamping->one_round ? stamping->hurry_ns : 0;
-    const uint64_t times[] = {hurry_ns, stamping->half_ns};
+    uint64_t hurry_ns = request->one_round ? request->hurry_ns : 0;
+    const uint64_t times[] = {hurry_ns, request->half_ns};
 
-    stamping->wake_ns = stamping->deadline_ns;
+    request->wake_ns = request->deadline_ns;
     for (unsigned i = 0; i < ARRAY_COUNT(times); i++) {
         if (now_ns < times[i]) {
-            stamping->wake_ns = MIN(stamping->wake_ns, times[i]);
+            request->wake_ns = MIN(request->wake_ns, times[i]);
         }
     }
 }
@@ -296,12 +310,12 @@ static void stamp_arm(struct stamping *stamping, uint64_t now_ns)
 void timestamp_start(struct timestamps *timestamps, const struct stamp_query *query, uint64_t token)
 {
     struct env *env = timestamps->env;
-    struct stamping *stamping =
-        mem_alloc(sizeof(*stamping) + query->count * sizeof(stamping->partitions[0]));
+    struct timestamp_request *request =
+        mem_alloc(sizeof(*request) + query->count * sizeof(request->partitions[0]));
     uint64_t until_ns = MIN(env->now.ns + query->timeout_ms * 1000000ULL, env->drain_ns);
     uint64_t left_ns = until_ns - MIN(env->now.ns, until_ns);
 
-    *stamping = (struct stamping){
+    *request = (struct timestamp_request){
         .id = env_next_id(env) & 0xffffffffffU,
         .token = token,
         .one_round = query->one_round,
@@ -316,46 +330,49 @@ void timestamp_start(struct timestamps *timestamps, const struct stamp_query *qu
     for (uint32_t i = 0; i < query->count; i++) {
         uint16_t partition = partition_of_key(env, query->keys[i]);
         if (!known[partition]) {
-            stamping->partitions[stamping->count++] =
-                (struct stamped){.partition = partition, .key = query->keys[i]};
+            request->partitions[request->count++] =
+                (struct partition_entry){.partition = partition, .key = query->keys[i]};
         }
         known[partition] = true;
     }
-    stamping->open = stamping->count;
-    stamp_arm(stamping, env->now.ns);
-    (void)map_set(&timestamps->all, stamping->id, stamping);
-    stamp_ask(timestamps, stamping);
-    stamp_look(timestamps, stamping);
+    request->open = request->count;
+    set_wake_time(request, env->now.ns);
+    (void)map_set(&timestamps->all, request->id, request);
+    request_clocks(timestamps, request);
+    advance(timestamps, request);
 }
 
-/* -- The other side. */
+/* -- Messages. */
 
-static void on_ask(struct timestamps *timestamps, uint16_t from, const struct message *ask)
+static void on_request(struct timestamps *timestamps, uint16_t from, const struct message *message)
 {
-    struct message answer = {
+    struct message response = {
         .type = MESSAGE_STAMPED,
-        .request = ask->request,
+        .request = message->request,
         .timestamp_response.newest_epoch = timestamps->env->newest_epoch,
     };
 
+    ASSERT(message->type == MESSAGE_STAMP);
     if (vnodes_lost_data(timestamps->vnodes)) {
-        answer.timestamp_response.reason = REFUSE_SYNCING; /* Its clock may have forgotten, too. */
+        response.timestamp_response.reason = REFUSE_SYNCING; /* The clock may be too low. */
     }
-    send_message(timestamps->env, from, &answer);
+    send_message(timestamps->env, from, &response);
 }
 
-static void on_told(struct timestamps *timestamps, uint16_t from, const struct message *told)
+static void on_response(struct timestamps *timestamps, uint16_t from, const struct message *message)
 {
     struct env *env = timestamps->env;
-    struct stamping *stamping = map_get(&timestamps->all, told->request);
+    struct timestamp_request *request = map_get(&timestamps->all, message->request);
 
-    if (told->timestamp_response.newest_epoch > env->newest_epoch) {
-        report_newer_epoch(env, from, told->partition, told->timestamp_response.newest_epoch);
-        return; /* Others may own the keys by now: once we know them all are asked again. */
+    ASSERT(message->type == MESSAGE_STAMPED);
+    if (message->timestamp_response.newest_epoch > env->newest_epoch) {
+        report_newer_epoch(env, from, message->partition, message->timestamp_response.newest_epoch);
+        return; /* The replicas are queried again when the new placement arrives. */
     }
-    if (stamping != NULL && stamping->epoch == env->newest_epoch) {
-        stamping->told[from] = told->timestamp_response.reason == 0 ? TOLD_CLOCK : TOLD_NO_CLOCK;
-        stamp_look(timestamps, stamping);
+    if (request != NULL && request->epoch == env->newest_epoch) {
+        request->responses[from] =
+            message->timestamp_response.reason == 0 ? RESPONSE_RECEIVED : RESPONSE_REFUSED;
+        advance(timestamps, request);
     }
 }
 
@@ -363,18 +380,18 @@ void timestamps_on_message(struct timestamps *timestamps, uint16_t from,
                            const struct message *message)
 {
     if (message->type == MESSAGE_STAMP) {
-        on_ask(timestamps, from, message);
+        on_request(timestamps, from, message);
     } else {
-        on_told(timestamps, from, message);
+        on_response(timestamps, from, message);
     }
 }
 
-/* -- Time and members. */
+/* -- Timeouts and membership changes. */
 
-static bool is_due(const struct timestamps *timestamps, const struct stamping *stamping)
+static bool is_due(const struct timestamps *timestamps, const struct timestamp_request *request)
 {
-    return stamping->wake_ns <= timestamps->env->now.ns ||
-           stamping->epoch != timestamps->env->newest_epoch;
+    return request->wake_ns <= timestamps->env->now.ns ||
+           request->epoch != timestamps->env->newest_epoch;
 }
 
 uint64_t timestamps_deadline_ns(const void *context)
@@ -383,12 +400,12 @@ uint64_t timestamps_deadline_ns(const void *context)
     uint64_t deadline = UINT64_MAX;
 
     if (timestamps->all.count == 0) {
-        return deadline; /* Asked for after every step. */
+        return deadline; /* The common case: this function runs after every step. */
     }
     MAP_FOR (i, &timestamps->all) {
-        const struct stamping *stamping = timestamps->all.slots[i].value;
+        const struct timestamp_request *request = timestamps->all.slots[i].value;
         deadline =
-            MIN(deadline, stamping->epoch != timestamps->env->newest_epoch ? 0 : stamping->wake_ns);
+            MIN(deadline, request->epoch != timestamps->env->newest_epoch ? 0 : request->wake_ns);
     }
     return deadline;
 }
@@ -400,20 +417,21 @@ static int id_compare(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-static void on_time(struct timestamps *timestamps, struct stamping *stamping)
+static void run_due(struct timestamps *timestamps, struct timestamp_request *request)
 {
     struct env *env = timestamps->env;
 
-    if (stamping->deadline_ns <= env->now.ns) {
-        sort_partitions(timestamps, stamping);
-        stamp_done(timestamps, stamping);
+    ASSERT(is_due(timestamps, request));
+    if (request->deadline_ns <= env->now.ns) {
+        sort_partitions(timestamps, request);
+        finish(timestamps, request);
         return;
     }
-    if (stamping->epoch != env->newest_epoch) { /* Owners have changed. */
-        stamp_ask(timestamps, stamping);
+    if (request->epoch != env->newest_epoch) { /* The placement or a member has changed. */
+        request_clocks(timestamps, request);
     }
-    stamp_arm(stamping, env->now.ns);
-    stamp_look(timestamps, stamping);
+    set_wake_time(request, env->now.ns);
+    advance(timestamps, request);
 }
 
 void timestamps_on_timer(void *context)
@@ -423,59 +441,61 @@ void timestamps_on_timer(void *context)
     uint32_t count = 0;
 
     MAP_FOR (i, &timestamps->all) {
-        const struct stamping *stamping = timestamps->all.slots[i].value;
-        if (is_due(timestamps, stamping)) {
-            due[count++] = stamping->id;
+        const struct timestamp_request *request = timestamps->all.slots[i].value;
+        if (is_due(timestamps, request)) {
+            due[count++] = request->id;
         }
     }
     if (count > 1) {
         qsort(due, count, sizeof(*due), id_compare);
     }
     for (uint32_t i = 0; i < count; i++) {
-        struct stamping *stamping = map_get(&timestamps->all, due[i]);
-        if (stamping != NULL && is_due(timestamps, stamping)) { /* Others may have ended it. */
-            on_time(timestamps, stamping);
+        struct timestamp_request *request = map_get(&timestamps->all, due[i]);
+        if (request != NULL && is_due(timestamps, request)) { /* A callback may have ended it. */
+            run_due(timestamps, request);
         }
     }
 }
 
 void timestamps_on_member(struct timestamps *timestamps, uint16_t member, bool live)
 {
-    MAP_FOR (i, &timestamps->all) { /* With the next timer: ask it, or see who is left. */
-        struct stamping *stamping = timestamps->all.slots[i].value;
-        bool matters = live || stamping->told[member] == TOLD_NOTHING;
-        stamping->epoch = matters ? 0 : stamping->epoch;
+    ASSERT(member < CONFIGURATION_MEMBERS_MAX);
+    MAP_FOR (i, &timestamps->all) {
+        struct timestamp_request *request = timestamps->all.slots[i].value;
+        bool matters = live || request->responses[member] == RESPONSE_PENDING;
+        request->epoch = matters ? 0 : request->epoch;
     }
 }
 
 void timestamps_on_unsupported(struct timestamps *timestamps, uint16_t member)
 {
-    MAP_FOR (i, &timestamps->all) { /* With the next timer: see who is left. */
-        struct stamping *stamping = timestamps->all.slots[i].value;
-        if (stamping->told[member] == TOLD_NOTHING) {
-            stamping->told[member] = TOLD_NO_CLOCK;
-            stamping->wake_ns = 0;
+    MAP_FOR (i, &timestamps->all) {
+        struct timestamp_request *request = timestamps->all.slots[i].value;
+        if (request->responses[member] == RESPONSE_PENDING) {
+            request->responses[member] = RESPONSE_REFUSED;
+            request->wake_ns = 0;
         }
     }
 }
 
 void timestamps_drain(struct timestamps *timestamps)
 {
+    ASSERT(timestamps->env->drain_ns != UINT64_MAX);
     MAP_FOR (i, &timestamps->all) {
-        struct stamping *stamping = timestamps->all.slots[i].value;
-        stamping->deadline_ns = MIN(stamping->deadline_ns, timestamps->env->drain_ns);
-        stamping->half_ns = MIN(stamping->half_ns, stamping->deadline_ns);
-        stamping->wake_ns = MIN(stamping->wake_ns, stamping->deadline_ns);
+        struct timestamp_request *request = timestamps->all.slots[i].value;
+        request->deadline_ns = MIN(request->deadline_ns, timestamps->env->drain_ns);
+        request->half_ns = MIN(request->half_ns, request->deadline_ns);
+        request->wake_ns = MIN(request->wake_ns, request->deadline_ns);
     }
 }
 
 void timestamps_on_resume(struct timestamps *timestamps, uint64_t slept_ns)
 {
     MAP_FOR (i, &timestamps->all) {
-        struct stamping *stamping = timestamps->all.slots[i].value;
-        stamping->deadline_ns += slept_ns;
-        stamping->half_ns += slept_ns;
-        stamping->hurry_ns += slept_ns;
-        stamping->wake_ns += slept_ns;
+        struct timestamp_request *request = timestamps->all.slots[i].value;
+        request->deadline_ns += slept_ns;
+        request->half_ns += slept_ns;
+        request->hurry_ns += slept_ns;
+        request->wake_ns += slept_ns;
     }
 }

@@ -1,10 +1,11 @@
-/* tests/unit/quorum/coordinator/test_coordinator.c - the coordinator, built from its own layer and
- * those below it. The test plays the disk and the other replica. */
+/* tests/unit/quorum/coordinator/test_coordinator.c - the main path of the coordinator, built from
+ * its own layer and those below it. The test plays the disk and the two other replicas. */
 #include "quorum/coordinator/coordinator.h"
 
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/replicate.h"
+#include "quorum/coordinator/reroute.h"
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
@@ -14,8 +15,11 @@
 
 #include "tests/lib/unit.h"
 
-enum { PEER = 1, TIMEOUT_MS = 100 };
+enum { MEMBERS = 3, TIMEOUT_MS = 100, REQUESTS_MAX = 4 };
 
+static const int64_t WALL_MS = 1750000000000;
+
+/* Member 0 is the coordinator. N = 3 and R = W = 2. */
 struct fixture {
     struct place place;
     struct arena arena;
@@ -24,26 +28,30 @@ struct fixture {
     struct blobs blobs;
     struct fence fence;
     struct coordinator coordinator;
-    uint64_t read_id;     /* Of the last disk read. */
-    struct message *sent; /* The last message to the peer. */
+    uint64_t read_id; /* The disk read in flight, if `reading`. */
+    bool reading;
+    struct message *sent[MEMBERS]; /* The last message to each member. */
+    uint16_t queried;              /* The member that received the last read request. */
     unsigned results_count;
-    enum outcome outcome; /* Of the last result. */
+    struct op_result result; /* The last result. Of its pointers, only `value` is valid. */
 };
 
 static void on_send(void *context, uint16_t member, const struct message *message)
 {
-    struct fixture *fixture = context;
+    struct fixture *f = context;
 
-    ck_assert_uint_eq(member, PEER);
-    fixture->sent = message_copy(message, &fixture->arena);
+    ck_assert(member > 0 && member < MEMBERS);
+    f->sent[member] = message_copy(message, &f->arena);
+    f->queried = message->type == MESSAGE_ASK ? member : f->queried;
 }
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)
 {
-    struct fixture *fixture = context;
+    struct fixture *f = context;
 
     (void)family, (void)key;
-    fixture->read_id = id;
+    f->read_id = id;
+    f->reading = true;
 }
 
 static void on_put(void *context, int family, struct bytes key, const struct bytes *value)
@@ -53,132 +61,398 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
 
 static void on_done(void *context, uint64_t token, const struct op_result *result)
 {
-    struct fixture *fixture = context;
+    struct fixture *f = context;
 
     (void)token;
-    fixture->results_count++;
-    fixture->outcome = result->outcome;
+    f->results_count++;
+    f->result = *result;
+    f->result.value = arena_copy_bytes(&f->arena, result->value);
 }
 
-/* Two replicas, with R = W = 2. */
-static void fixture_init(struct fixture *fixture)
+static void fixture_init(struct fixture *f)
 {
-    static const struct ring_member members[] = {{.name = "n1", .weight = 1},
-                                                 {.name = "n2", .weight = 1}};
+    static const struct ring_member members[MEMBERS] = {
+        {.name = "n1", .weight = 1}, {.name = "n2", .weight = 1}, {.name = "n3", .weight = 1}};
 
-    *fixture = (struct fixture){0};
-    arena_init(&fixture->arena, 4096);
-    place_init(&fixture->place, members, 2, 16, 2, NULL);
+    *f = (struct fixture){0};
+    arena_init(&f->arena, 4096);
+    place_init(&f->place, members, MEMBERS, 16, 3, NULL);
     const struct quorum_options options = {
-        .members_count = 2,
-        .n = 2,
+        .members_count = MEMBERS,
+        .n = 3,
         .r = 2,
         .w = 2,
         .partitions_count = 16,
         .actor = 1ULL << 44,
         .cache_bytes = 1024 * 1024,
-        .requests_max = 16,
-        .place = &fixture->place,
-        .io = {.context = fixture, .send = on_send, .read = on_read, .put = on_put},
+        .requests_max = REQUESTS_MAX,
+        .hedge_ms = 10,
+        .place = &f->place,
+        .io = {.context = f, .send = on_send, .read = on_read, .put = on_put},
     };
-    env_init(&fixture->env, &options, (struct dispatcher){0});
-    vnode_layer_init(&fixture->layer, &fixture->env);
-    blobs_init(&fixture->blobs, &fixture->layer);
-    fence_init(&fixture->fence, &fixture->layer);
-    coordinator_init(&fixture->coordinator, &fixture->layer, &fixture->blobs, &fixture->fence);
-    member_set_reach(&fixture->env, PEER, REACH_LIVE, true /* fresh */);
-    env_set_now(&fixture->env, (struct now){1000000000, 1750000000000});
+    env_init(&f->env, &options, (struct dispatcher){0});
+    vnode_layer_init(&f->layer, &f->env);
+    blobs_init(&f->blobs, &f->layer);
+    fence_init(&f->fence, &f->layer);
+    coordinator_init(&f->coordinator, &f->layer, &f->blobs, &f->fence);
+    for (uint16_t member = 1; member < MEMBERS; member++) {
+        member_set_reach(&f->env, member, REACH_LIVE, true /* new connection */);
+    }
+    env_set_now(&f->env, (struct now){1000000000, WALL_MS});
 }
 
-static void fixture_release(struct fixture *fixture)
+static void fixture_release(struct fixture *f)
 {
-    coordinator_release(&fixture->coordinator);
-    fence_release(&fixture->fence);
-    blobs_release(&fixture->blobs);
-    vnode_layer_release(&fixture->layer);
-    env_release(&fixture->env);
-    place_release(&fixture->place);
-    arena_release(&fixture->arena);
+    coordinator_release(&f->coordinator);
+    fence_release(&f->fence);
+    blobs_release(&f->blobs);
+    vnode_layer_release(&f->layer);
+    env_release(&f->env);
+    place_release(&f->place);
+    arena_release(&f->arena);
 }
 
-/* Start a SET of a key that is not on the disk. The request is in its query phase afterwards. */
-static void start_set(struct fixture *fixture)
+/* Complete the disk read in flight, if there is one. The disk is empty. */
+static void complete_disk_read(struct fixture *f)
+{
+    if (f->reading) {
+        f->reading = false;
+        store_on_read(&f->layer.store, f->read_id, ERR_NOT_FOUND, (struct bytes){NULL, 0});
+    }
+}
+
+/* Start an operation on the only key, and let it load the local record. */
+static void start(struct fixture *f, enum op_kind kind, const char *value)
 {
     const struct op op = {
-        .kind = OP_SET,
+        .kind = kind,
         .timeout_ms = TIMEOUT_MS,
-        .key = key_encode(&fixture->arena, 0, bytes_of("key")),
-        .value = bytes_of("value"),
+        .key = key_encode(&f->arena, 0, bytes_of("key")),
+        .value = bytes_of(value),
     };
 
-    coordinator_start(&fixture->coordinator, &op, (struct op_waiter){on_done, fixture, 1});
-    store_on_read(&fixture->layer.store, fixture->read_id, ERR_NOT_FOUND, (struct bytes){NULL, 0});
-    ck_assert_int_eq(fixture->sent->type, MESSAGE_ASK);
+    f->sent[1] = f->sent[2] = NULL;
+    f->results_count = 0;
+    coordinator_start(&f->coordinator, &op, (struct op_waiter){on_done, f, 1});
+    complete_disk_read(f);
 }
 
-/* Answer that the peer has nothing. The request is in its write phase afterwards. */
-static void answer_not_found(struct fixture *fixture)
+/* Respond to the last read request to `member`. An empty body means that the records are equal. */
+static void respond(struct fixture *f, uint16_t member, struct message_read_response body)
 {
-    const struct message answer = {
+    const struct message *request = f->sent[member];
+
+    ck_assert_int_eq(request->type, MESSAGE_ASK);
+    const struct message response = {
         .type = MESSAGE_ANSWER,
-        .partition = fixture->sent->partition,
-        .request = fixture->sent->request,
-        .question = fixture->sent->question,
-        .read_response = {0},
+        .partition = request->partition,
+        .request = request->request,
+        .question = request->question,
+        .read_response = body,
+    };
+    query_on_response(&f->coordinator, member, &response);
+}
+
+static void respond_same(struct fixture *f)
+{
+    respond(f, f->queried, (struct message_read_response){0});
+}
+
+/* Respond with a version that the coordinator lacks, written an hour ahead of its clock. */
+static struct version respond_with_other_version(struct fixture *f)
+{
+    const struct version version = {
+        .dot = {.actor = 2ULL << 44, .counter = 1},
+        .timestamp = (uint64_t)(WALL_MS + 3600000) << 16,
+        .kind = VERSION_STRING,
+        .payload = bytes_of("other"),
+        .payload_size = 5,
     };
 
-    query_on_response(&fixture->coordinator, PEER, &answer);
-    ck_assert_int_eq(fixture->sent->type, MESSAGE_DELTA);
+    respond(f, f->queried,
+            (struct message_read_response){.versions = &version, .versions_count = 1});
+    return version;
 }
 
-static void time_out(struct fixture *fixture)
+static void acknowledge(struct fixture *f, uint16_t member)
 {
-    struct now now = fixture->env.now;
-
-    now.ns += TIMEOUT_MS * 1000000ULL;
-    env_set_now(&fixture->env, now);
-    timers_run(&fixture->env.timers, now.ns);
+    replicate_on_ack(&f->coordinator, member, f->sent[member]->request);
 }
 
-TEST(a_set_succeeds_only_after_the_local_sync)
+static void sync_disk(struct fixture *f)
 {
-    struct fixture fixture;
+    commit_on_durable(&f->layer.commit, commit_close(&f->layer.commit));
+}
 
-    fixture_init(&fixture);
-    start_set(&fixture);
-    answer_not_found(&fixture);
-    replicate_on_ack(&fixture.coordinator, PEER, fixture.sent->request);
-    ck_assert_uint_eq(fixture.results_count, 0);
-    commit_on_durable(&fixture.layer.commit, commit_close(&fixture.layer.commit));
-    ck_assert_uint_eq(fixture.results_count, 1);
-    ck_assert_int_eq(fixture.outcome, OUTCOME_DONE);
-    fixture_release(&fixture);
+static void advance_ms(struct fixture *f, uint64_t ms)
+{
+    struct now now = f->env.now;
+
+    now.ns += ms * 1000000;
+    env_set_now(&f->env, now);
+    timers_run(&f->env.timers, now.ns);
+}
+
+static void set_reach(struct fixture *f, uint16_t member, enum reach reach)
+{
+    member_set_reach(&f->env, member, reach, false /* new connection */);
+    reroute_on_member(&f->coordinator, member, reach == REACH_LIVE, false /* new connection */);
+    reroute_retry_suspect_waits(&f->coordinator);
+}
+
+/* Return the replica that is neither `member` nor the coordinator. */
+static uint16_t other_peer(uint16_t member)
+{
+    return member == 1 ? 2 : 1;
+}
+
+static void assert_outcome(const struct fixture *f, enum outcome outcome)
+{
+    ck_assert_uint_eq(f->results_count, 1);
+    ck_assert_int_eq(f->result.outcome, outcome);
+}
+
+/* Run a SET up to the start of its write phase. */
+static void start_write_phase(struct fixture *f)
+{
+    start(f, OP_SET, "value");
+    respond_same(f);
+    ck_assert_int_eq(f->sent[1]->type, MESSAGE_DELTA);
+}
+
+/* -- SET. */
+
+TEST(a_set_queries_r_replicas_and_writes_to_all)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_SET, "value");
+    ck_assert_ptr_null(f.sent[other_peer(f.queried)]);
+    ck_assert(!f.sent[f.queried]->read.want_payloads);
+    ck_assert(!commit_is_open(&f.layer.commit));
+    respond_same(&f);
+    for (uint16_t member = 1; member < MEMBERS; member++) {
+        ck_assert_int_eq(f.sent[member]->type, MESSAGE_DELTA);
+        ck_assert(bytes_equal(f.sent[member]->write.versions[0].payload, bytes_of("value")));
+    }
+    fixture_release(&f);
+}
+
+TEST(a_set_replaces_the_version_that_it_found_with_a_newer_one)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_SET, "value");
+    struct version found = respond_with_other_version(&f);
+    const struct message_write *write = &f.sent[1]->write;
+    ck_assert_uint_eq(write->replaced_count, 1);
+    ck_assert(dot_equal(write->replaced[0], found.dot));
+    ck_assert_uint_gt(write->versions[0].timestamp, found.timestamp);
+    fixture_release(&f);
+}
+
+TEST(the_local_replica_counts_towards_w_only_after_its_sync)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start_write_phase(&f);
+    acknowledge(&f, 1);
+    acknowledge(&f, 1); /* A duplicate does not count either. */
+    ck_assert_uint_eq(f.results_count, 0);
+    sync_disk(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    acknowledge(&f, 2); /* A late acknowledgement is ignored. */
+    assert_outcome(&f, OUTCOME_DONE);
+    fixture_release(&f);
+}
+
+TEST(a_del_of_a_missing_key_writes_nothing)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_DEL, "");
+    respond_same(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    ck_assert(!f.result.found);
+    ck_assert(!commit_is_open(&f.layer.commit));
+    fixture_release(&f);
+}
+
+/* -- GET and read repair. */
+
+TEST(a_get_returns_an_agreed_value_once_it_is_durable)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start_write_phase(&f);
+    acknowledge(&f, 1);
+    acknowledge(&f, 2);
+    assert_outcome(&f, OUTCOME_DONE);
+
+    start(&f, OP_GET, "");
+    ck_assert_uint_eq(f.sent[f.queried]->read.dots_count, 1);
+    respond_same(&f);
+    ck_assert_uint_eq(f.results_count, 0);
+    sync_disk(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    ck_assert(bytes_equal(f.result.value, bytes_of("value")));
+    ck_assert_ptr_null(f.sent[other_peer(f.queried)]); /* No read repair was sent. */
+    fixture_release(&f);
+}
+
+TEST(a_get_repairs_w_replicas_before_it_returns_a_value_that_differs)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_GET, "");
+    uint16_t stale = other_peer(f.queried);
+    struct version found = respond_with_other_version(&f);
+    ck_assert_ptr_null(f.sent[stale]); /* The local repair is synced first. */
+    sync_disk(&f);
+    ck_assert_int_eq(f.sent[stale]->type, MESSAGE_REPAIR);
+    ck_assert(dot_equal(f.sent[stale]->repair.versions[0].dot, found.dot));
+    ck_assert_uint_eq(f.results_count, 0);
+    acknowledge(&f, stale);
+    assert_outcome(&f, OUTCOME_DONE);
+    ck_assert(bytes_equal(f.result.value, bytes_of("other")));
+
+    start(&f, OP_GET, ""); /* The local record now has the version. */
+    ck_assert(dot_equal(f.sent[f.queried]->read.dots[0], found.dot));
+    fixture_release(&f);
+}
+
+/* -- Failures. */
+
+TEST(a_set_without_a_quorum_fails_at_once_and_writes_nothing)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    set_reach(&f, 1, REACH_GONE);
+    set_reach(&f, 2, REACH_GONE);
+    start(&f, OP_SET, "value");
+    assert_outcome(&f, OUTCOME_NO_QUORUM);
+    ck_assert_uint_eq(f.result.needed, 2);
+    ck_assert_uint_eq(f.result.got, 1);
+    ck_assert(!commit_is_open(&f.layer.commit));
+    fixture_release(&f);
+}
+
+TEST(another_replica_is_queried_when_the_first_one_fails)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_GET, "");
+    uint16_t first = f.queried;
+    set_reach(&f, first, REACH_GONE);
+    ck_assert_uint_eq(f.queried, other_peer(first));
+    respond_same(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    ck_assert(!f.result.found);
+    fixture_release(&f);
+}
+
+TEST(a_slow_replica_is_hedged)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_GET, "");
+    uint16_t first = f.queried;
+    advance_ms(&f, TIMEOUT_MS / 2);
+    ck_assert_uint_eq(f.queried, other_peer(first));
+    respond_same(&f);
+    respond(&f, first, (struct message_read_response){0}); /* The late response is ignored. */
+    assert_outcome(&f, OUTCOME_DONE);
+    fixture_release(&f);
+}
+
+TEST(a_request_waits_for_a_suspect_replica_that_would_complete_the_quorum)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    set_reach(&f, 1, REACH_GONE);
+    set_reach(&f, 2, REACH_SILENT);
+    start(&f, OP_GET, "");
+    ck_assert_uint_eq(coordinator_suspect_waits(&f.coordinator), 1);
+    set_reach(&f, 2, REACH_LIVE);
+    ck_assert_uint_eq(coordinator_suspect_waits(&f.coordinator), 0);
+    complete_disk_read(&f);
+    respond_same(&f);
+    assert_outcome(&f, OUTCOME_DONE);
+    fixture_release(&f);
 }
 
 TEST(a_timeout_in_the_query_phase_has_written_nothing)
 {
-    struct fixture fixture;
+    struct fixture f;
 
-    fixture_init(&fixture);
-    start_set(&fixture);
-    time_out(&fixture);
-    ck_assert_int_eq(fixture.outcome, OUTCOME_NO_QUORUM);
-    ck_assert(!commit_is_open(&fixture.layer.commit));
-    fixture_release(&fixture);
+    fixture_init(&f);
+    start(&f, OP_SET, "value");
+    advance_ms(&f, TIMEOUT_MS - 1);
+    ck_assert_uint_eq(f.results_count, 0);
+    advance_ms(&f, 1);
+    assert_outcome(&f, OUTCOME_NO_QUORUM);
+    ck_assert(!commit_is_open(&f.layer.commit));
+    fixture_release(&f);
 }
 
 TEST(a_timeout_in_the_write_phase_is_uncertain)
 {
-    struct fixture fixture;
+    struct fixture f;
 
-    fixture_init(&fixture);
-    start_set(&fixture);
-    answer_not_found(&fixture);
-    time_out(&fixture);
-    ck_assert_int_eq(fixture.outcome, OUTCOME_UNCERTAIN);
-    fixture_release(&fixture);
+    fixture_init(&f);
+    start_write_phase(&f);
+    sync_disk(&f);
+    advance_ms(&f, TIMEOUT_MS);
+    assert_outcome(&f, OUTCOME_UNCERTAIN);
+    ck_assert_uint_eq(f.result.got, 1);
+    fixture_release(&f);
 }
 
-UNIT_MAIN(a_set_succeeds_only_after_the_local_sync,
+TEST(a_timeout_during_read_repair_is_not_uncertain)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    start(&f, OP_GET, "");
+    respond_with_other_version(&f);
+    sync_disk(&f);
+    advance_ms(&f, TIMEOUT_MS);
+    assert_outcome(&f, OUTCOME_NO_QUORUM);
+    fixture_release(&f);
+}
+
+TEST(a_request_beyond_the_limit_is_busy)
+{
+    struct fixture f;
+
+    fixture_init(&f);
+    for (unsigned i = 0; i < REQUESTS_MAX; i++) {
+        start(&f, OP_GET, "");
+        ck_assert_uint_eq(f.results_count, 0);
+    }
+    start(&f, OP_GET, "");
+    assert_outcome(&f, OUTCOME_BUSY);
+    fixture_release(&f);
+}
+
+UNIT_MAIN(a_set_queries_r_replicas_and_writes_to_all,
+          a_set_replaces_the_version_that_it_found_with_a_newer_one,
+          the_local_replica_counts_towards_w_only_after_its_sync,
+          a_del_of_a_missing_key_writes_nothing, a_get_returns_an_agreed_value_once_it_is_durable,
+          a_get_repairs_w_replicas_before_it_returns_a_value_that_differs,
+          a_set_without_a_quorum_fails_at_once_and_writes_nothing,
+          another_replica_is_queried_when_the_first_one_fails, a_slow_replica_is_hedged,
+          a_request_waits_for_a_suspect_replica_that_would_complete_the_quorum,
           a_timeout_in_the_query_phase_has_written_nothing,
-          a_timeout_in_the_write_phase_is_uncertain)
+          a_timeout_in_the_write_phase_is_uncertain, a_timeout_during_read_repair_is_not_uncertain,
+          a_request_beyond_the_limit_is_busy)
