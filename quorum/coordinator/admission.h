@@ -12,7 +12,7 @@ struct request;
 
 /* Check a request before its first load. The request is forwarded if this node is not a ready
  * replica, or if only this node lacks disk space. It fails with OUTCOME_NO_QUORUM if too few
- * replicas are ready, OUTCOME_BUSY during a write stall, or OUTCOME_NO_ROOM if disks are full. */
+ * replicas are ready, OUTCOME_BUSY during a write stall, or OUTCOME_DISK_FULL if disks are full. */
 bool admission_begin(struct coordinator *coordinator, struct request *request);
 /* Check the write quorum and the disk space again, after the query phase of a write. */
 bool admission_before_write(struct coordinator *coordinator, struct request *request);

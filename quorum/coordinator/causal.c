@@ -11,7 +11,7 @@ static void sort_newest_first(struct version *versions, uint32_t count)
     for (uint32_t i = 1; i < count; i++) {
         struct version version = versions[i];
         uint32_t at = i;
-        while (at > 0 && version_compare_tag(&versions[at - 1], &version) < 0) {
+        while (at > 0 && version_compare_rank(&versions[at - 1], &version) < 0) {
             versions[at] = versions[at - 1];
             at--;
         }
@@ -29,7 +29,7 @@ enum decision causal_decide_get(struct coordinator *coordinator, struct request 
         ARENA_ARRAY(&request->arena, struct seen_dot, object->versions_count);
     uint32_t live = 0;
     struct version shown;
-    bool has_value = object_show(object, request->wall_ms, &request->arena, &shown);
+    bool has_value = object_visible_value(object, request->wall_ms, &request->arena, &shown);
 
     (void)coordinator;
     ASSERT(request->op.kind == OP_CAUSAL_GET);

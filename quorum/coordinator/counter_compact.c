@@ -10,7 +10,7 @@
  *
  * Later increments include the old sums, and can reach a replica that has missed the compaction.
  * They therefore replace the old counters too, until every replica has the compaction. That list is
- * kept in memory only. While it is not empty, QUORUM_FOLDING_RECORD makes the next process start
+ * kept in memory only. While it is not empty, QUORUM_COMPACTION_RECORD makes the next process start
  * with a new actor. */
 #include "quorum/coordinator/counter_compact.h"
 
@@ -61,13 +61,13 @@ void counter_compact_release(struct coordinator *coordinator)
 static bool is_on_all_replicas(const struct coordinator *coordinator,
                                const struct counter_compaction *compaction)
 {
-    const struct partition *partition = &coordinator->vnodes->partitions[compaction->partition];
+    const struct vnode *partition = &coordinator->vnodes->partitions[compaction->partition];
     unsigned count;
     const uint16_t *replicas = replicas_of(coordinator->env, compaction->partition, &count);
 
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != coordinator->env->options.self &&
-            (!partition->seen_valid[i] || !clock_has(&partition->seen[i], compaction->dot))) {
+            (!partition->report_valid[i] || !dotset_has(&partition->reports[i], compaction->dot))) {
             return false;
         }
     }
@@ -88,14 +88,14 @@ void counter_compact_prune(struct coordinator *coordinator)
     }
     if (coordinator->compactions == NULL) {
         ASSERT(coordinator->compactions_count == 0);
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), NULL);
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
     }
 }
 
 void counter_compact_record(struct coordinator *coordinator, const struct request *request,
                             struct dot dot)
 {
-    const struct counted *counted = request->counter.counted;
+    const struct counter_update *counted = request->counter.counted;
     struct counter_compaction *compaction =
         mem_alloc_zero(1, sizeof(*compaction) + request->op.key.size);
 
@@ -103,7 +103,7 @@ void counter_compact_record(struct coordinator *coordinator, const struct reques
     ASSERT(counted->own_count > 0);
     if (coordinator->compactions == NULL) {
         const struct bytes present = BYTES_LITERAL("1");
-        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_FOLDING_RECORD), &present);
+        commit_put_meta(coordinator->commit, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), &present);
     }
     compaction->next = coordinator->compactions;
     compaction->partition = request->partition;
@@ -121,7 +121,7 @@ void counter_compact_record(struct coordinator *coordinator, const struct reques
 const struct dot *counter_compact_replaced(struct coordinator *coordinator, struct request *request,
                                            uint32_t *count)
 {
-    const struct counted *counted = request->counter.counted;
+    const struct counter_update *counted = request->counter.counted;
     const struct dot *replaced = counted->own;
 
     ASSERT(request->op.kind == OP_INCREMENT);
@@ -158,7 +158,7 @@ static bool all_replicas_hold(const struct request *request, struct dot dot)
         bool reported = false;
         if (i != request->self &&
             (!request->query.responses[i].answered ||
-             answer_status(&request->query.responses[i], dot, &reported) != DOT_HELD)) {
+             response_status(&request->query.responses[i], dot, &reported) != DOT_HELD)) {
             return false;
         }
     }
@@ -169,8 +169,8 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
                              const struct merged *merged)
 {
     struct env *env = coordinator->env;
-    const struct holders *replicas = &env->replicas[request->partition];
-    struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
+    const struct replica_list *replicas = &env->replicas[request->partition];
+    struct counter_update *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
     uint64_t actor = env->options.actor;
 
     ASSERT(request_queries_all(request));
@@ -178,7 +178,8 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
     if (!orphan_set_is_quiet(coordinator->orphans) ||
         coordinator->compactions_count == COMPACTIONS_MAX || replicas->old != 0 ||
         env->replica_sets[request->partition].leaving_count > 0 ||
-        !object_fold(&merged->object, actor, request->wall_ms, &request->arena, counted) ||
+        !object_compact_counters(&merged->object, actor, request->wall_ms, &request->arena,
+                                 counted) ||
         !disk_space_here(env, false)) {
         return false;
     }

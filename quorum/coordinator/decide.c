@@ -30,15 +30,15 @@ static const struct operation OPERATIONS[] = {
     [OP_CAUSAL_GET] = {.decide = causal_decide_get},
     [OP_CAUSAL_SET] = {.decide = put_decide_set, .build = causal_build, .amend = causal_amend},
     [OP_CAUSAL_DEL] = {.decide = put_decide_set, .build = causal_build, .amend = causal_amend},
-    [OP_TOUCH] = {.decide = ttl_update_decide,
-                  .build = ttl_update_build,
-                  .amend = ttl_update_amend},
+    [OP_EXPIRE] = {.decide = ttl_update_decide,
+                   .build = ttl_update_build,
+                   .amend = ttl_update_amend},
     [OP_INCREMENT] = {.decide = increment_decide,
                       .build = increment_build,
                       .amend = increment_amend},
-    [OP_REAP] = {.decide = increment_decide_expiry, .build = increment_build_expiry},
+    [OP_DELETE_EXPIRED] = {.decide = increment_decide_expiry, .build = increment_build_expiry},
     [OP_EXPLAIN] = {.decide = explain_decide, .unmerged = true},
-    [OP_SETTLE] = {.decide = orphan_decide},
+    [OP_RESOLVE_ORPHANS] = {.decide = orphan_decide},
 };
 
 /* FLUSHDB is a SET of the reserved key that holds a partition's range tombstone. */
@@ -49,14 +49,15 @@ static const struct operation *operation_of(const struct request *request)
     enum op_kind kind = request->op.kind;
 
     ASSERT((size_t)kind < sizeof(OPERATIONS) / sizeof(OPERATIONS[0]));
-    return op_is_write(kind) && key_is_clear(request->op.key) ? &FLUSH : &OPERATIONS[kind];
+    return op_is_write(kind) && key_is_range_tombstone(request->op.key) ? &FLUSH
+                                                                        : &OPERATIONS[kind];
 }
 
 static void merge_responses(struct coordinator *coordinator, struct request *request,
                             struct query_result *found)
 {
     struct request_query *query = &request->query;
-    struct clock scratch;
+    struct dotset scratch;
 
     for (unsigned i = 0; i < request->replicas_count; i++) {
         query->responses[i].earlier = query->known;
@@ -67,11 +68,11 @@ static void merge_responses(struct coordinator *coordinator, struct request *req
         .clock = range_tombstone_dots(coordinator->vnodes, request->op.key, &scratch),
         .applied = &coordinator->vnodes->partitions[request->partition].clock,
         .wall_ms = request->wall_ms,
-        .doubts = health_may_lack(coordinator->health, request->partition, found->local.object),
+        .may_lack = health_may_lack(coordinator->health, request->partition, found->local.object),
     };
-    merge_answers(&own, query->responses, request->replicas_count, &coordinator->env->step,
-                  &found->merged);
-    clock_release(&scratch);
+    merge_read_responses(&own, query->responses, request->replicas_count, &coordinator->env->step,
+                         &found->merged);
+    dotset_release(&scratch);
 }
 
 /* A read may return a value only once W replicas hold it. Otherwise a later read could miss it. */
@@ -146,10 +147,10 @@ void decide_single_phase(struct coordinator *coordinator, struct request *reques
     }
     request_move(coordinator, request, REQUEST_DECIDING);
     if (!request_is_causal(request)) { /* A causal write names the versions that it replaces. */
-        const struct clock *dots = &coordinator->vnodes->partitions[request->partition].clock;
+        const struct dotset *dots = &coordinator->vnodes->partitions[request->partition].clock;
         const struct merge_own own = {
             .object = local->object, .clock = dots, .applied = dots, .wall_ms = request->wall_ms};
-        merge_answers(&own, NULL, 0, &coordinator->env->step, &found.merged);
+        merge_read_responses(&own, NULL, 0, &coordinator->env->step, &found.merged);
         get_fill_result(coordinator, request, &found.merged);
     }
     start_write(coordinator, request, &found);

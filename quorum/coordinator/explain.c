@@ -6,11 +6,11 @@
 #include "quorum/env/members.h"
 
 /* Reconstruct the record of a replica from its response, which is relative to `local`. */
-static struct owner_view describe_replica(const struct coordinator *coordinator,
-                                          struct request *request, const struct object *local,
-                                          unsigned replica)
+static struct replica_view describe_replica(const struct coordinator *coordinator,
+                                            struct request *request, const struct object *local,
+                                            unsigned replica)
 {
-    const struct answer *response = &request->query.responses[replica];
+    const struct response *response = &request->query.responses[replica];
     bool self = replica == request->self;
     uint32_t capacity = local->versions_count + response->versions_count, count = 0;
     struct version *versions = ARENA_ARRAY(&request->arena, struct version, capacity + 1);
@@ -18,7 +18,7 @@ static struct owner_view describe_replica(const struct coordinator *coordinator,
     for (uint32_t i = 0; i < local->versions_count; i++) {
         bool reported = false;
         if (self || (response->answered &&
-                     answer_status(response, local->versions[i].dot, &reported) == DOT_HELD)) {
+                     response_status(response, local->versions[i].dot, &reported) == DOT_HELD)) {
             versions[count++] = local->versions[i];
         }
     }
@@ -31,7 +31,7 @@ static struct owner_view describe_replica(const struct coordinator *coordinator,
         versions[i].payload = (struct bytes){NULL, 0};
         versions[i].payload_absent = true;
     }
-    return (struct owner_view){
+    return (struct replica_view){
         .member = request->replicas[replica],
         .live = member_is_live(coordinator->env, request->replicas[replica]),
         .answered = self || response->answered,
@@ -44,8 +44,8 @@ static struct owner_view describe_replica(const struct coordinator *coordinator,
 enum decision explain_decide(struct coordinator *coordinator, struct request *request,
                              const struct query_result *found)
 {
-    struct owner_view *views =
-        ARENA_ARRAY(&request->arena, struct owner_view, request->replicas_count);
+    struct replica_view *views =
+        ARENA_ARRAY(&request->arena, struct replica_view, request->replicas_count);
 
     ASSERT(request_queries_all(request));
     for (unsigned i = 0; i < request->replicas_count; i++) {

@@ -14,15 +14,15 @@
 static bool is_empty_everywhere(const struct coordinator *coordinator,
                                 const struct request *request)
 {
-    const struct clock *applied = &coordinator->vnodes->partitions[request->partition].clock;
+    const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].clock;
     bool empty =
         summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
         request_has_quorum(request, request_responders(request), request->w);
 
     for (unsigned i = 0; i < request->replicas_count && empty; i++) {
-        const struct answer *response = &request->query.responses[i];
+        const struct response *response = &request->query.responses[i];
         empty = !response->answered || (response->empty && response->clock != NULL &&
-                                        clock_equal(response->clock, applied));
+                                        dotset_equal(response->clock, applied));
     }
     return empty;
 }
@@ -30,7 +30,7 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
 enum decision flush_decide(struct coordinator *coordinator, struct request *request,
                            const struct query_result *found)
 {
-    ASSERT(key_is_clear(request->op.key));
+    ASSERT(key_is_range_tombstone(request->op.key));
     put_report_previous(coordinator, request, found);
     if (!is_empty_everywhere(coordinator, request)) {
         return DECISION_WRITE;
@@ -44,25 +44,25 @@ enum decision flush_decide(struct coordinator *coordinator, struct request *requ
 static struct bytes deleted_dots(struct coordinator *coordinator, struct request *request,
                                  const struct object *merged)
 {
-    struct clock deleted;
-    struct clear earlier;
+    struct dotset deleted;
+    struct range_tombstone earlier;
 
-    clock_init(&deleted);
-    clock_copy(&deleted, &coordinator->vnodes->partitions[request->partition].clock);
+    dotset_init(&deleted);
+    dotset_copy(&deleted, &coordinator->vnodes->partitions[request->partition].clock);
     for (unsigned i = 0; i < request->replicas_count; i++) {
-        const struct answer *response = &request->query.responses[i];
+        const struct response *response = &request->query.responses[i];
         if (response->answered && response->clock != NULL) {
-            clock_join(&deleted, response->clock);
+            dotset_join(&deleted, response->clock);
         }
     }
     for (uint32_t i = 0; i < merged->versions_count; i++) {
         if (range_tombstone_decode(&merged->versions[i], 0, &earlier)) {
-            clock_join(&deleted, &earlier.gone);
-            clock_release(&earlier.gone);
+            dotset_join(&deleted, &earlier.gone);
+            dotset_release(&earlier.gone);
         }
     }
     struct bytes encoded = range_tombstone_encode(&deleted, &request->arena);
-    clock_release(&deleted);
+    dotset_release(&deleted);
     return encoded;
 }
 
@@ -71,8 +71,8 @@ struct new_version flush_build(struct coordinator *coordinator, struct request *
 {
     struct new_version write = put_build(coordinator, request, found);
 
-    ASSERT(key_is_clear(request->op.key));
-    write.version.kind = VERSION_CLEAR;
+    ASSERT(key_is_range_tombstone(request->op.key));
+    write.version.kind = VERSION_RANGE_TOMBSTONE;
     write.version.flags = VERSION_CAUSAL; /* Only a flush that includes its dots replaces it. */
     write.version.payload = deleted_dots(coordinator, request, &found->merged.object);
     write.version.payload_size = write.version.payload.size;

@@ -16,11 +16,11 @@ enum decision get_decide(struct coordinator *coordinator, struct request *reques
 static bool is_fully_replicated(const struct coordinator *coordinator,
                                 const struct request *request, const struct object *object)
 {
-    const struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    const struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!partition_settled(partition, object->versions[i].dot, request->replicas_count,
-                               request->self)) {
+        if (!vnode_is_replicated(partition, object->versions[i].dot, request->replicas_count,
+                                 request->self)) {
             return false;
         }
     }
@@ -34,7 +34,7 @@ static bool is_plain(const struct object *object)
 
     return object->versions_count == 0 ||
            (object->versions_count == 1 && only->kind <= VERSION_STRING &&
-            (only->flags & (VERSION_CAUSAL | VERSION_TOUCHED)) == 0);
+            (only->flags & (VERSION_CAUSAL | VERSION_TTL_UPDATE)) == 0);
 }
 
 void get_fill_result(struct coordinator *coordinator, struct request *request,
@@ -60,7 +60,7 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->dot = winner->dot;
     if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *winner;
-        (void)object_show(&merged->object, request->wall_ms, &request->arena, &shown);
+        (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
         result->value = arena_copy_bytes(&request->arena, shown.payload);
         result->large = shown.kind == VERSION_STRING && (shown.flags & VERSION_LARGE) != 0;
     }

@@ -12,8 +12,8 @@
 
 static struct dot next_dot(struct coordinator *coordinator, const struct request *request)
 {
-    return partition_next_dot(&coordinator->vnodes->partitions[request->partition],
-                              coordinator->env->options.actor);
+    return vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
+                          coordinator->env->options.actor);
 }
 
 /* -- Increments. */
@@ -34,7 +34,7 @@ enum decision increment_decide(struct coordinator *coordinator, struct request *
         .actor = coordinator->env->options.actor,
         .wall_ms = request->wall_ms,
     };
-    struct counted *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
+    struct counter_update *counted = arena_alloc_zero(&request->arena, sizeof(*counted));
 
     ASSERT(request->op.kind == OP_INCREMENT);
     put_report_previous(coordinator, request, found);
@@ -49,14 +49,14 @@ enum decision increment_decide(struct coordinator *coordinator, struct request *
 struct new_version increment_build(struct coordinator *coordinator, struct request *request,
                                    const struct query_result *found)
 {
-    const struct counted *counted = request->counter.counted;
+    const struct counter_update *counted = request->counter.counted;
 
     ASSERT(counted != NULL); /* The decision has computed it. */
     struct new_version write = {
         .version = {
             .dot = next_dot(coordinator, request),
             .kind = VERSION_COUNTER,
-            .flags = counted->folded ? VERSION_FOLDED : 0,
+            .flags = counted->compacted ? VERSION_COMPACTED : 0,
             .expiry_ms = counted->expiry_ms,
             .payload = counted->sum,
             .payload_size = counted->sum.size,
@@ -129,10 +129,9 @@ void increment_amend(struct coordinator *coordinator, struct request *request,
         }
     }
     uint32_t added = replace_obsolete_counters(request, merged, updated);
-    (void)partition_repair(&coordinator->vnodes->partitions[request->partition], updated,
-                           versions + 1, write->versions_count - 1,
-                           write->replaced + write->replaced_count - added, added,
-                           &coordinator->env->step);
+    (void)vnode_repair(&coordinator->vnodes->partitions[request->partition], updated, versions + 1,
+                       write->versions_count - 1, write->replaced + write->replaced_count - added,
+                       added, &coordinator->env->step);
 }
 
 /* -- Active expiry. */
@@ -146,7 +145,7 @@ static int64_t slowest_clock_ms(const struct coordinator *coordinator)
 enum decision increment_decide_expiry(struct coordinator *coordinator, struct request *request,
                                       const struct query_result *found)
 {
-    ASSERT(request->op.kind == OP_REAP);
+    ASSERT(request->op.kind == OP_DELETE_EXPIRED);
     put_report_previous(coordinator, request, found);
     bool expired = object_has_hidden(&found->merged.object, slowest_clock_ms(coordinator));
     return expired ? DECISION_WRITE : DECISION_REPLY;
@@ -157,8 +156,8 @@ static bool is_expired(const struct object *object, const struct version *versio
     if (version->kind == VERSION_COUNTER) {
         return counter_is_hidden(object, version, wall_ms);
     }
-    if (version->kind == VERSION_SPAN) {
-        return counter_span_is_over(object, version, wall_ms);
+    if (version->kind == VERSION_COUNTER_TTL) {
+        return counter_ttl_has_expired(object, version, wall_ms);
     }
     return version_is_gone(version, wall_ms) && (version->flags & VERSION_CAUSAL) == 0;
 }
@@ -177,7 +176,7 @@ struct new_version increment_build_expiry(struct coordinator *coordinator, struc
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (is_expired(object, version, wall_ms)) {
-            newest = newest == NULL || version_compare_tag(version, newest) > 0 ? version : newest;
+            newest = newest == NULL || version_compare_rank(version, newest) > 0 ? version : newest;
             replaced[write.replaced_count++] = version->dot;
         }
     }
@@ -185,7 +184,7 @@ struct new_version increment_build_expiry(struct coordinator *coordinator, struc
     write.version = (struct version){
         .dot = next_dot(coordinator, request),
         .kind = VERSION_TOMBSTONE,
-        .flags = VERSION_TOUCHED,
+        .flags = VERSION_TTL_UPDATE,
         .timestamp = newest->timestamp,
         .origin = version_origin(newest),
         .touches = newest->touches + 1,

@@ -20,7 +20,7 @@ enum { EXTENSION_MS = 100 };
 static bool needs_confirmation(struct coordinator *coordinator, const struct request *request)
 {
     return !request->query.had_version && request_wants_payloads(request) &&
-           !key_is_clear(request->op.key) && !request_queries_all(request) &&
+           !key_is_range_tombstone(request->op.key) && !request_queries_all(request) &&
            replica_count(request_ready(coordinator, request)) > 1 &&
            !health_is_unverified(coordinator->health, request->partition) &&
            request_has_quorum(request, request_self_bit(request), request->r) &&
@@ -60,7 +60,7 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
 
     ASSERT(request_is_single_phase(request));
     if (!request_is_causal(request) || object->versions_count > 0 ||
-        key_is_clear(request->op.key) ||
+        key_is_range_tombstone(request->op.key) ||
         summary_slot_is_empty(coordinator->summary, request->op.key) ||
         health_may_lack_siblings(coordinator->health, partition) || MUTANT(siblings_not_queried)) {
         return false;
@@ -79,12 +79,12 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
 
     ASSERT(request->state == REQUEST_DECIDING);
     for (unsigned i = 0; i < request->replicas_count; i++) {
-        const struct answer *response = &request->query.responses[i];
-        confirmed = confirmed || (response->answered && !response->doubts);
+        const struct response *response = &request->query.responses[i];
+        confirmed = confirmed || (response->answered && !response->may_lack);
         /* A replica that has applied all local writes cannot hold a version that they replaced. */
         bool certain = response->clock != NULL &&
-                       clock_covers(response->clock,
-                                    &coordinator->vnodes->partitions[request->partition].clock);
+                       dotset_covers(response->clock,
+                                     &coordinator->vnodes->partitions[request->partition].clock);
         lost_record_check(coordinator->health, request->partition, object, response->versions,
                           response->versions_count, certain);
     }

@@ -13,11 +13,11 @@
 static bool is_orphan(const struct coordinator *coordinator, const struct request *request,
                       struct dot dot)
 {
-    bool known = clock_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
+    bool known = dotset_has(&coordinator->vnodes->partitions[request->partition].clock, dot);
 
     for (unsigned i = 0; i < request->replicas_count; i++) {
-        const struct clock *dots = request->query.responses[i].clock;
-        known = known || (i != request->self && (dots == NULL || clock_has(dots, dot)));
+        const struct dotset *dots = request->query.responses[i].clock;
+        known = known || (i != request->self && (dots == NULL || dotset_has(dots, dot)));
     }
     return !known;
 }
@@ -38,7 +38,7 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
                            const struct object *local)
 {
     struct env *env = coordinator->env;
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct object updated = object_clone(local, &env->step);
     bool moving = env->replicas[request->partition].old != 0 ||
                   env->replica_sets[request->partition].leaving_count > 0;
@@ -58,8 +58,8 @@ static void resolve_record(struct coordinator *coordinator, struct request *requ
         changed = resolve_dot(coordinator, request, updated.residual[i]) || changed;
     }
     if (changed) {
-        partition_recheck_tombstones(partition);
-        object_tidy(&updated, &partition->clock);
+        vnode_recheck_tombstones(partition);
+        object_prune_residual(&updated, &partition->clock);
         store_save(coordinator->store, request->op.key, &updated, local);
     }
 }

@@ -50,7 +50,7 @@ void query_start(struct coordinator *coordinator, struct request *request,
         return;
     }
     request_move(coordinator, request, REQUEST_QUERYING);
-    if (!query_send_more(coordinator, request, all ? QUORUM_OWNERS_MAX : 0) && !all) {
+    if (!query_send_more(coordinator, request, all ? QUORUM_REPLICAS_MAX : 0) && !all) {
         query_fail(coordinator, request, OUTCOME_NO_QUORUM, request->query.queried | self);
         return;
     }
@@ -118,7 +118,7 @@ void query_send(struct coordinator *coordinator, struct request *request, unsign
     struct env *env = coordinator->env;
     struct request_query *query = &request->query;
     struct message message = {
-        .type = MESSAGE_ASK,
+        .type = MESSAGE_READ,
         .partition = request->partition,
         .request = request->id,
         .key = request->op.key,
@@ -127,17 +127,17 @@ void query_send(struct coordinator *coordinator, struct request *request, unsign
         .read.dots_count = query->dots_count,
         .read.want_payloads = request_wants_payloads(request),
         .read.wall_ms = wall_clock_reported_ms(env),
-        .read.want_clock = request->op.kind == OP_SETTLE,
+        .read.want_clock = request->op.kind == OP_RESOLVE_ORPHANS,
     };
 
     ASSERT(request->state == REQUEST_QUERYING);
     ASSERT(replica < request->replicas_count);
     ASSERT(replica != request->self);
-    query->responses[replica] = (struct answer){
+    query->responses[replica] = (struct response){
         .asked = query->dots, .asked_count = query->dots_count, .question = message.question};
     query->queried |= 1U << replica;
     query->responded &= ~(1U << replica);
-    latency_sent(&env->members[request->replicas[replica]].latencies[LATENCY_ANSWER], request->id,
+    latency_sent(&env->members[request->replicas[replica]].latencies[LATENCY_READ], request->id,
                  env->now.ns);
     send_message(env, request->replicas[replica], &message);
 }
@@ -149,7 +149,7 @@ void query_send(struct coordinator *coordinator, struct request *request, unsign
 static bool response_is_expected(const struct request *request, unsigned replica,
                                  const struct message *message)
 {
-    const struct answer *slot = &request->query.responses[replica];
+    const struct response *slot = &request->query.responses[replica];
     const struct message_read_response *body = &message->read_response;
     uint32_t pending = request->query.queried & ~request->query.responded;
     bool payloads = request_wants_payloads(request);
@@ -187,12 +187,12 @@ static void add_known_versions(struct request *request, const struct version *ve
 static void keep_response(struct coordinator *coordinator, struct request *request,
                           unsigned replica, const struct message_read_response *body)
 {
-    struct answer *response = &request->query.responses[replica];
+    struct response *response = &request->query.responses[replica];
 
     ASSERT((request->query.responded >> replica & 1) == 0);
     request->query.responded |= 1U << replica;
     response->answered = true;
-    response->doubts = body->may_lack;
+    response->may_lack = body->may_lack;
     response->statuses = arena_copy_bytes(&request->arena, body->statuses);
     response->versions =
         request_keep_versions(coordinator, request, body->versions, body->versions_count);
@@ -202,8 +202,8 @@ static void keep_response(struct coordinator *coordinator, struct request *reque
         hlc_observe(coordinator->env, body->versions[i].timestamp);
     }
     if (body->clock != NULL) {
-        const struct clock *dots = &body->clock->clock;
-        struct clock *copy = arena_copy(&request->arena, dots, sizeof(*dots));
+        const struct dotset *dots = &body->clock->clock;
+        struct dotset *copy = arena_copy(&request->arena, dots, sizeof(*dots));
         copy->intervals =
             arena_copy(&request->arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
         response->clock = copy;
@@ -218,8 +218,8 @@ void query_on_response(struct coordinator *coordinator, uint16_t from,
     struct request *request = request_find(coordinator, message->request);
     int replica = replica_index(env, message->partition, from);
 
-    ASSERT(message->type == MESSAGE_ANSWER);
-    latency_heard(&env->members[from].latencies[LATENCY_ANSWER], message->request, env->now.ns);
+    ASSERT(message->type == MESSAGE_READ_RESPONSE);
+    latency_received(&env->members[from].latencies[LATENCY_READ], message->request, env->now.ns);
     if (request == NULL || request->partition != message->partition || replica < 0 ||
         (request->state != REQUEST_QUERYING && request->state != REQUEST_DECIDING) ||
         !response_is_expected(request, (unsigned)replica, message)) {
@@ -257,7 +257,7 @@ static void probe_slow_replica(struct coordinator *coordinator, struct request *
     for (unsigned i = 0; i < request->replicas_count; i++) {
         const struct member *member = &env->members[request->replicas[i]];
         if ((slow >> i & 1) != 0 &&
-            latency_probes(&member->latencies[LATENCY_ANSWER], env->now.ns)) {
+            latency_probe_is_due(&member->latencies[LATENCY_READ], env->now.ns)) {
             env->stats.slow_replica_probes++;
             query_send(coordinator, request, i);
             return;
@@ -281,7 +281,7 @@ void query_on_timer(struct coordinator *coordinator, struct request *request)
         return;
     }
     /* After half of the timeout, there is no time to try the remaining replicas one by one. */
-    (void)query_send_more(coordinator, request, late ? QUORUM_OWNERS_MAX : 1);
+    (void)query_send_more(coordinator, request, late ? QUORUM_REPLICAS_MAX : 1);
     if (!late && request->query.extended_until_ns == 0) {
         request_set_timer(coordinator, request, half_ns);
     }

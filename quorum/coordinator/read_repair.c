@@ -32,7 +32,7 @@ static struct message *repair_message(struct request *request, const struct merg
         .repair.obsolete =
             arena_copy(&request->arena, merged->lost, merged->lost_count * sizeof(struct dot)),
         .repair.obsolete_count = merged->lost_count,
-        .repair.loss_detected = merged->vanished,
+        .repair.loss_detected = merged->loss_detected,
     };
     return message;
 }
@@ -41,7 +41,7 @@ void read_repair_start(struct coordinator *coordinator, struct request *request,
                        const struct query_result *found)
 {
     struct env *env = coordinator->env;
-    struct partition *partition = &coordinator->vnodes->partitions[request->partition];
+    struct vnode *partition = &coordinator->vnodes->partitions[request->partition];
     struct object updated = object_clone(found->local.object, &env->step);
     uint64_t sequence = found->local.sequence;
 
@@ -50,8 +50,8 @@ void read_repair_start(struct coordinator *coordinator, struct request *request,
     env->stats.read_repair_started++;
     request->write.message = repair_message(request, &found->merged);
     const struct message_repair *repair = &request->write.message->repair;
-    if (partition_repair(partition, &updated, repair->versions, repair->versions_count,
-                         repair->obsolete, repair->obsolete_count, &env->step)) {
+    if (vnode_repair(partition, &updated, repair->versions, repair->versions_count,
+                     repair->obsolete, repair->obsolete_count, &env->step)) {
         hlc_observe(env, found->merged.timestamp_max);
         store_save(coordinator->store, request->op.key, &updated, found->local.object);
         sequence = coordinator->commit->sequence;

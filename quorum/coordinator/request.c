@@ -17,7 +17,7 @@
 
 enum { REQUEST_ARENA_SIZE = 1024, REQUESTS_FREE_MAX = 4096 };
 
-_Static_assert((int)QUORUM_OWNERS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica has its own bit");
+_Static_assert((int)QUORUM_REPLICAS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica has its own bit");
 
 /* -- States.
  *
@@ -154,7 +154,7 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
     request_set_replicas(coordinator, request);
     request_clear_responses(request);
     request->origin.member = request->forward.to = QUORUM_MEMBER_NONE;
-    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         request->write.fallbacks[i] = QUORUM_MEMBER_NONE;
     }
 
@@ -243,7 +243,7 @@ static void deliver_result(struct env *env, const struct request *request)
             .result = *result,
         };
         send_message(env, request->origin.member, &message);
-    } else if (request->op.kind != OP_REAP) {
+    } else if (request->op.kind != OP_DELETE_EXPIRED) {
         op_waiter_notify(&request->waiter, result);
     } else if (result->outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
         env->stats.versions_expired++;
@@ -471,7 +471,7 @@ const struct version *request_find_version(const struct request *request,
     const struct version *version = object_find(local, dot);
 
     for (unsigned i = 0; i < request->replicas_count && version == NULL; i++) {
-        const struct answer *response = &request->query.responses[i];
+        const struct response *response = &request->query.responses[i];
         for (uint32_t j = 0; j < response->versions_count && version == NULL; j++) {
             version = dot_equal(response->versions[j].dot, dot) ? &response->versions[j] : NULL;
         }
@@ -489,7 +489,7 @@ bool request_writes(const struct request *request)
 bool request_deletes(const struct request *request)
 {
     return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
-           request->op.kind == OP_REAP || key_is_clear(request->op.key);
+           request->op.kind == OP_DELETE_EXPIRED || key_is_range_tombstone(request->op.key);
 }
 
 bool request_is_causal(const struct request *request)
@@ -520,9 +520,10 @@ bool request_wants_payloads(const struct request *request)
 {
     enum op_kind kind = request->op.kind;
     bool metadata_only = (kind == OP_SET && !request->op.want_old) || kind == OP_DEL ||
-                         kind == OP_EXPLAIN || kind == OP_REAP || request_is_causal(request);
+                         kind == OP_EXPLAIN || kind == OP_DELETE_EXPIRED ||
+                         request_is_causal(request);
 
-    return !metadata_only || key_is_clear(request->op.key);
+    return !metadata_only || key_is_range_tombstone(request->op.key);
 }
 
 /* -- Replicas and quorums. */
@@ -530,7 +531,7 @@ bool request_wants_payloads(const struct request *request)
 /* Set R and W for replica set `index`. A linearizable operation uses at least the set's own R and
  * W, because the size of the set may have changed since the operation was created. */
 static void set_quorum_sizes(const struct coordinator *coordinator, struct request *request,
-                             unsigned index, const struct owner_set *set)
+                             unsigned index, const struct replica_set *set)
 {
     bool below_n = set->count < coordinator->env->options.n;
     uint8_t r = request->op.r, w = request->op.w;
@@ -546,10 +547,10 @@ static void set_quorum_sizes(const struct coordinator *coordinator, struct reque
 void request_set_replicas(struct coordinator *coordinator, struct request *request)
 {
     struct env *env = coordinator->env;
-    const struct holders *current = &env->replicas[request->partition];
+    const struct replica_list *current = &env->replicas[request->partition];
 
     request->replicas = replicas_of(env, request->partition, &request->replicas_count);
-    ASSERT(request->replicas_count <= QUORUM_OWNERS_MAX);
+    ASSERT(request->replicas_count <= QUORUM_REPLICAS_MAX);
     ASSERT(current->self < (int)request->replicas_count);
     request->self = current->self >= 0 ? (unsigned)current->self : (unsigned)REQUEST_NOT_REPLICA;
     request->sets[0] = current->new;

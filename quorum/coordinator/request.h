@@ -94,7 +94,7 @@ struct request_query {
 
     const struct version *known; /* Every version that any response has carried. */
     uint32_t known_count;
-    struct answer responses[QUORUM_OWNERS_MAX]; /* Last: only the entries in use are cleared. */
+    struct response responses[QUORUM_REPLICAS_MAX]; /* Last: only the entries in use are cleared. */
 };
 
 /* The state of the write phase. */
@@ -104,9 +104,9 @@ struct request_write {
     uint32_t sent;              /* Replica mask: sent over the current connection. */
     uint32_t acked;             /* Replica mask: the write is durable there. */
     /* Sloppy quorum. */
-    uint32_t hinted;                       /* Replica mask: a hint for the replica is durable. */
-    uint32_t offered;                      /* Bit k: fallback k was sent a hint. */
-    uint16_t fallbacks[QUORUM_OWNERS_MAX]; /* The member that stores the hint for replica i. */
+    uint32_t hinted;                         /* Replica mask: a hint for the replica is durable. */
+    uint32_t offered;                        /* Bit k: fallback k was sent a hint. */
+    uint16_t fallbacks[QUORUM_REPLICAS_MAX]; /* The member that stores the hint for replica i. */
 };
 
 /* The state of a write whose timestamp was chosen in advance (write_at.h). */
@@ -120,8 +120,8 @@ struct request_stamped {
 
 /* The state of an increment or a counter compaction. */
 struct request_counter {
-    const struct counted *counted; /* The counter that the request writes. */
-    bool compacts;                 /* The request is a compaction: an increment by zero. */
+    const struct counter_update *counted; /* The counter that the request writes. */
+    bool compacts;                        /* The request is a compaction: an increment by zero. */
 };
 
 struct request {
@@ -237,7 +237,7 @@ bool request_wants_payloads(const struct request *request);
 /* Return true if the request queries all replicas, and waits for every ready one. */
 static inline bool request_queries_all(const struct request *request)
 {
-    return request->op.kind == OP_EXPLAIN || request->op.kind == OP_SETTLE;
+    return request->op.kind == OP_EXPLAIN || request->op.kind == OP_RESOLVE_ORPHANS;
 }
 
 /* -- Replicas and quorums. */

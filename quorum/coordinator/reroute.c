@@ -22,7 +22,8 @@
 /* -- Changes of the placement. */
 
 /* Translate a replica mask to the new placement. Former replicas are dropped. */
-static uint32_t remap_mask(uint32_t mask, const struct holders *before, const struct holders *now)
+static uint32_t remap_mask(uint32_t mask, const struct replica_list *before,
+                           const struct replica_list *now)
 {
     uint32_t moved = 0;
 
@@ -36,15 +37,15 @@ static uint32_t remap_mask(uint32_t mask, const struct holders *before, const st
 
 /* Translate the fallbacks to the new placement. A fallback that has become a replica loses its
  * hint's acknowledgement, because one disk must not count twice. */
-static void remap_fallbacks(struct request *request, const struct holders *before,
-                            const struct holders *now)
+static void remap_fallbacks(struct request *request, const struct replica_list *before,
+                            const struct replica_list *now)
 {
-    uint16_t fallbacks[QUORUM_OWNERS_MAX];
+    uint16_t fallbacks[QUORUM_REPLICAS_MAX];
 
     ASSERT(now->count <= QUORUM_OWNERS_MAX);
     request->write.hinted = remap_mask(request->write.hinted, before, now);
 
-    for (unsigned j = 0; j < QUORUM_OWNERS_MAX; j++) {
+    for (unsigned j = 0; j < QUORUM_REPLICAS_MAX; j++) {
         fallbacks[j] = QUORUM_MEMBER_NONE;
         for (unsigned i = 0; i < before->count && j < now->count; i++) {
             if (before->members[i] == now->members[j]) {
@@ -64,9 +65,9 @@ static void remap_fallbacks(struct request *request, const struct holders *befor
 }
 
 static void continue_write(struct coordinator *coordinator, struct request *request,
-                           const struct holders *before)
+                           const struct replica_list *before)
 {
-    const struct holders *now = &coordinator->env->replicas[request->partition];
+    const struct replica_list *now = &coordinator->env->replicas[request->partition];
 
     ASSERT(request->state == REQUEST_REPAIRING || request->state == REQUEST_WRITING);
     request->write.acked = remap_mask(request->write.acked, before, now);
@@ -81,7 +82,7 @@ static void continue_write(struct coordinator *coordinator, struct request *requ
 }
 
 static void reroute_request(struct coordinator *coordinator, struct request *request,
-                            const struct holders *before)
+                            const struct replica_list *before)
 {
     switch (request->state) {
     case REQUEST_LOADING:
@@ -106,7 +107,7 @@ static void reroute_request(struct coordinator *coordinator, struct request *req
 }
 
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
-                         const struct holders *before)
+                         const struct replica_list *before)
 {
     struct request_iterator all = request_iterate(coordinator);
 
@@ -210,7 +211,7 @@ static void on_store_epoch(struct coordinator *coordinator, struct request *requ
     case REQUEST_QUERYING:
     case REQUEST_DECIDING:
         if (counted || (request->query.queried & bit) != 0) {
-            request->query.responses[replica] = (struct answer){0};
+            request->query.responses[replica] = (struct response){0};
             request->query.responded &= ~bit;
             request_move(coordinator, request, REQUEST_QUERYING);
             query_on_replica_failed(coordinator, request, replica, OUTCOME_NO_QUORUM);
@@ -319,10 +320,10 @@ static void record_refusal_latency(struct member *member, const struct message *
                                    uint64_t now_ns)
 {
     for (unsigned kind = 0; kind < LATENCY_KINDS; kind++) {
-        latency_heard(&member->latencies[kind], refusal->request & ~HINT_ID, now_ns);
+        latency_received(&member->latencies[kind], refusal->request & ~HINT_ID, now_ns);
     }
     if (refusal->refusal.reason == REFUSE_BUSY) {
-        latency_busy(&member->latencies[LATENCY_ANSWER], now_ns);
+        latency_busy(&member->latencies[LATENCY_READ], now_ns);
     }
 }
 
@@ -382,11 +383,12 @@ void reroute_on_refusal(struct coordinator *coordinator, uint16_t from,
         forward_request(coordinator, request); /* Nothing was applied. */
         return;
     }
-    if (message->refusal.reason == REFUSE_NO_ROOM && env->members[from].room == ROOM_ENOUGH) {
-        member_set_disk_space(env, from, ROOM_SHORT); /* Until its next ping. */
+    if (message->refusal.reason == REFUSE_DISK_FULL &&
+        env->members[from].disk_space == DISK_SPACE_OK) {
+        member_set_disk_space(env, from, DISK_SPACE_LOW); /* Until its next ping. */
     }
     bool overloaded =
-        message->refusal.reason == REFUSE_NO_ROOM || message->refusal.reason == REFUSE_BUSY;
+        message->refusal.reason == REFUSE_DISK_FULL || message->refusal.reason == REFUSE_BUSY;
     bool lacks_value = message->refusal.reason == REFUSE_VALUE && replica >= 0;
     if (request != NULL && request->state == REQUEST_WRITING && lacks_value) {
         send_message(env, from, request->write.message); /* This form includes the value. */

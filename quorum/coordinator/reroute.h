@@ -10,7 +10,7 @@
 #include "base/base.h"
 
 struct coordinator;
-struct holders;
+struct replica_list;
 struct message;
 
 /* Restart the partition's requests that depend on the local copy, which is about to be rebuilt.
@@ -24,7 +24,7 @@ void reroute_on_vnode_reset(struct coordinator *coordinator, uint16_t partition)
 void reroute_retry_suspect_waits(struct coordinator *coordinator);
 /* Move the partition's requests to its new replicas. `before` is the previous placement. */
 void reroute_on_replicas(struct coordinator *coordinator, uint16_t partition,
-                         const struct holders *before);
+                         const struct replica_list *before);
 /* Handle a member that has become reachable or unreachable. `reconnected` means that the connection
  * is a new one, so messages on the old one may be lost. */
 void reroute_on_member(struct coordinator *coordinator, uint16_t member, bool live,

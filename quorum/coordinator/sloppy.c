@@ -26,7 +26,7 @@ static const uint16_t *fallbacks_of(const struct coordinator *coordinator, uint1
 bool sloppy_allowed(const struct request *request)
 {
     bool ttl_update =
-        request->op.kind == OP_TOUCH && request->op.one_round; /* For its write phase. */
+        request->op.kind == OP_EXPIRE && request->op.one_round; /* For its write phase. */
     bool allowed = request->op.sloppy && (ttl_update || request_is_single_phase(request));
 
     return op_is_write(request->op.kind) && (allowed || MUTANT(hint_counts_in_strict));
@@ -121,7 +121,7 @@ static void send_hint(struct coordinator *coordinator, struct request *request, 
 void sloppy_send(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state == REQUEST_WRITING);
-    if (!sloppy_allowed(request) || request->write.message->type != MESSAGE_DELTA) {
+    if (!sloppy_allowed(request) || request->write.message->type != MESSAGE_WRITE) {
         return;
     }
     uint32_t covered = request_ready(coordinator, request) | request->write.acked |

@@ -125,7 +125,7 @@ static void finish(struct dbsize *dbsize, struct count_request *request, enum ou
 static bool choose_replica(const struct dbsize *dbsize, uint16_t partition, uint16_t *member)
 {
     const struct env *env = dbsize->env;
-    const struct holders *replicas = &env->replicas[partition];
+    const struct replica_list *replicas = &env->replicas[partition];
     uint32_t usable = 0, others = 0;
 
     for (unsigned i = 0; i < replicas->count; i++) {
@@ -217,13 +217,13 @@ static void on_request(struct dbsize *dbsize, uint16_t from, const struct messag
     struct subtotal subtotal = {0};
     uint8_t *bytes = arena_alloc(&env->step, QUORUM_DATABASES * 16);
     struct message response = {
-        .type = MESSAGE_COUNTED, .request = message->request, .count_response = {0}};
+        .type = MESSAGE_COUNT_RESPONSE, .request = message->request, .count_response = {0}};
 
     ASSERT(message->type == MESSAGE_COUNT);
     for (size_t i = 0; i + 2 <= message->count.partitions.size; i += 2) {
         uint16_t partition = be16_at(message->count.partitions.data + i);
         if (partition >= env->options.partitions_count || !can_count(dbsize, partition)) {
-            response.count_response.reason = REFUSE_NOT_OWNER;
+            response.count_response.reason = REFUSE_NOT_REPLICA;
             send_message(env, from, &response);
             return;
         }

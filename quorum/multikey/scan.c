@@ -109,7 +109,7 @@ static struct scan_request *scan_request_new(struct key_scans *scans, uint32_t t
 static void send_to_targets(struct key_scans *scans, struct scan_request *request)
 {
     struct message message = {
-        .type = MESSAGE_LIST,
+        .type = MESSAGE_SCAN,
         .partition = key_scan_newest_partition(scans, request->position, request->position_end),
         .request = page_id(request),
         .scan.database = request->query.database,
@@ -183,7 +183,7 @@ static void next_page(struct key_scans *scans, struct scan_request *request)
     request->position_end = MIN(slot_end << 32, request->query.position_end);
     arena_reset(&request->page_arena);
     request->candidates_count = request->verifying = request->verify_next = 0;
-    for (unsigned i = 0; i < QUORUM_OWNERS_MAX; i++) {
+    for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
         request->pages[i] = (struct scan_page){0};
     }
     send_to_targets(scans, request);

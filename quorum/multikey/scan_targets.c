@@ -8,7 +8,7 @@
 #include "quorum/multikey/scan_request.h"
 #include "quorum/vnode/status.h"
 
-static unsigned read_quorum(const struct owner_set *set, unsigned r)
+static unsigned read_quorum(const struct replica_set *set, unsigned r)
 {
     return r == 0 ? set->r : MIN(r, (unsigned)set->count);
 }
@@ -31,8 +31,8 @@ unsigned key_scan_choose_targets(struct key_scans *scans, struct scan_request *r
                                  uint16_t partition)
 {
     struct env *env = scans->env;
-    const struct holders *replicas = &env->replicas[partition];
-    const struct owners *sets = &env->replica_sets[partition];
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
     unsigned r_new = read_quorum(&sets->new, request->query.r),
              r_old = read_quorum(&sets->old, request->query.r);
     uint32_t usable = 0, old = replicas->old, new = replicas->new;
@@ -65,8 +65,8 @@ bool key_scan_targets_cover(const struct key_scans *scans, const struct scan_req
                             uint16_t partition)
 {
     const struct env *env = scans->env;
-    const struct holders *replicas = &env->replicas[partition];
-    const struct owners *sets = &env->replica_sets[partition];
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
     unsigned old = 0, new = 0;
 
     ASSERT(request->targets_count > 0);

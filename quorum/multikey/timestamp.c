@@ -71,7 +71,7 @@ static uint32_t clock_sources(const struct timestamps *timestamps,
                               const struct timestamp_request *request, uint16_t partition,
                               bool include_pending)
 {
-    const struct holders *replicas = &timestamps->env->replicas[partition];
+    const struct replica_list *replicas = &timestamps->env->replicas[partition];
     uint32_t available = 0;
 
     for (unsigned i = 0; i < replicas->count; i++) {
@@ -188,8 +188,8 @@ static void read_late_partitions(struct timestamps *timestamps, struct timestamp
 /* Return true if `mask` is a read quorum of each replica set of the partition. */
 static bool is_read_quorum(const struct timestamps *timestamps, uint16_t partition, uint32_t mask)
 {
-    const struct holders *replicas = &timestamps->env->replicas[partition];
-    const struct owners *sets = &timestamps->env->replica_sets[partition];
+    const struct replica_list *replicas = &timestamps->env->replicas[partition];
+    const struct replica_sets *sets = &timestamps->env->replica_sets[partition];
 
     return replica_count(mask & replicas->new) >= sets->new.r &&
            (replicas->old == 0 || replica_count(mask & replicas->old) >= sets->old.r);
@@ -281,11 +281,11 @@ static void request_clocks(struct timestamps *timestamps, struct timestamp_reque
     memset(request->responses, RESPONSE_PENDING, sizeof(request->responses));
     queried[env->options.self] = true;
     for (uint32_t i = 0; i < request->open; i++) {
-        const struct holders *replicas = &env->replicas[request->partitions[i].partition];
+        const struct replica_list *replicas = &env->replicas[request->partitions[i].partition];
         for (unsigned j = 0; j < replicas->count; j++) {
             uint16_t member = replicas->members[j];
             if (!queried[member] && member_is_live(env, member)) {
-                struct message message = {.type = MESSAGE_STAMP, .request = request->id};
+                struct message message = {.type = MESSAGE_TIMESTAMP, .request = request->id};
                 queried[member] = true;
                 send_message(env, member, &message);
             }
@@ -347,7 +347,7 @@ void timestamp_start(struct timestamps *timestamps, const struct stamp_query *qu
 static void on_request(struct timestamps *timestamps, uint16_t from, const struct message *message)
 {
     struct message response = {
-        .type = MESSAGE_STAMPED,
+        .type = MESSAGE_TIMESTAMP_RESPONSE,
         .request = message->request,
         .timestamp_response.newest_epoch = timestamps->env->newest_epoch,
     };
@@ -379,7 +379,7 @@ static void on_response(struct timestamps *timestamps, uint16_t from, const stru
 void timestamps_on_message(struct timestamps *timestamps, uint16_t from,
                            const struct message *message)
 {
-    if (message->type == MESSAGE_STAMP) {
+    if (message->type == MESSAGE_TIMESTAMP) {
         on_request(timestamps, from, message);
     } else {
         on_response(timestamps, from, message);
