@@ -42,7 +42,7 @@ static void remap_fallbacks(struct request *request, const struct replica_list *
 {
     uint16_t fallbacks[QUORUM_REPLICAS_MAX];
 
-    ASSERT(now->count <= QUORUM_OWNERS_MAX);
+    ASSERT(now->count <= QUORUM_REPLICAS_MAX);
     request->write.hinted = remap_mask(request->write.hinted, before, now);
 
     for (unsigned j = 0; j < QUORUM_REPLICAS_MAX; j++) {

@@ -107,7 +107,7 @@ static void send_hint(struct coordinator *coordinator, struct request *request, 
             },
     };
 
-    ASSERT(original->type == MESSAGE_DELTA);
+    ASSERT(original->type == MESSAGE_WRITE);
     ASSERT(request->write.fallbacks[replica] != QUORUM_MEMBER_NONE);
     ASSERT(replica != request->self);
     if (MUTANT(delete_leaves_no_hint) && hint.hint.versions[0].kind == VERSION_TOMBSTONE) {

@@ -257,7 +257,7 @@ static void on_response(struct dbsize *dbsize, uint16_t from, const struct messa
 {
     struct count_request *request = map_get(&dbsize->all, message->request >> 24);
 
-    ASSERT(message->type == MESSAGE_COUNTED);
+    ASSERT(message->type == MESSAGE_COUNT_RESPONSE);
     if (request == NULL || attempt_id(request) != message->request || request->retry_ns != 0 ||
         !request->pending[from]) {
         return;

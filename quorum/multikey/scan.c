@@ -420,7 +420,7 @@ void key_scan_on_page(struct key_scans *scans, uint16_t from, const struct messa
     struct scan_request *request = map_get(&scans->requests, response->request >> 24);
     unsigned received = 0;
 
-    ASSERT(response->type == MESSAGE_LISTED);
+    ASSERT(response->type == MESSAGE_SCAN_PAGE);
     if (request == NULL || page_id(request) != response->request) {
         return;
     }

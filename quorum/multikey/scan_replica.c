@@ -46,7 +46,7 @@ static struct local_scan *scan_new(struct key_scans *scans, uint16_t from,
 {
     struct local_scan *scan = mem_alloc_zero(1, sizeof(*scan) + message->scan.after.size + 1);
 
-    ASSERT(message->type == MESSAGE_LIST);
+    ASSERT(message->type == MESSAGE_SCAN);
     ASSERT(message->scan.position < message->scan.position_end);
     if (message->scan.after.size > 0 &&
         key_position(message->scan.after) == message->scan.position) {
@@ -152,7 +152,7 @@ static void on_own_page_durable(void *context, const struct durable_waiter *wait
 {
     struct key_scans *scans = context;
 
-    ASSERT(waiter->message->type == MESSAGE_LISTED);
+    ASSERT(waiter->message->type == MESSAGE_SCAN_PAGE);
     key_scan_on_page(scans, scans->env->options.self, waiter->message);
 }
 

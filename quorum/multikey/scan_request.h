@@ -44,10 +44,10 @@ struct scan_request {
     /* The current page. */
     uint64_t page; /* Its number, which identifies late responses. */
     uint64_t position_end;
-    uint16_t targets[QUORUM_OWNERS_MAX]; /* The members that list it. */
+    uint16_t targets[QUORUM_REPLICAS_MAX]; /* The members that list it. */
     unsigned targets_count;
     uint32_t joining; /* Bit i: target i is a joining replica. */
-    struct scan_page pages[QUORUM_OWNERS_MAX];
+    struct scan_page pages[QUORUM_REPLICAS_MAX];
     struct scan_candidate *candidates;
     uint32_t candidates_count;
     uint32_t verifying;   /* The number of quorum reads in flight. */
@@ -58,7 +58,7 @@ struct scan_request {
     uint64_t slow_at_ns;  /* When an outstanding target counts as slow; 0: none has responded. */
     uint16_t slow_member; /* The one member that is skipped as slow, or QUORUM_MEMBER_NONE. */
     uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
-    uint16_t refusers[QUORUM_OWNERS_MAX]; /* The members that refused it. */
+    uint16_t refusers[QUORUM_REPLICAS_MAX]; /* The members that refused it. */
     unsigned refusers_count;
     bool unreadable; /* One of them could not read it. */
 };

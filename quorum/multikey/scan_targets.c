@@ -56,7 +56,7 @@ unsigned key_scan_choose_targets(struct key_scans *scans, struct scan_request *r
     unsigned joining = snitch_choose(env, partition, usable & new & ~old, missing_new,
                                      request->targets + both + old_only);
     request->targets_count = both + old_only + joining;
-    ASSERT(request->targets_count <= QUORUM_OWNERS_MAX);
+    ASSERT(request->targets_count <= QUORUM_REPLICAS_MAX);
     request->joining = ((1U << joining) - 1) << (both + old_only);
     return missing_old - old_only + missing_new - joining;
 }

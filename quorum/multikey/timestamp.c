@@ -352,7 +352,7 @@ static void on_request(struct timestamps *timestamps, uint16_t from, const struc
         .timestamp_response.newest_epoch = timestamps->env->newest_epoch,
     };
 
-    ASSERT(message->type == MESSAGE_STAMP);
+    ASSERT(message->type == MESSAGE_TIMESTAMP);
     if (vnodes_lost_data(timestamps->vnodes)) {
         response.timestamp_response.reason = REFUSE_SYNCING; /* The clock may be too low. */
     }
@@ -364,7 +364,7 @@ static void on_response(struct timestamps *timestamps, uint16_t from, const stru
     struct env *env = timestamps->env;
     struct timestamp_request *request = map_get(&timestamps->all, message->request);
 
-    ASSERT(message->type == MESSAGE_STAMPED);
+    ASSERT(message->type == MESSAGE_TIMESTAMP_RESPONSE);
     if (message->timestamp_response.newest_epoch > env->newest_epoch) {
         report_newer_epoch(env, from, message->partition, message->timestamp_response.newest_epoch);
         return; /* The replicas are queried again when the new placement arrives. */

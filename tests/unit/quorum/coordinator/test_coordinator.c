@@ -42,7 +42,7 @@ static void on_send(void *context, uint16_t member, const struct message *messag
 
     ck_assert(member > 0 && member < MEMBERS);
     f->sent[member] = message_copy(message, &f->arena);
-    f->queried = message->type == MESSAGE_ASK ? member : f->queried;
+    f->queried = message->type == MESSAGE_READ ? member : f->queried;
 }
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)
@@ -142,9 +142,9 @@ static void respond(struct fixture *f, uint16_t member, struct message_read_resp
 {
     const struct message *request = f->sent[member];
 
-    ck_assert_int_eq(request->type, MESSAGE_ASK);
+    ck_assert_int_eq(request->type, MESSAGE_READ);
     const struct message response = {
-        .type = MESSAGE_ANSWER,
+        .type = MESSAGE_READ_RESPONSE,
         .partition = request->partition,
         .request = request->request,
         .question = request->question,
@@ -217,7 +217,7 @@ static void start_write_phase(struct fixture *f)
 {
     start(f, OP_SET, "value");
     respond_same(f);
-    ck_assert_int_eq(f->sent[1]->type, MESSAGE_DELTA);
+    ck_assert_int_eq(f->sent[1]->type, MESSAGE_WRITE);
 }
 
 /* -- SET. */
@@ -233,7 +233,7 @@ TEST(a_set_queries_r_replicas_and_writes_to_all)
     ck_assert(!commit_is_open(&f.layer.commit));
     respond_same(&f);
     for (uint16_t member = 1; member < MEMBERS; member++) {
-        ck_assert_int_eq(f.sent[member]->type, MESSAGE_DELTA);
+        ck_assert_int_eq(f.sent[member]->type, MESSAGE_WRITE);
         ck_assert(bytes_equal(f.sent[member]->write.versions[0].payload, bytes_of("value")));
     }
     fixture_release(&f);
@@ -334,8 +334,8 @@ TEST(a_set_without_a_quorum_fails_at_once_and_writes_nothing)
     struct fixture f;
 
     fixture_init(&f);
-    set_reach(&f, 1, REACH_GONE);
-    set_reach(&f, 2, REACH_GONE);
+    set_reach(&f, 1, REACH_DOWN);
+    set_reach(&f, 2, REACH_DOWN);
     start(&f, OP_SET, "value");
     assert_outcome(&f, OUTCOME_NO_QUORUM);
     ck_assert_uint_eq(f.result.needed, 2);
@@ -351,7 +351,7 @@ TEST(another_replica_is_queried_when_the_first_one_fails)
     fixture_init(&f);
     start(&f, OP_GET, "");
     uint16_t first = f.queried;
-    set_reach(&f, first, REACH_GONE);
+    set_reach(&f, first, REACH_DOWN);
     ck_assert_uint_eq(f.queried, other_peer(first));
     respond_same(&f);
     assert_outcome(&f, OUTCOME_DONE);
@@ -379,8 +379,8 @@ TEST(a_request_waits_for_a_suspect_replica_that_would_complete_the_quorum)
     struct fixture f;
 
     fixture_init(&f);
-    set_reach(&f, 1, REACH_GONE);
-    set_reach(&f, 2, REACH_SILENT);
+    set_reach(&f, 1, REACH_DOWN);
+    set_reach(&f, 2, REACH_SUSPECT);
     start(&f, OP_GET, "");
     ck_assert_uint_eq(coordinator_suspect_waits(&f.coordinator), 1);
     set_reach(&f, 2, REACH_LIVE);

@@ -80,7 +80,7 @@ static void respond(struct fixture *f, uint64_t request, enum refuse_reason reas
 {
     uint8_t counts[16] = {0};
     const struct message response = {
-        .type = MESSAGE_COUNTED,
+        .type = MESSAGE_COUNT_RESPONSE,
         .request = request,
         .count_response = {.reason = reason, .counts = {counts, sizeof(counts)}},
     };
