@@ -1,0 +1,571 @@
+/* quorum/txn/scheduler.c - admits, routes, forwards and finishes jobs.
+ *
+ *     HELD -> INCOMING <-> QUEUED <-> RUNNING        RUNNING -> INCOMING: evicted
+ *                ^
+ *                +-> FORWARDED                       every state but HELD can finish */
+#include "quorum/txn/scheduler.h"
+
+#include "base/hash.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/txn/attempt.h"
+
+enum {
+    NS_PER_MS = 1000000,
+    QUEUE_BYTES_MIN = 64 * 1024 * 1024, /* The jobs may hold this much, or twice txn-max-bytes. */
+    STREAM_JOB_SIZE_MAX = 64 * 1024,
+    STEPS_PER_TURN = 4096,
+    YIELDS_PER_TURN = 4,
+    FORWARD_DELAY_MAX_MS = 2000, /* Added to the lower bound of the time at which a peer sent. */
+    RESUME_GUARD_MS = 200, /* For this long after a pause, a forwarded job may be an old one. */
+};
+
+static void wake(void *context)
+{
+    struct txn_scheduler *scheduler = context;
+
+    if (!scheduler->in_turn && scheduler->turn.item.place == 0) {
+        timer_set(&scheduler->env->timers, &scheduler->turn, scheduler->env->now.ns);
+    }
+}
+
+/* Queue a job to be routed. */
+static void submit(void *context, struct txn_job *job)
+{
+    struct txn_scheduler *scheduler = context;
+
+    ASSERT(list_empty(&job->link));
+    timer_cancel(&scheduler->env->timers, &job->timer);
+    job->state = TXN_JOB_INCOMING;
+    list_push_back(&scheduler->incoming, &job->link);
+    wake(scheduler);
+}
+
+/* -- Finishing. */
+
+static void send_body(struct env *env, uint16_t member, struct message message, struct buf *body)
+{
+    message.txn_schedule.body = buf_bytes(body);
+    send_message(env, member, &message);
+    buf_release(body);
+}
+
+static void send_reply(struct env *env, uint16_t to, uint64_t id, const struct txn_job *job,
+                       struct txn_job_reply reply)
+{
+    struct buf body;
+
+    buf_init(&body, SIZE_MAX);
+    txn_job_encode_reply(job, reply, &body);
+    send_body(env, to, (struct message){.type = MESSAGE_TXN_RESULT, .request = id}, &body);
+}
+
+static void deliver(struct env *env, uint64_t id, const struct txn_result *result)
+{
+    struct scheduler_stats *stats = &env->stats.scheduler;
+
+    switch (result->status) {
+    case TXN_STATUS_DONE:
+        stats->commits += !result->replayed;
+        stats->token_replays += result->replayed;
+        break;
+    case TXN_STATUS_UNCERTAIN:
+        stats->uncertain++;
+        break;
+    case TXN_STATUS_KEYS_LIMIT:
+    case TXN_STATUS_SIZE_LIMIT:
+    case TXN_STATUS_TIME_LIMIT:
+        stats->limit_exceeded++;
+        break;
+    default:
+        stats->refused++;
+        break;
+    }
+    env->options.io.txn_done(env->options.io.context, id, result);
+}
+
+/* Remove a job from the scheduler, and let the next job of its stream begin. */
+static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    ASSERT(scheduler->programs_count >= job->programs_count);
+    ASSERT(scheduler->bytes >= job->size);
+    scheduler->programs_count -= job->programs_count;
+    scheduler->bytes -= job->size;
+    timer_cancel(&scheduler->env->timers, &job->timer);
+    list_remove(&job->link);
+    list_remove(&job->all);
+    if (job->follower != NULL) {
+        submit(scheduler, job->follower);
+    } else if (job->stream != 0) {
+        map_remove(&scheduler->streams, job->stream);
+    }
+}
+
+static void finish(struct txn_scheduler *scheduler, struct txn_job *job, struct txn_job_reply reply)
+{
+    ASSERT(job->origin != QUORUM_MEMBER_NONE || !reply.declined);
+    unlink_job(scheduler, job);
+    if (job->origin != QUORUM_MEMBER_NONE) {
+        send_reply(scheduler->env, job->origin, job->origin_id, job, reply);
+    }
+    for (uint32_t i = 0; job->origin == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
+        struct txn_result result = txn_job_result(job, i);
+        deliver(scheduler->env, job->programs[i].id, &result);
+    }
+    txn_job_free(job);
+}
+
+static void on_batch_finish(void *context, struct txn_job *job, bool contended)
+{
+    struct txn_scheduler *scheduler = context;
+
+    finish(scheduler, job, (struct txn_job_reply){false, contended, scheduler->env->options.self});
+}
+
+static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum txn_status status)
+{
+    txn_job_fail(job, status,
+                 job->keys_count > 0 ? partition_of_key(scheduler->env, job->keys[0].key) : 0);
+    on_batch_finish(scheduler, job, false /* contended */);
+}
+
+/* Fail a job that has not been applied and whose deadline has passed. */
+static void expire(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    bool is_stopping = scheduler->env->now.ns >= scheduler->env->drain_ns;
+
+    ASSERT(job->state == TXN_JOB_INCOMING || job->state == TXN_JOB_QUEUED);
+    fail(scheduler, job, is_stopping ? TXN_STATUS_BUSY : TXN_STATUS_TIME_LIMIT);
+}
+
+/* -- Forwarding. */
+
+/* Set the timer of a queued or forwarded job. A peer may still be committing at the deadline. */
+static void arm(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    uint64_t at_ns = job->deadline_ns;
+
+    if (job->state == TXN_JOB_FORWARDED) {
+        at_ns += (uint64_t)job->timeout_ms * NS_PER_MS + txn_allowance_ns(job->keys_count);
+    }
+    timer_set(&scheduler->env->timers, &job->timer, MIN(at_ns, scheduler->env->drain_ns));
+}
+
+static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target)
+{
+    struct env *env = scheduler->env;
+    uint64_t left_ms = (job->deadline_ns - env->now.ns) / NS_PER_MS;
+    struct buf body;
+
+    ASSERT(target != env->options.self);
+    ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
+    job->state = TXN_JOB_FORWARDED;
+    job->sealed = true;
+    job->target = target;
+    job->forward_id = env_next_id(env);
+    map_set(&scheduler->forwards, job->forward_id, job);
+    list_push_back(&scheduler->forwarded, &job->link);
+    arm(scheduler, job);
+    env->stats.scheduler.forwarded += job->programs_count;
+    buf_init(&body, SIZE_MAX);
+    txn_job_encode(job, (uint32_t)MIN(left_ms, (uint64_t)UINT32_MAX), &body);
+    send_body(env, target, (struct message){.type = MESSAGE_TXN_FORWARD, .request = job->forward_id},
+              &body);
+}
+
+static void end_forward(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    ASSERT(job->state == TXN_JOB_FORWARDED);
+    map_remove(&scheduler->forwards, job->forward_id);
+    list_remove(&job->link);
+}
+
+/* Run a job here that a peer has certainly not applied. */
+static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    end_forward(scheduler, job);
+    job->local = true;
+    submit(scheduler, job);
+}
+
+/* No answer can be expected from the peer, which may have applied the job. */
+static void on_forward_lost(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    if (job->read_only) {
+        take_back(scheduler, job);
+        return;
+    }
+    end_forward(scheduler, job);
+    fail(scheduler, job, TXN_STATUS_UNCERTAIN);
+}
+
+/* Return true if the peer applied no program, for a reason that may not hold at this node. */
+static bool peer_was_unable(const struct txn_job *job)
+{
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        enum txn_status status = job->programs[i].status;
+        if (status != TXN_STATUS_NO_QUORUM && status != TXN_STATUS_NO_ROOM &&
+            status != TXN_STATUS_BUSY) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void on_result(struct txn_scheduler *scheduler, uint16_t from, const struct message *message)
+{
+    struct txn_job *job = map_get(&scheduler->forwards, message->request);
+    struct txn_job_reply reply;
+
+    if (job == NULL || job->target != from) {
+        return;
+    }
+    if (!txn_job_decode_reply(job, message->txn_schedule.body, &reply)) {
+        on_forward_lost(scheduler, job);
+        return;
+    }
+    if (reply.declined) {
+        take_back(scheduler, job);
+        return;
+    }
+    if (peer_was_unable(job)) {
+        txn_routes_forget(&scheduler->routes, from);
+        take_back(scheduler, job);
+        return;
+    }
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].partition >= scheduler->env->options.partitions_count) {
+            job->programs[i].partition = 0;
+        }
+    }
+    if (reply.contended) {
+        txn_routes_learn_job(&scheduler->routes, job, reply.coordinator);
+    }
+    end_forward(scheduler, job);
+    finish(scheduler, job, reply);
+}
+
+void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected)
+{
+    struct env *env = scheduler->env;
+    const struct member *peer = &env->members[member];
+
+    /* The timers do the work, because a result may start other requests. */
+    LIST_FOR(item, &scheduler->forwarded) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        if (job->target != member || (peer->live && !reconnected)) {
+            continue;
+        }
+        /* A suspect peer may still answer, and only its answer avoids UNCERTAIN. */
+        bool waits = peer->silent && !job->read_only;
+        uint64_t at_ns = env->now.ns + (waits ? (uint64_t)job->timeout_ms * NS_PER_MS : 0);
+        timer_set(&env->timers, &job->timer, MIN(at_ns, job->timer.item.key));
+    }
+}
+
+/* -- Routing. */
+
+static void route(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    struct env *env = scheduler->env;
+
+    ASSERT(job->state == TXN_JOB_INCOMING);
+    list_remove(&job->link);
+    if (job->origin != QUORUM_MEMBER_NONE && job->local) {
+        finish(scheduler, job, (struct txn_job_reply){.declined = true});
+        return;
+    }
+    if (job->deadline_ns <= env->now.ns) {
+        expire(scheduler, job);
+        return;
+    }
+    uint16_t target =
+        txn_routes_choose(&scheduler->routes, job, txn_can_coordinate(scheduler->protocol));
+    if (target != env->options.self) {
+        forward(scheduler, job, target);
+        return;
+    }
+    txn_batches_add(&scheduler->batches, job);
+    arm(scheduler, job);
+}
+
+static void on_turn(void *context, struct timer *timer)
+{
+    struct txn_scheduler *scheduler = context;
+    unsigned yields = 0;
+
+    ASSERT(!scheduler->in_turn);
+    scheduler->in_turn = true;
+    txn_batches_begin_turn(&scheduler->batches);
+    /* Jobs are routed first, so that they join the batches that are about to run. */
+    for (unsigned step = 0; step < STEPS_PER_TURN && yields < YIELDS_PER_TURN; step++) {
+        if (!list_empty(&scheduler->incoming)) {
+            route(scheduler, CONTAINER_OF(scheduler->incoming.next, struct txn_job, link));
+        } else if (!txn_batches_run_next(&scheduler->batches, &yields)) {
+            break;
+        }
+    }
+    scheduler->in_turn = false;
+    if (!list_empty(&scheduler->incoming) || txn_batches_have_work(&scheduler->batches)) {
+        timer_set(&scheduler->env->timers, timer, scheduler->env->now.ns + 1);
+    }
+}
+
+static void on_job_timer(void *context, struct timer *timer)
+{
+    struct txn_job *job = CONTAINER_OF(timer, struct txn_job, timer);
+
+    if (job->state == TXN_JOB_FORWARDED) {
+        on_forward_lost(context, job);
+    } else if (job->state == TXN_JOB_QUEUED) {
+        expire(context, job);
+    } else {
+        ASSERT(job->state == TXN_JOB_RUNNING); /* The attempt watches the deadline. */
+    }
+}
+
+/* -- Admission. */
+
+static bool has_capacity(const struct txn_scheduler *scheduler, size_t programs_count, size_t size)
+{
+    const struct quorum_options *options = &scheduler->env->options;
+
+    return scheduler->programs_count + programs_count <= options->requests_max &&
+           scheduler->bytes + size <= MAX(2 * options->txn_bytes_max, (uint64_t)QUEUE_BYTES_MIN);
+}
+
+static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t deadline_ns)
+{
+    job->deadline_ns = MIN(deadline_ns, scheduler->env->drain_ns);
+    job->timer = (struct timer){.fire = on_job_timer, .context = scheduler};
+    list_push_back(&scheduler->jobs, &job->all);
+    scheduler->programs_count += job->programs_count;
+    scheduler->bytes += job->size;
+}
+
+/* Return TXN_STATUS_DONE if the request is admitted, and otherwise the reason for refusing it. */
+static enum txn_status admit(const struct txn_scheduler *scheduler,
+                             const struct txn_request *request)
+{
+    const struct env *env = scheduler->env;
+
+    if (request->program.size > env->options.txn_bytes_max ||
+        request->token.size > TXN_TOKEN_SIZE_MAX) {
+        return TXN_STATUS_SIZE_LIMIT;
+    }
+    if (env->now.ns >= env->drain_ns || !has_capacity(scheduler, 1, txn_request_size(request))) {
+        return TXN_STATUS_BUSY;
+    }
+    return TXN_STATUS_DONE;
+}
+
+/* Return the identity of the request's stream and key, or 0 if the request need not be ordered. */
+static uint64_t stream_of(const struct env *env, const struct txn_request *request)
+{
+    if (request->stream == 0 || request->keys_count != 1) {
+        return 0;
+    }
+    return hash_seeded(request->keys[0], env->options.hash_seed ^ request->stream) | 1;
+}
+
+static bool can_append(const struct txn_job *job, const struct txn_request *request)
+{
+    return !job->sealed && job->programs_count < TXN_JOB_PROGRAMS_MAX &&
+           job->size + request->program.size <= STREAM_JOB_SIZE_MAX && request->token.size == 0 &&
+           job->keys_count == 1 && bytes_equal(job->keys[0].key, request->keys[0]);
+}
+
+void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
+                         uint64_t id)
+{
+    struct env *env = scheduler->env;
+    enum txn_status refusal = admit(scheduler, request);
+
+    env_note_request(env);
+    if (refusal != TXN_STATUS_DONE) {
+        deliver(env, id, &(struct txn_result){.status = refusal});
+        return;
+    }
+    uint64_t stream = stream_of(env, request);
+    struct txn_job *last = stream != 0 ? map_get(&scheduler->streams, stream) : NULL;
+    if (last != NULL && can_append(last, request)) {
+        txn_job_append(last, request, id);
+        scheduler->programs_count++;
+        scheduler->bytes += request->program.size;
+        return;
+    }
+    struct txn_job *job = txn_job_new();
+    txn_job_append(job, request, id);
+    job->started_ms = env->now.wall_ms;
+    job->stream = stream;
+    adopt(scheduler, job,
+          env->now.ns + (uint64_t)env->options.txn_time_max_ms * NS_PER_MS +
+              txn_allowance_ns(job->keys_count));
+    if (stream != 0) {
+        map_set(&scheduler->streams, stream, job);
+    }
+    if (last != NULL) {
+        ASSERT(last->follower == NULL);
+        last->follower = job;
+        job->state = TXN_JOB_HELD;
+    } else {
+        submit(scheduler, job);
+    }
+}
+
+/* Return the time at which a peer sent a job, at the latest. Return 0 if this process was paused
+ * while the job may have been in flight, because the peer may have stopped waiting long ago. */
+static uint64_t sent_ns(const struct env *env, const struct message *message)
+{
+    if (message->sent_after_ns < env->woke_ns &&
+        env->now.ns < env->woke_ns + (uint64_t)RESUME_GUARD_MS * NS_PER_MS) {
+        return 0;
+    }
+    if (message->sent_after_ns == 0) {
+        return env->now.ns;
+    }
+    return MIN(env->now.ns, message->sent_after_ns + (uint64_t)FORWARD_DELAY_MAX_MS * NS_PER_MS);
+}
+
+static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
+                       const struct message *message)
+{
+    struct env *env = scheduler->env;
+    uint64_t since_ns = sent_ns(env, message);
+    uint32_t left_ms = 0;
+    struct txn_job *job = txn_job_decode(message->txn_schedule.body, &left_ms);
+
+    env_note_request(env);
+    if (job == NULL || since_ns == 0 || env->drain_ns != UINT64_MAX ||
+        !has_capacity(scheduler, job->programs_count, job->size)) {
+        send_reply(env, from, message->request, NULL, (struct txn_job_reply){.declined = true});
+        if (job != NULL) {
+            txn_job_free(job);
+        }
+        return;
+    }
+    job->origin = from;
+    job->origin_id = message->request;
+    job->sealed = true;
+    adopt(scheduler, job, since_ns + (uint64_t)left_ms * NS_PER_MS);
+    submit(scheduler, job);
+}
+
+/* -- Other events. */
+
+void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
+                              const struct message *message)
+{
+    ASSERT(from != scheduler->env->options.self);
+    if (message->type == MESSAGE_TXN_FORWARD) {
+        on_forward(scheduler, from, message);
+    } else if (message->type == MESSAGE_TXN_RESULT) {
+        on_result(scheduler, from, message);
+    } else {
+        struct txn_reservation reservation =
+            txn_reservations_on_message(&scheduler->reservations, from, message);
+        for (uint32_t i = 0; i < reservation.hashes_count; i++) {
+            txn_routes_learn(&scheduler->routes, reservation.hashes[i], from);
+        }
+    }
+}
+
+static void start_op(void *context, const struct op *op, struct op_waiter waiter)
+{
+    struct txn_scheduler *scheduler = context;
+
+    coordinator_start(scheduler->coordinator, op, waiter);
+}
+
+void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
+                            struct op_waiter waiter)
+{
+    if (!txn_reservations_delay_write(&scheduler->reservations, op, waiter)) {
+        start_op(scheduler, op, waiter);
+    }
+}
+
+static void on_reservation_end(void *context)
+{
+    struct txn_scheduler *scheduler = context;
+
+    txn_batches_unblock(&scheduler->batches);
+}
+
+void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns)
+{
+    LIST_FOR(item, &scheduler->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
+        if (job->origin == QUORUM_MEMBER_NONE) {
+            job->deadline_ns = MIN(job->deadline_ns + paused_ns, scheduler->env->drain_ns);
+        }
+        if (job->origin == QUORUM_MEMBER_NONE && job->timer.item.place != 0) {
+            timer_set(&scheduler->env->timers, &job->timer,
+                      MIN(job->timer.item.key + paused_ns, scheduler->env->drain_ns));
+        }
+    }
+}
+
+void txn_scheduler_drain(struct txn_scheduler *scheduler)
+{
+    uint64_t drain_ns = scheduler->env->drain_ns;
+
+    ASSERT(drain_ns != UINT64_MAX);
+    LIST_FOR(item, &scheduler->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
+        job->deadline_ns = MIN(job->deadline_ns, drain_ns);
+        if (job->timer.item.place != 0 && job->timer.item.key > drain_ns) {
+            timer_set(&scheduler->env->timers, &job->timer, drain_ns);
+        }
+    }
+}
+
+bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler)
+{
+    return list_empty(&scheduler->jobs) && scheduler->reservations.writes_count == 0;
+}
+
+void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
+                        struct coordinator *coordinator, struct txn_protocol *protocol)
+{
+    *scheduler = (struct txn_scheduler){
+        .env = env,
+        .coordinator = coordinator,
+        .protocol = protocol,
+        .batches = {.env = env,
+                    .protocol = protocol,
+                    .routes = &scheduler->routes,
+                    .reservations = &scheduler->reservations,
+                    .hooks = {on_batch_finish, submit, wake, scheduler}},
+        .turn = {.fire = on_turn, .context = scheduler},
+    };
+    txn_routes_init(&scheduler->routes, env);
+    txn_reservations_init(&scheduler->reservations, env,
+                          (struct txn_reservation_hooks){start_op, on_reservation_end, scheduler});
+    txn_batches_init(&scheduler->batches);
+    list_init(&scheduler->jobs);
+    list_init(&scheduler->incoming);
+    list_init(&scheduler->forwarded);
+    map_init(&scheduler->forwards);
+    map_init(&scheduler->streams);
+}
+
+void txn_scheduler_release(struct txn_scheduler *scheduler)
+{
+    txn_batches_release(&scheduler->batches);
+    LIST_FOR_SAFE(item, after, &scheduler->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
+        timer_cancel(&scheduler->env->timers, &job->timer);
+        list_remove(&job->link);
+        list_remove(&job->all);
+        txn_job_free(job);
+    }
+    timer_cancel(&scheduler->env->timers, &scheduler->turn);
+    map_release(&scheduler->forwards);
+    map_release(&scheduler->streams);
+    txn_reservations_release(&scheduler->reservations);
+    txn_routes_release(&scheduler->routes);
+}
