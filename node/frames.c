@@ -1,275 +1,279 @@
-/* node/frames.c - what other members send: bytes become frames, and each goes to its part.
- *
- * Before a connection is established it may say hello, and little else; afterwards a malformed
- * frame ends it. */
-#include "node/cluster/handshake.h"
-#include "node/env/state.h"
-#include "node/peer/subscriber_count.h"
+#include "node/frames.h"
+
+#include "node/wiring.h"
 #include "quorum/dispatch.h"
 #include "quorum/membership.h"
+#include "quorum/record/timestamp.h"
 
-static void on_phase(struct node *node, struct connection *connection, uint16_t flags)
+/* -- Messages of the quorum layer. */
+
+static void inbox_flush(struct node *node, uint16_t member)
 {
-    struct node_member *member = &node->members[connection->member];
-    enum phase phase = (enum phase)MIN(flags & SAYS_PHASE, PHASE_SERVING);
-    bool rebuilding = (flags & SAYS_AMNESIAC) != 0;
+    const struct link_peer *peer = &node->links.peers[member];
+    uint64_t opened_ns = peer->connection != NULL ? peer->connection->opened_ns : 0;
+    struct frames *frames = &node->frames;
+    struct node_env *env = &node->env;
 
-    if (rebuilding != member->rebuilding) {
-        member->rebuilding = rebuilding;
-        node->view_dirty = true;
-        node_log(node, LOG_INFO, "%s %s", member->ring.name,
-                 rebuilding ? "is amnesiac: it serves nothing until it has caught up"
-                            : "has caught up");
-    }
-    if (phase != member->phase) {
-        member->phase = phase;
-        node->view_dirty = node->topology.look = true; /* It may be taken in now. */
-        peers_set_live(node, connection->member);
-        form_step(node);
-    }
-    member->late = (flags & SAYS_LATE) != 0;
-    room_on_flags(node, connection->member, flags);
-    bool stops = (flags & SAYS_STOPPING) != 0;
-    node->view_dirty = node->view_dirty || stops != member->stops;
-    if (stops && !member->stops) {
-        clients_on_member_down(node->clients);
-    }
-    member->stops = stops;
-    quorum_set_stops(node->quorum, connection->member, stops);
-}
-
-/* Handle the messages that wait in the inbox, all from one member, in their order. */
-static void inbox_empty(struct node *node, uint16_t member)
-{
-    const struct connection *connection = node->members[member].connection;
-    uint64_t opened_ns = connection != NULL ? connection->opened_ns : 0;
-
-    quorum_ahead(node->quorum, node->inbox, node->inbox_count);
-    for (size_t i = 0; i < node->inbox_count; i++) {
-        node->inbox[i].sent_after_ns = MAX(opened_ns, node->members[member].alive_ns);
-        quorum_hear_hlc(node->quorum, node->inbox[i].hlc);
-        node->messages_received++;
-        if (node->phase >= PHASE_STORED && node->state >= NODE_FORMING) {
-            wall_on_message(node, &node->inbox[i]);
-            quorum_on_message(node->quorum, node->now, member, &node->inbox[i]);
+    ASSERT(member_table_is_peer(&node->members, member));
+    quorum_ahead(env->quorum, frames->inbox, frames->inbox_count);
+    link_count_messages(&node->links, frames->inbox_count);
+    for (size_t i = 0; i < frames->inbox_count; i++) {
+        struct message *message = &frames->inbox[i];
+        message->sent_after_ns = MAX(opened_ns, peer->acked_ns);
+        quorum_hear_hlc(env->quorum, message->hlc);
+        if (node->identity.phase >= PHASE_STORED && env->state >= NODE_BOOTSTRAPPING) {
+            clock_skew_on_message(&node->clock_skew, message);
+            quorum_on_message(env->quorum, env->now, member, message);
         }
     }
-    node->inbox_count = 0;
+    frames->inbox_count = 0;
 }
 
-/* Messages are handled in groups: what one waits for from main memory comes while others wait for
- * theirs (quorum_ahead). Return false when it is malformed. */
+/* Return false if the message is malformed. */
 static bool inbox_add(struct node *node, uint16_t member, const struct frame *frame)
 {
-    struct message *message = &node->inbox[node->inbox_count];
+    struct frames *frames = &node->frames;
+    struct message *message = &frames->inbox[frames->inbox_count];
 
-    if (wire_get_message(frame, &node->step, message) != OK) {
+    ASSERT(frames->inbox_count < ARRAY_COUNT(frames->inbox));
+    if (wire_get_message(frame, &node->env.step, message) != OK) {
         return false;
     }
-    if (message_timestamp_max(message) > timestamp_limit(node->now.wall_ms)) {
-        node_log(node, LOG_WARNING,
-                 "%s sent a timestamp more than %d years ahead of this node's clock",
-                 node->members[member].ring.name, TIMESTAMP_AHEAD_YEARS);
+    if (message_timestamp_max(message) > timestamp_limit(node->env.now.wall_ms)) {
+        node_env_log(&node->env, LOG_WARNING,
+                     "%s sent a timestamp more than %d years ahead of this node's clock",
+                     member_table_name(&node->members, member), TIMESTAMP_AHEAD_YEARS);
         return false;
     }
-    if (++node->inbox_count == ARRAY_COUNT(node->inbox)) {
-        inbox_empty(node, member);
+    if (++frames->inbox_count == ARRAY_COUNT(frames->inbox)) {
+        inbox_flush(node, member);
     }
     return true;
 }
 
-static void on_unsupported(struct node *node, const struct connection *connection, uint64_t number)
+/* -- Control frames. */
+
+/* React to the status in the flags of a PING or PONG. */
+static void on_status(struct node *node, uint16_t member, uint16_t flags)
 {
-    if (!listeners_on_unsupported(node, connection, number)) {
-        quorum_on_unsupported(node->quorum, connection->member);
+    struct peer_status before = link_on_status(&node->links, member, flags);
+    struct peer_status status = node->links.peers[member].status;
+    struct node_env *env = &node->env;
+
+    if (status.rebuilding != before.rebuilding) {
+        node_env_mark(env, DIRTY_VIEW);
+        node_env_log(env, LOG_INFO, "%s %s", member_table_name(&node->members, member),
+                     status.rebuilding ? "has lost data and serves nothing until it has caught up"
+                                       : "has caught up");
+    }
+    if (status.phase != before.phase) {
+        node_env_mark(env, DIRTY_VIEW | DIRTY_PROPOSAL); /* A joining member may be ready now. */
+        link_update(&node->links, member);
+        bootstrap_step(&node->bootstrap);
+    }
+    disk_space_on_peer(&node->disk_space, member, before.disk);
+    if (status.stopping != before.stopping) {
+        node_env_mark(env, DIRTY_VIEW);
+    }
+    if (status.stopping && !before.stopping) {
+        clients_on_member_down(node->clients);
+    }
+    quorum_set_stops(env->quorum, member, status.stopping);
+}
+
+static void on_ping(struct node *node, struct connection *connection, const struct frame *frame)
+{
+    on_status(node, connection->member, frame->flags);
+    heartbeat_on_ping(&node->heartbeat, connection, frame);
+    clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
+}
+
+static void on_pong(struct node *node, struct connection *connection, const struct frame *frame)
+{
+    bool is_first = node->links.peers[connection->member].acked_ns == 0;
+
+    on_status(node, connection->member, frame->flags);
+    heartbeat_on_pong(&node->heartbeat, connection, frame);
+    if (node->env.state == NODE_STOPPING) {
+        link_tick_soon(&node->links); /* The shutdown may have waited only for this answer. */
+    }
+    if (is_first && node->actor.is_reused) {
+        bootstrap_step(&node->bootstrap); /* The member has accepted this node's HELLO. */
     }
 }
 
-/* A clock that is far ahead is ignored here, so that PING and PONG can still tell the time. */
-static void hear_clock(struct node *node, const struct frame *frame)
+/* Return false if the frame is malformed. */
+static bool on_control_frame(struct node *node, struct connection *connection,
+                             const struct frame *frame)
 {
-    if (frame->hlc <= timestamp_limit(node->now.wall_ms)) {
-        quorum_hear_hlc(node->quorum, frame->hlc);
+    uint16_t member = connection->member;
+
+    switch (frame->type) {
+    case WIRE_PING:
+        on_ping(node, connection, frame);
+        return true;
+    case WIRE_PONG:
+        on_pong(node, connection, frame);
+        return true;
+    case WIRE_FORM:
+        bootstrap_on_form(&node->bootstrap, connection, frame->body);
+        return true;
+    case WIRE_FORGOT:
+        peer_record_on_rollback(&node->records, member, frame->body);
+        return true;
+    case WIRE_TWIN:
+        duplicate_on_notice(&node->duplicates, member, frame);
+        return true;
+    case WIRE_CONFIGURATION:
+        if (frame->body.size > 0) {
+            return topology_learn(&node->topology, frame->body);
+        }
+        topology_send(&node->topology, connection);
+        return true;
+    case WIRE_VOTE:
+        return paxos_on_frame(&node->paxos, member, frame->body);
+    case WIRE_RUMORS:
+        return liveness_on_state(&node->liveness, connection, frame);
+    case WIRE_PUBLISH:
+        return pubsub_bus_on_message(&node->bus, connection, frame);
+    case WIRE_PUBLISH_PIECE:
+        return pubsub_bus_on_chunk(&node->bus, connection, frame);
+    case WIRE_PUBLISHED:
+        pubsub_bus_on_ack(&node->bus, member, frame->request);
+        return true;
+    case WIRE_LISTENERS:
+        return subscriber_count_on_frame(&node->subscribers, connection, frame);
+    case WIRE_UNSUPPORTED:
+        if (!subscriber_count_on_unsupported(&node->subscribers, connection, frame->request)) {
+            quorum_on_unsupported(node->env.quorum, member);
+        }
+        return true;
+    default: /* A frame of a newer version. */
+        link_send_request(&node->links, connection, WIRE_UNSUPPORTED, frame->request,
+                          (struct bytes){NULL, 0});
+        return true;
     }
 }
 
-/* A frame of an established member. Return false when the connection is gone. */
+/* Handle a frame on an established connection. Return false if no more frames may be read. */
 static bool on_member_frame(struct node *node, struct connection *connection,
                             const struct frame *frame)
 {
     bool is_message = frame->type >= MESSAGE_READ && frame->type < MESSAGE_END;
-    bool fits = true;
 
+    ASSERT(connection->state == CONNECTION_ESTABLISHED);
     if (is_message && inbox_add(node, connection->member, frame)) {
         return true;
     }
-    inbox_empty(node, connection->member);
-    hear_clock(node, frame);
-    switch (frame->type) {
-    case WIRE_PING:
-        on_phase(node, connection, frame->flags);
-        recall_on_ping(node, connection, frame);
-        return true;
-    case WIRE_PONG:
-        on_phase(node, connection, frame->flags);
-        recall_on_pong(node, connection, frame);
-        return true;
-    case WIRE_FORM:
-        form_on_form(node, connection, frame);
-        return true;
-    case WIRE_FORGOT:
-        return recall_on_forgot(node, connection, frame);
-    case WIRE_TWIN:
-        twin_on_told(node, connection, frame);
-        return true;
-    case WIRE_GONE:
-        gone_on_told(node, frame->body);
+    inbox_flush(node, connection->member);
+    /* A timestamp far in the future is ignored here, so that PING and PONG still report clocks. */
+    if (frame->hlc <= timestamp_limit(node->env.now.wall_ms)) {
+        quorum_hear_hlc(node->env.quorum, frame->hlc);
+    }
+    if (frame->type == WIRE_GONE) {
+        removed_on_notice(&node->removed, frame->body);
         return false;
-    case WIRE_PUBLISHED:
-        publish_on_taken(node, connection, frame);
-        return true;
-    case WIRE_UNSUPPORTED:
-        on_unsupported(node, connection, frame->request);
-        return true;
-    case WIRE_CONFIGURATION:
-        if (frame->body.size == 0) {
-            topology_tell(node, connection); /* It was asked for. */
-        } else {
-            fits = topology_learn(node, frame->body);
-        }
-        break;
-    case WIRE_VOTE:
-        fits = vote_on_frame(node, connection, frame->body);
-        break;
-    case WIRE_RUMORS:
-        fits = detect_on_rumors(node, connection, frame);
-        break;
-    case WIRE_PUBLISH:
-        fits = publish_on_frame(node, connection, frame);
-        break;
-    case WIRE_LISTENERS:
-        fits = listeners_on_frame(node, connection, frame);
-        break;
-    case WIRE_PUBLISH_PIECE:
-        fits = publish_on_piece(node, connection, frame);
-        break;
-    default:
-        fits = !is_message;
-        if (fits) { /* Of a newer version. */
-            peers_send_request(node, connection, WIRE_UNSUPPORTED, frame->request,
-                               (struct bytes){NULL, 0});
-        }
     }
-    if (!fits) {
-        node_log(node, LOG_WARNING, "a malformed message (type %u) from %s: closed", frame->type,
-                 node->members[connection->member].ring.name);
-        peers_close(node, connection, true);
+    if (is_message || !on_control_frame(node, connection, frame)) {
+        node_env_log(&node->env, LOG_WARNING,
+                     "closed the connection to %s: it sent a malformed message (type %u)",
+                     member_table_name(&node->members, connection->member), frame->type);
+        link_close(&node->links, connection);
+        return false;
     }
-    return fits;
+    return true;
 }
 
+/* Return false if no more frames may be read; the connection may then have been freed. */
 static bool on_frame(struct node *node, struct connection *connection, const struct frame *frame)
 {
     uint64_t id = connection->id;
 
     if (frame->type == WIRE_REFUSED) {
-        if (connection->established) {
-            inbox_empty(node, connection->member); /* What it said before still counts. */
+        if (connection->state == CONNECTION_ESTABLISHED) {
+            inbox_flush(node, connection->member);
         }
-        hello_on_refused(node, connection, frame);
+        handshake_on_refused(&node->handshake, connection, frame);
         return false;
     }
-    if (connection->held) {
-        twin_on_frame(node, connection, frame);
-        return peers_find(node, id) != NULL;
+    if (connection->state == CONNECTION_HELD) {
+        duplicate_on_held_frame(&node->duplicates, connection, frame);
+    } else if (connection->state != CONNECTION_ESTABLISHED) {
+        handshake_on_frame(&node->handshake, connection, frame);
+    } else if (!on_member_frame(node, connection, frame)) {
+        return false;
     }
-    if (connection->established) {
-        return on_member_frame(node, connection, frame) && peers_find(node, id) != NULL;
-    }
-    if (frame->type == WIRE_HELLO) {
-        hello_on_hello(node, connection, frame);
-    } else if (frame->type == WIRE_PROOF) {
-        hello_on_proof(node, connection, frame->body);
-    } else {
-        node->strangers++;
-        peers_close(node, connection, true);
-    }
-    return peers_find(node, id) != NULL;
+    return link_find(&node->links, id) != NULL;
 }
 
-/* Handle every whole frame. Return how many bytes were used, or SIZE_MAX when the connection is
- * gone. */
+/* -- Framing. */
+
+/* Handle every complete frame in `in`. Return the number of bytes used, or SIZE_MAX if the
+ * connection must not be used any more. */
 static size_t consume_frames(struct node *node, struct connection *connection, struct bytes in)
 {
     size_t used = 0;
 
-    ASSERT(node->inbox_count == 0); /* Another member would be taken for their sender. */
+    ASSERT(node->frames.inbox_count == 0); /* The messages would be attributed to this member. */
     for (;;) {
-        struct frame frame;
-        size_t consumed = 0;
         struct bytes rest = {in.data + used, in.size - used};
-        size_t limit =
-            connection->established ? peers_frame_size_max(node) : (size_t)PEER_BEFORE_HELLO_MAX;
-        enum err err = wire_next(rest, limit, &frame, &consumed);
-        if (err != OK && connection->established) {
-            inbox_empty(node, connection->member);
+        bool is_authenticated = connection->state >= CONNECTION_ESTABLISHED;
+        struct frame frame;
+        size_t size = 0;
+        enum err err = wire_next(rest, connection->in.size_max, &frame, &size);
+        if (err != OK && is_authenticated) {
+            inbox_flush(node, connection->member);
         }
         if (err == ERR_INCOMPLETE) {
             return used;
         }
         if (err != OK) {
-            /* Framing is lost; nothing after this byte can be trusted. */
-            node->strangers += !connection->established;
-            node_log(node, connection->established ? LOG_WARNING : LOG_DEBUG, "closed %s: %s",
-                     connection->address, err_text(err));
-            peers_close(node, connection, true);
+            /* Framing is lost, so nothing after this byte can be trusted. */
+            node_env_log(&node->env, is_authenticated ? LOG_WARNING : LOG_DEBUG, "closed %s: %s",
+                         connection->address, err_text(err));
+            link_close(&node->links, connection);
             return SIZE_MAX;
         }
-        used += consumed;
+        used += size;
         if (!on_frame(node, connection, &frame)) {
             return SIZE_MAX;
         }
     }
 }
 
-void peers_on_bytes(struct node *node, const struct connection_bytes *event)
+void frames_on_bytes(struct node *node, uint64_t id, struct bytes bytes)
 {
-    struct connection *connection = peers_find(node, event->id);
-    struct bytes in = event->bytes;
+    struct connection *connection = link_find(&node->links, id);
 
     if (connection == NULL) {
         return;
     }
-    node->bytes_received += in.size;
-    connection->heard_ns = node->now.ns;
-    if (connection->established) {
-        peers_set_live(node, connection->member);
-    }
-    while (connection->in.size > 0 && in.size > 0) {
-        /* Complete the frame that has begun, a piece at a time: what is kept never passes a frame.
-         */
-        size_t piece = MIN(in.size, connection->in.size_max - connection->in.size);
-        if (piece == 0) {
-            peers_close(node, connection, true); /* A frame that long cannot be. */
+    struct buf *partial = &connection->in;
+    link_on_received(&node->links, connection, bytes.size);
+    /* Complete a buffered frame first. The buffer never grows beyond the maximum frame size. */
+    while (partial->size > 0 && bytes.size > 0) {
+        size_t size = MIN(bytes.size, partial->size_max - partial->size);
+        if (size == 0) {
+            link_close(&node->links, connection);
             return;
         }
-        buf_put(&connection->in, in.data, piece);
-        in = (struct bytes){in.data + piece, in.size - piece};
-        size_t used = consume_frames(node, connection, buf_bytes(&connection->in));
+        buf_put(partial, bytes.data, size);
+        bytes = (struct bytes){bytes.data + size, bytes.size - size};
+        size_t used = consume_frames(node, connection, buf_bytes(partial));
         if (used == SIZE_MAX) {
             return;
         }
-        buf_consume(&connection->in, used);
+        buf_consume(partial, used);
     }
-    if (in.size == 0) {
-        if (connection->in.size == 0) {
-            buf_clear_shrink(&connection->in, 256 * 1024);
+    if (bytes.size == 0) {
+        if (partial->size == 0) {
+            buf_clear_shrink(partial, 256 * 1024);
         }
         return;
     }
-    size_t used = consume_frames(node, connection, in);
-    if (used != SIZE_MAX && used < in.size &&
-        buf_append(&connection->in, in.data + used, in.size - used) != OK) {
-        peers_close(node, connection, true);
+    size_t used = consume_frames(node, connection, bytes);
+    if (used != SIZE_MAX && used < bytes.size &&
+        buf_append(partial, bytes.data + used, bytes.size - used) != OK) {
+        link_close(&node->links, connection);
     }
 }

@@ -1,126 +1,13 @@
-/* node/node.c - one step of a node: an event goes to the part that it concerns. */
-#include "node/cluster/handshake.h"
-#include "node/env/state.h"
-#include "node/peer/subscriber_count.h"
+#include "node/node.h"
 
 #include "base/mutant.h"
-
-#include <string.h>
-
-enum {
-    SLEPT_MS = 500, /* A loop that is late by more has stood still. */
-};
-
-/* -- Life. */
-
-static int member_compare(const struct options_member *a, const struct options_member *b)
-{
-    return strcmp(a->name, b->name);
-}
-
-/* Members sorted by name, so that an index means the same everywhere. */
-static void node_init_members(struct node *node)
-{
-    const struct options *options = &node->options;
-    struct options_member alone = {.weight = options->weight};
-    struct options_member *sorted =
-        mem_alloc_zero(MAX(options->members_count, 1U), sizeof(*sorted));
-
-    if (options->members_count == 0) {
-        memcpy(alone.name, options->node_name, sizeof(alone.name));
-        memcpy(alone.rack, options->rack, sizeof(alone.rack));
-        memcpy(alone.address, hello_address(node), sizeof(alone.address));
-        sorted[0] = alone;
-    }
-    node->members_count = (uint16_t)MAX(options->members_count, 1U);
-    for (unsigned i = 0; i < options->members_count; i++) {
-        unsigned at = i;
-        for (; at > 0 && member_compare(&options->members[i], &sorted[at - 1]) < 0; at--) {
-            sorted[at] = sorted[at - 1];
-        }
-        sorted[at] = options->members[i];
-    }
-    node->members = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(node->members[0]));
-    for (unsigned i = 0; i < node->members_count; i++) {
-        struct node_member *member = &node->members[i];
-        memcpy(member->ring.name, sorted[i].name, sizeof(member->ring.name));
-        memcpy(member->ring.rack, sorted[i].rack, sizeof(member->ring.rack));
-        member->ring.weight = MAX(sorted[i].weight, 1U);
-        memcpy(member->address, sorted[i].address, sizeof(member->address));
-        member->backoff_ms = PEER_BACKOFF_MIN_MS;
-        if (strcmp(sorted[i].name, options->node_name) == 0) {
-            node->self = (uint16_t)i;
-        }
-    }
-    mem_free(sorted);
-}
-
-static void node_init_place(struct node *node)
-{
-    struct ring_member *ring = mem_alloc_zero(node->members_count, sizeof(*ring));
-
-    for (unsigned i = 0; i < node->members_count; i++) {
-        ring[i] = node->members[i].ring;
-    }
-    place_init(&node->place, ring, node->members_count, node->options.partitions, node->options.n,
-               NULL);
-    mem_free(ring);
-}
-
-void node_init_quorum(struct node *node)
-{
-    const struct options *options = &node->options;
-    struct quorum_options quorum = {
-        .self = node->self,
-        .members_count = node->members_count,
-        .n = (uint8_t)options->n,
-        .r = (uint8_t)options->r,
-        .w = (uint8_t)options->w,
-        .partitions_count = options->partitions,
-        .hash_seed = node->hash_seed,
-        .cache_bytes = options->cache_bytes / 2, /* The other half is RocksDB's block cache. */
-        .log_partition_max_bytes = options->log_partition_max_bytes,
-        .transfer_chunk_keys = options->transfer_chunk_keys,
-        .transfer_bytes_per_second = options->transfer_bytes_per_second,
-        .scrub_bytes_per_second = options->scrub_bytes_per_second,
-        .scrub_period_s = options->scrub_period_s,
-        .value_max_bytes = options->max_value_bytes,
-        .blob_bytes_per_second = options->large_bytes_per_second,
-        .hint_bytes_max = options->hint_bytes_max,
-        .hint_bytes_per_second = options->hint_bytes_per_second,
-        .max_clock_drift_ms = options->max_clock_drift_ms,
-        .hedge_ms = options->hedge_ms,
-        .requests_max = options->requests_max,
-        .siblings_max = options->siblings_max,
-        .clock_exchange_ms = options->anti_entropy_interval_ms,
-        .place = &node->place,
-        .io = io_of_quorum(node),
-    };
-
-    if (node->quorum != NULL) {
-        quorum_free(node->quorum); /* It knew too little, and has done nothing. */
-    }
-    node->quorum = quorum_new(&quorum);
-}
+#include "node/wiring.h"
 
 struct node *node_new(const struct options *options)
 {
     struct node *node = mem_alloc_zero(1, sizeof(*node));
 
-    node->options = *options;
-    node->value_max = options->max_value_bytes;
-    arena_init(&node->step, 256 * 1024);
-    buf_init(&node->large.head, SIZE_MAX);
-    list_init(&node->shares);
-    list_init(&node->askings);
-    node->port =
-        options->peer_listen[0] != '\0' && (options->members_count > 0 || options->join[0] != '\0')
-            ? PORT_OPEN
-            : PORT_CLOSED;
-    node_init_members(node);
-    node_init_place(node);
-    topology_from_options(node);
-    node->view_members = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(node->view_members[0]));
+    wiring_init(node, options);
     return node;
 }
 
@@ -132,183 +19,259 @@ void node_set_clock(struct node *node, uint64_t (*clock_ns)(void))
 
 void node_free(struct node *node)
 {
-    if (node->clients != NULL) {
-        clients_free(node->clients);
-    }
-    if (node->quorum != NULL) {
-        quorum_free(node->quorum);
-    }
-    peers_release(node);
-    topology_release(node);
-    detect_release(node);
-    place_release(&node->place);
-    mem_free(node->members);
-    mem_free(node->view_members);
-    mem_free(node->view_map);
-    mem_free(node->effects);
-    publish_release(node);
-    listeners_release(node);
-    node_drop_shares(node);
-    arena_release(&node->step);
+    wiring_release(node);
     mem_free(node);
 }
 
-static void node_start(struct node *node, const struct event_start *event)
+const struct options *node_options(const struct node *node)
 {
-    const struct clients_io io = io_of_clients(node);
-    uint64_t seed;
-
-    ASSERT(node->state == NODE_STOPPED);
-    ASSERT(event->seed != NULL);
-    memcpy(node->seed, event->seed, sizeof(node->seed));
-    memcpy(&seed, node->seed, sizeof(seed));
-    prng_init(&node->prng, seed);
-    for (unsigned i = 0; i < node->members_count; i++) {
-        node->members[i].changed_ns = node->now.ns;
-    }
-    node->hash_seed = prng_next(&node->prng);
-    node_init_quorum(node);
-    node->clients = clients_new(&node->options, &io, node->now, prng_next(&node->prng));
-    node->state = NODE_LOADING_META;
-    start_on_start(node, event);
-    if (node->state != NODE_STOPPED) {
-        load_begin(node);
-    }
+    return &node->env.options;
 }
 
-/* -- The step. */
-
-static void on_scan(struct node *node, const struct event_disk_scan *event)
+const struct quorum *node_quorum(const struct node *node)
 {
-    if (load_on_scan(node, event)) {
+    return node->env.quorum;
+}
+
+/* -- Timers. */
+
+/* Advance membership changes and actor GC. */
+static void tick_configuration(struct node *node)
+{
+    progress_on_tick(&node->progress);
+    heartbeat_announce_changes(&node->heartbeat);
+    if (removed_should_stop(&node->removed)) {
+        shutdown_begin(node);
         return;
     }
-    struct quorum_scanned *entries =
-        ARENA_ARRAY(&node->step, struct quorum_scanned, event->entries_count);
-    for (size_t i = 0; i < event->entries_count; i++) {
-        entries[i] = (struct quorum_scanned){event->entries[i].key, event->entries[i].value};
+    actor_gc_on_tick(&node->actor_gc);
+    proposer_on_tick(&node->proposer);
+}
+
+/* The periodic work of the cluster side. A single node without a peer port has no tick. */
+static void tick(struct node *node)
+{
+    uint64_t late_ns = link_tick(&node->links);
+
+    pubsub_bus_on_tick(&node->bus, late_ns);
+    subscriber_count_on_tick(&node->subscribers);
+    link_dial(&node->links, node->rejoin.wait_until_ns);
+    liveness_on_tick(&node->liveness);
+    peer_record_on_tick(&node->records);
+    durability_on_tick(&node->durability);
+    clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
+    if (node->env.state == NODE_BOOTSTRAPPING || node->env.state == NODE_SERVING) {
+        tick_configuration(node);
     }
-    quorum_on_scan(node->quorum, node->now, event->id, event->err, entries, event->entries_count,
-                   event->more);
+    if (node->env.state == NODE_BOOTSTRAPPING) {
+        bootstrap_step(&node->bootstrap);
+    }
 }
 
 static void on_timer(struct node *node)
 {
-    if (node->peers_at_ns <= node->now.ns) {
-        peers_on_timer(node);
+    struct node_env *env = &node->env;
+
+    if (node->links.tick_at_ns <= env->now.ns) {
+        tick(node);
     }
-    if (clients_deadline_ns(node->clients) <= node->now.ns) {
-        clients_on_timer(node->clients, node->now);
+    if (clients_deadline_ns(node->clients) <= env->now.ns) {
+        clients_on_timer(node->clients, env->now);
     }
-    if (quorum_deadline_ns(node->quorum) <= node->now.ns) {
-        quorum_on_timer(node->quorum, node->now);
+    if (quorum_deadline_ns(env->quorum) <= env->now.ns) {
+        quorum_on_timer(env->quorum, env->now);
     }
-    detect_on_timer(node);
-    stop_step(node);
+    liveness_on_timer(&node->liveness);
+    shutdown_step(node);
 }
 
-static bool turn_writes(const struct node *node)
+static uint64_t next_deadline_ns(const struct node *node)
 {
-    return node->quorum != NULL && node->state != NODE_STOPPED &&
-           (quorum_batch_is_open(node->quorum) || start_hlc_is_due(node));
+    if (node->env.state == NODE_STOPPED || (shutdown_is_final(node) && !MUTANT(stop_spins))) {
+        return UINT64_MAX; /* The shell bounds the duration of a shutdown. */
+    }
+    uint64_t deadline_ns = MIN(node->links.tick_at_ns, liveness_deadline_ns(&node->liveness));
+    deadline_ns = MIN(deadline_ns, clients_deadline_ns(node->clients));
+    return MIN(deadline_ns, quorum_deadline_ns(node->env.quorum));
 }
 
-static void on_turn(struct node *node)
+/* -- The disk. */
+
+static bool batch_is_pending(const struct node *node)
 {
-    start_keep_hlc(node);
-    uint64_t sequence = quorum_turn(node->quorum, node->now);
+    return node->env.state != NODE_STOPPED &&
+           (quorum_batch_is_open(node->env.quorum) || actor_hlc_is_due(&node->actor));
+}
+
+static void on_batch_end(struct node *node)
+{
+    actor_extend_hlc(&node->actor);
+    uint64_t sequence = quorum_turn(node->env.quorum, node->env.now);
     if (sequence != 0) {
-        memory_on_turn(node, sequence);
+        durability_commit(&node->durability, sequence);
     }
 }
 
 static void on_durable(struct node *node, uint64_t sequence)
 {
-    memory_on_durable(node, sequence);
-    quorum_on_durable(node->quorum, node->now, sequence);
-    topology_on_durable(node, sequence);
-    start_on_durable(node, sequence);
-    form_on_durable(node, sequence);
-    stop_on_durable(node, sequence);
-    stop_step(node);
+    durability_on_durable(&node->durability, sequence);
+    quorum_on_durable(node->env.quorum, node->env.now, sequence);
+    topology_on_durable(&node->topology, sequence);
+    actor_gc_on_durable(&node->actor_gc, sequence);
+    paxos_on_durable(&node->paxos, sequence);
+    startup_on_durable(node, sequence);
+    bootstrap_on_durable(&node->bootstrap, sequence);
+    shutdown_on_durable(node, sequence);
+    shutdown_step(node);
 }
 
-static void on_page(struct node *node, struct bytes path)
+static void on_scan(struct node *node, const struct event_disk_scan *scan)
+{
+    struct node_env *env = &node->env;
+
+    if (startup_is_loading(node)) {
+        startup_on_scan(node, scan);
+        return;
+    }
+    struct quorum_scanned *entries =
+        ARENA_ARRAY(&env->step, struct quorum_scanned, scan->entries_count);
+    for (size_t i = 0; i < scan->entries_count; i++) {
+        entries[i] = (struct quorum_scanned){scan->entries[i].key, scan->entries[i].value};
+    }
+    quorum_on_scan(env->quorum, env->now, scan->id, scan->err, entries, scan->entries_count,
+                   scan->more);
+}
+
+static void on_stats(struct node *node, const struct shell_stats *stats)
+{
+    node->env.shell = *stats;
+    capacity_on_stats(&node->capacity);
+    disk_space_on_stats(&node->disk_space);
+}
+
+/* -- The network. */
+
+static void on_client_closed(struct node *node, uint64_t id)
+{
+    clients_on_closed(node->clients, node->env.now, id);
+    shutdown_step(node);
+}
+
+static void on_dial_failed(struct node *node, const struct event_peer_failed *event)
+{
+    link_on_dial_failed(&node->links, event);
+    bootstrap_step(&node->bootstrap); /* A starting node does not wait for an unreachable peer. */
+}
+
+static void on_peer_closed(struct node *node, uint64_t id)
+{
+    struct connection *connection = link_find(&node->links, id);
+
+    if (connection == NULL) {
+        return;
+    }
+    if (connection->state >= CONNECTION_ESTABLISHED) {
+        duplicate_on_closed(&node->duplicates, connection);
+    }
+    link_on_closed(&node->links, connection);
+}
+
+static void on_peer_blocked(struct node *node, const struct event_peer_blocked *event)
+{
+    struct connection *connection = link_find(&node->links, event->id);
+
+    if (connection == NULL) {
+        return;
+    }
+    connection_set_blocked(connection, event->blocked);
+    if (!event->blocked) {
+        pubsub_bus_on_unblocked(&node->bus, connection);
+    }
+    if (connection->state >= CONNECTION_ESTABLISHED) {
+        link_update(&node->links, connection->member);
+    }
+}
+
+static void on_datagram(struct node *node, const struct event_peer_udp *event)
+{
+    if (!liveness_on_datagram(&node->liveness, event->address, event->bytes)) {
+        rejoin_on_datagram(&node->rejoin, event->bytes);
+    }
+}
+
+static void on_http_request(struct node *node, struct bytes path)
 {
     struct buf page;
 
     buf_init(&page, SIZE_MAX);
-    unsigned status = clients_page(node->clients, node->now, path, &page);
-    struct effect *effect = effect_add(node, EFFECT_HTTP_RESPONSE);
-    effect->http_response.status = status;
-    effect->http_response.body = arena_copy_bytes(&node->step, buf_bytes(&page));
+    unsigned status = clients_page(node->clients, node->env.now, path, &page);
+    node_env_effect(&node->env, EFFECT_HTTP_RESPONSE)->http_response =
+        (struct effect_http_response){status, arena_copy_bytes(&node->env.step, buf_bytes(&page))};
     buf_release(&page);
 }
 
+/* -- The step. */
+
 static void dispatch(struct node *node, const struct event *event)
 {
-    if (node->stop_sequence != 0 && event->type != EVENT_BATCH_END &&
-        event->type != EVENT_DURABLE) {
-        return; /* The clean-stop mark is written: nothing may follow it. */
-    }
+    struct now now = node->env.now;
+
     switch (event->type) {
     case EVENT_START:
-        node_start(node, &event->start);
+        startup_begin(node, &event->start);
         return;
     case EVENT_STOP:
-        stop_begin(node);
+        shutdown_begin(node);
         return;
     case EVENT_BATCH_END:
-        on_turn(node);
+        on_batch_end(node);
         return;
     case EVENT_TIMER:
         on_timer(node);
         return;
     case EVENT_CLIENT_OPEN:
-        clients_on_open(node->clients, node->now, event->client_open.id,
-                        event->client_open.listener_mode, event->client_open.address);
+        clients_on_open(node->clients, now, event->client_open.id, event->client_open.listener_mode,
+                        event->client_open.address);
         return;
     case EVENT_CLIENT_BYTES:
-        clients_on_bytes(node->clients, node->now, event->client_bytes.id,
-                         event->client_bytes.bytes);
+        clients_on_bytes(node->clients, now, event->client_bytes.id, event->client_bytes.bytes);
         return;
     case EVENT_CLIENT_BLOCKED:
-        clients_on_blocked(node->clients, node->now, event->client_blocked.id,
+        clients_on_blocked(node->clients, now, event->client_blocked.id,
                            event->client_blocked.unsent_bytes);
         return;
     case EVENT_CLIENT_EOF:
-        clients_on_ended(node->clients, node->now, event->client_eof.id);
+        clients_on_ended(node->clients, now, event->client_eof.id);
         return;
     case EVENT_CLIENT_CLOSED:
-        clients_on_closed(node->clients, node->now, event->client_closed.id);
-        stop_step(node);
+        on_client_closed(node, event->client_closed.id);
         return;
     case EVENT_PEER_OPEN:
-        peers_on_open(node, &event->peer_open);
+        link_on_open(&node->links, &event->peer_open);
         return;
     case EVENT_PEER_FAILED:
-        peers_on_failed(node, &event->peer_failed);
+        on_dial_failed(node, &event->peer_failed);
         return;
     case EVENT_PEER_BYTES:
-        peers_on_bytes(node, &event->peer_bytes);
+        frames_on_bytes(node, event->peer_bytes.id, event->peer_bytes.bytes);
         return;
     case EVENT_PEER_CLOSED:
-        peers_on_closed(node, event->peer_closed.id);
+        on_peer_closed(node, event->peer_closed.id);
         return;
     case EVENT_PEER_BLOCKED:
-        peers_on_blocked(node, event->peer_blocked.id, event->peer_blocked.blocked);
+        on_peer_blocked(node, &event->peer_blocked);
         return;
     case EVENT_PEER_UDP:
-        detect_on_datagram(node, &event->peer_udp);
+        on_datagram(node, &event->peer_udp);
         return;
     case EVENT_PEER_LISTEN:
-        operator_on_port(node, event->peer_listen.err);
+        link_on_listening(&node->links, event->peer_listen.err);
         return;
     case EVENT_HTTP_REQUEST:
-        on_page(node, event->http_request.path);
+        on_http_request(node, event->http_request.path);
         return;
     case EVENT_DISK_READ:
-        quorum_on_read(node->quorum, node->now, event->disk_read.id, event->disk_read.err,
+        quorum_on_read(node->env.quorum, now, event->disk_read.id, event->disk_read.err,
                        event->disk_read.value);
         return;
     case EVENT_DISK_SCAN:
@@ -318,68 +281,42 @@ static void dispatch(struct node *node, const struct event *event)
         on_durable(node, event->durable.sequence);
         return;
     case EVENT_STATS:
-        node->shell = *event->stats;
-        room_on_stats(node);
+        on_stats(node, event->stats);
         return;
     }
 }
 
-static uint64_t node_deadline_ns(const struct node *node)
+static void handle(struct node *node, const struct event *event)
 {
-    bool waits_for_mark = node->stop_sequence != 0 && !MUTANT(stop_spins);
+    struct node_env *env = &node->env;
+    uint64_t paused_ns = link_detect_pause(&node->links);
 
-    if (node->state == NODE_STOPPED || waits_for_mark) {
-        return UINT64_MAX; /* Time changes nothing any more; the shell bounds the stop. */
+    if (paused_ns > 0) {
+        /* The peers' responses may be waiting in the sockets, so requests get the time back. */
+        quorum_on_sleep(env->quorum, env->now, paused_ns);
     }
-    uint64_t deadline = MIN(node->peers_at_ns, detect_deadline_ns(node));
-    deadline = MIN(deadline, clients_deadline_ns(node->clients));
-    return MIN(deadline, quorum_deadline_ns(node->quorum));
-}
-
-/* Who was stopped, or got no time, finds that everybody's time is over, and the answers of the
- * others still in its sockets. Whoever waits for them gets that time back. */
-static void give_time_back(struct node *node)
-{
-    uint64_t due_ns = MAX(node->peers_at_ns, node->woke_ns);
-    uint64_t late_ns = node->now.ns - MIN(node->now.ns, due_ns);
-
-    if (late_ns >= SLEPT_MS * 1000000ULL) {
-        node->woke_ns = node->now.ns;
-        quorum_on_sleep(node->quorum, node->now, late_ns);
+    /* Nothing may be written after the mark of a graceful shutdown. */
+    if (!shutdown_is_final(node) || event->type == EVENT_BATCH_END ||
+        event->type == EVENT_DURABLE) {
+        dispatch(node, event);
     }
+    topology_catch_up(&node->topology);
+    link_flush(&node->links);
 }
 
 void node_step(struct node *node, const struct event *event, struct effects *effects)
 {
-    ASSERT(event->now_ns >= node->now.ns);
-    node->now = (struct now){event->now_ns, wall_now_ms(node, event)};
-    node->wall_own_ms = event->wall_ms;
-    arena_reset(&node->step);
-    node_drop_shares(node);
-    node->effects_count = 0;
-    bool started = node->clients != NULL;
-    if ((started && node->state != NODE_STOPPED) || event->type == EVENT_START) {
-        if (started) {
-            give_time_back(node);
-        }
-        dispatch(node, event);
-        topology_catch_up(node);
-        peers_flush(node);
+    struct node_env *env = &node->env;
+
+    node_env_begin_step(env,
+                        (struct now){event->now_ns, clock_skew_now_ms(&node->clock_skew, event)});
+    if (env->state != NODE_STOPPED || event->type == EVENT_START) {
+        handle(node, event);
     }
     *effects = (struct effects){
-        .items = node->effects,
-        .count = node->effects_count,
-        .deadline_ns = node_deadline_ns(node),
-        .batch_pending = turn_writes(node),
+        .items = env->effects,
+        .count = env->effects_count,
+        .deadline_ns = next_deadline_ns(node),
+        .batch_pending = batch_is_pending(node),
     };
-}
-
-const struct options *node_options(const struct node *node)
-{
-    return &node->options;
-}
-
-const struct quorum *node_quorum(const struct node *node)
-{
-    return node->quorum;
 }

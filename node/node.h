@@ -2,37 +2,35 @@
  *
  *     void node_step(struct node *, const struct event *, struct effects *);
  *
- * 1. Ownership: the event is borrowed for the call; effects are lent until the next one. Nothing is
- *    ever transferred.
- * 2. Order: disk requests of one partition keep their order, all else may run in any. What must
- * wait for a write is emitted only by the step that receives its event. A write is visible to later
- *    reads of its partition once its commit has been carried out, and revealed to others only when
- *    EVENT_DURABLE has covered it.
- * 3. Failure: a step cannot fail. Bad input is counted and dropped or answered; overload is an
- *    answer (-BUSY); a broken invariant aborts.
+ * 1. Ownership: the event is borrowed for the call, and the effects are valid until the next call.
+ * 2. Order: the disk requests of one partition keep their order; all others may run in any order.
+ *    An effect that depends on a write is emitted only by the step that learns the write's result.
+ *    A write is visible to local reads once its commit has been executed, and is revealed to others
+ *    only after EVENT_DURABLE has covered it.
+ * 3. Failure: a step cannot fail. Bad input is dropped or answered with an error, overload is
+ *    answered with -BUSY, and a broken invariant aborts the process.
  *
- * Pure: no clock, socket, file, thread, global or random number. Time and the seed come with
- * events. The simulator drives this same function with encoded bytes. */
+ * The node uses no clock, socket, file, thread, global variable or source of randomness. Time and
+ * the random seed arrive in events, so the simulator can drive the same code as the server. */
 #pragma once
 
 #include "node/config/options.h"
 #include "node/env/event.h"
 
 struct node;
+struct quorum;
 
-/* Make a node that has not started. `options` is copied. Nothing happens before EVENT_START. */
+/* Create a node with a copy of `options`. The node ignores all events before EVENT_START. */
 struct node *node_new(const struct options *options);
-/* Give the node a monotonic clock in ns, before its first event. The clock times commands and makes
- * long pipelines yield; the protocol never reads it. Without one, the time of events is used. */
+/* Give the node a monotonic clock in nanoseconds, before its first event. The clock times commands
+ * and makes long pipelines yield; the protocol never reads it. The default is the events' time. */
 void node_set_clock(struct node *node, uint64_t (*clock_ns)(void));
+/* Free a node in any state. No effects are emitted. */
 void node_free(struct node *node);
+/* Handle one event. The event's time must not be earlier than that of the previous event. */
 void node_step(struct node *node, const struct event *event, struct effects *effects);
 
-/* As CONFIG SET has changed them; valid as long as the node. */
+/* Return the current options, including changes by CONFIG SET. The node owns them. */
 const struct options *node_options(const struct node *node);
-
-/* For the simulator's checkers and for tests only: the shard's replicas, read-only. */
-struct quorum;
+/* For tests: return the quorum layer, or NULL before EVENT_START. */
 const struct quorum *node_quorum(const struct node *node);
-/* Whether this node takes part in gossip, and holds every member to be alive. */
-bool node_hears_all(const struct node *node);

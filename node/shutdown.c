@@ -1,92 +1,98 @@
-/* node/shutdown.c - the orderly stop.
- *
- * The others are told first, and pass on nothing more. What they had passed on before they answer
- * has come by then, since a connection keeps the order, and is finished. The mark `clean` is the
- * last thing that is written. */
-#include "node/env/state.h"
+#include "node/shutdown.h"
+
+#include "node/wiring.h"
 
 enum {
-    STOP_TELL_MS = 500,   /* So long a stop waits for the others to know of it. */
-    STOP_DRAIN_MS = 5000, /* And for what is in flight. The shell ends it after SERVER_STOP_MS. */
-    STOP_SILENT_MS = 100, /* Cluster clients that were sent to another node say no more. */
-    STOP_SENDS_MS = 1000, /* So long they are waited for. */
+    ANNOUNCE_MS = 500,     /* The longest wait for the peers to acknowledge the shutdown. */
+    DRAIN_MS = 5000,       /* The longest wait for requests in flight. */
+    REDIRECT_MS = 1000,    /* The longest wait for cluster clients to move to other nodes. */
+    CLIENT_QUIET_MS = 100, /* A cluster client that is quiet for this long has moved. */
 };
 
-static bool all_know(const struct node *node)
+static uint64_t elapsed_ms(const struct node *node)
+{
+    ASSERT(node->env.state == NODE_STOPPING);
+    return node_env_since_ms(&node->env, node->shutdown.began_ns);
+}
+
+static bool peers_have_acknowledged(const struct node *node)
 {
     bool all = true;
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        const struct node_member *member = &node->members[i];
-        all = all && (!member->live || member->alive_ns >= node->stop_ns);
+    for (uint16_t i = 0; i < node->members.count; i++) {
+        const struct link_peer *peer = &node->links.peers[i];
+        all = all && (!peer->live || peer->acked_ns >= node->shutdown.began_ns);
     }
-    return all || node->now.ns >= node->stop_ns + (uint64_t)STOP_TELL_MS * 1000000;
+    return all || elapsed_ms(node) >= ANNOUNCE_MS;
 }
 
-/* A command that is on its way when its connection ends is lost, and its client does not know
- * whether it was done. A cluster client that reads MOVED instead goes on at the node that it names,
- * fetches the new map, and sends nothing more. */
-static bool all_have_gone_on(const struct node *node)
+/* A client cannot know the outcome of a command that is in flight when its connection closes. A
+ * cluster client that receives MOVED instead continues at another node and sends nothing more. */
+static bool clients_have_moved(const struct node *node)
 {
-    return clients_are_redirected(node->clients, node->now.ns - STOP_SILENT_MS * 1000000ULL) ||
-           node->now.ns - node->stop_ns >= STOP_SENDS_MS * 1000000ULL;
+    return clients_are_redirected(node->clients, node->env.now.ns - CLIENT_QUIET_MS * 1000000ULL) ||
+           elapsed_ms(node) >= REDIRECT_MS;
 }
 
-static bool is_publishing(const struct node *node)
+static bool is_drained(const struct node *node)
 {
-    return publish_is_busy(node) &&
-           node->now.ns < node->stop_ns + (uint64_t)STOP_DRAIN_MS * 1000000;
+    return clients_are_idle(node->clients) && quorum_idle(node->env.quorum) &&
+           peers_have_acknowledged(node) &&
+           (!pubsub_bus_is_busy(&node->bus) || elapsed_ms(node) >= DRAIN_MS);
 }
 
-void stop_begin(struct node *node)
+static void stop(struct node *node)
 {
-    if (node->state < NODE_FORMING) {
-        (void)effect_add(node, EFFECT_STOPPED); /* Nothing was promised yet. */
-        node->state = NODE_STOPPED;
+    (void)node_env_effect(&node->env, EFFECT_STOPPED);
+    node_env_move(&node->env, NODE_STOPPED);
+}
+
+void shutdown_begin(struct node *node)
+{
+    struct node_env *env = &node->env;
+
+    if (env->state < NODE_BOOTSTRAPPING) {
+        stop(node); /* This process has not acknowledged anything yet. */
         return;
     }
-    if (node->state != NODE_STOPPING) {
-        bool served = view_of(node)->serving;
-        node_log(node, LOG_INFO, "stopping: finishing what is in flight");
-        node->state = NODE_STOPPING;
-        node->stop_ns = node->now.ns;
-        node->view_dirty = true;
-        for (uint16_t i = 0; i < node->members_count; i++) {
-            if (node->members[i].connection != NULL) {
-                recall_ping(node, node->members[i].connection);
-            }
-        }
-        clients_drain(node->clients, node->now, served);
-        quorum_drain(node->quorum, node->now, node->now.ns + (uint64_t)STOP_DRAIN_MS * 1000000);
+    if (env->state != NODE_STOPPING) {
+        bool was_serving = view_cache_get(&node->view)->serving;
+        node_env_log(env, LOG_INFO, "stopping: finishing the requests in flight");
+        node_env_move(env, NODE_STOPPING);
+        node_env_mark(env, DIRTY_VIEW);
+        node->shutdown.began_ns = env->now.ns;
+        heartbeat_ping_all(&node->heartbeat);
+        clients_drain(node->clients, env->now, was_serving);
+        quorum_drain(env->quorum, env->now, node_env_after_ns(env, DRAIN_MS));
     }
-    stop_step(node);
+    shutdown_step(node);
 }
 
-void stop_step(struct node *node)
+void shutdown_step(struct node *node)
 {
-    if (node->state != NODE_STOPPING || node->stop_sequence != 0 ||
-        !clients_are_idle(node->clients) || !quorum_idle(node->quorum) || !all_know(node) ||
-        is_publishing(node)) {
+    if (node->env.state != NODE_STOPPING || shutdown_is_final(node) || !is_drained(node)) {
         return;
     }
-    if (!all_have_gone_on(node)) {
-        clients_close_standalone(node->clients, node->now);
+    if (!clients_have_moved(node)) {
+        clients_close_standalone(node->clients, node->env.now);
         return;
     }
-    /* From here on node.c lets nothing in that could write behind the mark. */
-    detect_leave(node);
-    peers_flush(node); /* The last results. */
-    peers_release(node);
-    recall_keep(node, true /* now */);
-    meta_put_u64(node, BYTES_LITERAL("hlc"), quorum_hlc(node->quorum) + 1);
-    meta_put(node, BYTES_LITERAL("clean"), "1", 1);
-    node->stop_sequence = quorum_sequence(node->quorum);
+    liveness_leave(&node->liveness);
+    link_shut_down(&node->links);
+    peer_record_flush(&node->records);
+    actor_mark_clean_stop(&node->actor);
+    node->shutdown.mark_sequence = quorum_sequence(node->env.quorum);
+    ASSERT(shutdown_is_final(node));
 }
 
-void stop_on_durable(struct node *node, uint64_t sequence)
+bool shutdown_is_final(const struct node *node)
 {
-    if (node->stop_sequence != 0 && sequence >= node->stop_sequence) {
-        (void)effect_add(node, EFFECT_STOPPED);
-        node->state = NODE_STOPPED;
+    return node->shutdown.mark_sequence != 0;
+}
+
+void shutdown_on_durable(struct node *node, uint64_t sequence)
+{
+    if (shutdown_is_final(node) && sequence >= node->shutdown.mark_sequence) {
+        stop(node);
     }
 }

@@ -1,235 +1,395 @@
-/* node/startup.c - at a start the store is read: what this node is, what it has, what it must
- * still do.
- *
- * Three families, one after the other and page by page: meta, log, hints. What does not fit the
- * options ends the node in words; what does not fit itself is damage, and the store is put aside.
- */
-#include "node/env/state.h"
+#include "node/startup.h"
+
+#include "node/wiring.h"
 #include "quorum/record/meta.h"
 #include "quorum/recovery.h"
 
 #include <string.h>
 
-void load_configuration(struct node *node, struct bytes configuration)
+/* -- The configuration. */
+
+/* Once the membership has changed, `initial-members` only supplies addresses. The option may then
+ * also name later members, so that one line serves all nodes when every address changes. */
+static bool initial_members_are_members(const struct options *options,
+                                        const struct configuration *configuration)
 {
-    if (!topology_load(node, configuration)) {
-        node_fatal(node, "the configuration in %s is damaged: give this node an empty data-dir",
-                   node->options.data_dir);
+    for (unsigned i = 0; i < options->members_count; i++) {
+        if (configuration_find(configuration, options->members[i].name) < 0) {
+            return false;
+        }
     }
-    if (node->state != NODE_STOPPED) {
-        node_init_quorum(node);
-        topology_begin(node);
+    return true;
+}
+
+/* Dial each member alternately at its address in `initial-members` and at its configured one. */
+static void use_initial_addresses(struct node *node)
+{
+    const struct options *options = &node->env.options;
+
+    for (unsigned i = 0; i < options->members_count; i++) {
+        const char *address = options->members[i].address;
+        int index = configuration_find(&node->topology.latest, options->members[i].name);
+        ASSERT(index >= 0);
+        if (index != node->members.self &&
+            strcmp(node->members.items[index].address, address) != 0 &&
+            strlen(address) < sizeof(node->links.peers[index].alternate)) {
+            link_set_alternate(&node->links, (uint16_t)index, address);
+        }
     }
 }
 
-static void load_cluster(struct node *node, struct bytes value)
+/* Return this node's index in `configuration`, or -1 after a fatal error. */
+static int check_configuration(struct node *node, const struct configuration *configuration)
 {
-    if (!form_load(node, value)) {
-        node_fatal(node,
-                   "the data directory %s belongs to a cluster that was formed with other members, "
-                   "racks, weights, partitions, n, r, w or cluster-name: start with what it was "
-                   "formed with, or give a new data-dir",
-                   node->options.data_dir);
+    struct node_env *env = &node->env;
+    int self = configuration_find(configuration, env->options.node_name);
+
+    if (self < 0 || configuration->members[self].status == MEMBER_GONE) {
+        removed_fail(&node->removed, (struct bytes){NULL, 0});
+        return -1;
     }
+    if (!initial_members_are_members(&env->options, configuration)) {
+        node_env_fatal(env,
+                       "initial-members names a node that is not in the cluster of the data "
+                       "directory %s: list the members that `ringfort status` shows, or use a new "
+                       "data-dir",
+                       env->options.data_dir);
+        return -1;
+    }
+    if (env->options.members_count > 0 &&
+        memcmp(configuration->genesis, node->identity.genesis, 16) != 0) {
+        node_env_log(env, LOG_INFO,
+                     "initial-members, n, r, w or partitions differ from the values that the "
+                     "cluster was created with: only the addresses are used, and the stored "
+                     "configuration overrides the rest");
+    }
+    return self;
 }
 
-static void load_hlc_bound(struct node *node, uint64_t bound)
+/* Replace the configuration from the options with an agreed one. */
+static void load_configuration(struct node *node, struct bytes encoded)
 {
-    const int64_t day_ms = 24 * 3600 * 1000; /* The bound runs ahead of the hybrid clock. */
+    struct configuration configuration;
 
-    if (bound > timestamp_limit(node->now.wall_ms + day_ms)) {
-        node_fatal(node,
-                   "the data directory %s holds timestamps more than %d years ahead of this "
-                   "machine's clock: correct the clock, or give this node an empty data-dir",
-                   node->options.data_dir, TIMESTAMP_AHEAD_YEARS);
+    if (configuration_decode(encoded, &configuration) != OK) {
+        node_env_fatal(&node->env,
+                       "the configuration in %s is damaged: give this node an empty data-dir",
+                       node->env.options.data_dir);
         return;
     }
-    node->hlc_bound = bound;
+    int self = check_configuration(node, &configuration);
+    if (self < 0) {
+        configuration_release(&configuration);
+        return;
+    }
+    topology_restore(&node->topology, &configuration, encoded, (uint16_t)self);
+    use_initial_addresses(node);
+    link_on_listening(&node->links, OK); /* The shell opens the port if there is a configuration. */
+    wiring_create_quorum(node, node->startup.hash_seed);
+    topology_seed_quorum(&node->topology);
 }
 
-/* The store is opened and yet not what was written: begin with an empty one. */
-static void damaged(struct node *node, const char *what)
+/* -- Meta records. */
+
+static void report_corruption(struct node *node, const char *what)
 {
-    effect_add(node, EFFECT_DISK_CORRUPT)->disk_corrupt.what = what;
-    node->state = NODE_STOPPED;
+    node_env_effect(&node->env, EFFECT_DISK_CORRUPT)->disk_corrupt.what = what;
+    node_env_move(&node->env, NODE_STOPPED);
 }
 
-/* What the quorum remembers of a member or a partition. */
-static void load_numbered(struct node *node, struct bytes name, struct bytes value)
+/* A record that cannot be decoded may only have been written with other options. The records that
+ * identify the store come later and decide that, so the report is deferred. */
+static void suspect_corruption(struct node *node, enum err err, const char *what)
 {
-    uint16_t number = be16_at(name.data + 1);
-    enum err err = name.data[0] == 'e'   ? quorum_recover_epoch(node->quorum, number, value)
-                   : name.data[0] == 's' ? quorum_recover_sync(node->quorum, number, value)
-                   : name.data[0] == 'l' ? quorum_recover_absence(node->quorum, number, value)
-                                         : quorum_recover_owners(node->quorum, number, value);
-    if (err != OK) {
-        node_fatal(node,
-                   "the record of %s %u in %s is damaged: restore this node from its peers "
-                   "with an empty data-dir of a new node",
-                   name.data[0] == 'e'   ? "the store epoch of member"
-                   : name.data[0] == 's' ? "the sync of partition"
-                                         : "the owners of partition",
-                   number, node->options.data_dir);
+    if (err != OK && node->startup.corrupt == NULL) {
+        node->startup.corrupt = what;
     }
 }
 
-/* What does not fit may only have been written with other options, and be quite whole: records that
- * are still to be read say so. */
-static void seems_damaged(struct node *node, const char *what)
+static void require_record(struct node *node, enum err err, const char *what, uint16_t number)
 {
-    node->damage = node->damage == NULL ? what : node->damage;
+    if (err != OK) {
+        node_env_fatal(&node->env,
+                       "the record of %s %u in %s is damaged: give this node an empty data-dir to "
+                       "rebuild it from its peers",
+                       what, number, node->env.options.data_dir);
+    }
 }
 
-static bool says_whose(struct bytes name)
+/* Load a record whose name is one letter and the number of a partition or a member. */
+static void load_numbered(struct node *node, uint8_t kind, uint16_t number, struct bytes value)
 {
-    return bytes_equal(name, BYTES_LITERAL("cluster")) || bytes_equal(name, BYTES_LITERAL("name"));
+    const struct options *options = &node->env.options;
+    struct quorum *quorum = node->env.quorum;
+
+    if (kind == 'c' && number >= options->partitions) {
+        node_env_fatal(&node->env,
+                       "the data directory %s was created with more than %u partitions: use the "
+                       "original value, or a new data-dir",
+                       options->data_dir, options->partitions);
+    } else if (kind == 'c') {
+        suspect_corruption(node, quorum_recover_clock(quorum, number, value),
+                           "the version vector of a partition");
+    } else if (kind == 'm') {
+        suspect_corruption(node, peer_record_load(&node->records, number, value),
+                           "a record of the last commit");
+    } else if (kind == 'e') {
+        require_record(node, quorum_recover_epoch(quorum, number, value),
+                       "the store epoch of member", number);
+    } else if (kind == 's') {
+        require_record(node, quorum_recover_sync(quorum, number, value),
+                       "the transfer of partition", number);
+    } else if (kind == 'l') {
+        require_record(node, quorum_recover_absence(quorum, number, value),
+                       "the integrity check of partition", number);
+    } else if (kind == 'o') {
+        require_record(node, quorum_recover_owners(quorum, number, value),
+                       "the replicas of partition", number);
+    }
+}
+
+static void check_name(struct node_env *env, struct bytes name)
+{
+    if (!bytes_equal(name, bytes_of(env->options.node_name))) {
+        node_env_fatal(env,
+                       "the data directory %s belongs to node '%.*s', but this node is '%s': give "
+                       "each node its own data-dir, or use the original node-name",
+                       env->options.data_dir, (int)MIN(name.size, (size_t)63), name.data,
+                       env->options.node_name);
+    }
+}
+
+static void load_cluster(struct node *node, struct bytes record)
+{
+    if (!identity_load_cluster(&node->identity, record, node->topology.latest.number > 1)) {
+        node_env_fatal(&node->env,
+                       "the data directory %s belongs to a cluster that was created with other "
+                       "members, racks, weights, partitions, n, r, w or cluster-name: use the "
+                       "original options, or a new data-dir",
+                       node->env.options.data_dir);
+    }
+}
+
+static bool is_named(struct bytes name, const char *text)
+{
+    return bytes_equal(name, bytes_of(text));
 }
 
 static void load_meta(struct node *node, struct bytes name, struct bytes value)
 {
+    struct quorum *quorum = node->env.quorum;
     struct reader in = reader_of(value);
 
-    if (node->damage != NULL && !says_whose(name)) {
-        return;
-    }
-    if (bytes_equal(name, BYTES_LITERAL(NODE_CONFIGURATION_RECORD))) {
-        load_configuration(node, value);
-    } else if (bytes_equal(name, BYTES_LITERAL("ballot"))) {
-        vote_load(node, value);
-    } else if (name.size == 3 && name.data[0] == 'c' &&
-               be16_at(name.data + 1) >= node->options.partitions) {
-        node_fatal(node,
-                   "the data directory %s was formed with more than %u partitions: start "
-                   "with what it was formed with, or give a new data-dir",
-                   node->options.data_dir, node->options.partitions);
-    } else if (name.size == 3 && name.data[0] == 'c') {
-        if (quorum_recover_clock(node->quorum, be16_at(name.data + 1), value) != OK) {
-            seems_damaged(node, "the clock of a partition");
-        }
-    } else if (bytes_equal(name, BYTES_LITERAL("commit")) ||
-               (name.size == 3 && name.data[0] == 'm')) {
-        enum err err = name.size == 3 ? recall_load(node, be16_at(name.data + 1), value)
-                                      : memory_load(node, value);
-        if (err != OK) {
-            seems_damaged(node, "a record of the last commit");
-        }
-    } else if (name.size == 4 && name.data[0] == 'f') {
-        if (quorum_recover_clear(node->quorum, be16_at(name.data + 1), name.data[3], value) != OK) {
-            seems_damaged(node, "the record of a FLUSHALL");
-        }
-    } else if (name.size == 1 + BLOB_ID_SIZE && name.data[0] == 'b') {
-        if (quorum_recover_blob(node->quorum, name, value) != OK) {
-            seems_damaged(node, "the record of a large value");
-        }
-    } else if (name.size == 3 && name.data[0] != 0 && strchr("eslo", name.data[0]) != NULL) {
-        load_numbered(node, name, value);
-    } else if (bytes_equal(name, BYTES_LITERAL("node")) && value.size == NODE_ID_SIZE) {
-        memcpy(node->id, value.data, NODE_ID_SIZE);
-        node->known = true;
-    } else if (bytes_equal(name, BYTES_LITERAL("name"))) {
-        if (!bytes_equal(value, bytes_of(node->options.node_name))) {
-            node_fatal(node,
-                       "the data directory %s belongs to node '%.*s', this is '%s': give each "
-                       "node its own data-dir, or the name it had",
-                       node->options.data_dir, (int)MIN(value.size, (size_t)63), value.data,
-                       node->options.node_name);
-        }
-    } else if (bytes_equal(name, BYTES_LITERAL("cluster"))) {
+    if (is_named(name, "name")) {
+        check_name(&node->env, value);
+    } else if (is_named(name, "cluster")) {
         load_cluster(node, value);
-    } else if (bytes_equal(name, BYTES_LITERAL("actor"))) {
-        node->actor = reader_be64(&in);
-    } else if (bytes_equal(name, BYTES_LITERAL(NODE_PROMISE_RECORD))) {
-        retire_load(node, reader_be64(&in));
-    } else if (bytes_equal(name, BYTES_LITERAL("boot"))) {
-        node->boot = reader_be64(&in);
-    } else if (bytes_equal(name, BYTES_LITERAL("hlc"))) {
-        load_hlc_bound(node, reader_be64(&in));
-    } else if (bytes_equal(name, BYTES_LITERAL("clean"))) {
-        node->clean = true;
-    } else if (bytes_equal(name, BYTES_LITERAL(QUORUM_COMPACTION_RECORD))) {
-        node->folding = true;
-    }
-}
-
-static void load_entries(struct node *node, const struct event_disk_scan *event)
-{
-    ASSERT(event->id == node->scan_id);
-    if (event->err != OK) {
-        if (event->err == ERR_CORRUPT) {
-            damaged(node, "a table file");
-        } else {
-            node_fatal(node, "the store in %s cannot be read: %s", node->options.data_dir,
-                       err_text(event->err));
-        }
+    } else if (node->startup.corrupt != NULL) {
         return;
-    }
-    for (size_t i = 0; i < event->entries_count && node->state != NODE_STOPPED; i++) {
-        const struct storage_entry *entry = &event->entries[i];
-        if (node->state == NODE_LOADING_META) {
-            load_meta(node, entry->key, entry->value);
-        } else if (node->state == NODE_LOADING_HINTS) {
-            quorum_recover_hint(node->quorum, entry->key, entry->value);
-        } else if (quorum_recover_log(node->quorum, entry->key, entry->value) != OK) {
-            damaged(node, "the log");
-        }
-    }
-    if (event->more || node->state == NODE_STOPPED) {
-        return;
-    }
-    if (node->damage != NULL) {
-        damaged(node, node->damage);
-    } else if (node->state == NODE_LOADING_META) {
-        node->state = NODE_LOADING_LOG;
-    } else if (node->state == NODE_LOADING_LOG) {
-        node->state = NODE_LOADING_HINTS;
+    } else if (is_named(name, NODE_CONFIGURATION_RECORD)) {
+        load_configuration(node, value);
+    } else if (is_named(name, PAXOS_RECORD)) {
+        paxos_load(&node->paxos, value);
+    } else if (is_named(name, ACTOR_GC_RECORD)) {
+        actor_gc_load(&node->actor_gc, value);
+    } else if (is_named(name, "commit")) {
+        suspect_corruption(node, durability_load(&node->durability, value),
+                           "a record of the last commit");
+    } else if (is_named(name, "node") && value.size == NODE_ID_SIZE) {
+        identity_set_node_id(&node->identity, value.data);
+    } else if (is_named(name, "boot")) {
+        identity_raise_boot(&node->identity, reader_be64(&in));
+    } else if (name.size == 3 && !is_named(name, "hlc")) {
+        load_numbered(node, name.data[0], be16_at(name.data + 1), value);
+    } else if (name.size == 4 && name.data[0] == 'f') {
+        suspect_corruption(
+            node, quorum_recover_clear(quorum, be16_at(name.data + 1), name.data[3], value),
+            "the record of a FLUSHALL");
+    } else if (name.size == 1 + BLOB_ID_SIZE && name.data[0] == 'b') {
+        suspect_corruption(node, quorum_recover_blob(quorum, name, value),
+                           "the record of a large value");
     } else {
-        start_identify(node);
+        actor_load(&node->actor, name, value);
     }
 }
 
-/* What is being recovered from; STORAGE_FAMILIES_COUNT: nothing any more. */
-static enum storage_family loading_family(const struct node *node)
+/* -- The identity of this run. */
+
+static void choose_node_id(struct node *node)
 {
-    return node->state == NODE_LOADING_META    ? STORAGE_META
-           : node->state == NODE_LOADING_LOG   ? STORAGE_LOG
-           : node->state == NODE_LOADING_HINTS ? STORAGE_HINT
-                                               : STORAGE_FAMILIES_COUNT;
+    const struct configuration *latest = &node->topology.latest;
+    uint8_t id[NODE_ID_SIZE];
+
+    if (node->identity.has_node_id) {
+        return;
+    }
+    if (latest->number > 1) {
+        memcpy(id, latest->members[node->members.self].id, sizeof(id));
+    } else {
+        node_env_random(&node->env, id, sizeof(id));
+    }
+    identity_set_node_id(&node->identity, id);
 }
 
-/* Ask for the next page of it, from a key on. */
-static void load_next(struct node *node, struct bytes from)
+static void store_identity(struct node *node)
 {
-    const struct storage_range range = {.family = loading_family(node),
+    static const uint8_t format[1] = {NODE_FORMAT_VERSION};
+    struct node_env *env = &node->env;
+
+    node_env_put_meta(env, BYTES_LITERAL("format"), format, sizeof(format));
+    identity_store_node_id(&node->identity);
+    node_env_put_meta(env, BYTES_LITERAL("name"), env->options.node_name,
+                      strlen(env->options.node_name));
+    node_env_put_meta_u64(env, BYTES_LITERAL("boot"), node->identity.boot);
+    actor_clear_stop_marks(&node->actor);
+    identity_upgrade_record(&node->identity);
+    if (node->topology.stored == 0) {
+        topology_store(&node->topology);
+    }
+    node->startup.identity_sequence = quorum_sequence(env->quorum);
+}
+
+static const char *describe_start(const struct node *node)
+{
+    return node->actor.stopped_cleanly ? "recovered after a graceful stop"
+           : node->identity.boot == 1  ? "started with an empty store"
+           : durability_lost_nothing(&node->durability)
+               ? "recovered after an unclean stop that lost nothing"
+               : "recovered after an unclean stop";
+}
+
+static void identify(struct node *node)
+{
+    if (!durability_check(&node->durability)) {
+        return;
+    }
+    node_env_move(&node->env, NODE_IDENTIFYING);
+    choose_node_id(node);
+    if (node->topology.latest.number > 1) {
+        topology_apply(&node->topology);
+    }
+    identity_raise_boot(&node->identity, node->identity.boot + 1);
+    actor_choose(&node->actor);
+    durability_apply_result(&node->durability);
+    if (node->durability.no_replicas) {
+        node->startup.identity_sequence = UINT64_MAX; /* The node stays here and writes nothing. */
+        return;
+    }
+    actor_activate(&node->actor);
+    store_identity(node);
+    node_env_log(&node->env, LOG_INFO, "%s; boot %llu, actor %016llx", describe_start(node),
+                 (unsigned long long)node->identity.boot, (unsigned long long)node->actor.id);
+    rejoin_listen(&node->rejoin);
+}
+
+void startup_on_durable(struct node *node, uint64_t sequence)
+{
+    if (node->env.state != NODE_IDENTIFYING || sequence < node->startup.identity_sequence) {
+        return;
+    }
+    node_env_move(&node->env, NODE_BOOTSTRAPPING);
+    rejoin_begin_wait(&node->rejoin);
+    if (node->members.count > 1 || node->env.options.members_count > 0 ||
+        rejoin_is_listening(&node->rejoin)) {
+        link_tick_soon(&node->links);
+    }
+    bootstrap_step(&node->bootstrap);
+}
+
+/* -- Reading the store. */
+
+bool startup_is_loading(const struct node *node)
+{
+    return node->env.state >= NODE_LOADING_META && node->env.state <= NODE_LOADING_HINTS;
+}
+
+/* Request the page of the current column family that begins at the key `from`. */
+static void request_page(struct node *node, struct bytes from)
+{
+    enum node_state state = node->env.state;
+    const struct storage_range range = {.family = state == NODE_LOADING_META  ? STORAGE_META
+                                                  : state == NODE_LOADING_LOG ? STORAGE_LOG
+                                                                              : STORAGE_HINT,
                                         .from = from,
                                         .entries_max = 10000,
                                         .bytes_max = 64 * 1024 * 1024};
 
-    node_scan(node, ++node->scan_id, &range);
+    ASSERT(startup_is_loading(node));
+    node_env_scan(&node->env, ++node->startup.scan_id, &range);
 }
 
-void load_begin(struct node *node)
+static void load_record(struct node *node, const struct storage_entry *entry)
 {
-    load_next(node, (struct bytes){NULL, 0});
+    if (node->env.state == NODE_LOADING_META) {
+        load_meta(node, entry->key, entry->value);
+    } else if (node->env.state == NODE_LOADING_HINTS) {
+        quorum_recover_hint(node->env.quorum, entry->key, entry->value);
+    } else if (quorum_recover_log(node->env.quorum, entry->key, entry->value) != OK) {
+        report_corruption(node, "the log");
+    }
 }
 
-bool load_on_scan(struct node *node, const struct event_disk_scan *event)
+/* Return the smallest key after the last key of `page`, or the empty key if the page is empty. */
+static struct bytes key_after(struct arena *arena, const struct event_disk_scan *page)
 {
-    if (loading_family(node) == STORAGE_FAMILIES_COUNT) {
-        return false;
+    if (page->entries_count == 0) {
+        return (struct bytes){NULL, 0};
     }
-    load_entries(node, event);
-    if (node->state == NODE_STOPPED) {
-        return true;
+    struct bytes last = page->entries[page->entries_count - 1].key;
+    uint8_t *key = arena_alloc(arena, last.size + 1);
+    memcpy(key, last.data, last.size);
+    key[last.size] = 0;
+    return (struct bytes){key, last.size + 1};
+}
+
+void startup_on_scan(struct node *node, const struct event_disk_scan *page)
+{
+    struct node_env *env = &node->env;
+
+    ASSERT(startup_is_loading(node));
+    ASSERT(page->id == node->startup.scan_id);
+    if (page->err == ERR_CORRUPT) {
+        report_corruption(node, "a table file");
+    } else if (page->err != OK) {
+        node_env_fatal(env, "the store in %s cannot be read: %s", env->options.data_dir,
+                       err_text(page->err));
     }
-    if (event->more && event->entries_count > 0) {
-        /* The next page begins behind the last key. */
-        struct bytes last = event->entries[event->entries_count - 1].key;
-        uint8_t *from = arena_alloc(&node->step, last.size + 1);
-        memcpy(from, last.data, last.size);
-        from[last.size] = 0;
-        load_next(node, (struct bytes){from, last.size + 1});
-    } else if (loading_family(node) != STORAGE_FAMILIES_COUNT) {
-        load_next(node, (struct bytes){NULL, 0});
+    for (size_t i = 0; i < page->entries_count && env->state != NODE_STOPPED; i++) {
+        load_record(node, &page->entries[i]);
     }
-    return true;
+    if (env->state == NODE_STOPPED) {
+        return;
+    }
+    if (page->more) {
+        request_page(node, key_after(&env->step, page));
+    } else if (node->startup.corrupt != NULL) {
+        report_corruption(node, node->startup.corrupt);
+    } else if (env->state == NODE_LOADING_HINTS) {
+        identify(node);
+    } else {
+        node_env_move(env, env->state == NODE_LOADING_META ? NODE_LOADING_LOG : NODE_LOADING_HINTS);
+        request_page(node, (struct bytes){NULL, 0});
+    }
+}
+
+void startup_begin(struct node *node, const struct event_start *event)
+{
+    struct node_env *env = &node->env;
+
+    ASSERT(env->quorum == NULL);
+    node_env_seed(env, event->seed);
+    link_add_members(&node->links, 0);
+    node->startup.hash_seed = prng_next(&env->prng);
+    wiring_create_quorum(node, node->startup.hash_seed);
+    wiring_create_clients(node, prng_next(&env->prng));
+    node_env_move(env, NODE_LOADING_META);
+    identity_start(&node->identity);
+    durability_start(&node->durability, event);
+    if (event->configuration.size > 0) {
+        load_configuration(node, event->configuration);
+        topology_mark_unstored(&node->topology);
+    }
+    if (env->state != NODE_STOPPED) {
+        request_page(node, (struct bytes){NULL, 0});
+    }
 }

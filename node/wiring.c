@@ -1,14 +1,8 @@
-/* node/wiring.c - how the parts of a node reach the world: what the quorum and the clients ask for
- * becomes an effect of this step, or a call of another part. */
-#include "node/env/state.h"
-#include "node/peer/subscriber_count.h"
+#include "node/wiring.h"
 
-#include "base/hash.h"
-#include "base/refbuf.h"
 #include "quorum/maintenance.h"
+#include "quorum/membership.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
 static struct node *node_of(void *context)
@@ -16,205 +10,340 @@ static struct node *node_of(void *context)
     return context;
 }
 
-/* -- Effects. */
-
-struct effect *effect_add(struct node *node, enum effect_type type)
+static struct node_env *env_of(void *context)
 {
-    if (node->effects_count == node->effects_capacity) {
-        node->effects_capacity = MAX((size_t)64, node->effects_capacity * 2);
-        node->effects =
-            mem_resize(node->effects, node->effects_capacity * sizeof(node->effects[0]));
+    return &node_of(context)->env;
+}
+
+/* -- Upward calls of the cluster side. */
+
+static void on_link_opened(void *context, struct connection *connection)
+{
+    handshake_on_opened(&node_of(context)->handshake, connection);
+}
+
+static void on_link_closed(void *context, const struct connection *connection)
+{
+    subscriber_count_on_closed(&node_of(context)->subscribers, connection);
+    pubsub_bus_on_closed(&node_of(context)->bus, connection->member);
+}
+
+static bool on_link_tick(void *context, struct connection *connection)
+{
+    if (connection->state == CONNECTION_HELD) {
+        return duplicate_on_tick(&node_of(context)->duplicates, connection);
     }
-    struct effect *effect = &node->effects[node->effects_count++];
-    memset(effect, 0, sizeof(*effect));
-    effect->type = type;
-    return effect;
+    heartbeat_on_tick(&node_of(context)->heartbeat, connection);
+    return true;
 }
 
-static const char *step_text(struct node *node, const char *format, va_list arguments)
+static void on_member_down(void *context)
 {
-    char text[512];
-
-    (void)vsnprintf(text, sizeof(text), format, arguments);
-    return arena_copy(&node->step, text, strlen(text) + 1);
+    clients_on_member_down(node_of(context)->clients);
 }
 
-void node_log(struct node *node, enum log_level level, const char *format, ...)
+static struct peer_status own_status(void *context)
 {
-    va_list arguments;
+    const struct node *node = context;
 
-    va_start(arguments, format);
-    struct effect *effect = effect_add(node, EFFECT_LOG);
-    effect->log.level = level;
-    effect->log.text = step_text(node, format, arguments);
-    va_end(arguments);
+    return (struct peer_status){
+        .phase = node->identity.phase,
+        .rebuilding = node->durability.rebuilding,
+        .stopping = node->env.state == NODE_STOPPING,
+        .busy = quorum_is_late(node->env.quorum),
+        .disk = node->disk_space.level,
+    };
 }
 
-void node_log_change(struct node *node, enum log_level level, const char *format, ...)
+static void on_publication(void *context, const struct publication *publication)
 {
-    va_list arguments;
-
-    va_start(arguments, format);
-    struct effect *effect = effect_add(node, EFFECT_LOG);
-    effect->log.level = level;
-    effect->log.is_state_change = true;
-    effect->log.text = step_text(node, format, arguments);
-    va_end(arguments);
+    clients_on_published(node_of(context)->clients, env_of(context)->now, publication);
 }
 
-void node_fatal(struct node *node, const char *format, ...)
+static void on_bus_resumed(void *context)
 {
-    va_list arguments;
-
-    va_start(arguments, format);
-    effect_add(node, EFFECT_FATAL)->fatal.text = step_text(node, format, arguments);
-    va_end(arguments);
-    node->state = NODE_STOPPED;
+    clients_on_peers_writable(node_of(context)->clients, env_of(context)->now);
 }
 
-void node_random(struct node *node, void *out, size_t size)
+static uint64_t count_local_subscribers(void *context, enum channel_kind kind, struct bytes channel)
 {
-    uint8_t *bytes = out;
+    return clients_subscribers_count(node_of(context)->clients, kind, channel);
+}
 
-    for (size_t i = 0; i < size; i++) {
-        bytes[i] = (uint8_t)(prng_next(&node->prng) >> 32);
+static void on_subscribers_counted(void *context, uint64_t token, const uint64_t *counts)
+{
+    clients_on_subscriber_counts(node_of(context)->clients, env_of(context)->now, token, counts);
+}
+
+static void send_ping(void *context, struct connection *connection)
+{
+    heartbeat_ping(&node_of(context)->heartbeat, connection);
+}
+
+static void on_configuration_replaced(void *context, const struct configuration *previous)
+{
+    struct node *node = context;
+
+    progress_on_configuration(&node->progress, previous);
+    actor_gc_on_configuration(&node->actor_gc);
+    paxos_on_configuration(&node->paxos);
+}
+
+static void on_configuration_applying(void *context)
+{
+    actor_gc_apply(&node_of(context)->actor_gc);
+}
+
+/* -- Connecting the modules. */
+
+/* A designated initializer that points a module at the node's module of the same name. */
+#define USES(node, module) .module = &(node)->module
+/* Almost every module uses these three. */
+#define USES_PEERS(node) USES(node, env), USES(node, members), USES(node, links)
+
+static void wire_peer_modules(struct node *node)
+{
+    node->links = (struct links){
+        USES(node, env),
+        USES(node, members),
+        .events = {.context = node,
+                   .opened = on_link_opened,
+                   .closed = on_link_closed,
+                   .tick = on_link_tick,
+                   .down = on_member_down,
+                   .status = own_status},
+    };
+    node->clock_skew = (struct clock_skew){USES_PEERS(node)};
+    node->bus = (struct pubsub_bus){
+        USES_PEERS(node),
+        .events = {.context = node, .deliver = on_publication, .resume = on_bus_resumed},
+    };
+    node->subscribers = (struct subscriber_count){
+        USES_PEERS(node),
+        .events = {.context = node,
+                   .count_local = count_local_subscribers,
+                   .done = on_subscribers_counted},
+    };
+}
+
+static void wire_identity_modules(struct node *node)
+{
+    node->identity = (struct identity){USES(node, env), USES(node, members)};
+    node->durability = (struct durability){USES_PEERS(node), USES(node, identity)};
+    node->actor = (struct actor){USES(node, env), USES(node, members), USES(node, identity),
+                                 USES(node, durability)};
+    node->records = (struct peer_records){USES_PEERS(node), USES(node, identity),
+                                          USES(node, durability), USES(node, actor)};
+    node->duplicates =
+        (struct duplicates){USES_PEERS(node),    USES(node, durability), USES(node, actor),
+                            USES(node, records), .context = node,        .ping = send_ping};
+}
+
+/* The modules that keep and change the configuration. */
+static void wire_configuration_modules(struct node *node)
+{
+    node->topology = (struct topology){
+        USES_PEERS(node),
+        USES(node, identity),
+        .events = {.context = node,
+                   .replaced = on_configuration_replaced,
+                   .applying = on_configuration_applying},
+    };
+    node->disk_space = (struct disk_space_monitor){USES_PEERS(node)};
+    node->capacity = (struct capacity){USES_PEERS(node), USES(node, topology)};
+    node->progress =
+        (struct progress_tracker){USES_PEERS(node), USES(node, topology), USES(node, removed)};
+    node->actor_gc = (struct actor_gc){USES(node, env), USES(node, members), USES(node, topology),
+                                       USES(node, durability), USES(node, actor)};
+    node->paxos = (struct paxos){USES_PEERS(node), USES(node, identity), USES(node, durability),
+                                 USES(node, topology)};
+    node->proposer = (struct proposer){
+        USES_PEERS(node),     USES(node, durability), USES(node, topology),
+        USES(node, progress), USES(node, capacity),   USES(node, disk_space),
+        USES(node, liveness), USES(node, actor_gc),   USES(node, paxos),
+    };
+    node->membership = (struct membership){USES_PEERS(node), USES(node, topology),
+                                           USES(node, heartbeat), USES(node, proposer)};
+    node->dry_run = (struct dry_run){USES(node, env), USES(node, links), USES(node, topology),
+                                     USES(node, progress), USES(node, capacity)};
+    node->force_recover =
+        (struct force_recover){USES_PEERS(node), USES(node, durability), USES(node, topology)};
+}
+
+/* The modules that connect and monitor the members. */
+static void wire_member_modules(struct node *node)
+{
+    node->removed = (struct removed){USES_PEERS(node), USES(node, topology)};
+    node->rejoin = (struct rejoin){USES_PEERS(node), USES(node, identity), USES(node, durability),
+                                   USES(node, topology)};
+    node->liveness =
+        (struct liveness){USES_PEERS(node), USES(node, identity), USES(node, durability)};
+    node->heartbeat = (struct heartbeat){
+        USES_PEERS(node),     USES(node, clock_skew), USES(node, durability),
+        USES(node, records),  USES(node, duplicates), USES(node, topology),
+        USES(node, progress), USES(node, capacity),   USES(node, actor_gc),
+    };
+    node->bootstrap = (struct bootstrap){
+        USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
+        USES(node, records), USES(node, rejoin),   USES(node, heartbeat),
+    };
+    node->handshake = (struct handshake){
+        USES_PEERS(node),    USES(node, identity),   USES(node, durability), USES(node, actor),
+        USES(node, records), USES(node, duplicates), USES(node, topology),   USES(node, removed),
+        USES(node, rejoin),  USES(node, liveness),   USES(node, heartbeat),  USES(node, bootstrap),
+    };
+    node->view = (struct view_cache){
+        USES_PEERS(node),     USES(node, clock_skew),    USES(node, bus),
+        USES(node, identity), USES(node, durability),    USES(node, actor),
+        USES(node, records),  USES(node, duplicates),    USES(node, topology),
+        USES(node, progress), USES(node, capacity),      USES(node, disk_space),
+        USES(node, liveness), USES(node, heartbeat),     USES(node, handshake),
+        USES(node, rejoin),   USES(node, force_recover),
+    };
+}
+
+void wiring_init(struct node *node, const struct options *options)
+{
+    wire_peer_modules(node);
+    wire_identity_modules(node);
+    wire_configuration_modules(node);
+    wire_member_modules(node);
+    node_env_init(&node->env, options);
+    member_table_init(&node->members, options, node_env_address(&node->env, ADDRESS_PEER));
+    link_init(&node->links);
+    pubsub_bus_init(&node->bus);
+    subscriber_count_init(&node->subscribers);
+    topology_init(&node->topology);
+    progress_init(&node->progress);
+    paxos_init(&node->paxos);
+}
+
+void wiring_release(struct node *node)
+{
+    if (node->clients != NULL) {
+        clients_free(node->clients);
     }
+    if (node->env.quorum != NULL) {
+        quorum_free(node->env.quorum);
+    }
+    view_cache_release(&node->view);
+    paxos_release(&node->paxos);
+    liveness_release(&node->liveness);
+    progress_release(&node->progress);
+    topology_release(&node->topology);
+    subscriber_count_release(&node->subscribers);
+    pubsub_bus_release(&node->bus);
+    link_release(&node->links);
+    node_env_release(&node->env);
 }
 
-/* -- What the quorum asks of us. */
+/* -- Requests and results of the quorum layer: struct quorum_io. */
 
-void node_put(void *context, int family, struct bytes key, const struct bytes *value)
+static void io_send(void *context, uint16_t member, const struct message *message)
 {
-    struct node *node = node_of(context);
-    struct bytes key_copy = arena_copy_bytes(&node->step, key);
-    struct bytes value_copy = {NULL, 0};
-
-    if (value != NULL) {
-        value_copy = arena_copy_bytes(&node->step, *value);
-    }
-    if (value != NULL) {
-        effect_add(node, EFFECT_DISK_PUT)->disk_put =
-            (struct effect_disk_put){(enum storage_family)family, key_copy, value_copy};
-    } else {
-        effect_add(node, EFFECT_DISK_DELETE)->disk_delete =
-            (struct effect_disk_delete){(enum storage_family)family, key_copy};
-    }
-    memory_on_put(node, family, key_copy, value != NULL ? &value_copy : NULL);
+    link_send_message(&node_of(context)->links, member, message);
 }
 
-static void io_put_piece(void *context, struct bytes key, struct bytes checksum, struct bytes piece)
+static void io_put(void *context, int family, struct bytes key, const struct bytes *value)
 {
-    struct node *node = node_of(context);
-    uint8_t *stored = arena_alloc(&node->step, checksum.size + piece.size);
-    struct effect *effect = effect_add(node, EFFECT_DISK_PUT);
+    durability_put(&node_of(context)->durability, family, key, value);
+}
 
-    memcpy(stored, checksum.data, checksum.size);
-    memcpy(stored + checksum.size, piece.data, piece.size);
-    effect->disk_put.family = STORAGE_BLOB;
-    effect->disk_put.key = arena_copy_bytes(&node->step, key);
-    effect->disk_put.value = (struct bytes){stored, checksum.size + piece.size};
+static void io_put_chunk(void *context, struct bytes key, struct bytes checksum, struct bytes chunk)
+{
+    struct node_env *env = env_of(context);
+    uint8_t *value = arena_alloc(&env->step, checksum.size + chunk.size);
+
+    memcpy(value, checksum.data, checksum.size);
+    memcpy(value + checksum.size, chunk.data, chunk.size);
+    node_env_effect(env, EFFECT_DISK_PUT)->disk_put = (struct effect_disk_put){
+        STORAGE_BLOB, arena_copy_bytes(&env->step, key), {value, checksum.size + chunk.size}};
 }
 
 static void io_read(void *context, uint64_t id, int family, struct bytes key)
 {
-    struct node *node = node_of(context);
-    struct bytes copy = arena_copy_bytes(&node->step, key);
-    struct effect *effect = effect_add(node, EFFECT_DISK_READ);
+    struct node_env *env = env_of(context);
 
-    effect->disk_read.id = id;
-    effect->disk_read.family = (enum storage_family)family;
-    effect->disk_read.key = copy;
-}
-
-void node_scan(struct node *node, uint64_t id, const struct storage_range *range)
-{
-    struct bytes from = arena_copy_bytes(&node->step, range->from);
-    struct bytes to = arena_copy_bytes(&node->step, range->to);
-    struct effect *effect = effect_add(node, EFFECT_DISK_SCAN);
-
-    effect->disk_scan.id = id;
-    effect->disk_scan.range =
-        (struct storage_range){range->family, from, to, range->entries_max, range->bytes_max};
+    node_env_effect(env, EFFECT_DISK_READ)->disk_read = (struct effect_disk_read){
+        id, (enum storage_family)family, arena_copy_bytes(&env->step, key)};
 }
 
 static void io_scan(void *context, uint64_t id, struct bytes from, struct bytes to,
                     uint32_t entries_max, uint32_t bytes_max)
 {
-    node_scan(node_of(context), id,
-              &(struct storage_range){STORAGE_DATA, from, to, entries_max, bytes_max});
+    node_env_scan(env_of(context), id,
+                  &(struct storage_range){STORAGE_DATA, from, to, entries_max, bytes_max});
 }
 
 static void io_scan_hints(void *context, uint64_t id, struct bytes from, struct bytes to,
                           uint32_t entries_max, uint32_t bytes_max)
 {
-    node_scan(node_of(context), id,
-              &(struct storage_range){STORAGE_HINT, from, to, entries_max, bytes_max});
+    node_env_scan(env_of(context), id,
+                  &(struct storage_range){STORAGE_HINT, from, to, entries_max, bytes_max});
 }
 
 static void io_log(void *context, int level, const char *text)
 {
-    node_log(node_of(context), (enum log_level)level, "%s", text);
+    node_env_log(env_of(context), (enum log_level)level, "%s", text);
 }
 
-static void io_rotten(void *context)
+static void io_corrupt(void *context)
 {
-    struct effect *effect = effect_add(node_of(context), EFFECT_DISK_CORRUPT);
+    node_env_effect(env_of(context), EFFECT_DISK_CORRUPT)->disk_corrupt =
+        (struct effect_disk_corrupt){.what = "a table file", .stop_first = true};
+}
 
-    effect->disk_corrupt.what = "a table file";
-    effect->disk_corrupt.stop_first = true;
+static void io_newer_epoch(void *context, uint16_t member, uint16_t partition, uint64_t epoch)
+{
+    (void)partition;
+    topology_on_newer_epoch(&node_of(context)->topology, member, epoch);
 }
 
 static void io_done(void *context, uint64_t token, const struct op_result *result)
 {
-    struct node *node = node_of(context);
-    clients_on_op(node->clients, node->now, token, result);
+    clients_on_op(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
-static void io_piece(void *context, uint64_t token, enum err err, struct bytes piece)
+static void io_chunk(void *context, uint64_t token, enum err err, struct bytes chunk)
 {
-    struct node *node = node_of(context);
-    clients_on_chunk(node->clients, node->now, token, err, piece);
+    clients_on_chunk(node_of(context)->clients, env_of(context)->now, token, err, chunk);
 }
 
 static void io_listed(void *context, uint64_t token, const struct list_result *result)
 {
-    struct node *node = node_of(context);
-    clients_on_listed(node->clients, node->now, token, result);
+    clients_on_listed(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
 static void io_counted(void *context, uint64_t token, const struct count_result *result)
 {
-    struct node *node = node_of(context);
-    clients_on_counted(node->clients, node->now, token, result);
+    clients_on_counted(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
 static void io_stamped(void *context, uint64_t token, const struct stamp_result *result)
 {
-    struct node *node = node_of(context);
-    clients_on_stamped(node->clients, node->now, token, result);
+    clients_on_stamped(node_of(context)->clients, env_of(context)->now, token, result);
 }
 
 static void io_expired(void *context, struct bytes key)
 {
-    struct node *node = node_of(context);
-    clients_on_expired(node->clients, node->now, key);
+    clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
 }
 
-struct quorum_io io_of_quorum(struct node *node)
+static struct quorum_io quorum_io_of(struct node *node)
 {
     return (struct quorum_io){
         .context = node,
-        .send = peers_send,
+        .send = io_send,
         .read = io_read,
-        .chunk = io_piece,
+        .chunk = io_chunk,
         .scan = io_scan,
         .scan_hints = io_scan_hints,
-        .put = node_put,
-        .put_chunk = io_put_piece,
+        .put = io_put,
+        .put_chunk = io_put_chunk,
         .log = io_log,
-        .discard_store = io_rotten,
+        .discard_store = io_corrupt,
         .done = io_done,
-        .behind = topology_behind,
+        .behind = io_newer_epoch,
         .listed = io_listed,
         .counted = io_counted,
         .stamped = io_stamped,
@@ -222,194 +351,185 @@ struct quorum_io io_of_quorum(struct node *node)
     };
 }
 
-/* -- What the clients ask of us. */
-
-static void client_send(void *context, uint64_t client, struct bytes bytes)
+void wiring_create_quorum(struct node *node, uint64_t hash_seed)
 {
-    struct node *node = node_of(context);
-    struct bytes copy = arena_copy_bytes(&node->step, bytes);
-    struct effect *effect = effect_add(node, EFFECT_CLIENT_SEND);
+    const struct options *options = &node->env.options;
+    struct quorum_options quorum = {
+        .self = node->members.self,
+        .members_count = node->members.count,
+        .n = (uint8_t)options->n,
+        .r = (uint8_t)options->r,
+        .w = (uint8_t)options->w,
+        .partitions_count = options->partitions,
+        .hash_seed = hash_seed,
+        .cache_bytes = options->cache_bytes / 2, /* The other half is RocksDB's block cache. */
+        .log_partition_max_bytes = options->log_partition_max_bytes,
+        .transfer_chunk_keys = options->transfer_chunk_keys,
+        .transfer_bytes_per_second = options->transfer_bytes_per_second,
+        .scrub_bytes_per_second = options->scrub_bytes_per_second,
+        .scrub_period_s = options->scrub_period_s,
+        .value_max_bytes = options->max_value_bytes,
+        .blob_bytes_per_second = options->large_bytes_per_second,
+        .hint_bytes_max = options->hint_bytes_max,
+        .hint_bytes_per_second = options->hint_bytes_per_second,
+        .max_clock_drift_ms = options->max_clock_drift_ms,
+        .hedge_ms = options->hedge_ms,
+        .requests_max = options->requests_max,
+        .siblings_max = options->siblings_max,
+        .clock_exchange_ms = options->anti_entropy_interval_ms,
+        .place = &node->topology.place,
+        .io = quorum_io_of(node),
+    };
 
-    effect->client_send.id = client;
-    effect->client_send.bytes = copy;
+    ASSERT(node->env.state <= NODE_LOADING_META);
+    if (node->env.quorum != NULL) {
+        quorum_free(node->env.quorum);
+    }
+    node->env.quorum = quorum_new(&quorum);
 }
+
+/* -- Requests of the client side: struct clients_io. */
 
 static struct bytes client_keep(void *context, struct bytes bytes)
 {
-    return arena_copy_bytes(&node_of(context)->step, bytes);
+    return arena_copy_bytes(&env_of(context)->step, bytes);
+}
+
+static void client_send(void *context, uint64_t client, struct bytes bytes)
+{
+    node_env_effect(env_of(context), EFFECT_CLIENT_SEND)->client_send =
+        (struct effect_client_send){.id = client, .bytes = client_keep(context, bytes)};
 }
 
 static void client_push(void *context, uint64_t client, struct bytes kept, size_t more)
 {
-    struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_SEND);
-
-    effect->client_send.id = client;
-    effect->client_send.bytes = kept;
-    effect->client_send.message_size = kept.size + more;
+    node_env_effect(env_of(context), EFFECT_CLIENT_SEND)->client_send =
+        (struct effect_client_send){.id = client, .bytes = kept, .message_size = kept.size + more};
 }
 
-/* The effects of this step use it. */
-static void keep_share(struct node *node, struct refbuf *share)
+static void client_pass(void *context, uint64_t client, struct refbuf *buffer, struct bytes bytes)
 {
-    if (list_empty(&share->link)) {
-        list_push_back(&node->shares, &refbuf_retain(share)->link);
-    }
-}
-
-void node_drop_shares(struct node *node)
-{
-    while (!list_empty(&node->shares)) {
-        struct list *first = node->shares.next;
-        list_remove(first);
-        refbuf_release(CONTAINER_OF(first, struct refbuf, link));
-    }
-}
-
-static void client_pass(void *context, uint64_t client, struct refbuf *share, struct bytes bytes)
-{
-    struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_SEND);
-
-    effect->client_send.id = client;
-    effect->client_send.bytes = bytes;
-    effect->client_send.share = share;
-    keep_share(node_of(context), share);
-}
-
-static uint64_t client_publish(void *context, const struct publication *publication)
-{
-    return publish_send(node_of(context), publication);
-}
-
-static bool client_may_publish(void *context, size_t size, uint64_t last)
-{
-    return publish_has_room(node_of(context), size, last);
-}
-
-static void client_listeners(void *context, const struct subscribers_query *query, uint64_t token)
-{
-    listeners_ask(node_of(context), query, token);
+    node_env_effect(env_of(context), EFFECT_CLIENT_SEND)->client_send =
+        (struct effect_client_send){.id = client, .bytes = bytes, .share = buffer};
+    node_env_retain(env_of(context), buffer);
 }
 
 static void client_close(void *context, uint64_t client)
 {
-    effect_add(node_of(context), EFFECT_CLIENT_CLOSE)->client_close.id = client;
+    node_env_effect(env_of(context), EFFECT_CLIENT_CLOSE)->client_close.id = client;
 }
 
 static void client_pause(void *context, uint64_t client, bool on)
 {
-    struct effect *effect = effect_add(node_of(context), EFFECT_CLIENT_PAUSE);
-
-    effect->client_pause.id = client;
-    effect->client_pause.paused = on;
+    node_env_effect(env_of(context), EFFECT_CLIENT_PAUSE)->client_pause =
+        (struct effect_client_pause){.id = client, .paused = on};
 }
 
-static void client_start(void *context, const struct op *op, uint64_t token)
+static uint64_t client_publish(void *context, const struct publication *publication)
 {
-    struct node *node = node_of(context);
-    quorum_start(node->quorum, node->now, op, token);
+    return pubsub_bus_publish(&node_of(context)->bus, publication);
+}
+
+static bool client_may_publish(void *context, size_t size, uint64_t last)
+{
+    return pubsub_bus_may_publish(&node_of(context)->bus, size, last);
+}
+
+static void client_count_subscribers(void *context, const struct subscribers_query *query,
+                                     uint64_t token)
+{
+    subscriber_count_start(&node_of(context)->subscribers, query, token);
 }
 
 static struct quorum *client_quorum(void *context)
 {
-    return node_of(context)->quorum;
+    return env_of(context)->quorum;
+}
+
+static void client_start(void *context, const struct op *op, uint64_t token)
+{
+    quorum_start(client_quorum(context), env_of(context)->now, op, token);
 }
 
 static void client_list(void *context, const struct list_query *query, uint64_t token)
 {
-    struct node *node = node_of(context);
-    quorum_list(node->quorum, node->now, query, token);
+    quorum_list(client_quorum(context), env_of(context)->now, query, token);
 }
 
 static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
 {
-    struct node *node = node_of(context);
-    quorum_count(node->quorum, node->now, timeout_ms, token);
+    quorum_count(client_quorum(context), env_of(context)->now, timeout_ms, token);
 }
 
 static void client_stamp(void *context, const struct stamp_query *query, uint64_t token)
 {
-    struct node *node = node_of(context);
-    quorum_stamp(node->quorum, node->now, query, token);
+    quorum_stamp(client_quorum(context), env_of(context)->now, query, token);
 }
 
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
 {
-    struct node *node = node_of(context);
-    quorum_verify(node->quorum, node->now, first, last, out);
-}
-
-static bool client_repair(void *context, uint16_t partition)
-{
-    struct node *node = node_of(context);
-    return quorum_repair(node->quorum, node->now, partition);
-}
-
-static void client_change(void *context, const struct change_request *wish,
-                          struct change_result *out)
-{
-    operator_change(node_of(context), wish, out);
+    quorum_verify(client_quorum(context), env_of(context)->now, first, last, out);
 }
 
 static uint32_t client_scrub(void *context, uint16_t first, uint16_t last)
 {
-    struct node *node = node_of(context);
-    return quorum_scrub(node->quorum, node->now, first, last);
+    return quorum_scrub(client_quorum(context), env_of(context)->now, first, last);
 }
 
-static const char *client_plan(void *context, const struct change_request *wish, struct buf *out)
+static bool client_repair(void *context, uint16_t partition)
 {
-    struct node *node = node_of(context);
-    const char *problem = change_request_error(&node->topology.known, wish);
-
-    if (problem == NULL) {
-        plan_put(node, wish, out);
-    }
-    return problem;
-}
-
-static const struct view *client_view(void *context)
-{
-    return view_of(node_of(context));
+    return quorum_repair(client_quorum(context), env_of(context)->now, partition);
 }
 
 static void client_quorum_stats(void *context, struct quorum_stats *out)
 {
-    quorum_stats(node_of(context)->quorum, out);
+    quorum_stats(client_quorum(context), out);
+}
+
+static void client_change(void *context, const struct change_request *request,
+                          struct change_result *out)
+{
+    membership_change(&node_of(context)->membership, request, out);
+}
+
+static const char *client_plan(void *context, const struct change_request *request, struct buf *out)
+{
+    return dry_run_report(&node_of(context)->dry_run, request, out);
+}
+
+static const char *client_recover(void *context, bool accept, struct buf *out)
+{
+    return force_recover_run(&node_of(context)->force_recover, accept, out);
+}
+
+static const struct view *client_view(void *context)
+{
+    return view_cache_get(&node_of(context)->view);
 }
 
 static const struct shell_stats *client_shell_stats(void *context)
 {
-    return &node_of(context)->shell;
+    return &env_of(context)->shell;
 }
 
-/* A keyed hash of a counter: as hard to guess as the seed, which nobody is shown. */
 static void client_random(void *context, uint8_t *out, size_t size)
 {
-    struct node *node = context;
-    uint8_t block[32];
-
-    for (size_t at = 0; at < size; at += sizeof(block)) {
-        char counter[40];
-        snprintf(counter, sizeof(counter), "client random %llu",
-                 (unsigned long long)node->random_count++);
-        hash_hmac_sha256((struct bytes){node->seed, sizeof(node->seed)}, bytes_of(counter), block);
-        memcpy(out + at, block, MIN(sizeof(block), size - at));
-    }
+    node_env_random_secure(env_of(context), out, size);
 }
 
 static void client_log(void *context, enum log_level level, const char *text)
 {
-    node_log(node_of(context), level, "%s", text);
+    node_env_log(env_of(context), level, "%s", text);
 }
 
 static void client_stop(void *context)
 {
-    stop_begin(node_of(context));
+    shutdown_begin(node_of(context));
 }
 
-struct clients_io io_of_clients(struct node *node)
+void wiring_create_clients(struct node *node, uint64_t seed)
 {
-    return (struct clients_io){
+    const struct clients_io io = {
         .context = node,
         .send = client_send,
         .keep = client_keep,
@@ -417,7 +537,7 @@ struct clients_io io_of_clients(struct node *node)
         .pass = client_pass,
         .publish = client_publish,
         .may_publish = client_may_publish,
-        .count_subscribers = client_listeners,
+        .count_subscribers = client_count_subscribers,
         .close = client_close,
         .pause = client_pause,
         .start = client_start,
@@ -427,7 +547,7 @@ struct clients_io io_of_clients(struct node *node)
         .stamp = client_stamp,
         .change = client_change,
         .plan = client_plan,
-        .recover = recover_members,
+        .recover = client_recover,
         .view = client_view,
         .verify = client_verify,
         .scrub = client_scrub,
@@ -439,4 +559,7 @@ struct clients_io io_of_clients(struct node *node)
         .stop = client_stop,
         .clock_ns = node->clock_ns,
     };
+
+    ASSERT(node->clients == NULL);
+    node->clients = clients_new(&node->env.options, &io, node->env.now, seed);
 }

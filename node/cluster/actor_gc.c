@@ -1,176 +1,193 @@
-/* node/cluster/actor_gc.c - this node's part in ending the clock entries of actors that are no
- * more; ring/generation.h has the steps.
- *
- * The promise is durable before it is told, and names the configuration that it is for. So a node
- * that starts again keeps it; and one whose disk is an older one does not close what it lacks: it
- * joins the others, as it would have to anyway. Nobody promises before all could: a promise is kept
- * until the configuration changes. */
-#include "node/env/state.h"
+#include "node/cluster/actor_gc.h"
 
 #include "base/mutant.h"
 #include "quorum/maintenance.h"
 #include "quorum/membership.h"
 
-/* In exchanges of clocks, which bring the news that all of this waits for. */
+/* Intervals in units of anti-entropy-interval-ms, because anti-entropy delivers the relevant news.
+ */
 enum {
-    COUNT_EXCHANGES = 2,    /* Between two looks whether clocks are long. */
-    PROMISE_EXCHANGES = 30, /* Some have promised, and others have not: begin anew. */
+    CHECK_EXCHANGES = 2,
+    TIMEOUT_EXCHANGES = 30, /* After this time, an incomplete round of promises is abandoned. */
 };
 
-/* What a PING says instead of the configuration's number, which lies between. */
-static const uint64_t COULD_PROMISE = 1, REGRETS = UINT64_MAX;
+/* The special values of actor_gc_state. Configuration numbers lie between them. */
+static const uint64_t STATE_READY = 1, STATE_CONFLICT = UINT64_MAX;
 
-static bool is_closing(const struct topology *topology)
+/* Return whether an old generation is waiting to be closed. */
+static bool is_closing(const struct actor_gc *gc)
 {
-    return topology->known.generation > topology->known.closed;
+    return gc->topology->latest.generation > gc->topology->latest.closed;
 }
 
-void retire_obey(struct node *node)
+static bool has_promised(const struct actor_gc *gc)
 {
-    struct topology *topology = &node->topology;
-    const struct configuration *known = &topology->known;
-    bool promised = topology->promise == known->number;
+    return gc->promise == gc->topology->latest.number;
+}
 
-    /* Before its owners count: requests begin again with them. */
-    if (node->state > NODE_IDENTIFYING && actor_generation(node->actor) < known->generation &&
+void actor_gc_load(struct actor_gc *gc, struct bytes record)
+{
+    struct reader in = reader_of(record);
+
+    ASSERT(gc->env->state == NODE_LOADING_META);
+    gc->promise = reader_be64(&in);
+}
+
+void actor_gc_on_configuration(struct actor_gc *gc)
+{
+    gc->first_promise_ns = 0;
+    actor_set_generation(gc->actor, gc->topology->latest.generation);
+}
+
+void actor_gc_apply(struct actor_gc *gc)
+{
+    const struct configuration *latest = &gc->topology->latest;
+    struct node_env *env = gc->env;
+
+    ASSERT(gc->actor->generation == latest->generation);
+    /* The new replica sets restart the requests in flight, which must use the new actor. */
+    if (env->state > NODE_IDENTIFYING && actor_generation(gc->actor->id) < latest->generation &&
         !MUTANT(actor_gc_keeps_writing)) {
-        start_new_actor(node);
-        node_log(node, LOG_INFO, "clocks are made shorter: this node goes on as actor %016llx",
-                 (unsigned long long)node->actor);
+        actor_replace(gc->actor);
+        node_env_log(env, LOG_INFO, "actor GC: this node continues as actor %016llx",
+                     (unsigned long long)gc->actor->id);
     }
-    quorum_promise(node->quorum, is_closing(topology) && promised ? known->generation : 0);
-    bool may = known->closed > 0 && topology->promise == known->closed_number - 1;
-    for (uint32_t p = 0; p < known->partitions_count; p++) {
-        const struct configured_partition *partition = &known->partitions[p];
-        if ((may || MUTANT(actor_gc_during_transfer)) && partition->epoch == known->closed_number &&
-            quorum_owners(node->quorum, (uint16_t)p)->epoch < partition->epoch) {
-            quorum_close(node->quorum, (uint16_t)p, known->closed);
+    quorum_promise(env->quorum, is_closing(gc) && has_promised(gc) ? latest->generation : 0);
+    /* A node without the promise, such as an old copy, may lack dots and must catch up instead. */
+    bool may_close = latest->closed > 0 && gc->promise == latest->closed_number - 1;
+    for (uint32_t p = 0; p < latest->partitions_count; p++) {
+        const struct configured_partition *partition = &latest->partitions[p];
+        if ((may_close || MUTANT(actor_gc_during_transfer)) &&
+            partition->epoch == latest->closed_number &&
+            quorum_owners(env->quorum, (uint16_t)p)->epoch < partition->epoch) {
+            quorum_close(env->quorum, (uint16_t)p, latest->closed);
         }
     }
 }
 
-void retire_load(struct node *node, uint64_t promise)
+uint64_t actor_gc_state(const struct actor_gc *gc)
 {
-    node->topology.promise = promise;
-}
-
-uint64_t retire_promised(const struct node *node)
-{
-    const struct topology *topology = &node->topology;
-
-    bool promised = topology->promise == topology->known.number && topology->promise_sequence == 0;
-
-    if (promised) {
-        return topology->regrets ? REGRETS : topology->promise;
+    if (has_promised(gc) && gc->promise_sequence == 0) {
+        return gc->has_conflict ? STATE_CONFLICT : gc->promise;
     }
-    return topology->could_promise ? COULD_PROMISE : 0;
+    return gc->is_ready ? STATE_READY : 0;
 }
 
-void retire_on_promise(struct node *node, uint16_t member, uint64_t number)
+void actor_gc_on_state(struct actor_gc *gc, uint16_t member, uint64_t state)
 {
-    node->topology.look |= node->members[member].promise != number;
-    node->members[member].promise = number;
+    ASSERT(member_table_is_peer(gc->members, member));
+    if (gc->states[member] != state) {
+        gc->states[member] = state;
+        node_env_mark(gc->env, DIRTY_PROPOSAL);
+    }
 }
 
-void retire_facts(const struct node *node, struct generation_facts *facts)
+void actor_gc_facts(const struct actor_gc *gc, struct generation_facts *out)
 {
-    const struct topology *topology = &node->topology;
-    uint64_t number = topology->known.number;
-    unsigned active = 0, promised = 0, regret = 0;
+    const struct options *options = &gc->env->options;
+    unsigned active = 0, promised = 0, conflicts = 0;
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        uint64_t promise = i == node->self ? retire_promised(node) : node->members[i].promise;
-        if (node->members[i].status == MEMBER_ACTIVE) {
+    ASSERT(topology_is_effective(gc->topology));
+    for (uint16_t i = 0; i < gc->members->count; i++) {
+        uint64_t state = i == gc->members->self ? actor_gc_state(gc) : gc->states[i];
+        if (gc->members->items[i].status == MEMBER_ACTIVE) {
             active++;
-            promised += promise == number;
-            regret += promise == REGRETS;
+            promised += state == gc->topology->latest.number;
+            conflicts += state == STATE_CONFLICT;
         }
     }
-    uint64_t waited_ms = (node->now.ns - topology->promised_ns) / 1000000;
-    *facts = (struct generation_facts){
-        .long_vectors = node->options.actor_gc_threshold > 0 &&
-                        quorum_actors(node->quorum) > active + node->options.actor_gc_threshold,
-        .promised = promised + regret > 0,
+    bool timed_out = promised > 0 && gc->first_promise_ns != 0 &&
+                     node_env_since_ms(gc->env, gc->first_promise_ns) >=
+                         (uint64_t)TIMEOUT_EXCHANGES * options->anti_entropy_interval_ms;
+    *out = (struct generation_facts){
+        .long_vectors = options->actor_gc_threshold > 0 &&
+                        quorum_actors(gc->env->quorum) > active + options->actor_gc_threshold,
+        .promised = promised + conflicts > 0,
         .all_promised = promised + MUTANT(actor_gc_missing_replica) >= active,
-        .promises_stuck = regret > 0 || (promised > 0 && topology->promised_ns != 0 &&
-                                         waited_ms >= (uint64_t)PROMISE_EXCHANGES *
-                                                          node->options.anti_entropy_interval_ms),
+        .promises_stuck = conflicts > 0 || timed_out,
     };
 }
 
-static bool all_could(const struct node *node)
+bool actor_gc_wants_proposal(const struct actor_gc *gc)
 {
-    unsigned others = 0, could = MUTANT(actor_gc_missing_replica);
+    return gc->long_checks > gc->members->self;
+}
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        const struct node_member *member = &node->members[i];
-        if (i != node->self && member->status == MEMBER_ACTIVE) {
-            others++;
-            could +=
-                member->promise == COULD_PROMISE || member->promise == node->topology.known.number;
+static bool peers_are_ready(const struct actor_gc *gc)
+{
+    unsigned peers = 0, ready = MUTANT(actor_gc_missing_replica);
+
+    for (uint16_t i = 0; i < gc->members->count; i++) {
+        if (i != gc->members->self && gc->members->items[i].status == MEMBER_ACTIVE) {
+            peers++;
+            ready += gc->states[i] == STATE_READY || gc->states[i] == gc->topology->latest.number;
         }
     }
-    return could >= others;
+    return ready >= peers;
 }
 
-static void promise(struct node *node)
+static void try_to_promise(struct actor_gc *gc)
 {
-    struct topology *topology = &node->topology;
+    const struct configuration *latest = &gc->topology->latest;
+    struct node_env *env = gc->env;
 
-    if (topology->promise == topology->known.number) {
-        topology->tell |= quorum_regrets(node->quorum) != topology->regrets;
-        topology->regrets = quorum_regrets(node->quorum);
+    ASSERT(is_closing(gc));
+    ASSERT(topology_is_effective(gc->topology));
+    if (has_promised(gc)) {
+        if (quorum_regrets(env->quorum) != gc->has_conflict) {
+            gc->has_conflict = !gc->has_conflict;
+            node_env_mark(env, DIRTY_HEARTBEAT);
+        }
         return;
     }
-    bool could = node->state == NODE_SERVING && !node->memory.rebuilding &&
-                 topology->obeyed == topology->known.number &&
-                 quorum_may_promise(node->quorum, node->now, topology->known.generation);
-    topology->tell |= could != topology->could_promise;
-    topology->could_promise = could;
-    if (!could || !all_could(node)) {
+    bool is_ready = env->state == NODE_SERVING && !gc->durability->rebuilding &&
+                    gc->topology->applied == latest->number &&
+                    quorum_may_promise(env->quorum, env->now, latest->generation);
+    if (is_ready != gc->is_ready) {
+        gc->is_ready = is_ready;
+        node_env_mark(env, DIRTY_HEARTBEAT);
+    }
+    if (!is_ready || !peers_are_ready(gc)) {
         return;
     }
-    topology->promise = topology->known.number;
-    topology->regrets = false;
-    quorum_promise(node->quorum, topology->known.generation);
-    meta_put_u64(node, BYTES_LITERAL(NODE_PROMISE_RECORD), topology->promise);
-    topology->promise_sequence = quorum_sequence(node->quorum);
+    gc->promise = latest->number;
+    gc->has_conflict = false;
+    quorum_promise(env->quorum, latest->generation);
+    node_env_put_meta_u64(env, BYTES_LITERAL(ACTOR_GC_RECORD), gc->promise);
+    gc->promise_sequence = quorum_sequence(env->quorum);
 }
 
-void retire_on_durable(struct node *node, uint64_t sequence)
+void actor_gc_on_durable(struct actor_gc *gc, uint64_t sequence)
 {
-    struct topology *topology = &node->topology;
-
-    if (topology->promise_sequence != 0 && sequence >= topology->promise_sequence) {
-        topology->promise_sequence = 0;
-        topology->tell = topology->look = true;
+    if (gc->promise_sequence != 0 && sequence >= gc->promise_sequence) {
+        ASSERT(gc->promise != 0);
+        gc->promise_sequence = 0;
+        node_env_mark(gc->env, DIRTY_HEARTBEAT | DIRTY_PROPOSAL);
     }
 }
 
-void retire_on_timer(struct node *node)
+void actor_gc_on_tick(struct actor_gc *gc)
 {
-    struct topology *topology = &node->topology;
-
-    if (node->now.ns < topology->retire_at_ns || topology->in_force != topology->known.number) {
-        return;
-    }
-    uint64_t exchange_ns = (uint64_t)node->options.anti_entropy_interval_ms * 1000000;
-    topology->retire_at_ns =
-        node->now.ns + (is_closing(topology) ? exchange_ns / 2 : COUNT_EXCHANGES * exchange_ns);
-    if (is_closing(topology)) {
-        promise(node);
-    } else {
-        topology->could_promise = false;
-    }
+    struct node_env *env = gc->env;
+    uint64_t exchange_ns = (uint64_t)env->options.anti_entropy_interval_ms * 1000000;
+    bool closing = is_closing(gc);
     struct generation_facts facts;
-    retire_facts(node, &facts);
-    if (facts.promised && topology->promised_ns == 0) {
-        topology->promised_ns = node->now.ns;
+
+    if (env->now.ns < gc->check_at_ns || !topology_is_effective(gc->topology)) {
+        return;
     }
-    topology->look |= is_closing(topology) ? facts.promises_stuck : facts.long_vectors;
-    /* Who drives changes may own none of these partitions. One after the other, since two would
-     * only disturb each other. */
-    bool renews = !is_closing(topology) && facts.long_vectors;
-    topology->renews_turn = renews ? topology->renews_turn + 1 : 0;
-    topology->renews = topology->renews_turn > node->self;
+    gc->check_at_ns = env->now.ns + (closing ? exchange_ns / 2 : CHECK_EXCHANGES * exchange_ns);
+    if (closing) {
+        try_to_promise(gc);
+    } else {
+        gc->is_ready = false;
+    }
+    actor_gc_facts(gc, &facts);
+    if (facts.promised && gc->first_promise_ns == 0) {
+        gc->first_promise_ns = env->now.ns;
+    }
+    if (closing ? facts.promises_stuck : facts.long_vectors) {
+        node_env_mark(env, DIRTY_PROPOSAL);
+    }
+    gc->long_checks = !closing && facts.long_vectors ? gc->long_checks + 1 : 0;
 }

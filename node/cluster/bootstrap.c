@@ -1,18 +1,5 @@
-/* node/cluster/bootstrap.c - a cluster forms once.
- *
- * The first member by name, when all members are connected and empty, draws the cluster id; all
- * store it with all node ids; then all serve. Whoever knows the cluster tells those who do not: so
- * an initial member that has lost its directory gets its identity back.
- *
- * The key that signs contexts and session tokens takes the same path. The first member draws it,
- * FORM carries it encrypted, and every member stores it. The key does not depend on the secret, so
- * tokens outlive a rotation of the secret. The stored record "cluster" is:
- *
- *     cluster id | genesis | phase u8, with RECORD_HAS_KEY | key, 16 bytes | node ids */
-#include "node/cluster/handshake.h"
-#include "node/env/state.h"
+#include "node/cluster/bootstrap.h"
 
-#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/pack.h"
 #include "quorum/membership.h"
@@ -20,365 +7,305 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    FORM_BODY_CLUSTER = 1,
-    FORM_BODY_GENESIS = 2,
-    FORM_BODY_IDS = 3,
-    FORM_BODY_EPOCHS = 4,
-    FORM_BODY_KEY = 5
-};
+enum form_field { FORM_CLUSTER_ID = 1, FORM_GENESIS, FORM_IDS, FORM_EPOCHS, FORM_KEY };
 
-enum { RECORD_HAS_KEY = 0x80 };
-
-void form_genesis(const struct node *node, uint8_t out[16])
-{
-    static const uint8_t key[16] = "ringfort genesis";
-    struct buf text;
-
-    buf_init(&text, SIZE_MAX);
-    buf_printf(&text, "%s|%u|%u|%u|%u", node->options.cluster_name, node->options.partitions,
-               node->options.n, node->options.r, node->options.w);
-    for (unsigned i = 0; i < node->members_count; i++) {
-        const struct ring_member *ring = &node->members[i].ring;
-        buf_printf(&text, "|%s@%s*%u", ring->name, ring->rack, ring->weight);
-    }
-    hash_siphash128(buf_bytes(&text), key, out);
-    buf_release(&text);
-}
-
-void form_draw_key(struct node *node)
-{
-    uint8_t mac[SECRET_MAC_SIZE];
-
-    /* node_random is not suitable: its output predicts its state, and node ids show that output. */
-    hash_hmac_sha256((struct bytes){node->seed, sizeof(node->seed)}, BYTES_LITERAL("token key"),
-                     mac);
-    memcpy(node->context_key, mac, sizeof(node->context_key));
-}
-
-bool form_load(struct node *node, struct bytes record)
-{
-    struct reader in = reader_of(record);
-    struct bytes cluster_id = reader_bytes(&in, 16);
-    struct bytes genesis = reader_bytes(&in, 16);
-    uint8_t flags = reader_u8(&in);
-    struct bytes key = reader_bytes(&in, (flags & RECORD_HAS_KEY) != 0 ? 16 : 0);
-    bool agreed = node->topology.known.number > 1; /* It names the members; some may be newer. */
-    uint8_t mac[SECRET_MAC_SIZE];
-
-    if (in.failed || memcmp(genesis.data, node->genesis, 16) != 0 ||
-        (!agreed && reader_left(&in) != (size_t)node->members_count * NODE_ID_SIZE)) {
-        return false;
-    }
-    memcpy(node->cluster_id, cluster_id.data, 16);
-    node->phase = (flags & ~RECORD_HAS_KEY) == PHASE_SERVING ? PHASE_SERVING : PHASE_STORED;
-    for (unsigned i = 0; i < node->members_count && !agreed; i++) {
-        memcpy(node->members[i].id, reader_bytes(&in, NODE_ID_SIZE).data, NODE_ID_SIZE);
-        node->members[i].id_known = node->members[i].id_durable = true;
-    }
-    node->context_key_unsaved = key.size == 0;
-    if (key.size > 0) {
-        memcpy(node->context_key, key.data, key.size);
-    } else if (node->members_count > 1) {
-        /* Members of a cluster that was formed without a key must all arrive at the same one. */
-        secret_sign(&node->options, SECRET_OWN, "token key", cluster_id, mac);
-        memcpy(node->context_key, mac, sizeof(node->context_key));
-    }
-    return true;
-}
-
-static void put_record(struct node *node, enum phase phase)
-{
-    struct buf value;
-
-    buf_init(&value, SIZE_MAX);
-    buf_put(&value, node->cluster_id, 16);
-    buf_put(&value, node->genesis, 16);
-    buf_put_u8(&value, (uint8_t)((unsigned)phase | RECORD_HAS_KEY));
-    buf_put(&value, node->context_key, sizeof(node->context_key));
-    for (unsigned i = 0; i < node->members_count; i++) {
-        ASSERT(node->members[i].id_known);
-        buf_put(&value, node->members[i].id, NODE_ID_SIZE);
-    }
-    meta_put(node, BYTES_LITERAL("cluster"), value.data, value.size);
-    buf_release(&value);
-}
-
-void form_save_key(struct node *node)
-{
-    if (node->context_key_unsaved && node->phase >= PHASE_STORED) {
-        put_record(node, node->phase);
-    }
-    node->context_key_unsaved = false;
-}
-
-/* Make the cluster's identity and our phase durable; it counts once it is. */
-static void form_store(struct node *node, enum phase phase)
-{
-    put_record(node, phase);
-    node->form_sequence = quorum_sequence(node->quorum);
-    node->form_phase = phase;
-    memory_formed(node);
-}
-
-static void form_send(struct node *node, struct connection *connection)
-{
-    uint8_t key[sizeof(node->context_key)];
-    struct buf body;
-
-    memcpy(key, node->context_key, sizeof(key));
-    hello_mask_key(node, connection, true /* sends */, key);
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, 5);
-    pack_u64(&body, FORM_BODY_KEY);
-    pack_bin(&body, (struct bytes){key, sizeof(key)});
-    pack_u64(&body, FORM_BODY_CLUSTER);
-    pack_bin(&body, (struct bytes){node->cluster_id, 16});
-    pack_u64(&body, FORM_BODY_GENESIS);
-    pack_bin(&body, (struct bytes){node->genesis, 16});
-    pack_u64(&body, FORM_BODY_IDS);
-    pack_array(&body, node->members_count);
-    for (unsigned i = 0; i < node->members_count; i++) {
-        pack_bin(&body, (struct bytes){node->members[i].id, NODE_ID_SIZE});
-    }
-    pack_u64(&body, FORM_BODY_EPOCHS);
-    pack_array(&body, node->members_count);
-    for (unsigned i = 0; i < node->members_count; i++) {
-        pack_u64(&body,
-                 MAX(quorum_epoch_of(node->quorum, (uint16_t)i), node->members[i].recall.epoch));
-    }
-    peers_send_frame(node, connection, WIRE_FORM, buf_bytes(&body));
-    buf_release(&body);
-}
-
-/* What a FORM says. */
+/* The body of WIRE_FORM. The arrays have one entry per member. */
 struct form {
-    struct bytes cluster, genesis, key, *ids;
-    uint64_t *epochs;
+    struct bytes cluster_id, genesis, key, *ids;
+    uint64_t *store_epochs;
     uint32_t ids_count;
 };
 
-static bool get_form(struct node *node, const struct frame *frame, struct form *form)
+static void store_phase(struct bootstrap *bootstrap, enum bootstrap_phase phase)
 {
-    struct unpack in = unpack_of(frame->body, &node->step);
+    ASSERT(bootstrap->env->state == NODE_BOOTSTRAPPING);
+    identity_store_cluster(bootstrap->identity, phase);
+    durability_update_marker(bootstrap->durability);
+}
+
+/* -- WIRE_FORM. */
+
+static void send_form(struct bootstrap *bootstrap, struct connection *connection)
+{
+    const struct identity *identity = bootstrap->identity;
+    const struct member_table *members = bootstrap->members;
+    uint8_t key[sizeof(identity->token_key)];
+    struct buf body;
+
+    ASSERT(identity->phase >= PHASE_STORED);
+    memcpy(key, identity->token_key, sizeof(key));
+    peer_auth_mask_key(&connection->auth, true /* sends */, key);
+    buf_init(&body, SIZE_MAX);
+    pack_map(&body, 5);
+    pack_u64(&body, FORM_KEY);
+    pack_bin(&body, (struct bytes){key, sizeof(key)});
+    pack_u64(&body, FORM_CLUSTER_ID);
+    pack_bin(&body, (struct bytes){identity->cluster_id, sizeof(identity->cluster_id)});
+    pack_u64(&body, FORM_GENESIS);
+    pack_bin(&body, (struct bytes){identity->genesis, sizeof(identity->genesis)});
+    pack_u64(&body, FORM_IDS);
+    pack_array(&body, members->count);
+    for (uint16_t i = 0; i < members->count; i++) {
+        pack_bin(&body, (struct bytes){members->items[i].id, NODE_ID_SIZE});
+    }
+    pack_u64(&body, FORM_EPOCHS);
+    pack_array(&body, members->count);
+    for (uint16_t i = 0; i < members->count; i++) {
+        pack_u64(&body, MAX(quorum_epoch_of(bootstrap->env->quorum, i),
+                            bootstrap->records->items[i].epoch));
+    }
+    link_send_frame(bootstrap->links, connection, WIRE_FORM, buf_bytes(&body));
+    buf_release(&body);
+}
+
+/* Return false if the body is malformed or describes another cluster. */
+static bool decode_form(const struct bootstrap *bootstrap, struct bytes body, struct form *form)
+{
+    struct arena *arena = &bootstrap->env->step;
+    uint16_t members_count = bootstrap->members->count;
+    struct unpack in = unpack_of(body, arena);
     uint32_t fields = unpack_map(&in);
 
     *form = (struct form){
-        .ids = ARENA_ARRAY(&node->step, struct bytes, node->members_count),
-        .epochs = arena_alloc_zero(&node->step, node->members_count * sizeof(uint64_t)),
+        .ids = ARENA_ARRAY(arena, struct bytes, members_count),
+        .store_epochs = arena_alloc_zero(arena, members_count * sizeof(uint64_t)),
     };
     for (uint32_t i = 0; i < fields && !in.failed; i++) {
         uint64_t field = unpack_u64(&in);
         uint32_t count = 0;
-        if (field == FORM_BODY_CLUSTER) {
-            form->cluster = unpack_bin(&in);
-        } else if (field == FORM_BODY_GENESIS) {
+        if (field == FORM_CLUSTER_ID) {
+            form->cluster_id = unpack_bin(&in);
+        } else if (field == FORM_GENESIS) {
             form->genesis = unpack_bin(&in);
-        } else if (field == FORM_BODY_KEY) {
+        } else if (field == FORM_KEY) {
             form->key = unpack_bin(&in);
-        } else if (field == FORM_BODY_IDS || field == FORM_BODY_EPOCHS) {
+        } else if (field == FORM_IDS || field == FORM_EPOCHS) {
             count = unpack_array(&in);
-            in.failed = in.failed || count != node->members_count;
+            in.failed = in.failed || count != members_count;
         } else {
             unpack_skip(&in);
         }
         for (uint32_t j = 0; j < count && !in.failed; j++) {
-            if (field == FORM_BODY_IDS) {
+            if (field == FORM_IDS) {
                 form->ids[j] = unpack_bin(&in);
                 in.failed = in.failed || form->ids[j].size != NODE_ID_SIZE;
                 form->ids_count = j + 1;
             } else {
-                form->epochs[j] = unpack_u64(&in);
+                form->store_epochs[j] = unpack_u64(&in);
             }
         }
     }
-    return unpack_done(&in) && form->cluster.size == 16 && form->key.size == 16 &&
-           form->ids_count == node->members_count &&
-           bytes_equal(form->genesis, (struct bytes){node->genesis, 16});
+    return unpack_done(&in) && form->cluster_id.size == 16 &&
+           form->key.size == PEER_AUTH_KEY_SIZE && form->ids_count == members_count &&
+           form->store_epochs[bootstrap->members->self] < UINT32_MAX &&
+           bytes_equal(form->genesis, (struct bytes){bootstrap->identity->genesis, 16});
 }
 
-/* The cluster knows this member under another node id: its directory was lost. It gets its identity
- * back, and nothing else. */
-static void take_identity_back(struct node *node, const struct form *form, const char *from)
+/* Return whether the frame agrees with the ids of the members that have stored the cluster. */
+static bool ids_agree(const struct bootstrap *bootstrap, const struct form *form, const char *from)
 {
-    uint64_t epoch = MAX(form->epochs[node->self], (uint64_t)node->memory.commit_marker.epoch);
-    char words[256];
-
-    memcpy(node->id, form->ids[node->self].data, NODE_ID_SIZE);
-    memcpy(node->members[node->self].id, node->id, NODE_ID_SIZE);
-    meta_put(node, BYTES_LITERAL("node"), node->id, NODE_ID_SIZE);
-    memcpy(node->memory.commit_marker.node_id, node->id, NODE_ID_SIZE);
-    if (node->memory.rebuilding) {
-        return; /* It knew already: its anchor said so. */
-    }
-    if (node->members[node->self].status == MEMBER_JOINING) {
-        node_log(node, LOG_INFO, "taken in by %s: this node joins the cluster", from);
-        return; /* It has never held anything. */
-    }
-    (void)snprintf(words, sizeof(words),
-                   "the data directory is empty, and %s knows this node as a member of a cluster "
-                   "that has formed",
-                   from);
-    memory_forget(node, (uint32_t)epoch + 1, words);
-    start_new_actor(node);
-}
-
-void form_on_form(struct node *node, struct connection *connection, const struct frame *frame)
-{
-    const char *from = node->members[connection->member].ring.name;
-    struct form form;
-
-    if (!get_form(node, frame, &form) || node->phase != PHASE_EMPTY ||
-        node->state != NODE_FORMING || node->form_sequence != 0 ||
-        form.epochs[node->self] >= UINT32_MAX) {
-        return;
-    }
-    for (unsigned i = 0; i < node->members_count; i++) {
-        const struct node_member *member = &node->members[i];
-        if (i != node->self && member->id_known && member->phase != PHASE_EMPTY &&
-            memcmp(member->id, form.ids[i].data, NODE_ID_SIZE) != 0) {
-            node_log(node, LOG_ERROR,
-                     "%s wants to form a cluster in which %s has another node id: not stored", from,
-                     member->ring.name);
-            return;
-        }
-    }
-    bool known = memcmp(node->id, form.ids[node->self].data, NODE_ID_SIZE) == 0;
-    memcpy(node->cluster_id, form.cluster.data, 16);
-    memcpy(node->context_key, form.key.data, sizeof(node->context_key));
-    hello_mask_key(node, connection, false /* sends */, node->context_key);
-    for (unsigned i = 0; i < node->members_count; i++) {
-        memcpy(node->members[i].id, form.ids[i].data, NODE_ID_SIZE);
-        node->members[i].id_known = true;
-    }
-    /* Nobody serves before all members have stored the cluster: we had, and do not know it. */
-    if (!known || form.epochs[node->self] > 0 ||
-        node->members[connection->member].phase == PHASE_SERVING) {
-        take_identity_back(node, &form, from);
-    }
-    form_store(node, PHASE_STORED);
-    if (!known) {
-        peers_close_all(node); /* They know us by the id that we have put off. */
-    }
-}
-
-static bool all_others(const struct node *node, enum phase least, enum phase most)
-{
-    for (unsigned i = 0; i < node->members_count; i++) {
-        const struct node_member *member = &node->members[i];
-        bool heard = member->connection != NULL && member->phase >= least && member->phase <= most;
-        if (i != node->self && !heard) {
+    ASSERT(form->ids_count == bootstrap->members->count);
+    for (uint16_t i = 0; i < bootstrap->members->count; i++) {
+        const struct member_entry *member = &bootstrap->members->items[i];
+        if (member->id_known && bootstrap->links->peers[i].status.phase != PHASE_EMPTY &&
+            memcmp(member->id, form->ids[i].data, NODE_ID_SIZE) != 0) {
+            node_env_log(bootstrap->env, LOG_ERROR,
+                         "ignored the cluster that %s proposes: it has another node id for %s",
+                         from, member->ring.name);
             return false;
         }
     }
     return true;
 }
 
-static bool any_other_serves(const struct node *node)
+/* The cluster existed before this node's empty data directory did. The node takes its recorded id,
+ * and rebuilds unless it is only now joining. */
+static void restore_identity(struct bootstrap *bootstrap, const struct form *form, const char *from)
 {
-    for (unsigned i = 0; i < node->members_count; i++) {
-        if (i != node->self && node->members[i].connection != NULL &&
-            node->members[i].phase == PHASE_SERVING) {
-            return true;
-        }
+    struct durability *durability = bootstrap->durability;
+    uint16_t self = bootstrap->members->self;
+    uint64_t epoch = MAX(form->store_epochs[self], (uint64_t)durability->marker.epoch);
+    char reason[256];
+
+    ASSERT(bootstrap->identity->phase == PHASE_EMPTY);
+    identity_set_node_id(bootstrap->identity, form->ids[self].data);
+    identity_store_node_id(bootstrap->identity);
+    if (durability->rebuilding) {
+        return; /* The commit marker has already revealed the loss. */
     }
-    return false;
+    if (bootstrap->members->items[self].status == MEMBER_JOINING) {
+        node_env_log(bootstrap->env, LOG_INFO, "admitted by %s: this node joins the cluster", from);
+        return;
+    }
+    (void)snprintf(reason, sizeof(reason),
+                   "the data directory is empty, but %s knows this node as a member of an existing "
+                   "cluster",
+                   from);
+    durability_begin_rebuild(durability, (uint32_t)epoch + 1, reason);
+    actor_replace(bootstrap->actor);
 }
 
-/* Peers that can be reached have said hello, and so would have said that they remember more. Who
- * would go on with its actor waits until they have judged its own hello as well, which an answer to
- * a PING shows: another process with this directory may have used that actor, or be about to. */
-static bool peers_were_heard(const struct node *node, bool *all)
+void bootstrap_on_form(struct bootstrap *bootstrap, struct connection *connection,
+                       struct bytes body)
 {
-    bool heard = true;
+    struct identity *identity = bootstrap->identity;
+    const char *from = member_table_name(bootstrap->members, connection->member);
+    uint16_t self = bootstrap->members->self;
+    uint8_t key[PEER_AUTH_KEY_SIZE];
+    struct form form;
+
+    ASSERT(connection->state == CONNECTION_ESTABLISHED);
+    if (bootstrap->env->state != NODE_BOOTSTRAPPING || identity_has_cluster(identity) ||
+        !decode_form(bootstrap, body, &form) || !ids_agree(bootstrap, &form, from)) {
+        return;
+    }
+    bool id_changes = memcmp(identity->node_id, form.ids[self].data, NODE_ID_SIZE) != 0;
+    memcpy(key, form.key.data, sizeof(key));
+    peer_auth_mask_key(&connection->auth, false /* sends */, key);
+    identity_adopt_cluster(identity, form.cluster_id.data, key);
+    for (uint16_t i = 0; i < bootstrap->members->count; i++) {
+        member_table_set_id(bootstrap->members, i, form.ids[i].data);
+    }
+    /* No member serves before all have stored the cluster. If the sender serves, this node had
+     * stored the cluster and has lost it. */
+    if (id_changes || form.store_epochs[self] > 0 ||
+        bootstrap->links->peers[connection->member].status.phase == PHASE_SERVING) {
+        restore_identity(bootstrap, &form, from);
+    }
+    store_phase(bootstrap, PHASE_STORED);
+    if (id_changes) {
+        link_close_all(bootstrap->links); /* The peers have authenticated the discarded id. */
+    }
+}
+
+/* -- The phases. */
+
+/* Return the number of connected members whose phase is between `least` and `most`. */
+static unsigned count_peers(const struct bootstrap *bootstrap, enum bootstrap_phase least,
+                            enum bootstrap_phase most)
+{
+    unsigned count = 0;
+
+    for (uint16_t i = 0; i < bootstrap->members->count; i++) {
+        const struct link_peer *peer = &bootstrap->links->peers[i];
+        count +=
+            peer->connection != NULL && peer->status.phase >= least && peer->status.phase <= most;
+    }
+    ASSERT(count < bootstrap->members->count);
+    return count;
+}
+
+static bool wait_is_over(const struct bootstrap *bootstrap)
+{
+    return bootstrap->env->now.ns >= bootstrap->rejoin->wait_until_ns;
+}
+
+/* Return whether every reachable peer has had the chance to report a rollback, and in `all` whether
+ * that includes every member. A node that reuses its actor also needs a PONG, which shows that the
+ * peer has accepted the HELLO: a copy of this node may be using the same actor. */
+static bool peers_have_answered(const struct bootstrap *bootstrap, bool *all)
+{
+    bool answered = true;
 
     *all = true;
-    for (unsigned i = 0; i < node->members_count; i++) {
-        const struct node_member *member = &node->members[i];
-        bool is_heard =
-            member->connection != NULL &&
-            (member->alive_ns != 0 || !node->keeps_actor || MUTANT(actor_kept_before_check));
-        if (i != node->self && !is_heard && member->status != MEMBER_GONE) {
+    for (uint16_t i = 0; i < bootstrap->members->count; i++) {
+        const struct link_peer *peer = &bootstrap->links->peers[i];
+        bool has_answered =
+            peer->connection != NULL && (peer->acked_ns != 0 || !bootstrap->actor->is_reused ||
+                                         MUTANT(actor_kept_before_check));
+        if (i != bootstrap->members->self && !has_answered &&
+            !member_table_has_left(bootstrap->members, i)) {
             *all = false;
-            heard = heard && member->connection == NULL && member->unreachable;
+            answered = answered && peer->connection == NULL && peer->dial_failed;
         }
     }
-    return heard || node->now.ns >= node->memory.hear_until_ns;
+    return answered;
 }
 
-/* This node among those that have not left, from 1, and how many these are. */
-static unsigned place_among_members(const struct node *node, unsigned *count)
+static void start_serving(struct bootstrap *bootstrap)
 {
-    unsigned place = 0;
+    const uint8_t *cluster_id = bootstrap->identity->cluster_id;
+    struct node_env *env = bootstrap->env;
+    unsigned position = 0, count = 0;
 
-    *count = 0;
-    for (unsigned i = 0; i < node->members_count; i++) {
-        *count += node->members[i].status != MEMBER_GONE;
-        place = i == node->self ? *count : place;
+    ASSERT(bootstrap->identity->phase == PHASE_SERVING);
+    ASSERT(bootstrap->actor->id != 0);
+    for (uint16_t i = 0; i < bootstrap->members->count; i++) {
+        count += !member_table_has_left(bootstrap->members, i);
+        position = i == bootstrap->members->self ? count : position;
     }
-    return place;
+    node_env_move(env, NODE_SERVING);
+    node_env_mark(env, DIRTY_VIEW);
+    quorum_serve(env->quorum, env->now);
+    node_env_log(env, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",
+                 bootstrap->durability->rebuilding ? "catching up" : "serving", position, count,
+                 cluster_id[0], cluster_id[1], cluster_id[2], cluster_id[3]);
 }
 
-static void serve(struct node *node)
+static void serve_if_safe(struct bootstrap *bootstrap)
 {
-    unsigned count;
-    unsigned place = place_among_members(node, &count);
+    struct actor *actor = bootstrap->actor;
+    bool all;
 
-    node->state = NODE_SERVING;
-    node->view_dirty = true;
-    quorum_serve(node->quorum, node->now);
-    node_log(node, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",
-             node->memory.rebuilding ? "catching up" : "serving", place, count, node->cluster_id[0],
-             node->cluster_id[1], node->cluster_id[2], node->cluster_id[3]);
-}
-
-void form_step(struct node *node)
-{
-    if (node->state == NODE_SERVING || node->state == NODE_FORMING) {
-        /* Whoever knows the cluster tells those who do not. */
-        for (unsigned i = 0; i < node->members_count && node->phase >= PHASE_STORED; i++) {
-            struct node_member *member = &node->members[i];
-            if (i != node->self && member->connection != NULL && member->phase == PHASE_EMPTY) {
-                form_send(node, member->connection);
-            }
-        }
-    }
-    if (node->state != NODE_FORMING || node->form_sequence != 0) {
+    if (!peers_have_answered(bootstrap, &all) && !wait_is_over(bootstrap)) {
         return;
     }
-    bool founder = node->self == 0;
-    bool all = false;
-    if (node->phase == PHASE_SERVING) {
-        if (peers_were_heard(node, &all)) {
-            if (node->keeps_actor && node->clean && !all && !MUTANT(actor_kept_without_peers)) {
-                start_new_actor(node); /* Who is away may know dots that we do not remember. */
-            }
-            serve(node);
+    if (actor->is_reused && actor->stopped_cleanly && !all && !MUTANT(actor_kept_without_peers)) {
+        actor_replace(actor); /* An absent member may know dots that this directory does not. */
+    }
+    start_serving(bootstrap);
+}
+
+static void advance(struct bootstrap *bootstrap)
+{
+    unsigned peers_count = bootstrap->members->count - 1U;
+    bool is_first = bootstrap->members->self == 0;
+
+    ASSERT(bootstrap->identity->pending_sequence == 0);
+    switch (bootstrap->identity->phase) {
+    case PHASE_EMPTY:
+        if (is_first && !bootstrap->durability->rebuilding &&
+            count_peers(bootstrap, PHASE_EMPTY, PHASE_EMPTY) == peers_count &&
+            (!rejoin_is_listening(bootstrap->rejoin) || wait_is_over(bootstrap))) {
+            identity_create_cluster(bootstrap->identity);
+            store_phase(bootstrap, peers_count == 0 ? PHASE_SERVING : PHASE_STORED);
         }
-    } else if (node->phase == PHASE_EMPTY && founder && !node->memory.rebuilding &&
-               all_others(node, PHASE_EMPTY, PHASE_EMPTY) &&
-               (!known_waits(node) || node->now.ns >= node->memory.hear_until_ns)) {
-        node_random(node, node->cluster_id, sizeof(node->cluster_id));
-        form_store(node, node->members_count == 1 ? PHASE_SERVING : PHASE_STORED);
-    } else if (node->phase == PHASE_STORED &&
-               (any_other_serves(node) ||
-                (founder && all_others(node, PHASE_STORED, PHASE_SERVING)))) {
-        form_store(node, PHASE_SERVING);
+        return;
+    case PHASE_STORED:
+        if (count_peers(bootstrap, PHASE_SERVING, PHASE_SERVING) > 0 ||
+            (is_first && count_peers(bootstrap, PHASE_STORED, PHASE_SERVING) == peers_count)) {
+            store_phase(bootstrap, PHASE_SERVING);
+        }
+        return;
+    case PHASE_SERVING:
+        serve_if_safe(bootstrap);
+        return;
     }
 }
 
-void form_on_durable(struct node *node, uint64_t sequence)
+void bootstrap_step(struct bootstrap *bootstrap)
 {
-    if (node->form_sequence == 0 || sequence < node->form_sequence) {
+    const struct identity *identity = bootstrap->identity;
+    enum node_state state = bootstrap->env->state;
+
+    if (state != NODE_BOOTSTRAPPING && state != NODE_SERVING) {
         return;
     }
-    node->form_sequence = 0;
-    node->phase = node->form_phase;
-    for (unsigned i = 0; i < node->members_count; i++) {
-        node->members[i].id_durable = true;
-        if (i != node->self && node->members[i].connection != NULL) {
-            recall_ping(node, node->members[i].connection); /* It carries our phase. */
+    for (uint16_t i = 0; i < bootstrap->members->count && identity->phase >= PHASE_STORED; i++) {
+        const struct link_peer *peer = &bootstrap->links->peers[i];
+        if (peer->connection != NULL && peer->status.phase == PHASE_EMPTY) {
+            send_form(bootstrap, peer->connection);
         }
     }
-    form_step(node);
+    if (state == NODE_BOOTSTRAPPING && identity->pending_sequence == 0) {
+        advance(bootstrap);
+    }
+}
+
+void bootstrap_on_durable(struct bootstrap *bootstrap, uint64_t sequence)
+{
+    if (identity_on_durable(bootstrap->identity, sequence)) {
+        heartbeat_ping_all(bootstrap->heartbeat); /* The flags of a PING carry the phase. */
+        bootstrap_step(bootstrap);
+    }
 }

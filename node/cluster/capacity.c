@@ -1,14 +1,6 @@
-/* node/cluster/capacity.c - whether the partitions that members are to get find room on their
- * disks.
- *
- * Every PING says how much room there is. Who has the next configuration chosen gives nobody more
- * than fits (ring/change.h), so that a node whose disk is too small for its share takes what it can
- * and serves that, and the others keep the rest until there is room.
- *
- *     free space:   |<- reserve: no writes ->|<- a quarter of it ->|<- for partitions ->
- *
- * The quarter is for what is on its way when there is no room any more, so that writes go on. */
-#include "node/env/state.h"
+#include "node/cluster/capacity.h"
+
+#include "ring/change.h"
 
 #include <string.h>
 
@@ -16,122 +8,124 @@ typedef unsigned long long ull;
 
 enum { MEGABYTE = 1024 * 1024 };
 
-uint64_t share_room(const struct node *node, uint16_t member)
+uint64_t capacity_available_bytes(const struct capacity *capacity, uint16_t member)
 {
-    if (member != node->self) {
-        return node->members[member].share_room;
+    ASSERT(member < capacity->members->count);
+    if (member != capacity->members->self) {
+        return capacity->reports[member].available_bytes;
     }
-    return options_usable_disk_bytes(&node->options, node->shell.disk_free_bytes);
+    return options_usable_disk_bytes(&capacity->env->options, capacity->env->shell.disk_free_bytes);
 }
 
-uint64_t share_held(const struct node *node)
+uint64_t capacity_used_bytes(const struct capacity *capacity)
 {
-    return node->shell.storage.disk_bytes + node->shell.storage.unflushed_bytes;
+    const struct storage_stats *storage = &capacity->env->shell.storage;
+
+    return storage->disk_bytes + storage->unflushed_bytes;
 }
 
-/* Of those who are away nobody knows it. */
-uint64_t share_partition_bytes(const struct node *node)
+uint64_t capacity_partition_bytes(const struct capacity *capacity)
 {
-    const struct configuration *known = &node->topology.known;
-    uint64_t held = share_held(node), owned = 0;
+    uint64_t bytes = capacity_used_bytes(capacity), replicas = 0;
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        held += i != node->self && node->members[i].live ? node->members[i].share_held : 0;
+    for (uint16_t i = 0; i < capacity->members->count; i++) {
+        bytes += capacity->links->peers[i].live ? capacity->reports[i].used_bytes : 0;
     }
-    for (uint32_t p = 0; p < known->partitions_count; p++) {
-        const struct configured_partition *partition = &known->partitions[p];
-        const struct configured_set *set =
-            partition->old.count > 0 ? &partition->old : &partition->new;
+    for (uint32_t p = 0; p < capacity->topology->latest.partitions_count; p++) {
+        const struct configured_set *set = topology_complete_replicas(capacity->topology, p);
         for (unsigned i = 0; i < set->count; i++) {
-            owned += set->members[i] == node->self || node->members[set->members[i]].live;
+            replicas += link_is_up(capacity->links, set->members[i]);
         }
     }
-    return held / MAX(owned, (uint64_t)1);
+    return bytes / MAX(replicas, (uint64_t)1);
 }
 
-const uint32_t *share_incoming(struct node *node)
+uint32_t capacity_incoming(struct capacity *capacity, uint16_t member)
 {
-    struct topology *topology = &node->topology;
+    const struct configuration *latest = &capacity->topology->latest;
 
-    if (topology->incoming == NULL) {
-        topology->incoming = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(uint32_t));
-    }
-    if (topology->incoming_number != topology->known.number) {
-        topology->incoming_number = topology->known.number;
-        memset(topology->incoming, 0, CONFIGURATION_MEMBERS_MAX * sizeof(uint32_t));
-        if (topology->known.copies > 0) {
-            change_incoming(&topology->known, topology->incoming);
+    ASSERT(member < latest->members_count);
+    if (capacity->incoming_number != latest->number) {
+        capacity->incoming_number = latest->number;
+        memset(capacity->incoming, 0, sizeof(capacity->incoming));
+        if (latest->copies > 0) {
+            change_incoming(latest, capacity->incoming);
         }
     }
-    return topology->incoming;
+    return capacity->incoming[member];
 }
 
-uint64_t share_missing(const struct node *node, uint16_t member, uint32_t partitions, uint64_t each)
+void capacity_limits(const struct capacity *capacity, uint32_t *out)
 {
-    uint64_t needed = partitions * each;
+    uint64_t each = MAX(capacity_partition_bytes(capacity), (uint64_t)1);
 
-    return needed - MIN(needed, share_room(node, member));
-}
-
-void share_takes(const struct node *node, uint32_t *takes)
-{
-    uint64_t each = MAX(share_partition_bytes(node), (uint64_t)1);
-
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        takes[i] = (uint32_t)MIN(share_room(node, i) / each, (uint64_t)UINT32_MAX);
+    for (uint16_t i = 0; i < capacity->members->count; i++) {
+        out[i] = (uint32_t)MIN(capacity_available_bytes(capacity, i) / each, (uint64_t)UINT32_MAX);
     }
 }
 
-/* What is said of a change is said once: sizes go up and down while the store merges its files. */
-static enum share_fit fit_of(struct node *node, uint64_t room, uint64_t each, uint32_t *incoming)
+/* Compaction makes sizes fluctuate, so the result has hysteresis: it returns to CAPACITY_ALL only
+ * when the handoff has ended. `incoming` is set only if the result depends on it. */
+static enum capacity_fit next_fit(struct capacity *capacity, uint64_t available, uint64_t each,
+                                  uint32_t *incoming)
 {
-    uint32_t copies = node->topology.known.copies;
-    uint64_t again = MAX(2 * each, node->options.disk_reserve_bytes / 4);
+    uint32_t copies = capacity->topology->latest.copies;
+    uint64_t resume_bytes = MAX(2 * each, capacity->env->options.disk_reserve_bytes / 4);
+    enum capacity_fit fit = capacity->fit;
 
     if (copies == 0) {
-        return SHARE_FITS;
+        return CAPACITY_ALL;
     }
-    if (room / copies > each) { /* Even if all of it came here. */
-        return node->fit == SHARE_FITS ? SHARE_FITS : SHARE_LACKS;
+    if (available / copies > each) { /* Every pending copy in the cluster would fit here. */
+        return fit == CAPACITY_ALL ? CAPACITY_ALL : CAPACITY_SOME;
     }
-    *incoming = share_incoming(node)[node->self];
-    if (*incoming > 0 && (room == 0 || room < (node->fit == SHARE_WAITS ? again : each))) {
-        return SHARE_WAITS;
+    *incoming = capacity_incoming(capacity, capacity->members->self);
+    if (*incoming > 0 &&
+        (available == 0 || available < (fit == CAPACITY_NONE ? resume_bytes : each))) {
+        return CAPACITY_NONE;
     }
-    return node->fit == SHARE_FITS && room >= *incoming * each ? SHARE_FITS : SHARE_LACKS;
+    return fit == CAPACITY_ALL && available >= *incoming * each ? CAPACITY_ALL : CAPACITY_SOME;
 }
 
-void share_on_stats(struct node *node)
+void capacity_on_stats(struct capacity *capacity)
 {
-    uint64_t room = share_room(node, node->self), each = share_partition_bytes(node);
+    struct node_env *env = capacity->env;
+    uint64_t available = capacity_available_bytes(capacity, capacity->members->self);
+    uint64_t each = capacity_partition_bytes(capacity);
     uint32_t incoming = 0;
-    enum share_fit fit = fit_of(node, room, each, &incoming);
-    ull needed = (ull)(incoming * each / MEGABYTE) + 1;
+    enum capacity_fit fit = next_fit(capacity, available, each, &incoming);
+    ull needed_mb = (ull)(incoming * each / MEGABYTE) + 1;
 
-    if (fit == SHARE_WAITS && node->fit != SHARE_WAITS) {
-        node_log_change(node, LOG_WARNING,
-                        "this node takes no further partitions: %llu MB free on %s, disk-reserve "
-                        "is %llu MB; the %u that it is still to get are about %llu MB. It goes on "
-                        "by itself when there is room, and `ringfort cancel` takes the change back",
-                        (ull)node->shell.disk_free_bytes / MEGABYTE, node->options.data_dir,
-                        (ull)node->options.disk_reserve_bytes / MEGABYTE, incoming, needed);
-    } else if (fit == SHARE_LACKS && node->fit == SHARE_FITS) {
-        node_log_change(node, LOG_WARNING,
-                        "this node is to get %u partitions, about %llu MB, and %s has room for "
-                        "%llu MB: it takes as many as fit",
-                        incoming, needed, node->options.data_dir, (ull)room / MEGABYTE);
-    } else if (fit != SHARE_WAITS && node->fit == SHARE_WAITS) {
-        node_log_change(node, LOG_INFO,
-                        node->topology.known.copies > 0 ? "there is room for partitions again"
-                                                        : "this node is to get no more partitions");
+    ASSERT(fit != CAPACITY_NONE || incoming > 0);
+    if (fit == CAPACITY_NONE && capacity->fit != CAPACITY_NONE) {
+        node_env_log_change(env, LOG_WARNING,
+                            "this node accepts no more partitions: %llu MB free on %s, "
+                            "disk-reserve is %llu MB, and the %u remaining partitions need about "
+                            "%llu MB. Handoff resumes when space is free; `ringfort cancel` "
+                            "reverts the change",
+                            (ull)env->shell.disk_free_bytes / MEGABYTE, env->options.data_dir,
+                            (ull)env->options.disk_reserve_bytes / MEGABYTE, incoming, needed_mb);
+    } else if (fit == CAPACITY_SOME && capacity->fit == CAPACITY_ALL) {
+        node_env_log_change(env, LOG_WARNING,
+                            "this node is assigned %u more partitions, about %llu MB, but %s has "
+                            "space for %llu MB: the node accepts as many as fit",
+                            incoming, needed_mb, env->options.data_dir, (ull)available / MEGABYTE);
+    } else if (fit != CAPACITY_NONE && capacity->fit == CAPACITY_NONE) {
+        node_env_log_change(env, LOG_INFO,
+                            capacity->topology->latest.copies > 0
+                                ? "this node has disk space for more partitions again"
+                                : "no more partitions are assigned to this node");
     }
-    node->fit = fit;
+    capacity->fit = fit;
 }
 
-void share_on_ping(struct node *node, uint16_t member, uint64_t held_mb, uint64_t room_mb)
+void capacity_on_report(struct capacity *capacity, uint16_t member, uint64_t used_mb,
+                        uint64_t available_mb)
 {
-    const uint64_t most = (UINT64_MAX >> 20) / CONFIGURATION_MEMBERS_MAX;
+    const uint64_t max_mb = (UINT64_MAX >> 20) / CONFIGURATION_MEMBERS_MAX; /* Sums cannot wrap. */
 
-    node->members[member].share_held = MIN(held_mb, most) << 20;
-    node->members[member].share_room = room_mb > most ? UINT64_MAX : room_mb << 20;
+    ASSERT(member_table_is_peer(capacity->members, member));
+    capacity->reports[member].used_bytes = MIN(used_mb, max_mb) << 20;
+    capacity->reports[member].available_bytes =
+        available_mb > max_mb ? UINT64_MAX : available_mb << 20;
 }

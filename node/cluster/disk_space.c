@@ -1,111 +1,116 @@
-/* node/cluster/disk_space.c - a disk that is nearly full: what is still taken, and who is told.
- *
- *            free < reserve             free < reserve / 4
- *   ENOUGH ------------------> SHORT --------------------------> NONE
- *          <------------------       <--------------------------
- *          reserve + an eighth       (reserve + an eighth) / 4
- *
- * SHORT: no values are written, deletes and read repair are. NONE: not even those: a tombstone and
- * its log entry take space before they give any back, and the last quarter of the reserve is for
- * the store's own flushes and compactions. Reads are answered always. The eighth keeps a disk at
- * the limit from going to and fro. */
-#include "node/env/state.h"
+#include "node/cluster/disk_space.h"
+
 #include "quorum/membership.h"
 
 enum {
     MEGABYTE = 1024 * 1024,
-    SHORT_MS =
-        3000, /* So long at least: a store that merges its files takes space and gives it back. */
+    HOLD_MS = 3000, /* A level improves no sooner, because compaction makes free space fluctuate. */
 };
 
-enum disk_space room_of(enum disk_space before, uint64_t free_bytes, uint64_t reserve)
+enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
+                                 uint64_t reserve_bytes)
 {
-    uint64_t more = reserve + reserve / 8;
+    uint64_t recovery_bytes = reserve_bytes + reserve_bytes / 8;
 
-    if (free_bytes < reserve / 4 || (before == DISK_SPACE_FULL && free_bytes < more / 4)) {
-        return reserve == 0 ? DISK_SPACE_OK : DISK_SPACE_FULL;
+    ASSERT(previous <= DISK_SPACE_FULL);
+    if (free_bytes < reserve_bytes / 4 ||
+        (previous == DISK_SPACE_FULL && free_bytes < recovery_bytes / 4)) {
+        return DISK_SPACE_FULL;
     }
-    if (free_bytes < reserve || (before != DISK_SPACE_OK && free_bytes < more)) {
+    if (free_bytes < reserve_bytes || (previous != DISK_SPACE_OK && free_bytes < recovery_bytes)) {
         return DISK_SPACE_LOW;
     }
     return DISK_SPACE_OK;
 }
 
-static void room_log(struct node *node, enum disk_space room)
+static void log_level_change(const struct disk_space_monitor *disk)
 {
-    static const char *const WORDS[] = {
-        [DISK_SPACE_OK] = "writes are taken again",
-        [DISK_SPACE_LOW] = "no values are written here; reads and deletes go on",
-        [DISK_SPACE_FULL] = "nothing is written here; reads go on",
+    static const char *const CONSEQUENCES[] = {
+        [DISK_SPACE_OK] = "this node accepts writes again",
+        [DISK_SPACE_LOW] = "this node stores no new values; reads and deletes continue",
+        [DISK_SPACE_FULL] = "this node stores no new values and no deletes; reads continue",
     };
-    node_log_change(node, room == DISK_SPACE_OK ? LOG_INFO : LOG_ERROR,
-                    "%llu MB free%s on %s, disk-reserve is %llu MB: %s",
-                    (unsigned long long)node->shell.disk_free_bytes / MEGABYTE,
-                    node->shell.disk_free_bytes == 0 ? " (or no inodes)" : "",
-                    node->options.data_dir,
-                    (unsigned long long)node->options.disk_reserve_bytes / MEGABYTE, WORDS[room]);
+    struct node_env *env = disk->env;
+
+    node_env_log_change(
+        env, disk->level == DISK_SPACE_OK ? LOG_INFO : LOG_ERROR,
+        "%llu MB free%s on %s, disk-reserve is %llu MB: %s",
+        (unsigned long long)env->shell.disk_free_bytes / MEGABYTE,
+        env->shell.disk_free_bytes == 0 ? " (or no inodes)" : "", env->options.data_dir,
+        (unsigned long long)env->options.disk_reserve_bytes / MEGABYTE, CONSEQUENCES[disk->level]);
 }
 
-static void strain_on_stats(struct node *node)
+static void update_stall(struct disk_space_monitor *disk)
 {
-    static const char *const WORDS[] = {
-        [WRITE_STALL_NONE] = "the store keeps up again",
+    static const char *const MESSAGES[] = {
+        [WRITE_STALL_NONE] = "the write stall has ended",
         [WRITE_STALL_DELAYED] =
-            "the store is behind with its compactions and slows writes down: some "
-            "are answered -BUSY",
-        [WRITE_STALL_STOPPED] = "the store is far behind with its compactions: writes are answered "
-                                "-BUSY until it has caught up",
+            "write stall: compaction is behind, so some writes are refused with "
+            "-BUSY",
+        [WRITE_STALL_STOPPED] = "write stall: compaction is far behind, so writes are refused with "
+                                "-BUSY until it catches up",
     };
-    const struct storage_stats *storage = &node->shell.storage;
-    enum write_stall write_stall = storage->write_stopped             ? WRITE_STALL_STOPPED
-                                   : storage->write_delayed_rate != 0 ? WRITE_STALL_DELAYED
-                                                                      : WRITE_STALL_NONE;
+    const struct storage_stats *storage = &disk->env->shell.storage;
+    enum write_stall stall = storage->write_stopped             ? WRITE_STALL_STOPPED
+                             : storage->write_delayed_rate != 0 ? WRITE_STALL_DELAYED
+                                                                : WRITE_STALL_NONE;
 
-    if (write_stall != node->write_stall) {
-        node->write_stall = write_stall;
-        node_log(node, write_stall == WRITE_STALL_NONE ? LOG_INFO : LOG_WARNING, "%s",
-                 WORDS[write_stall]);
+    if (stall != disk->stall) {
+        disk->stall = stall;
+        node_env_log(disk->env, stall == WRITE_STALL_NONE ? LOG_INFO : LOG_WARNING, "%s",
+                     MESSAGES[stall]);
     }
-    quorum_set_strain(node->quorum, write_stall);
+    quorum_set_strain(disk->env->quorum, stall);
 }
 
-void room_on_stats(struct node *node)
+void disk_space_on_stats(struct disk_space_monitor *disk)
 {
-    enum disk_space room =
-        room_of(node->room, node->shell.disk_free_bytes, node->options.disk_reserve_bytes);
+    struct node_env *env = disk->env;
+    struct links *links = disk->links;
+    enum disk_space level =
+        disk_space_level(disk->level, env->shell.disk_free_bytes, env->options.disk_reserve_bytes);
 
-    strain_on_stats(node);
-    share_on_stats(node);
-    uint64_t since_ms = (node->now.ns - node->room_ns) / 1000000;
-    if (room == node->room || (room < node->room && since_ms < SHORT_MS)) {
+    update_stall(disk);
+    if (level == disk->level ||
+        (level < disk->level && node_env_since_ms(env, disk->worsened_ns) < HOLD_MS)) {
         return;
     }
-    node->room_ns = room > node->room ? node->now.ns : node->room_ns;
-    node->room = room;
-    node->view_dirty = node->topology.look = true;
-    room_log(node, room);
-    quorum_set_room(node->quorum, node->self, room);
-    for (size_t i = 0; i < node->connections_count; i++) {
-        if (node->connections[i]->established) {
-            peers_send_frame(node, node->connections[i], WIRE_PING, (struct bytes){NULL, 0});
+    if (level > disk->level) {
+        disk->worsened_ns = env->now.ns;
+    }
+    disk->level = level;
+    node_env_mark(env, DIRTY_VIEW | DIRTY_PROPOSAL);
+    log_level_change(disk);
+    quorum_set_room(env->quorum, disk->members->self, level);
+    for (size_t i = 0; i < links->connections_count; i++) {
+        if (links->connections[i]->state >= CONNECTION_ESTABLISHED) {
+            link_send_frame(links, links->connections[i], WIRE_PING, (struct bytes){NULL, 0});
         }
     }
 }
 
-void room_on_flags(struct node *node, uint16_t member, uint16_t flags)
+void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum disk_space previous)
 {
-    static const char *const WORDS[] = {
-        [DISK_SPACE_OK] = "has room on its disk again",
-        [DISK_SPACE_LOW] = "takes no writes: its disk is nearly full",
-        [DISK_SPACE_FULL] = "takes no writes and no deletes: its disk is full but for a rest",
+    static const char *const MESSAGES[] = {
+        [DISK_SPACE_OK] = "has enough free disk space again",
+        [DISK_SPACE_LOW] = "accepts no writes: its disk is nearly full",
+        [DISK_SPACE_FULL] = "accepts no writes and no deletes: its disk is full",
     };
-    enum disk_space room = (enum disk_space)MIN(flags >> ROOM_SHIFT, (int)DISK_SPACE_FULL);
+    enum disk_space level = disk_space_of(disk, member);
 
-    if (room != node->members[member].room) {
-        node->members[member].room = room;
-        node->view_dirty = node->topology.look = true; /* Partitions may go back from it. */
-        node_log_change(node, room == DISK_SPACE_OK ? LOG_INFO : LOG_WARNING, "%s %s",
-                        node->members[member].ring.name, WORDS[room]);
+    ASSERT(member != disk->members->self);
+    ASSERT(level < ARRAY_COUNT(MESSAGES));
+    if (level != previous) {
+        /* A handoff to a full disk may have to be reversed. */
+        node_env_mark(disk->env, DIRTY_VIEW | DIRTY_PROPOSAL);
+        node_env_log_change(disk->env, level == DISK_SPACE_OK ? LOG_INFO : LOG_WARNING, "%s %s",
+                            member_table_name(disk->members, member), MESSAGES[level]);
     }
-    quorum_set_room(node->quorum, member, room);
+    quorum_set_room(disk->env->quorum, member, level);
+}
+
+enum disk_space disk_space_of(const struct disk_space_monitor *disk, uint16_t member)
+{
+    ASSERT(member < disk->members->count);
+    return member == disk->members->self ? disk->level : disk->links->peers[member].status.disk;
 }

@@ -1,80 +1,75 @@
-/* node/cluster/force_recover.c - going on without members that are lost for good
- * (ring/forced_reconfig.h).
- *
- * Only where the others cannot help themselves, and only on an operator's word: this node takes for
- * lost whom it does not reach, and cannot know whether they live on elsewhere. */
-#include "node/env/state.h"
+#include "node/cluster/force_recover.h"
 
 #include "quorum/membership.h"
 #include "ring/forced_reconfig.h"
 
 struct losses {
     bool lost[CONFIGURATION_MEMBERS_MAX];
-    uint32_t epochs[CONFIGURATION_MEMBERS_MAX];
-    unsigned voters, voters_left; /* Who chooses the next configuration, and who of them can. */
+    uint32_t epochs[CONFIGURATION_MEMBERS_MAX]; /* Store epochs. */
+    unsigned voters, voters_left;
 };
 
-static void find_losses(const struct node *node, struct losses *losses)
+static void find_losses(const struct force_recover *recover, struct losses *out)
 {
-    const struct configuration *known = &node->topology.known;
+    const struct configuration *latest = &recover->topology->latest;
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
 
-    for (uint16_t i = 0; i < known->members_count; i++) {
-        enum member_status status = known->members[i].status;
-        bool there = i == node->self || node->members[i].live;
-        losses->lost[i] = status != MEMBER_JOINING && status != MEMBER_GONE && !there;
-        losses->epochs[i] = quorum_epoch_of(node->quorum, i);
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        enum member_status status = latest->members[i].status;
+        out->lost[i] =
+            status != MEMBER_JOINING && status != MEMBER_GONE && !link_is_up(recover->links, i);
+        out->epochs[i] = quorum_epoch_of(recover->env->quorum, i);
     }
-    losses->voters = configuration_voters(known, voters);
-    for (unsigned i = 0; i < losses->voters; i++) {
+    ASSERT(!out->lost[recover->members->self]);
+    out->voters = configuration_voters(latest, voters);
+    out->voters_left = 0;
+    for (unsigned i = 0; i < out->voters; i++) {
         uint16_t voter = voters[i];
-        losses->voters_left +=
-            !losses->lost[voter] && known->members[voter].epoch == losses->epochs[voter];
+        out->voters_left += !out->lost[voter] && latest->members[voter].epoch == out->epochs[voter];
     }
 }
 
-bool recover_can_agree(const struct node *node)
+bool force_recover_has_majority(const struct force_recover *recover)
 {
-    struct losses losses = {0};
+    struct losses losses;
 
-    find_losses(node, &losses);
+    find_losses(recover, &losses);
     return 2 * losses.voters_left > losses.voters;
 }
 
-static void put_names(const struct node *node, const struct losses *losses, bool lost,
+/* Append a line with the names of either the lost or the surviving members. */
+static void put_names(const struct force_recover *recover, const struct losses *losses, bool lost,
                       struct buf *out)
 {
-    const struct configuration *known = &node->topology.known;
-
-    size_t before;
-
     buf_printf(out, lost ? "lost:" : "left:");
-    before = out->size;
-    for (unsigned i = 0; i < known->members_count; i++) {
-        if (losses->lost[i] == lost && known->members[i].status != MEMBER_GONE) {
-            buf_printf(out, " %s", known->members[i].ring.name);
+    size_t size_before = out->size;
+    for (uint16_t i = 0; i < recover->members->count; i++) {
+        if (losses->lost[i] == lost && !member_table_has_left(recover->members, i)) {
+            buf_printf(out, " %s", member_table_name(recover->members, i));
         }
     }
-    buf_printf(out, out->size == before ? " nobody\n" : "\n");
+    buf_printf(out, out->size == size_before ? " nobody\n" : "\n");
 }
 
-/* Who is there may have lost its disk: then it votes no more, and may still serve nothing. */
-static void put_votes(const struct node *node, const struct losses *losses, struct buf *out)
+static void put_voters(const struct force_recover *recover, const struct losses *losses,
+                       struct buf *out)
 {
-    buf_printf(out, "%u of the %u members that agree on changes can still do so\n",
+    ASSERT(losses->voters_left <= losses->voters);
+    buf_printf(out, "%u of the %u members that vote on membership changes can still vote\n",
                losses->voters_left, losses->voters);
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        if (!losses->lost[i] &&
-            (i == node->self ? node->memory.rebuilding : node->members[i].rebuilding)) {
+    for (uint16_t i = 0; i < recover->members->count; i++) {
+        bool lost_data = i == recover->members->self ? recover->durability->rebuilding
+                                                     : recover->links->peers[i].status.rebuilding;
+        if (!losses->lost[i] && lost_data) {
             buf_printf(out,
-                       "%s is amnesiac: if it is not filled from others, see ONE NODE in `ringfort "
+                       "%s has lost data: if it cannot be rebuilt from other nodes, see `ringfort "
                        "help recover`\n",
-                       node->members[i].ring.name);
+                       member_table_name(recover->members, i));
         }
     }
 }
 
-static void put_toll(const struct forced_reconfig_loss *toll, struct buf *out)
+static void put_data_loss(const struct forced_reconfig_loss *toll, struct buf *out)
 {
     if (toll->empty > 0) {
         buf_printf(out, "%u partitions have no copy left: all of their keys are lost\n",
@@ -82,62 +77,66 @@ static void put_toll(const struct forced_reconfig_loss *toll, struct buf *out)
     }
     if (toll->at_risk > 0) {
         buf_printf(out,
-                   "%u partitions have lost as many copies as a write waits for: acknowledged "
-                   "writes may be missing, and deleted keys back\n",
+                   "%u partitions have lost a write quorum of copies: acknowledged writes may be "
+                   "missing, and deleted keys may reappear\n",
                    toll->at_risk);
     }
     if (toll->empty + toll->at_risk == 0) {
-        buf_printf(out,
-                   "every acknowledged write is left on some member, as far as their disks are "
-                   "whole\n");
+        buf_printf(out, "every acknowledged write remains on some member, provided that the "
+                        "remaining disks are intact\n");
     }
 }
 
-const char *recover_members(void *context, bool accept, struct buf *out)
+static void install(struct force_recover *recover, const struct configuration *next, unsigned lost)
 {
-    struct node *node = context;
-    struct topology *topology = &node->topology;
-    struct losses *losses = arena_alloc_zero(&node->step, sizeof(*losses));
+    struct buf encoded;
+
+    ASSERT(next->number > recover->topology->latest.number);
+    buf_init(&encoded, SIZE_MAX);
+    configuration_encode(next, &encoded);
+    node_env_log_change(recover->env, LOG_WARNING,
+                        "forced reconfiguration by an operator: %u unreachable members are "
+                        "removed, and their data will no longer be accepted",
+                        lost);
+    bool is_valid = topology_learn(recover->topology, buf_bytes(&encoded));
+    ASSERT(is_valid);
+    buf_release(&encoded);
+}
+
+const char *force_recover_run(struct force_recover *recover, bool accept, struct buf *out)
+{
+    const struct configuration *latest = &recover->topology->latest;
+    struct losses losses;
     struct configuration next;
     struct forced_reconfig_loss toll;
-    struct buf value;
     uint32_t random;
 
-    if (node->state != NODE_SERVING) {
-        return "this node does not serve yet: ask again";
+    if (recover->env->state != NODE_SERVING) {
+        return "this node is not serving yet: try again";
     }
-    if (topology->known.members[node->self].status > MEMBER_LEAVING) {
-        return "this node has been removed: ask one that has not";
+    if (latest->members[recover->members->self].status > MEMBER_LEAVING) {
+        return "this node has been removed: use a node that is still a member";
     }
-    find_losses(node, losses);
-    topology_complete(node);
-    node_random(node, &random, sizeof(random));
-    forced_reconfig_build(&topology->known, losses->lost, losses->epochs, random, &next, &toll);
-    bool can_vote = 2 * losses->voters_left > losses->voters;
-    bool helpless = !can_vote || toll.empty + toll.at_risk + toll.cannot_move > 0;
-    if (helpless) {
-        put_names(node, losses, true, out);
-        put_names(node, losses, false, out);
-        put_votes(node, losses, out);
-        put_toll(&toll, out);
+    find_losses(recover, &losses);
+    topology_complete(recover->topology);
+    node_env_random(recover->env, &random, sizeof(random));
+    forced_reconfig_build(latest, losses.lost, losses.epochs, random, &next, &toll);
+    bool is_needed =
+        2 * losses.voters_left <= losses.voters || toll.empty + toll.at_risk + toll.cannot_move > 0;
+    if (is_needed) {
+        put_names(recover, &losses, true /* lost */, out);
+        put_names(recover, &losses, false /* lost */, out);
+        put_voters(recover, &losses, out);
+        put_data_loss(&toll, out);
     }
-    if (helpless && accept) {
-        buf_init(&value, SIZE_MAX);
-        configuration_encode(&next, &value);
-        node_log_change(node, LOG_WARNING,
-                        "an operator has the members that are there go on by themselves; %u that "
-                        "this node does not reach are given up, and their data is not taken any "
-                        "more",
-                        toll.lost);
-        bool learned = topology_learn(node, buf_bytes(&value));
-        ASSERT(learned);
-        buf_release(&value);
+    if (is_needed && accept) {
+        install(recover, &next, toll.lost);
     }
     configuration_release(&next);
-    if (helpless) {
+    if (is_needed) {
         return NULL;
     }
-    return toll.lost == 0 ? "no member is lost: all are there"
-                          : "the members that are left can agree, and have all that was "
-                            "acknowledged: use `ringfort remove` for those that are lost";
+    return toll.lost == 0 ? "no member is lost: all are reachable"
+                          : "the remaining members have a majority and every acknowledged write: "
+                            "use `ringfort remove` for the lost members";
 }

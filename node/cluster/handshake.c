@@ -1,612 +1,407 @@
-/* node/cluster/handshake.c - how two members come to know each other.
- *
- * Both sides send a HELLO with a nonce, then prove that they know the secret with the MAC of
- * role | dialer's nonce | acceptor's nonce | own HELLO (node/config/secret.h). Until then a
- * connection may send a few hundred bytes and changes nothing.
- *
- * HELLO and REFUSED frames also carry a short MAC, the tag, in their `request` field. A peer whose
- * HELLO has no valid tag receives one fixed refusal and nothing else. A tag can be replayed, so
- * only the proof establishes a connection. */
 #include "node/cluster/handshake.h"
-#include "node/env/state.h"
 
-#include "base/coverage.h"
-#include "base/hash.h"
-#include "base/mutant.h"
-#include "base/pack.h"
 #include "node/config/address.h"
-#include "node/config/secret.h"
+#include "node/peer/hello.h"
 #include "quorum/membership.h"
 
-#include <stdio.h>
 #include <string.h>
 
 enum {
-    TAG_SIZE = 8,
     REFUSALS_LOGGED_MAX = 10, /* In each period. */
     REFUSALS_PERIOD_MS = 60000,
 };
 
 static const char WRONG_SECRET[] = "it does not know the secret (secret-file differs)";
 
-enum hello_field {
-    HELLO_CLUSTER_NAME = 1,
-    HELLO_GENESIS = 2,
-    HELLO_CLUSTER_ID = 3,
-    HELLO_NODE_NAME = 4,
-    HELLO_NODE_ID = 5,
-    HELLO_BOOT = 6,
-    HELLO_ACTOR = 7,
-    HELLO_CONFIGURATION = 8,
-    HELLO_SHARD = 9,
-    HELLO_SHARDS = 10,
-    HELLO_NONCE = 11,
-    HELLO_PHASE = 12,
-    HELLO_CLIENT = 13,
-    HELLO_CLUSTER = 14,
-    HELLO_PEER = 15,
-    HELLO_VALUE_MAX = 16,
-    HELLO_EPOCH = 17,     /* Store epoch. */
-    HELLO_LIFE = 18,      /* Drawn at the start: this process. */
-    HELLO_RECOVERED = 19, /* The last commit that it found at its start. */
-    HELLO_DURABLE = 20,   /* The last commit that is durable and to be remembered. */
-    HELLO_CLUSTER_IP = 21,
-};
-
-struct hello {
-    struct bytes cluster_name, genesis, cluster_id, node_name, node_id, nonce;
-    uint64_t boot, actor, configuration, shard, shards, phase, value_max;
-    uint64_t epoch, run_id, recovered, durable;
-    struct bytes advertise[3], cluster_ip;
-};
-
-static void pack_number(struct buf *out, uint64_t field, uint64_t value)
+/* Copy `text` as a string, truncating it if necessary. */
+static void copy_text(char *out, size_t capacity, struct bytes text)
 {
-    pack_u64(out, field);
-    pack_u64(out, value);
-}
-
-static void pack_text(struct buf *out, uint64_t field, const char *text)
-{
-    pack_u64(out, field);
-    pack_bin(out, bytes_of(text));
-}
-
-static const char *own_advertise(const struct node *node, unsigned which)
-{
-    const struct options *options = &node->options;
-    const char *listen[3] = {options->client_listen, options->cluster_listen, options->peer_listen};
-    const char *advertise[3] = {options->advertise_client, options->advertise_cluster,
-                                options->advertise_peer};
-
-    return advertise[which][0] != '\0' ? advertise[which] : listen[which];
-}
-
-const char *hello_address(const struct node *node)
-{
-    return own_advertise(node, 2);
-}
-
-void hello_note_own(struct connection *connection, const char *address)
-{
-    char host[128];
-    uint16_t port;
-
-    /* A loopback address says nothing of how clients on other machines get here. */
-    if (address != NULL && address_parse(address, host, &port) && !address_is_loopback(host) &&
-        strlen(host) < sizeof(connection->own_ip)) {
-        memcpy(connection->own_ip, host, strlen(host) + 1);
-    }
-}
-
-void hello_cluster_ip(const struct node *node, const char own_ip[48], char out[48])
-{
-    char host[128];
-    uint16_t port;
-    bool is_one = address_parse(node->options.cluster_listen, host, &port) &&
-                  !address_is_hostname(host) && !address_is_wildcard(host) && strlen(host) < 48;
-    const char *ip = is_one ? host : own_ip;
-
-    memcpy(out, ip, strlen(ip) + 1);
-}
-
-static uint64_t tag_of(const struct node *node, const char *label, struct bytes text)
-{
-    uint8_t mac[SECRET_MAC_SIZE];
-
-    secret_sign(&node->options, SECRET_OWN, label, text, mac);
-    return be64_at(mac);
-}
-
-static bool tag_is_valid(const struct node *node, const char *label, struct bytes text,
-                         uint64_t tag)
-{
-    uint8_t mac[TAG_SIZE];
-
-    be64_set(mac, tag);
-    return secret_verify(&node->options, label, text, (struct bytes){mac, sizeof(mac)}) !=
-           SECRET_UNKNOWN;
-}
-
-/* Return a nonce followed by `rest`, in the step arena. */
-static struct bytes after_nonce(struct node *node, const uint8_t nonce[16], struct bytes rest)
-{
-    uint8_t *text = arena_alloc(&node->step, 16 + rest.size);
-
-    memcpy(text, nonce, 16);
-    if (rest.size > 0) {
-        memcpy(text + 16, rest.data, rest.size);
-    }
-    return (struct bytes){text, 16 + rest.size};
-}
-
-/* Return the dialer's nonce, the acceptor's nonce and `rest`, in the step arena. */
-static struct bytes after_nonces(struct node *node, const struct connection *connection,
-                                 struct bytes rest)
-{
-    const uint8_t *dialer = connection->dialed ? connection->nonce : connection->their_nonce;
-    const uint8_t *acceptor = connection->dialed ? connection->their_nonce : connection->nonce;
-
-    return after_nonce(node, dialer, after_nonce(node, acceptor, rest));
-}
-
-/* The node's generator is predictable from its output, so a nonce is a keyed hash of that output.
- */
-static void draw_nonce(struct node *node, uint8_t nonce[16])
-{
-    uint8_t mac[SECRET_MAC_SIZE];
-
-    node_random(node, nonce, 16);
-    hash_hmac_sha256((struct bytes){node->seed, sizeof(node->seed)}, (struct bytes){nonce, 16},
-                     mac);
-    memcpy(nonce, mac, 16);
-}
-
-void hello_send(struct node *node, struct connection *connection)
-{
-    struct buf *body = &connection->own_hello;
-    char cluster_ip[48];
-    bool known = node->phase >= PHASE_STORED && !connection->anew;
-
-    buf_clear(body);
-    draw_nonce(node, connection->nonce);
-    hello_cluster_ip(node, connection->own_ip, cluster_ip);
-    pack_map(body, 21);
-    pack_text(body, HELLO_CLUSTER_NAME, node->options.cluster_name);
-    pack_u64(body, HELLO_GENESIS);
-    pack_bin(body, (struct bytes){node->genesis, 16});
-    pack_u64(body, HELLO_CLUSTER_ID);
-    pack_bin(body, (struct bytes){node->cluster_id, known ? 16 : 0});
-    pack_text(body, HELLO_NODE_NAME, node->options.node_name);
-    pack_u64(body, HELLO_NODE_ID);
-    pack_bin(body, (struct bytes){node->id, NODE_ID_SIZE});
-    pack_number(body, HELLO_BOOT, node->boot);
-    pack_number(body, HELLO_ACTOR, node->actor);
-    pack_number(body, HELLO_CONFIGURATION, node->topology.known.number);
-    pack_number(body, HELLO_SHARD, 0);
-    pack_number(body, HELLO_SHARDS, 1);
-    pack_u64(body, HELLO_NONCE);
-    pack_bin(body, (struct bytes){connection->nonce, 16});
-    pack_number(body, HELLO_PHASE, known ? node->phase : PHASE_EMPTY);
-    pack_text(body, HELLO_CLIENT, own_advertise(node, 0));
-    pack_text(body, HELLO_CLUSTER, own_advertise(node, 1));
-    pack_text(body, HELLO_PEER, own_advertise(node, 2));
-    pack_number(body, HELLO_VALUE_MAX, node->value_max);
-    pack_number(body, HELLO_EPOCH, node->memory.commit_marker.epoch);
-    pack_number(body, HELLO_LIFE, node->memory.run_id);
-    pack_number(body, HELLO_RECOVERED, node->memory.recovered);
-    pack_number(body, HELLO_DURABLE, memory_durable(node));
-    pack_text(body, HELLO_CLUSTER_IP, cluster_ip);
-    peers_send_request(node, connection, WIRE_HELLO, tag_of(node, "hello", buf_bytes(body)),
-                       buf_bytes(body));
-    connection->hello_sent = true;
-}
-
-/* A field that is a number, or one that we do not know. */
-static void get_number(struct unpack *in, uint64_t field, struct hello *hello)
-{
-    uint64_t *numbers[] = {
-        [HELLO_BOOT] = &hello->boot,
-        [HELLO_ACTOR] = &hello->actor,
-        [HELLO_CONFIGURATION] = &hello->configuration,
-        [HELLO_SHARD] = &hello->shard,
-        [HELLO_SHARDS] = &hello->shards,
-        [HELLO_PHASE] = &hello->phase,
-        [HELLO_VALUE_MAX] = &hello->value_max,
-        [HELLO_EPOCH] = &hello->epoch,
-        [HELLO_LIFE] = &hello->run_id,
-        [HELLO_RECOVERED] = &hello->recovered,
-        [HELLO_DURABLE] = &hello->durable,
-    };
-
-    if (field < ARRAY_COUNT(numbers) && numbers[field] != NULL) {
-        *numbers[field] = unpack_u64(in);
-    } else {
-        unpack_skip(in);
-    }
-}
-
-/* The texts of a HELLO are stored, logged and shown to clients. */
-static bool texts_are_valid(const struct hello *hello)
-{
-    bool valid = bytes_is_alphanumeric(hello->cluster_name, CONFIGURATION_NAME_CHARACTERS) &&
-                 bytes_is_alphanumeric(hello->node_name, CONFIGURATION_NAME_CHARACTERS) &&
-                 bytes_is_alphanumeric(hello->cluster_ip, CONFIGURATION_ADDRESS_CHARACTERS);
-
-    for (size_t i = 0; i < ARRAY_COUNT(hello->advertise); i++) {
-        valid =
-            valid && bytes_is_alphanumeric(hello->advertise[i], CONFIGURATION_ADDRESS_CHARACTERS);
-    }
-    return valid;
-}
-
-static bool get_hello(struct node *node, struct bytes body, struct hello *hello)
-{
-    struct unpack in = unpack_of(body, &node->step);
-    uint32_t fields = unpack_map(&in);
-
-    *hello = (struct hello){0};
-    for (uint32_t i = 0; i < fields && !in.failed; i++) {
-        uint64_t field = unpack_u64(&in);
-        switch (field) {
-        case HELLO_CLUSTER_NAME:
-            hello->cluster_name = unpack_bin(&in);
-            break;
-        case HELLO_GENESIS:
-            hello->genesis = unpack_bin(&in);
-            break;
-        case HELLO_CLUSTER_ID:
-            hello->cluster_id = unpack_bin(&in);
-            break;
-        case HELLO_NODE_NAME:
-            hello->node_name = unpack_bin(&in);
-            break;
-        case HELLO_NODE_ID:
-            hello->node_id = unpack_bin(&in);
-            break;
-        case HELLO_NONCE:
-            hello->nonce = unpack_bin(&in);
-            break;
-        case HELLO_CLIENT:
-        case HELLO_CLUSTER:
-        case HELLO_PEER:
-            hello->advertise[field - HELLO_CLIENT] = unpack_bin(&in);
-            break;
-        case HELLO_CLUSTER_IP:
-            hello->cluster_ip = unpack_bin(&in);
-            break;
-        default:
-            get_number(&in, field, hello);
-            break;
-        }
-    }
-    return unpack_done(&in) && hello->genesis.size == 16 && hello->node_id.size == NODE_ID_SIZE &&
-           hello->nonce.size == 16 && hello->phase <= PHASE_SERVING && hello->epoch < UINT32_MAX &&
-           (hello->cluster_id.size == 0 || hello->cluster_id.size == 16) && texts_are_valid(hello);
-}
-
-/* Log a refusal, unless `limit` has already had its share of lines in this period. */
-static void log_refusal(struct node *node, struct refusal_limit *limit, const char *address,
-                        const char *reason)
-{
-    if (node->now.ns >= limit->until_ns) {
-        *limit = (struct refusal_limit){.until_ns = node->now.ns + REFUSALS_PERIOD_MS * 1000000ULL};
-    }
-    if (limit->count < REFUSALS_LOGGED_MAX) {
-        limit->count++;
-        node_log(node, LOG_WARNING, "refused %s: %s%s", address, reason,
-                 limit->count == REFUSALS_LOGGED_MAX
-                     ? "; more such refusals are not logged for up to a minute"
-                     : "");
-    }
-}
-
-/* Refuse a peer whose HELLO had a valid tag. */
-static void refuse(struct node *node, struct connection *connection, const char *reason)
-{
-    struct bytes text = after_nonce(node, connection->their_nonce, bytes_of(reason));
-
-    node->strangers++;
-    log_refusal(node, &node->refusals, connection->address, reason);
-    peers_send_request(node, connection, WIRE_REFUSED, tag_of(node, "refused", text),
-                       bytes_of(reason));
-    peers_close(node, connection, true);
-}
-
-/* The header of this refusal is empty. A tag would let the peer test guesses of the secret offline,
- * and the other fields tell the state of this node. */
-static void refuse_unauthenticated(struct node *node, struct connection *connection)
-{
-    node->strangers++;
-    log_refusal(node, &node->refusals_unauthenticated, connection->address, WRONG_SECRET);
-    size_t start = wire_begin(&connection->out, &(struct frame){.type = WIRE_REFUSED});
-    buf_put_bytes(&connection->out, bytes_of(WRONG_SECRET));
-    wire_end(&connection->out, start);
-    peers_close(node, connection, true);
-}
-
-/* A cluster has been formed with its node id, durably or in the open batch: what it says of itself
- * does not change that any more. */
-static bool id_is_chosen(const struct node *node, const struct node_member *member)
-{
-    return member->id_durable || node->form_sequence != 0;
-}
-
-/* Why this hello cannot be from a member of our cluster; NULL when it can. */
-static const char *hello_problem(struct node *node, const struct connection *connection,
-                                 const struct hello *hello, uint16_t *index)
-{
-    struct node_member *member = NULL;
-
-    if (!bytes_equal(hello->cluster_name, bytes_of(node->options.cluster_name))) {
-        return "it belongs to a cluster of another cluster-name";
-    }
-    if (memcmp(hello->genesis.data, node->genesis, 16) != 0) {
-        return "it was started with other initial-members, racks, weights, partitions, n, r or w";
-    }
-    if (hello->cluster_id.size == 16 && node->phase >= PHASE_STORED &&
-        memcmp(hello->cluster_id.data, node->cluster_id, 16) != 0) {
-        return "it belongs to another cluster (its cluster id differs)";
-    }
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        if (bytes_equal(hello->node_name, bytes_of(node->members[i].ring.name))) {
-            member = &node->members[i];
-            *index = i;
-        }
-    }
-    if (member == NULL) {
-        return "its node-name is not among the members";
-    }
-    if (member->status == MEMBER_GONE) { /* It is told so once it has proved who it is. */
-        return connection->dialed && *index != connection->member
-                   ? "another member answers at this address"
-                   : NULL;
-    }
-    if (memcmp(hello->node_id.data, node->id, NODE_ID_SIZE) == 0 || *index == node->self) {
-        return "it has our own name or node id: two processes must not share a data directory";
-    }
-    bool empty = hello->phase == PHASE_EMPTY && hello->cluster_id.size == 0;
-    if (id_is_chosen(node, member) && memcmp(hello->node_id.data, member->id, NODE_ID_SIZE) != 0 &&
-        !empty) { /* One that was emptied gets its identity back: form_on_form. */
-        return "this member is known with another node id: its data directory was swapped; give it "
-               "back its own data-dir, or an empty one";
-    }
-    if (hello->shards != 1 || hello->shard != 0) {
-        return "it runs with another number of shards";
-    }
-    if (hello->value_max != node->value_max) {
-        return "its max-value-bytes differs: give all members the same";
-    }
-    if (connection->dialed && *index != connection->member) {
-        return "another member answers at this address";
-    }
-    return NULL;
-}
-
-static void send_proof(struct node *node, struct connection *connection)
-{
-    uint8_t mac[SECRET_MAC_SIZE];
-
-    secret_sign(&node->options, SECRET_OWN, connection->dialed ? "dialer" : "acceptor",
-                after_nonces(node, connection, buf_bytes(&connection->own_hello)), mac);
-    peers_send_frame(node, connection, WIRE_PROOF, (struct bytes){mac, sizeof(mac)});
-}
-
-void hello_mask_key(struct node *node, const struct connection *connection, bool sends,
-                    uint8_t key[16])
-{
-    uint8_t pad[SECRET_MAC_SIZE];
-
-    ASSERT(connection->established);
-    secret_sign(&node->options, sends ? SECRET_OWN : connection->secret,
-                sends == connection->dialed ? "key of dialer" : "key of acceptor",
-                after_nonces(node, connection, (struct bytes){NULL, 0}), pad);
-    for (size_t i = 0; i < 16; i++) {
-        key[i] ^= pad[i];
-    }
-}
-
-static void note_text(char *out, size_t capacity, struct bytes text)
-{
+    ASSERT(capacity > 0);
     size_t size = MIN(text.size, capacity - 1);
-
     if (size > 0) {
         memcpy(out, text.data, size);
     }
     out[size] = '\0';
 }
 
-static void note_member(struct node *node, uint16_t index, const struct hello *hello)
+/* Use the address of cluster-listen if it is one specific IP address, and otherwise `local_ip`. */
+static void own_cluster_ip(const struct handshake *handshake, const char *local_ip, char out[48])
 {
-    struct node_member *member = &node->members[index];
+    char host[128];
+    uint16_t port;
+    bool is_specific = address_parse(handshake->env->options.cluster_listen, host, &port) &&
+                       !address_is_hostname(host) && !address_is_wildcard(host) &&
+                       strlen(host) < 48;
 
-    if (!id_is_chosen(node, member)) {
-        memcpy(member->id, hello->node_id.data, NODE_ID_SIZE);
-        member->id_known = true;
-    }
-    member->boot = hello->boot;
-    member->alive_ns = member->rival = 0;
-    member->actor = hello->actor;
-    member->phase = (enum phase)hello->phase;
-    for (unsigned i = 0; i < 3; i++) {
-        note_text(member->advertise[i], sizeof(member->advertise[i]), hello->advertise[i]);
-    }
-    note_text(member->cluster_ip, sizeof(member->cluster_ip), hello->cluster_ip);
-    member->refused[0] = '\0';
-    node->view_dirty = true;
+    copy_text(out, 48, bytes_of(is_specific ? host : local_ip));
 }
 
-/* It is of a cluster with our own beginning, and not of ours: it may know us from before. */
-static bool may_know_us(const struct node *node, const struct connection *connection,
-                        const struct hello *hello)
+void handshake_cluster_ip(const struct handshake *handshake, uint16_t member, char out[48])
 {
-    return !connection->dialed && known_may_be(node) && hello->phase == PHASE_SERVING &&
-           hello->cluster_id.size == 16 && memcmp(hello->genesis.data, node->genesis, 16) == 0 &&
-           bytes_equal(hello->cluster_name, bytes_of(node->options.cluster_name)) &&
-           !bytes_equal(hello->node_name, bytes_of(node->options.node_name));
+    ASSERT(member < handshake->members->count);
+    if (member == handshake->members->self) {
+        own_cluster_ip(handshake, handshake->local_ip, out);
+    } else {
+        copy_text(out, 48, bytes_of(handshake->peers[member].cluster_ip));
+    }
 }
 
-void hello_on_hello(struct node *node, struct connection *connection, const struct frame *frame)
-{
-    struct bytes body = frame->body;
-    struct hello hello;
-    uint16_t index = MEMBER_NONE;
+/* -- Sending. */
 
-    if (!tag_is_valid(node, "hello", body, frame->request)) {
-        refuse_unauthenticated(node, connection);
-        return;
+static void send_hello(struct handshake *handshake, struct connection *connection)
+{
+    const struct identity *identity = handshake->identity;
+    struct node_env *env = handshake->env;
+    /* Toward a possible former cluster (rejoin.h), this node presents itself as empty. */
+    bool has_cluster = identity->phase >= PHASE_STORED && connection->member != MEMBER_NONE;
+    char cluster_ip[48];
+    struct buf body;
+
+    ASSERT(connection->dialed || connection->state == CONNECTION_GREETED);
+    peer_auth_draw_nonce(&connection->auth);
+    own_cluster_ip(handshake, connection->local_ip, cluster_ip);
+    struct hello hello = {
+        .cluster_name = bytes_of(env->options.cluster_name),
+        .genesis = {identity->genesis, sizeof(identity->genesis)},
+        .cluster_id = {identity->cluster_id, has_cluster ? sizeof(identity->cluster_id) : 0},
+        .node_name = bytes_of(env->options.node_name),
+        .node_id = {identity->node_id, NODE_ID_SIZE},
+        .nonce = {connection->auth.nonce, PEER_AUTH_NONCE_SIZE},
+        .cluster_ip = bytes_of(cluster_ip),
+        .boot = identity->boot,
+        .actor = handshake->actor->id,
+        .configuration = handshake->topology->latest.number,
+        .shards = 1,
+        .phase = has_cluster ? identity->phase : PHASE_EMPTY,
+        .value_max = env->value_max,
+        .store_epoch = handshake->durability->marker.epoch,
+        .run_id = identity->run_id,
+        .recovered = handshake->durability->store.commit,
+        .durable = durability_reported_commit(handshake->durability),
+    };
+    for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
+        hello.advertise[i] = bytes_of(node_env_address(env, i));
     }
-    if (connection->hello_heard || !get_hello(node, body, &hello)) {
-        node->strangers++;
-        peers_close(node, connection, true);
-        return;
-    }
-    memcpy(connection->their_nonce, hello.nonce.data, 16);
-    const char *problem = hello_problem(node, connection, &hello, &index);
-    connection->anew = problem != NULL && may_know_us(node, connection, &hello);
-    if (problem != NULL && !connection->anew) {
-        refuse(node, connection, problem);
-        return;
-    }
-    if (!connection->anew && gone_is_knock(node, connection, index) &&
-        !twin_may_be(node, index, hello.run_id)) {
-        peers_close(node, connection, true);
-        return;
-    }
-    connection->hello_heard = true;
-    connection->member = connection->anew ? MEMBER_NONE : index;
-    if (!connection->dialed) {
-        hello_send(node, connection);
-        send_proof(node, connection);
-    }
-    /* Believed only once the proof has come. */
-    buf_clear(&connection->in_hello);
-    buf_put_bytes(&connection->in_hello, body);
+    buf_init(&body, PEER_AUTH_FRAME_SIZE_MAX);
+    hello_encode(&hello, &body);
+    uint64_t tag = peer_auth_sign_hello(&connection->auth, buf_bytes(&body));
+    link_send_request(handshake->links, connection, WIRE_HELLO, tag, buf_bytes(&body));
+    buf_release(&body);
 }
 
-/* It says less than it had told us, or than another process with its identity has told others: what
- * that one's store epoch ended counts no more, and nobody would listen to this one. */
-static bool has_forgotten(const struct node *node, uint16_t index, const struct recall *said)
+static void send_proof(struct handshake *handshake, struct connection *connection)
 {
-    const struct recall *recall = &node->members[index].recall;
+    uint8_t mac[SECRET_MAC_SIZE];
 
-    COVERAGE_MARK(hello_with_stale_store_epoch,
-                  !recall_forgot(recall, said) && recall->known && said->run_id != 0 &&
-                      said->epoch < quorum_epoch_of(node->quorum, index));
-    return recall_forgot(recall, said) ||
-           (recall->known && said->run_id != 0 && !MUTANT(rollback_undetected) &&
-            said->epoch < quorum_epoch_of(node->quorum, index));
+    ASSERT(connection->state == CONNECTION_GREETED);
+    peer_auth_sign_proof(&connection->auth, mac);
+    link_send_frame(handshake->links, connection, WIRE_PROOF, (struct bytes){mac, sizeof(mac)});
 }
 
-static void establish(struct node *node, struct connection *connection)
+void handshake_on_opened(struct handshake *handshake, struct connection *connection)
 {
-    struct hello hello;
+    ASSERT(connection->state == CONNECTION_OPENED);
+    if (connection->dialed) {
+        send_hello(handshake, connection);
+    }
+}
 
-    bool sound = get_hello(node, buf_bytes(&connection->in_hello), &hello);
-    ASSERT(sound);
-    if (connection->anew) {
-        if (known_may_be(node)) { /* Else another member has told us meanwhile who we are. */
-            known_begin_anew(node, connection->address, hello.node_name, hello.advertise[0]);
+/* -- Refusals. */
+
+static void log_refusal(struct node_env *env, struct refusal_limit *limit, const char *address,
+                        const char *reason)
+{
+    if (env->now.ns >= limit->until_ns) {
+        *limit = (struct refusal_limit){.until_ns = node_env_after_ns(env, REFUSALS_PERIOD_MS)};
+    }
+    if (limit->count < REFUSALS_LOGGED_MAX) {
+        limit->count++;
+        node_env_log(env, LOG_WARNING, "refused %s: %s%s", address, reason,
+                     limit->count == REFUSALS_LOGGED_MAX
+                         ? "; more such refusals are not logged for up to a minute"
+                         : "");
+    }
+}
+
+/* Refuse a peer whose HELLO had a valid tag. */
+static void refuse(struct handshake *handshake, struct connection *connection, const char *reason)
+{
+    uint64_t tag = peer_auth_sign_refusal(&connection->auth, bytes_of(reason));
+
+    log_refusal(handshake->env, &handshake->refusals, connection->address, reason);
+    link_send_request(handshake->links, connection, WIRE_REFUSED, tag, bytes_of(reason));
+    link_close(handshake->links, connection);
+}
+
+/* The header of this refusal is empty. A tag would let the peer test guesses of the secret offline,
+ * and the other fields would reveal this node's state. */
+static void refuse_unauthenticated(struct handshake *handshake, struct connection *connection)
+{
+    log_refusal(handshake->env, &handshake->unauthenticated_refusals, connection->address,
+                WRONG_SECRET);
+    connection_put_frame(connection, &(struct frame){.type = WIRE_REFUSED}, bytes_of(WRONG_SECRET));
+    link_close(handshake->links, connection);
+}
+
+void handshake_on_refused(struct handshake *handshake, struct connection *connection,
+                          const struct frame *frame)
+{
+    bool is_authentic = peer_auth_verify_refusal(&connection->auth, frame->body, frame->request);
+    char reason[sizeof(handshake->peers[0].refusal)];
+
+    ASSERT(frame->type == WIRE_REFUSED);
+    if (connection->member == MEMBER_NONE || (!is_authentic && !connection->dialed)) {
+        link_close(handshake->links, connection);
+        return;
+    }
+    struct handshake_peer *peer = &handshake->peers[connection->member];
+    const char *name = member_table_name(handshake->members, connection->member);
+    copy_text(reason, sizeof(reason), is_authentic ? frame->body : bytes_of(WRONG_SECRET));
+    if (strcmp(peer->refusal, reason) != 0) {
+        memcpy(peer->refusal, reason, sizeof(reason));
+        if (is_authentic) {
+            node_env_log(handshake->env, LOG_WARNING, "%s refused this node: %s", name, reason);
+        } else {
+            node_env_log(handshake->env, LOG_WARNING,
+                         "the process at %s, the address of %s, refused this node without proving "
+                         "that it knows the secret: check that secret-file is the same on both",
+                         connection->address, name);
         }
-        peers_close(node, connection, true);
-        return;
     }
-    struct node_member *member = &node->members[connection->member];
-    if (member->status == MEMBER_GONE) {
-        gone_tell(node, connection);
-        return;
-    }
-    connection->run_id = hello.run_id;
-    (void)snprintf(connection->listens, sizeof(connection->listens), "%.*s",
-                   (int)hello.advertise[2].size, hello.advertise[2].data);
-    if (twin_is_kept_out(node, connection, gone_is_knock(node, connection, connection->member))) {
-        return;
-    }
-    bool empty = hello.phase == PHASE_EMPTY;
-    const struct recall said = {.epoch = (uint32_t)hello.epoch,
-                                .boot = hello.boot,
-                                .run_id = hello.run_id,
-                                .commit = hello.recovered};
-    if (!empty && has_forgotten(node, connection->member, &said)) {
-        recall_send_forgot(node, connection);
-        peers_close(node, connection, true);
-        return;
-    }
-    if (member->connection != NULL) {
-        /* Its other connection is half dead, or it started again. */
-        peers_close(node, member->connection, true);
-    }
-    note_member(node, connection->member, &hello);
-    if (!empty) {
-        recall_note(node, connection->member, &said, hello.durable);
-        quorum_member_epoch(node->quorum, node->now, connection->member, said.epoch);
-        node->topology.look = true; /* The configuration has to name its store epoch. */
-    }
-    connection->established = true;
-    connection->in.size_max = peers_frame_size_max(node);
-    buf_release(&connection->own_hello);
-    buf_release(&connection->in_hello);
-    member->connection = connection;
-    if (connection->own_ip[0] != '\0') {
-        memcpy(node->own_ip, connection->own_ip, sizeof(node->own_ip));
-    }
-    member->dialing = member->unreachable = member->unreached_told = false;
-    member->ended = false;
-    member->backoff_ms = PEER_BACKOFF_MIN_MS;
-    connection->heard_ns = node->now.ns;
-    node_log(node, LOG_INFO, "connected with %s at %s", member->ring.name, connection->address);
-    if (hello.configuration < node->topology.known.number) {
-        topology_tell(node, connection); /* Before FORM, which is about its members. */
-    }
-    recall_ping(node, connection);
-    peers_set_live(node, connection->member);
-    detect_on_connected(node, connection);
-    form_step(node);
+    link_close(handshake->links, connection);
 }
 
-void hello_on_proof(struct node *node, struct connection *connection, struct bytes body)
+/* -- HELLO. */
+
+/* Return whether a member's id is stored, durably or in the open batch. */
+static bool id_is_final(const struct handshake *handshake, uint16_t member)
 {
-    if (!connection->hello_heard || connection->established || body.size != SECRET_MAC_SIZE) {
-        peers_close(node, connection, true);
+    return handshake->members->items[member].id_final || handshake->identity->pending_sequence != 0;
+}
+
+/* Return why the sender cannot belong to this cluster, or NULL. */
+static const char *cluster_problem(const struct handshake *handshake, const struct hello *hello)
+{
+    const struct identity *identity = handshake->identity;
+
+    if (!bytes_equal(hello->cluster_name, bytes_of(handshake->env->options.cluster_name))) {
+        return "it has a different cluster-name";
+    }
+    if (memcmp(hello->genesis.data, identity->genesis, sizeof(identity->genesis)) != 0) {
+        return "it was started with other initial-members, racks, weights, partitions, n, r or w";
+    }
+    if (hello->cluster_id.size > 0 && identity->phase >= PHASE_STORED &&
+        memcmp(hello->cluster_id.data, identity->cluster_id, sizeof(identity->cluster_id)) != 0) {
+        return "it belongs to another cluster (its cluster id differs)";
+    }
+    return NULL;
+}
+
+/* Return why the sender cannot be the current member `member`, or NULL. */
+static const char *member_problem(const struct handshake *handshake, const struct hello *hello,
+                                  uint16_t member)
+{
+    /* An empty node may have any id, because bootstrap restores the recorded one. */
+    bool is_empty = hello->phase == PHASE_EMPTY && hello->cluster_id.size == 0;
+
+    ASSERT(!member_table_has_left(handshake->members, member));
+    if (memcmp(hello->node_id.data, handshake->identity->node_id, NODE_ID_SIZE) == 0 ||
+        member == handshake->members->self) {
+        return "both nodes have the same name or node id: two processes must not share a data "
+               "directory";
+    }
+    if (id_is_final(handshake, member) && !is_empty &&
+        memcmp(hello->node_id.data, handshake->members->items[member].id, NODE_ID_SIZE) != 0) {
+        return "the member is known under another node id, so its data directory was swapped: give "
+               "it its own data-dir or an empty one";
+    }
+    if (hello->shards != 1 || hello->shard != 0) {
+        return "it runs with another number of shards";
+    }
+    if (hello->value_max != handshake->env->value_max) {
+        return "its max-value-bytes differs: use the same value on all members";
+    }
+    return NULL;
+}
+
+/* Return why a HELLO is refused, or NULL. `member` is the index of its sender's name, or -1. */
+static const char *hello_problem(const struct handshake *handshake,
+                                 const struct connection *connection, const struct hello *hello,
+                                 int member)
+{
+    const char *problem = cluster_problem(handshake, hello);
+
+    if (problem != NULL) {
+        return problem;
+    }
+    if (member < 0) {
+        return "its node-name is not among the members";
+    }
+    /* A former member may continue, and is notified once it has authenticated. */
+    if (!member_table_has_left(handshake->members, (uint16_t)member)) {
+        problem = member_problem(handshake, hello, (uint16_t)member);
+    }
+    if (problem == NULL && connection->dialed && member != connection->member) {
+        return "another member answers at this address";
+    }
+    return problem;
+}
+
+/* Return whether a current member has dialed this node although it is this node's turn to dial. */
+static bool is_reverse_dial(const struct handshake *handshake, const struct connection *connection,
+                            uint16_t member)
+{
+    return !connection->dialed && member > handshake->members->self &&
+           !member_table_has_left(handshake->members, member);
+}
+
+static void on_hello(struct handshake *handshake, struct connection *connection,
+                     const struct frame *frame)
+{
+    struct hello hello;
+
+    if (!peer_auth_verify_hello(&connection->auth, frame->body, frame->request)) {
+        refuse_unauthenticated(handshake, connection);
         return;
     }
-    connection->secret =
-        secret_verify(&node->options, connection->dialed ? "acceptor" : "dialer",
-                      after_nonces(node, connection, buf_bytes(&connection->in_hello)), body);
-    if (connection->secret == SECRET_UNKNOWN) {
-        refuse_unauthenticated(node, connection);
+    if (connection->state != CONNECTION_OPENED ||
+        !hello_decode(frame->body, &handshake->env->step, &hello)) {
+        link_close(handshake->links, connection);
+        return;
+    }
+    peer_auth_on_hello(&connection->auth, frame->body, hello.nonce);
+    int index = member_table_find(handshake->members, hello.node_name);
+    const char *problem = hello_problem(handshake, connection, &hello, index);
+    if (problem != NULL &&
+        (connection->dialed || !rejoin_is_candidate(handshake->rejoin, &hello))) {
+        refuse(handshake, connection, problem);
+        return;
+    }
+    uint16_t member = problem == NULL ? (uint16_t)index : (uint16_t)MEMBER_NONE;
+    if (member != MEMBER_NONE && is_reverse_dial(handshake, connection, member) &&
+        !duplicate_is_possible(handshake->duplicates, member, hello.run_id)) {
+        link_close(handshake->links, connection);
+        return;
+    }
+    connection_greet(connection, member);
+    if (!connection->dialed) {
+        send_hello(handshake, connection);
+        send_proof(handshake, connection);
+    }
+}
+
+/* -- PROOF. */
+
+static void record_hello(struct handshake *handshake, const struct connection *connection,
+                         const struct hello *hello)
+{
+    struct handshake_peer *peer = &handshake->peers[connection->member];
+
+    ASSERT(member_table_is_peer(handshake->members, connection->member));
+    if (!id_is_final(handshake, connection->member)) {
+        member_table_set_id(handshake->members, connection->member, hello->node_id.data);
+    }
+    peer->boot = hello->boot;
+    for (size_t i = 0; i < ADDRESSES_COUNT; i++) {
+        copy_text(peer->advertise[i], sizeof(peer->advertise[i]), hello->advertise[i]);
+    }
+    copy_text(peer->cluster_ip, sizeof(peer->cluster_ip), hello->cluster_ip);
+    peer->refusal[0] = '\0';
+    if (connection->local_ip[0] != '\0') {
+        memcpy(handshake->local_ip, connection->local_ip, sizeof(handshake->local_ip));
+    }
+    node_env_mark(handshake->env, DIRTY_VIEW);
+}
+
+/* Check a unique, current member for a rollback, and establish its connection. */
+static void establish(struct handshake *handshake, struct connection *connection,
+                      const struct hello *hello)
+{
+    struct node_env *env = handshake->env;
+    struct links *links = handshake->links;
+    uint16_t member = connection->member;
+    bool is_empty = hello->phase == PHASE_EMPTY;
+    const struct peer_record claimed = {.epoch = (uint32_t)hello->store_epoch,
+                                        .boot = hello->boot,
+                                        .run_id = hello->run_id,
+                                        .commit = hello->recovered};
+
+    ASSERT(!member_table_has_left(handshake->members, member));
+    if (!is_empty && !peer_record_check(handshake->records, connection, &claimed)) {
+        link_close(links, connection);
+        return;
+    }
+    if (links->peers[member].connection != NULL) {
+        /* The old connection is half-open, or the member has restarted. */
+        link_close(links, links->peers[member].connection);
+    }
+    record_hello(handshake, connection, hello);
+    duplicate_on_established(handshake->duplicates, member);
+    if (!is_empty) {
+        peer_record_on_hello(handshake->records, member, &claimed, hello->durable);
+        quorum_member_epoch(env->quorum, env->now, member, claimed.epoch);
+        node_env_mark(env, DIRTY_PROPOSAL); /* The configuration must record the store epoch. */
+    }
+    link_establish(links, connection, (enum bootstrap_phase)hello->phase);
+    node_env_log(env, LOG_INFO, "connected with %s at %s",
+                 member_table_name(handshake->members, member), connection->address);
+    if (hello->configuration < handshake->topology->latest.number) {
+        topology_send(handshake->topology, connection); /* WIRE_FORM refers to its members. */
+    }
+    heartbeat_ping(handshake->heartbeat, connection);
+    link_update(links, member);
+    liveness_on_established(handshake->liveness, connection);
+    bootstrap_step(handshake->bootstrap);
+}
+
+static void on_authenticated(struct handshake *handshake, struct connection *connection)
+{
+    struct arena *arena = &handshake->env->step;
+    /* The connection's copy of the HELLO is freed before this function is done with the fields. */
+    struct bytes body = arena_copy_bytes(arena, buf_bytes(&connection->auth.peer_hello));
+    struct hello hello;
+
+    bool is_valid = hello_decode(body, arena, &hello);
+    ASSERT(is_valid); /* on_hello has decoded the same bytes. */
+    if (connection->member == MEMBER_NONE) {
+        rejoin_on_authenticated(handshake->rejoin, &hello, connection->address);
+        link_close(handshake->links, connection);
+    } else if (member_table_has_left(handshake->members, connection->member)) {
+        removed_notify(handshake->removed, connection);
+    } else {
+        connection_identify(connection, hello.run_id, hello.advertise[ADDRESS_PEER]);
+        if (duplicate_admit(handshake->duplicates, connection,
+                            is_reverse_dial(handshake, connection, connection->member))) {
+            establish(handshake, connection, &hello);
+        }
+    }
+}
+
+static void on_proof(struct handshake *handshake, struct connection *connection, struct bytes proof)
+{
+    if (connection->state != CONNECTION_GREETED || proof.size != SECRET_MAC_SIZE) {
+        link_close(handshake->links, connection);
+        return;
+    }
+    if (!peer_auth_verify_proof(&connection->auth, proof)) {
+        refuse_unauthenticated(handshake, connection);
         return;
     }
     if (connection->dialed) {
-        send_proof(node, connection);
+        send_proof(handshake, connection);
     }
-    establish(node, connection);
+    on_authenticated(handshake, connection);
 }
 
-void hello_on_refused(struct node *node, struct connection *connection, const struct frame *frame)
+void handshake_on_frame(struct handshake *handshake, struct connection *connection,
+                        const struct frame *frame)
 {
-    bool is_authentic =
-        connection->hello_sent &&
-        tag_is_valid(node, "refused", after_nonce(node, connection->nonce, frame->body),
-                     frame->request);
-    char text[160];
-
-    if (connection->member == MEMBER_NONE || (!is_authentic && !connection->dialed)) {
-        peers_close(node, connection, true);
-        return;
+    ASSERT(connection->state < CONNECTION_ESTABLISHED);
+    if (frame->type == WIRE_HELLO) {
+        on_hello(handshake, connection, frame);
+    } else if (frame->type == WIRE_PROOF) {
+        on_proof(handshake, connection, frame->body);
+    } else {
+        link_close(handshake->links, connection);
     }
-    struct node_member *member = &node->members[connection->member];
-    note_text(text, sizeof(text), is_authentic ? frame->body : bytes_of(WRONG_SECRET));
-    if (strcmp(member->refused, text) != 0) {
-        memcpy(member->refused, text, sizeof(text));
-        if (is_authentic) {
-            node_log(node, LOG_WARNING, "%s refused us: %s", member->ring.name, text);
-        } else {
-            node_log(node, LOG_WARNING,
-                     "the process at %s, the address of %s, refused us without proving that it "
-                     "knows the secret: check that secret-file is the same on both",
-                     connection->address, member->ring.name);
-        }
-    }
-    peers_close(node, connection, true);
 }

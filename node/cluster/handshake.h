@@ -1,21 +1,63 @@
-/* node/cluster/handshake.h - the handshake between members, for the other parts of the node. */
+/* node/cluster/handshake.h - admits a peer connection as the connection to a member.
+ *
+ *     dialer                      acceptor
+ *     HELLO   ---------------->   same cluster and options? If not, REFUSED with the reason
+ *             <----------------   HELLO, PROOF
+ *     PROOF   ---------------->
+ *
+ * node/peer/auth.h describes the proofs. A HELLO changes nothing until its proof has arrived. Each
+ * side then checks that the peer is still a member (removed.h), has no duplicate (duplicate.h), and
+ * has not rolled back (peer_record.h), and establishes the connection. */
 #pragma once
 
-#include "node/env/state.h"
+#include "node/cluster/bootstrap.h"
+#include "node/cluster/liveness.h"
 
-void hello_send(struct node *node, struct connection *connection);
-void hello_on_hello(struct node *node, struct connection *connection, const struct frame *frame);
-void hello_on_proof(struct node *node, struct connection *connection, struct bytes body);
-void hello_on_refused(struct node *node, struct connection *connection, const struct frame *frame);
-/* Encrypt (`sends`) or decrypt the token-signing key in place, for one direction of an established
- * connection. The pad is a MAC of both nonces under the sender's secret. */
-void hello_mask_key(struct node *node, const struct connection *connection, bool sends,
-                    uint8_t key[16]);
+/* What a member's last handshake revealed. */
+struct handshake_peer {
+    uint64_t boot;
+    char advertise[ADDRESSES_COUNT][128];
+    char cluster_ip[48]; /* The IP address of the cluster-mode listener; "" if unknown. */
+    char refusal[160];   /* The member's last logged reason for refusing this node. */
+};
 
-/* How others reach our peer port. */
-const char *hello_address(const struct node *node);
-/* This is our end of a connection; NULL: unknown. */
-void hello_note_own(struct connection *connection, const char *address);
-/* The address in digits of our cluster face, for clients that do not resolve its name: the one that
- * it listens on, else `own_ip`, where connections with members end here. "": it is not known. */
-void hello_cluster_ip(const struct node *node, const char own_ip[48], char out[48]);
+/* A rate limit for logging refused connections. */
+struct refusal_limit {
+    uint64_t until_ns; /* The end of the current period. */
+    unsigned count;    /* The lines logged in that period. */
+};
+
+/* The caller sets the pointers and zeroes the rest. */
+struct handshake {
+    struct node_env *env;
+    struct member_table *members;
+    struct links *links;
+    const struct identity *identity;
+    const struct durability *durability;
+    const struct actor *actor;
+    struct peer_records *records;
+    struct duplicates *duplicates;
+    struct topology *topology;
+    struct removed *removed;
+    struct rejoin *rejoin;
+    struct liveness *liveness;
+    struct heartbeat *heartbeat;
+    struct bootstrap *bootstrap;
+
+    char local_ip[48]; /* The local end of the latest connection to a member; "" if unknown. */
+    struct refusal_limit refusals, unauthenticated_refusals;
+    struct handshake_peer peers[CONFIGURATION_MEMBERS_MAX];
+};
+
+/* Send the HELLO on a new connection if this node has dialed it. */
+void handshake_on_opened(struct handshake *handshake, struct connection *connection);
+/* Handle a frame on a connection that is not authenticated yet. The connection is closed if the
+ * frame is unexpected or the peer is refused. */
+void handshake_on_frame(struct handshake *handshake, struct connection *connection,
+                        const struct frame *frame);
+/* Handle WIRE_REFUSED in any state: log the reason once, and close the connection. */
+void handshake_on_refused(struct handshake *handshake, struct connection *connection,
+                          const struct frame *frame);
+/* Write the IP address of a member's cluster-mode listener, or "" if it is unknown. The member may
+ * be this node. Clients that cannot resolve host names use this address. */
+void handshake_cluster_ip(const struct handshake *handshake, uint16_t member, char out[48]);

@@ -1,317 +1,321 @@
-/* node/cluster/liveness.c - the failure detector's place in the node: who takes part, where its
- * messages go, and what is said of it.
- *
- * It begins once the cluster has formed, since then all members know each other's node ids. What it
- * finds changes neither routing nor ownership: a request asks the peers that are live by our own
- * connection to them (node/peer/link.c), and gossip adds who is really dead, and on whose word. */
-#include "node/cluster/handshake.h"
+#include "node/cluster/liveness.h"
+
 #include "node/config/address.h"
-#include "node/env/state.h"
 
 #include <string.h>
 
-enum { PUSH_ASKS = 1 }; /* The request number of a frame that wants an answer. */
+enum { WANTS_REPLY = 1 }; /* The request number of a WIRE_RUMORS that asks for the peer's state. */
 
-/* Where it has said that it listens; where the configuration says, when nobody answers there. */
-const char *detect_address(const struct node *node, uint16_t member)
+/* -- Callbacks of the failure detector. */
+
+static void send_datagram(void *context, uint16_t member, const char *address,
+                          struct bytes datagram)
 {
-    const struct node_member *it = &node->members[member];
+    struct liveness *liveness = context;
+    struct node_env *env = liveness->env;
 
-    ASSERT(member < node->members_count);
-    return it->moved[0] != '\0' && !it->moved_fails ? it->moved : it->address;
-}
-
-static void io_send(void *context, uint16_t member, const char *address, struct bytes datagram)
-{
-    struct node *node = context;
-
-    if (member >= node->members_count) {
-        return; /* The table of members has just changed; follow_members comes next. */
-    }
-    struct effect *effect = effect_add(node, EFFECT_PEER_UDP);
-    const char *to = address != NULL ? address : detect_address(node, member);
-
+    ASSERT(member < liveness->members->count);
+    struct effect *effect = node_env_effect(env, EFFECT_PEER_UDP);
     effect->peer_udp.member = member;
-    effect->peer_udp.address = arena_copy(&node->step, to, strlen(to) + 1);
-    effect->peer_udp.bytes = arena_copy_bytes(&node->step, datagram);
+    effect->peer_udp.address =
+        node_env_copy_text(env, address != NULL ? address : link_address(liveness->links, member));
+    effect->peer_udp.bytes = arena_copy_bytes(&env->step, datagram);
 }
 
-/* It was away, and is back: who has tried in vain for longer and longer need not wait any more. */
-static void dial_soon(struct node *node, struct node_member *member)
+static void on_changed(void *context, uint16_t member)
 {
-    if (node->now.ns >= node->memory.twin_until_ns) {
-        member->dial_at_ns = MIN(member->dial_at_ns, node->now.ns);
-        member->backoff_ms = PEER_BACKOFF_MIN_MS;
-    }
-}
-
-static void io_changed(void *context, uint16_t member)
-{
-    struct node *node = context;
-    const char *name = node->members[member].ring.name;
+    struct liveness *liveness = context;
+    struct node_env *env = liveness->env;
+    const char *name = member_table_name(liveness->members, member);
     struct verdict verdict;
 
-    if (member >= node->members_count) {
-        return;
-    }
-    detect_verdict(node, member, &verdict);
-    node->view_dirty = true;
+    liveness_describe(liveness, member, &verdict);
+    node_env_mark(env, DIRTY_VIEW);
     if (verdict.state == RUMOR_ALIVE) {
-        dial_soon(node, &node->members[member]);
-        node_log_change(node, LOG_INFO, "gossip: %s is alive", name);
+        if (!link_is_refused(liveness->links)) {
+            link_dial_soon(liveness->links, member);
+        }
+        node_env_log_change(env, LOG_INFO, "gossip: %s is alive", name);
     } else if (verdict.state == RUMOR_LEFT) {
-        node_log_change(node, LOG_INFO, "gossip: %s has stopped on purpose", name);
+        node_env_log_change(env, LOG_INFO, "gossip: %s has stopped gracefully", name);
     } else {
-        node_log_change(node, verdict.state == RUMOR_DEAD ? LOG_WARNING : LOG_INFO,
-                        "gossip: %s is %s, says %s", name,
-                        verdict.state == RUMOR_DEAD ? "dead" : "suspected", verdict.accusers);
+        bool is_dead = verdict.state == RUMOR_DEAD;
+        node_env_log_change(env, is_dead ? LOG_WARNING : LOG_INFO,
+                            "gossip: %s is %s, reported by %s", name,
+                            is_dead ? "dead" : "suspected", verdict.accusers);
     }
 }
 
-/* A member came back on another address. Its old one stays the way to try when this one fails. */
-static void io_moved(void *context, uint16_t index, struct bytes address)
+/* A member has announced its address. The configured address remains as a fallback. */
+static void on_moved(void *context, uint16_t member, struct bytes address)
 {
-    struct node *node = context;
-    struct node_member *member = &node->members[index];
-    char text[sizeof(member->moved)];
-    char host[128];
+    struct liveness *liveness = context;
+    struct links *links = liveness->links;
+    char text[sizeof(links->peers[0].alternate)], host[128];
     uint16_t port;
 
-    if (address.size >= sizeof(text) || bytes_equal(address, bytes_of(member->address))) {
-        member->moved[0] = '\0';
+    ASSERT(member < liveness->members->count);
+    if (address.size >= sizeof(text) ||
+        bytes_equal(address, bytes_of(liveness->members->items[member].address))) {
+        link_set_alternate(links, member, "");
         return;
     }
-    if (bytes_equal(address, bytes_of(member->moved))) {
+    if (bytes_equal(address, bytes_of(links->peers[member].alternate))) {
         return;
     }
     memcpy(text, address.data, address.size);
     text[address.size] = '\0';
-    if (!address_parse(text, host, &port)) {
-        return;
-    }
-    memcpy(member->moved, text, sizeof(text));
-    member->moved_fails = false;
-    member->dial_at_ns = node->now.ns;
-    member->backoff_ms = PEER_BACKOFF_MIN_MS;
-    node_log(node, LOG_INFO, "%s listens at %s now", member->ring.name, member->moved);
-}
-
-static const char *io_where(void *context, uint16_t member)
-{
-    const struct node *node = context;
-
-    return member < node->members_count ? detect_address(node, member) : NULL;
-}
-
-static bool io_was_heard(void *context, uint16_t member, uint64_t since_ns)
-{
-    const struct node *node = context;
-    const struct connection *connection = node->members[member].connection;
-
-    return member < node->members_count && connection != NULL && connection->heard_ns >= since_ns;
-}
-
-/* -- Life. */
-
-void detect_release(struct node *node)
-{
-    if (node->gossip != NULL) {
-        gossip_free(node->gossip);
-        roster_release(&node->roster);
-        node->gossip = NULL;
+    if (address_parse(text, host, &port)) {
+        link_set_alternate(links, member, text);
+        link_dial_soon(links, member);
+        node_env_log(liveness->env, LOG_INFO, "%s now listens at %s",
+                     member_table_name(liveness->members, member), text);
     }
 }
 
-static void begin(struct node *node, uint64_t incarnation)
+static const char *address_of(void *context, uint16_t member)
 {
+    const struct liveness *liveness = context;
+
+    return member < liveness->members->count ? link_address(liveness->links, member) : NULL;
+}
+
+static bool was_seen(void *context, uint16_t member, uint64_t since_ns)
+{
+    const struct liveness *liveness = context;
+
+    ASSERT(member < CONFIGURATION_MEMBERS_MAX);
+    const struct connection *connection = liveness->links->peers[member].connection;
+    return connection != NULL && connection->received_ns >= since_ns;
+}
+
+/* -- Starting, and following the members. */
+
+void liveness_release(struct liveness *liveness)
+{
+    if (liveness->gossip != NULL) {
+        gossip_free(liveness->gossip);
+        roster_release(&liveness->roster);
+        liveness->gossip = NULL;
+    }
+}
+
+static void start(struct liveness *liveness, uint64_t incarnation)
+{
+    const struct identity *identity = liveness->identity;
+    struct node_env *env = liveness->env;
     struct gossip_options options = {
-        .key.secret = {node->options.secret, node->options.secret_size},
-        .key.accept = {node->options.accept_secret, node->options.accept_secret_size},
-        .roster = &node->roster,
-        .self = node->self,
+        .key.secret = {env->options.secret, env->options.secret_size},
+        .key.accept = {env->options.accept_secret, env->options.accept_secret_size},
+        .roster = &liveness->roster,
+        .self = liveness->members->self,
         .incarnation = incarnation,
-        .run_id = node->memory.run_id,
-        .seed = node->memory.run_id,
-        .timing = node->options.gossip,
-        .io = {.context = node,
-               .send = io_send,
-               .changed = io_changed,
-               .moved = io_moved,
-               .where = io_where,
-               .was_seen = io_was_heard},
+        .run_id = identity->run_id,
+        .seed = identity->run_id,
+        .timing = env->options.gossip,
+        .io = {.context = liveness,
+               .send = send_datagram,
+               .changed = on_changed,
+               .moved = on_moved,
+               .where = address_of,
+               .was_seen = was_seen},
     };
-    const char *address = hello_address(node);
+    const char *address = node_env_address(env, ADDRESS_PEER);
 
-    detect_release(node);
-    memcpy(options.key.cluster_id, node->cluster_id, sizeof(options.key.cluster_id));
+    ASSERT(identity->phase >= PHASE_STORED);
+    liveness_release(liveness);
+    memcpy(options.key.cluster_id, identity->cluster_id, sizeof(options.key.cluster_id));
     if (strlen(address) < sizeof(options.address)) {
         memcpy(options.address, address, strlen(address) + 1);
     }
-    roster_init(&node->roster, CONFIGURATION_MEMBERS_MAX);
-    bool added = roster_add(&node->roster, node->self, node->id);
+    roster_init(&liveness->roster, CONFIGURATION_MEMBERS_MAX);
+    bool added = roster_add(&liveness->roster, options.self, identity->node_id);
     ASSERT(added);
-    node->gossip = gossip_new(&options, node->now.ns);
-    node->gossip_incarnation = incarnation;
-    node->push_at_ns = node->now.ns + (uint64_t)node->options.gossip_push_pull_ms * 1000000;
+    liveness->gossip = gossip_new(&options, env->now.ns);
+    liveness->incarnation = incarnation;
+    liveness->sync_at_ns = node_env_after_ns(env, env->options.gossip_push_pull_ms);
 }
 
-/* Whoever is a member takes part, under the node id that it has. */
-static void follow_members(struct node *node)
+/* Make the participants match the member table, including the node ids. */
+static void follow_members(struct liveness *liveness)
 {
-    uint16_t end = MAX(node->members_count, node->gossip_end);
+    const struct member_table *members = liveness->members;
 
-    node->gossip_end = node->members_count;
-    for (uint16_t i = 0; i < end; i++) {
-        const uint8_t *known = roster_id(&node->roster, i);
-        bool takes_part = gossip_record(node->gossip, i)->is_member;
-        bool is_member = i < node->members_count && node->members[i].id_known &&
-                         node->members[i].status != MEMBER_GONE;
-        if (i == node->self ||
-            (takes_part && is_member && memcmp(known, node->members[i].id, NODE_ID_SIZE) == 0)) {
+    ASSERT(liveness->gossip != NULL);
+    for (uint16_t i = 0; i < members->count; i++) {
+        const struct member_entry *member = &members->items[i];
+        bool takes_part = gossip_record(liveness->gossip, i)->is_member;
+        bool should_take_part = member->id_known && member->status != MEMBER_GONE;
+        if (i == members->self ||
+            (takes_part && should_take_part &&
+             memcmp(roster_id(&liveness->roster, i), member->id, NODE_ID_SIZE) == 0)) {
             continue;
         }
         if (takes_part) {
-            gossip_remove(node->gossip, i);
-            roster_remove(&node->roster, i);
+            gossip_remove(liveness->gossip, i);
+            roster_remove(&liveness->roster, i);
         }
-        if (is_member && roster_add(&node->roster, i, node->members[i].id)) {
-            gossip_add(node->gossip, node->now.ns, i);
+        if (should_take_part && roster_add(&liveness->roster, i, member->id)) {
+            gossip_add(liveness->gossip, liveness->env->now.ns, i);
         }
     }
 }
 
-static void push(struct node *node, struct connection *connection, uint64_t request)
+/* -- Full state exchange over TCP. */
+
+static void send_state(struct liveness *liveness, struct connection *connection, uint64_t request)
 {
     struct buf body;
 
+    ASSERT(connection->state == CONNECTION_ESTABLISHED);
     buf_init(&body, CONFIGURATION_MEMBERS_MAX * RUMOR_SIZE_MAX);
-    gossip_put_state(node->gossip, &body);
-    peers_send_request(node, connection, WIRE_RUMORS, request, buf_bytes(&body));
+    gossip_put_state(liveness->gossip, &body);
+    link_send_request(liveness->links, connection, WIRE_RUMORS, request, buf_bytes(&body));
     buf_release(&body);
 }
 
-/* With any connected member, now and then; and at once with each new one. */
-static void push_one(struct node *node)
+static void sync_with_random_member(struct liveness *liveness)
 {
+    struct node_env *env = liveness->env;
     struct connection *chosen = NULL;
     unsigned seen = 0;
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        struct connection *connection = node->members[i].connection;
-        if (connection != NULL && prng_below(&node->prng, ++seen) == 0) {
+    for (uint16_t i = 0; i < liveness->members->count; i++) {
+        struct connection *connection = liveness->links->peers[i].connection;
+        if (connection != NULL && prng_below(&env->prng, ++seen) == 0) {
             chosen = connection;
         }
     }
+    ASSERT((chosen != NULL) == (seen > 0));
     if (chosen != NULL) {
-        push(node, chosen, PUSH_ASKS);
+        send_state(liveness, chosen, WANTS_REPLY);
     }
-    node->push_at_ns = node->now.ns + (uint64_t)node->options.gossip_push_pull_ms * 1000000;
+    liveness->sync_at_ns = node_env_after_ns(env, env->options.gossip_push_pull_ms);
 }
 
-void detect_step(struct node *node)
+void liveness_on_tick(struct liveness *liveness)
 {
-    uint64_t incarnation = rumor_incarnation(node->memory.commit_marker.epoch, node->boot);
-    bool formed = node->phase >= PHASE_STORED && node->members_count > 1 &&
-                  (node->state == NODE_FORMING || node->state == NODE_SERVING);
+    const struct identity *identity = liveness->identity;
+    const struct node_env *env = liveness->env;
+    uint64_t incarnation = rumor_incarnation(liveness->durability->marker.epoch, identity->boot);
+    bool is_running = env->state == NODE_BOOTSTRAPPING || env->state == NODE_SERVING;
 
-    if (!formed || node->options.gossip.probe_ms == 0) {
+    if (!is_running || identity->phase < PHASE_STORED || liveness->members->count == 1 ||
+        env->options.gossip.probe_ms == 0) {
         return;
     }
-    if (node->gossip == NULL || incarnation > node->gossip_incarnation ||
-        memcmp(roster_id(&node->roster, node->self), node->id, NODE_ID_SIZE) != 0) {
-        begin(node, incarnation);
+    if (liveness->gossip == NULL || incarnation > liveness->incarnation) {
+        start(liveness, incarnation);
     }
-    follow_members(node);
-    if (node->push_at_ns <= node->now.ns) {
-        push_one(node);
-    }
-}
-
-void detect_on_connected(struct node *node, struct connection *connection)
-{
-    if (node->gossip != NULL && connection->dialed) {
-        push(node, connection, PUSH_ASKS);
+    ASSERT(memcmp(roster_id(&liveness->roster, liveness->members->self), identity->node_id,
+                  NODE_ID_SIZE) == 0);
+    follow_members(liveness);
+    if (liveness->sync_at_ns <= env->now.ns) {
+        sync_with_random_member(liveness);
     }
 }
 
-bool detect_on_rumors(struct node *node, struct connection *connection, const struct frame *frame)
+void liveness_on_established(struct liveness *liveness, struct connection *connection)
 {
-    if (node->gossip == NULL) {
+    if (liveness->gossip != NULL && connection->dialed) {
+        send_state(liveness, connection, WANTS_REPLY);
+    }
+}
+
+bool liveness_on_state(struct liveness *liveness, struct connection *connection,
+                       const struct frame *frame)
+{
+    ASSERT(frame->type == WIRE_RUMORS);
+    if (liveness->gossip == NULL) {
         return true;
     }
-    if (gossip_on_state(node->gossip, node->now.ns, frame->body) != OK) {
+    if (gossip_on_state(liveness->gossip, liveness->env->now.ns, frame->body) != OK) {
         return false;
     }
-    if (frame->request == PUSH_ASKS) {
-        push(node, connection, 0);
+    if (frame->request == WANTS_REPLY) {
+        send_state(liveness, connection, 0);
     }
     return true;
 }
 
-void detect_on_datagram(struct node *node, const struct event_peer_udp *event)
+/* -- Datagrams and timers. */
+
+bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram)
 {
-    if (node->gossip != NULL) {
-        gossip_on_datagram(node->gossip, node->now.ns, event->address, event->bytes);
-    } else {
-        known_on_datagram(node, event->bytes);
+    if (liveness->gossip != NULL) {
+        gossip_on_datagram(liveness->gossip, liveness->env->now.ns, address, datagram);
+    }
+    return liveness->gossip != NULL;
+}
+
+void liveness_on_timer(struct liveness *liveness)
+{
+    if (liveness->gossip != NULL) {
+        gossip_on_timer(liveness->gossip, liveness->env->now.ns);
     }
 }
 
-void detect_on_timer(struct node *node)
+uint64_t liveness_deadline_ns(const struct liveness *liveness)
 {
-    if (node->gossip != NULL) {
-        gossip_on_timer(node->gossip, node->now.ns);
+    return liveness->gossip != NULL ? gossip_deadline_ns(liveness->gossip) : UINT64_MAX;
+}
+
+void liveness_leave(struct liveness *liveness)
+{
+    ASSERT(liveness->env->state == NODE_STOPPING);
+    if (liveness->gossip != NULL) {
+        gossip_leave(liveness->gossip, liveness->env->now.ns);
     }
 }
 
-uint64_t detect_deadline_ns(const struct node *node)
-{
-    return node->gossip != NULL ? gossip_deadline_ns(node->gossip) : UINT64_MAX;
-}
+/* -- Queries. */
 
-void detect_leave(struct node *node)
+void liveness_describe(const struct liveness *liveness, uint16_t member, struct verdict *out)
 {
-    if (node->gossip != NULL) {
-        gossip_leave(node->gossip, node->now.ns);
-    }
-}
-
-/* -- What is said of a member. */
-
-bool node_hears_all(const struct node *node)
-{
-    for (uint16_t i = 0; i < node->members_count && node->gossip != NULL; i++) {
-        const struct table_record *record = gossip_record(node->gossip, i);
-        bool is_gone = node->members[i].status == MEMBER_GONE;
-        if (!is_gone && (!record->is_member || record->rumor.state != RUMOR_ALIVE)) {
-            return false;
-        }
-    }
-    return node->gossip != NULL || node->members_count == 1;
-}
-
-void detect_verdict(const struct node *node, uint16_t member, struct verdict *out)
-{
+    ASSERT(member < liveness->members->count);
     *out = (struct verdict){.state = RUMOR_ALIVE};
-    if (node->gossip == NULL || !gossip_record(node->gossip, member)->is_member) {
+    if (liveness->gossip == NULL || !gossip_record(liveness->gossip, member)->is_member) {
         return;
     }
-    const struct table_record *record = gossip_record(node->gossip, member);
+    const struct table_record *record = gossip_record(liveness->gossip, member);
     const struct rumor *rumor = &record->rumor;
     size_t size = 0;
-    out->is_known = member == node->self || rumor->incarnation != 0 || rumor->state != RUMOR_ALIVE;
+    out->is_known =
+        member == liveness->members->self || rumor->incarnation != 0 || rumor->state != RUMOR_ALIVE;
     out->state = (enum rumor_state)rumor->state;
     out->incarnation = rumor->incarnation;
-    out->since_ms = (node->now.ns - MIN(record->since_ns, node->now.ns)) / 1000000;
+    out->since_ms = node_env_since_ms(liveness->env, record->since_ns);
     for (unsigned i = 0; i < rumor->accusers_count && rumor->state != RUMOR_ALIVE; i++) {
-        if (rumor->accusers[i] >= node->members_count) {
-            continue; /* No member any more. */
+        if (rumor->accusers[i] >= liveness->members->count) {
+            continue;
         }
-        const char *name = node->members[rumor->accusers[i]].ring.name;
+        const char *name = member_table_name(liveness->members, rumor->accusers[i]);
         if (size > 0) {
             out->accusers[size++] = ' ';
         }
+        ASSERT(size + strlen(name) < sizeof(out->accusers));
         memcpy(out->accusers + size, name, strlen(name) + 1);
         size += strlen(name);
     }
+}
+
+bool liveness_may_be_alive(const struct liveness *liveness, uint16_t member)
+{
+    return liveness->gossip != NULL &&
+           gossip_record(liveness->gossip, member)->rumor.state < (int)RUMOR_DEAD;
+}
+
+bool liveness_all_alive(const struct liveness *liveness)
+{
+    if (liveness->gossip == NULL) {
+        return liveness->members->count == 1;
+    }
+    for (uint16_t i = 0; i < liveness->members->count; i++) {
+        const struct table_record *record = gossip_record(liveness->gossip, i);
+        if (!member_table_has_left(liveness->members, i) &&
+            (!record->is_member || record->rumor.state != RUMOR_ALIVE)) {
+            return false;
+        }
+    }
+    return true;
 }

@@ -1,10 +1,4 @@
-/* node/cluster/paxos.c - having the next configuration chosen, and choosing it: ring/paxos.h on the
- * wire.
- *
- * The live member with the lowest index looks for the next step (ring/change.h) whenever something
- * has been reported, and so does whoever was asked for a change by a client. Two that do at once
- * disturb each other at worst. A voter's answer leaves when its record is durable. */
-#include "node/env/state.h"
+#include "node/cluster/paxos.h"
 
 #include "base/pack.h"
 #include "quorum/membership.h"
@@ -12,30 +6,74 @@
 #include <string.h>
 
 enum {
-    VOTE_MS = 1000,  /* So long a ballot may take. */
-    PASSED_MS = 300, /* Who was passed begins again within this. */
-    DEAD_MS = 10000, /* Who is back within this hands over what it has. */
-    ANSWERS_MAX = 64,
+    BALLOT_TIMEOUT_MS = 1000,
+    PREEMPTED_BACKOFF_MS = 300, /* The maximum of the random delay after a higher ballot. */
 };
 
 enum vote_field {
     VOTE_KIND = 1,
     VOTE_NUMBER,
     VOTE_ROUND,
-    VOTE_LIFE,
+    VOTE_RUN_ID,
     VOTE_ACCEPTED_ROUND,
-    VOTE_ACCEPTED_LIFE,
+    VOTE_ACCEPTED_RUN_ID,
     VOTE_VALUE,
 };
 
-static void vote_take(struct node *node, uint16_t from, const struct paxos_message *message);
+static void on_message(struct paxos *paxos, uint16_t from, const struct paxos_message *message);
 
-static void put_vote(struct buf *body, const struct paxos_message *message)
+static uint64_t next_number(const struct paxos *paxos)
+{
+    return paxos->topology->latest.number + 1;
+}
+
+void paxos_init(struct paxos *paxos)
+{
+    ASSERT(paxos->topology->latest.number == 1);
+    voter_init(&paxos->acceptor);
+    proposal_init(&paxos->proposal);
+    paxos_on_configuration(paxos);
+}
+
+void paxos_release(struct paxos *paxos)
+{
+    for (size_t i = 0; i < paxos->replies_count; i++) {
+        buf_release(&paxos->replies[i].body);
+    }
+    voter_release(&paxos->acceptor);
+    proposal_release(&paxos->proposal);
+}
+
+void paxos_load(struct paxos *paxos, struct bytes record)
+{
+    struct voter stored;
+
+    ASSERT(paxos->env->state == NODE_LOADING_META);
+    voter_init(&stored);
+    if (voter_decode(&stored, record) == OK && stored.number == next_number(paxos)) {
+        voter_release(&paxos->acceptor);
+        paxos->acceptor = stored;
+    } else {
+        voter_release(&stored);
+    }
+}
+
+void paxos_on_configuration(struct paxos *paxos)
+{
+    voter_begin(&paxos->acceptor, next_number(paxos));
+    paxos_abandon(paxos);
+    paxos->retry_at_ns = 0;
+}
+
+/* -- Messages. */
+
+static void encode(struct buf *body, const struct paxos_message *message)
 {
     const uint64_t numbers[] = {(uint64_t)message->kind, message->number,
                                 message->ballot.round,   message->ballot.run_id,
                                 message->accepted.round, message->accepted.run_id};
 
+    ASSERT(message->kind < PAXOS_END);
     pack_map(body, ARRAY_COUNT(numbers) + 1);
     for (unsigned i = 0; i < ARRAY_COUNT(numbers); i++) {
         pack_u64(body, VOTE_KIND + i);
@@ -45,9 +83,9 @@ static void put_vote(struct buf *body, const struct paxos_message *message)
     pack_bin(body, message->value);
 }
 
-static bool get_vote(struct node *node, struct bytes body, struct paxos_message *message)
+static bool decode(struct paxos *paxos, struct bytes body, struct paxos_message *message)
 {
-    struct unpack in = unpack_of(body, &node->step);
+    struct unpack in = unpack_of(body, &paxos->env->step);
     uint32_t fields = unpack_map(&in);
     uint64_t numbers[VOTE_VALUE] = {0};
 
@@ -64,103 +102,101 @@ static bool get_vote(struct node *node, struct bytes body, struct paxos_message 
     }
     message->kind = (enum paxos_kind)numbers[VOTE_KIND];
     message->number = numbers[VOTE_NUMBER];
-    message->ballot = (struct ballot){numbers[VOTE_ROUND], numbers[VOTE_LIFE]};
-    message->accepted = (struct ballot){numbers[VOTE_ACCEPTED_ROUND], numbers[VOTE_ACCEPTED_LIFE]};
+    message->ballot = (struct ballot){numbers[VOTE_ROUND], numbers[VOTE_RUN_ID]};
+    message->accepted =
+        (struct ballot){numbers[VOTE_ACCEPTED_ROUND], numbers[VOTE_ACCEPTED_RUN_ID]};
     return unpack_done(&in) && numbers[VOTE_KIND] >= PAXOS_PREPARE &&
            numbers[VOTE_KIND] < PAXOS_END && message->ballot.round > 0 &&
            (message->kind != PAXOS_ACCEPT || message->value.size > 0);
 }
 
-static void vote_send(struct node *node, uint16_t to, const struct paxos_message *message)
+/* A message to this node is handled at once. A message to a disconnected member is dropped. */
+static void send_to(struct paxos *paxos, uint16_t to, const struct paxos_message *message)
 {
-    struct connection *connection = node->members[to].connection;
+    struct connection *connection = paxos->links->peers[to].connection;
     struct buf body;
 
-    if (to == node->self) {
-        vote_take(node, node->self, message);
-        return;
-    }
-    if (connection != NULL) {
+    ASSERT(to < paxos->members->count);
+    if (to == paxos->members->self) {
+        on_message(paxos, to, message);
+    } else if (connection != NULL) {
         buf_init(&body, SIZE_MAX);
-        put_vote(&body, message);
-        peers_send_frame(node, connection, WIRE_VOTE, buf_bytes(&body));
+        encode(&body, message);
+        link_send_frame(paxos->links, connection, WIRE_VOTE, buf_bytes(&body));
         buf_release(&body);
     }
 }
 
-/* -- The voter. */
+/* -- The acceptor. */
 
-/* Named by the configuration with the store epoch that it has, and whole. */
-static bool may_vote(const struct node *node)
+/* A node that has lost data may have forgotten its promises. It votes again only after a
+ * configuration has recorded its new store epoch. */
+static bool may_vote(const struct paxos *paxos)
 {
-    const struct configuration *known = &node->topology.known;
-    uint16_t voters[CONFIGURATION_VOTERS_MAX];
-    unsigned count = configuration_voters(known, voters);
-    bool named = false;
+    const struct configuration *latest = &paxos->topology->latest;
+    uint16_t voters[CONFIGURATION_VOTERS_MAX], self = paxos->members->self;
+    unsigned count = configuration_voters(latest, voters);
+    bool is_voter = false;
 
     for (unsigned i = 0; i < count; i++) {
-        named = named || voters[i] == node->self;
+        is_voter = is_voter || voters[i] == self;
     }
-    return named && node->phase == PHASE_SERVING && !node->memory.rebuilding &&
-           known->members[node->self].epoch == quorum_epoch_of(node->quorum, node->self);
+    return is_voter && paxos->identity->phase == PHASE_SERVING && !paxos->durability->rebuilding &&
+           latest->members[self].epoch == quorum_epoch_of(paxos->env->quorum, self);
 }
 
-static void answer_later(struct node *node, uint16_t to, const struct paxos_message *answer)
+static void store_acceptor(struct paxos *paxos)
 {
-    struct topology *topology = &node->topology;
-
-    if (topology->answers_count == ANSWERS_MAX) {
-        return; /* Proposers ask again. */
-    }
-    if (topology->answers == NULL) {
-        topology->answers = mem_alloc_zero(ANSWERS_MAX, sizeof(topology->answers[0]));
-    }
-    struct vote_answer *later = &topology->answers[topology->answers_count++];
-    later->sequence = topology->vote_sequence;
-    later->to = to;
-    buf_init(&later->body, SIZE_MAX);
-    put_vote(&later->body, answer);
-}
-
-static void on_question(struct node *node, uint16_t from, const struct paxos_message *message)
-{
-    struct topology *topology = &node->topology;
-    struct paxos_message answer;
     struct buf record;
 
-    if (message->number <= topology->known.number) {
-        if (node->members[from].connection != NULL) {
-            topology_tell(node, node->members[from].connection); /* It is decided. */
+    buf_init(&record, SIZE_MAX);
+    voter_encode(&paxos->acceptor, &record);
+    node_env_put_meta(paxos->env, BYTES_LITERAL(PAXOS_RECORD), record.data, record.size);
+    paxos->acceptor_sequence = quorum_sequence(paxos->env->quorum);
+    ASSERT(paxos->acceptor_sequence > paxos->durability->durable);
+    buf_release(&record);
+}
+
+static void on_request(struct paxos *paxos, uint16_t from, const struct paxos_message *message)
+{
+    struct connection *connection = paxos->links->peers[from].connection;
+    struct paxos_message reply;
+
+    if (message->number < next_number(paxos)) {
+        if (connection != NULL) {
+            topology_send(paxos->topology, connection); /* The instance is already decided. */
         }
         return;
     }
-    if (message->number != topology->known.number + 1 || !may_vote(node)) {
+    if (message->number != next_number(paxos) || !may_vote(paxos)) {
         return;
     }
-    if (voter_on_message(&topology->voter, message, &answer)) {
-        buf_init(&record, SIZE_MAX);
-        voter_encode(&topology->voter, &record);
-        struct bytes value = buf_bytes(&record);
-        quorum_put_meta(node->quorum, BYTES_LITERAL("ballot"), &value);
-        topology->vote_sequence = quorum_sequence(node->quorum);
-        buf_release(&record);
+    ASSERT(paxos->acceptor.number == message->number);
+    if (voter_on_message(&paxos->acceptor, message, &reply)) {
+        store_acceptor(paxos);
     }
-    answer_later(node, from, &answer);
-    vote_on_durable(node, node->memory.durable);
+    if (paxos->replies_count < PAXOS_REPLIES_MAX) {
+        struct paxos_reply *deferred = &paxos->replies[paxos->replies_count++];
+        deferred->sequence = paxos->acceptor_sequence;
+        deferred->to = from;
+        buf_init(&deferred->body, SIZE_MAX);
+        encode(&deferred->body, &reply);
+    }
+    paxos_on_durable(paxos, paxos->durability->durable);
 }
 
-void vote_on_durable(struct node *node, uint64_t sequence)
+void paxos_on_durable(struct paxos *paxos, uint64_t sequence)
 {
-    struct topology *topology = &node->topology;
-    struct paxos_message answer;
+    struct paxos_message reply;
 
-    while (topology->answers_count > 0 && topology->answers[0].sequence <= sequence) {
-        struct vote_answer first = topology->answers[0];
-        topology->answers_count--;
-        memmove(topology->answers, topology->answers + 1,
-                topology->answers_count * sizeof(topology->answers[0]));
-        if (get_vote(node, buf_bytes(&first.body), &answer)) {
-            vote_send(node, first.to, &answer);
+    ASSERT(sequence <= paxos->durability->durable);
+    while (paxos->replies_count > 0 && paxos->replies[0].sequence <= sequence) {
+        struct paxos_reply first = paxos->replies[0];
+        paxos->replies_count--;
+        memmove(paxos->replies, paxos->replies + 1,
+                paxos->replies_count * sizeof(paxos->replies[0]));
+        if (decode(paxos, buf_bytes(&first.body), &reply)) {
+            send_to(paxos, first.to, &reply);
         }
         buf_release(&first.body);
     }
@@ -168,203 +204,93 @@ void vote_on_durable(struct node *node, uint64_t sequence)
 
 /* -- The proposer. */
 
-static void ask_voters(struct node *node, enum paxos_kind kind)
+static void send_to_voters(struct paxos *paxos, enum paxos_kind kind)
 {
-    struct topology *topology = &node->topology;
-    const struct proposal *proposal = &topology->proposal;
-    struct bytes value = {NULL, 0};
+    const struct proposal *proposal = &paxos->proposal;
+    struct paxos_message message = {
+        .kind = kind, .number = proposal->number, .ballot = proposal->ballot};
 
-    if (kind == PAXOS_ACCEPT) { /* It may be chosen, and so gone, while we still ask. */
-        value = arena_copy_bytes(&node->step, buf_bytes(&proposal->value));
+    ASSERT(proposal->number == next_number(paxos));
+    if (kind == PAXOS_ACCEPT) {
+        /* This node's own vote may decide the instance, and free the value, during the loop. */
+        message.value = arena_copy_bytes(&paxos->env->step, buf_bytes(&proposal->value));
     }
-    const struct paxos_message message = {
-        .kind = kind, .number = proposal->number, .ballot = proposal->ballot, .value = value};
-    for (unsigned i = 0; i < topology->voters_count; i++) {
-        vote_send(node, topology->voters[i], &message);
+    for (unsigned i = 0; i < paxos->voters_count; i++) {
+        send_to(paxos, paxos->voters[i], &message);
     }
 }
 
-static void begin_again_within(struct node *node, uint64_t ms)
+void paxos_propose(struct paxos *paxos, const struct configuration *next)
 {
-    node->topology.propose_at_ns = node->now.ns + prng_below(&node->prng, ms * 1000000) + 1;
-    node->topology.look = true;
-}
+    struct buf value;
 
-static void on_answer(struct node *node, uint16_t from, const struct paxos_message *message)
-{
-    struct topology *topology = &node->topology;
-    struct proposal *proposal = &topology->proposal;
-
-    for (unsigned i = 0; i < topology->voters_count; i++) {
-        if (topology->voters[i] != from || message->number != topology->known.number + 1) {
-            continue;
-        }
-        enum proposal_step step = proposal_on_answer(proposal, i, message);
-        if (step == PROPOSAL_SEND_ACCEPT) {
-            ask_voters(node, PAXOS_ACCEPT);
-        } else if (step == PROPOSAL_PREEMPTED) {
-            begin_again_within(node, PASSED_MS);
-        } else if (step == PROPOSAL_CHOSEN) {
-            struct bytes value = arena_copy_bytes(&node->step, buf_bytes(&proposal->value));
-            bool learned = topology_learn(node, value);
-            MAYBE(learned);
-        }
+    ASSERT(next->number == next_number(paxos));
+    ASSERT(topology_is_effective(paxos->topology));
+    paxos->voters_count = configuration_voters(&paxos->topology->latest, paxos->voters);
+    if (paxos->voters_count == 0) {
         return;
     }
+    buf_init(&value, SIZE_MAX);
+    configuration_encode(next, &value);
+    proposal_begin(&paxos->proposal, next->number, paxos->identity->run_id, paxos->voters_count,
+                   buf_bytes(&value));
+    buf_release(&value);
+    paxos->retry_at_ns = node_env_after_ns(paxos->env, BALLOT_TIMEOUT_MS);
+    send_to_voters(paxos, PAXOS_PREPARE);
 }
 
-static void vote_take(struct node *node, uint16_t from, const struct paxos_message *message)
+void paxos_abandon(struct paxos *paxos)
+{
+    paxos->proposal.number = 0;
+}
+
+bool paxos_is_proposing(const struct paxos *paxos)
+{
+    return paxos->proposal.number != 0;
+}
+
+static void on_reply(struct paxos *paxos, uint16_t from, const struct paxos_message *message)
+{
+    struct node_env *env = paxos->env;
+    unsigned voter = 0;
+
+    while (voter < paxos->voters_count && paxos->voters[voter] != from) {
+        voter++;
+    }
+    if (voter == paxos->voters_count || message->number != next_number(paxos)) {
+        return;
+    }
+    enum proposal_step step = proposal_on_answer(&paxos->proposal, voter, message);
+    if (step == PROPOSAL_SEND_ACCEPT) {
+        send_to_voters(paxos, PAXOS_ACCEPT);
+    } else if (step == PROPOSAL_PREEMPTED) {
+        paxos->retry_at_ns =
+            env->now.ns + prng_below(&env->prng, PREEMPTED_BACKOFF_MS * 1000000ULL) + 1;
+        node_env_mark(env, DIRTY_PROPOSAL);
+    } else if (step == PROPOSAL_CHOSEN) {
+        struct bytes value = arena_copy_bytes(&env->step, buf_bytes(&paxos->proposal.value));
+        bool is_valid = topology_learn(paxos->topology, value);
+        MAYBE(is_valid); /* The value may have come from a peer. */
+    }
+}
+
+static void on_message(struct paxos *paxos, uint16_t from, const struct paxos_message *message)
 {
     if (message->kind == PAXOS_PREPARE || message->kind == PAXOS_ACCEPT) {
-        on_question(node, from, message);
+        on_request(paxos, from, message);
     } else {
-        on_answer(node, from, message);
+        on_reply(paxos, from, message);
     }
 }
 
-void vote_load(struct node *node, struct bytes record)
-{
-    struct topology *topology = &node->topology;
-    struct voter voter;
-
-    voter_init(&voter);
-    if (voter_decode(&voter, record) == OK && voter.number == topology->known.number + 1) {
-        voter_release(&topology->voter);
-        topology->voter = voter;
-        return;
-    }
-    voter_release(&voter); /* What it voted on has been decided. */
-}
-
-bool vote_on_frame(struct node *node, struct connection *connection, struct bytes body)
+bool paxos_on_frame(struct paxos *paxos, uint16_t from, struct bytes body)
 {
     struct paxos_message message;
 
-    if (!get_vote(node, body, &message)) {
+    ASSERT(member_table_is_peer(paxos->members, from));
+    if (!decode(paxos, body, &message)) {
         return false;
     }
-    vote_take(node, connection->member, &message);
+    on_message(paxos, from, &message);
     return true;
-}
-
-/* -- What is to be proposed. */
-
-static bool is_driver(const struct node *node)
-{
-    for (uint16_t i = 0; i < node->self; i++) {
-        const struct node_member *member = &node->members[i];
-        if (member->live && member->status == MEMBER_ACTIVE && !member->rebuilding) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* The initial members have the owners that they began with, and nobody has forgotten anything. */
-static bool is_as_formed(const struct node *node, const struct change_request *wish,
-                         const uint32_t *epochs)
-{
-    bool as_formed = node->topology.known.number == 1 && wish->kind == CHANGE_NONE;
-
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        as_formed = as_formed && epochs[i] == 0;
-    }
-    return as_formed;
-}
-
-/* Not to be waited for, should it be replaced: that its word is missing decides nothing else. */
-static bool is_dead(const struct node *node, uint16_t index)
-{
-    const struct node_member *member = &node->members[index];
-    bool told =
-        node->gossip == NULL || gossip_record(node->gossip, index)->rumor.state >= (int)RUMOR_DEAD;
-
-    return index != node->self && !member->live && told &&
-           node->now.ns - member->changed_ns >= (uint64_t)DEAD_MS * 1000000;
-}
-
-static bool replaced_is_dead(const struct node *node)
-{
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        if (node->members[i].status == MEMBER_LEAVING && is_dead(node, i) &&
-            change_is_replaced(&node->topology.known, i)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool propose_next(struct node *node, const struct change_request *wish)
-{
-    struct topology *topology = &node->topology;
-    bool *live = arena_alloc_zero(&node->step, node->members_count * sizeof(bool));
-    uint32_t *epochs = arena_alloc_zero(&node->step, node->members_count * sizeof(uint32_t));
-    bool *dead = arena_alloc_zero(&node->step, node->members_count * sizeof(bool));
-    bool *full = arena_alloc_zero(&node->step, node->members_count * sizeof(bool));
-    uint32_t *takes = arena_alloc_zero(&node->step, node->members_count * sizeof(uint32_t));
-    struct configuration next;
-    struct buf value;
-
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        const struct node_member *member = &node->members[i];
-        live[i] = i == node->self || (member->live && member->phase == PHASE_SERVING);
-        epochs[i] = quorum_epoch_of(node->quorum, i);
-        dead[i] = is_dead(node, i);
-        full[i] = (i == node->self ? node->room : member->room) == DISK_SPACE_FULL;
-    }
-    struct generation_facts renewal;
-    retire_facts(node, &renewal);
-    if (is_as_formed(node, wish, epochs) && !renewal.long_vectors) {
-        return false;
-    }
-    const struct change_facts facts = {node->members_count,  live,  epochs,
-                                       topology->reports,    dead,  full,
-                                       progress_moves(node), takes, renewal};
-    share_takes(node, takes);
-    topology_complete(node);
-    if (!change_next(&topology->known, &facts, wish, &next)) {
-        return false;
-    }
-    buf_init(&value, SIZE_MAX);
-    configuration_encode(&next, &value);
-    configuration_release(&next);
-    topology->voters_count = configuration_voters(&topology->known, topology->voters);
-    if (topology->voters_count > 0) {
-        proposal_begin(&topology->proposal, topology->known.number + 1, node->memory.run_id,
-                       topology->voters_count, buf_bytes(&value));
-        topology->propose_at_ns = node->now.ns + (uint64_t)VOTE_MS * 1000000;
-        ask_voters(node, PAXOS_PREPARE);
-    }
-    buf_release(&value);
-    return true;
-}
-
-void vote_on_timer(struct node *node)
-{
-    struct topology *topology = &node->topology;
-    const struct change_request none = {.kind = CHANGE_NONE};
-
-    /* What was wished for all may have been granted elsewhere meanwhile, and taken back. */
-    bool is_old =
-        change_request_is_applied(&topology->known, &topology->wish) ||
-        (topology->wish.kind > CHANGE_REMOVE && topology->wish_grants != topology->known.grants);
-    if (is_old || node->now.ns >= topology->wish_until_ns) {
-        topology->wish.kind = CHANGE_NONE;
-    }
-    bool wishes = topology->wish.kind != CHANGE_NONE;
-    bool settled =
-        topology->in_force == topology->known.number && topology->stored == topology->known.number;
-    if (node->state != NODE_SERVING || node->memory.rebuilding || !settled ||
-        node->now.ns < topology->propose_at_ns ||
-        (!wishes && !topology->renews && !is_driver(node))) {
-        return;
-    }
-    /* A ballot that got no majority in time is begun again, with what is known by now. */
-    if (topology->look || wishes || topology->proposal.number != 0 || replaced_is_dead(node)) {
-        topology->look = false;
-        if (!propose_next(node, wishes ? &topology->wish : &none)) {
-            topology->wish.kind = CHANGE_NONE;
-            topology->proposal.number = 0;
-        }
-    }
 }

@@ -1,240 +1,225 @@
-/* node/cluster/progress.c - who has stored the configuration, and how far members are with what it
- * says.
- *
- * Every PING carries both, once there is more to say than `initial-members` did: so whoever is to
- * have the next configuration chosen knows what the last one has come to, and no message is needed
- * when nothing moves. */
-#include "node/env/state.h"
+#include "node/cluster/progress.h"
 
-#include "base/pack.h"
 #include "quorum/membership.h"
 
+#include <string.h>
+
 enum {
-    PING_STORED = 2,
-    PING_REPORTS = 3,
-    PING_PROMISE = 7, /* 1, 4 to 6: see node/identity/peer_record.c. */
     REPORT_SIZE = 11,
-    MOVES_MIN = 2,
-    MOVES_MS = 500, /* By then all have said how they fare. */
+    CONCURRENCY_MIN = 2,
+    CONCURRENCY_MS = 500, /* Long enough for every member to report whether it is busy. */
 };
 
-/* What a member tells of a partition: its number, the epoch that is meant, and this. */
-enum report { REPORT_JOINED = 1, REPORT_DRAINED = 2 };
+enum report { REPORT_CAUGHT_UP = 1, REPORT_HANDED_OFF = 2 };
 
-static void see_force(struct node *node)
+void progress_init(struct progress_tracker *progress)
 {
-    struct topology *topology = &node->topology;
-    const struct configuration *known = &topology->known;
-    uint16_t voters[CONFIGURATION_VOTERS_MAX];
-    unsigned have = 0;
+    ASSERT(progress->reports == NULL);
+    progress->reports =
+        mem_alloc_zero(progress->topology->latest.partitions_count, sizeof(progress->reports[0]));
+    buf_init(&progress->own_reports, SIZE_MAX);
+}
 
-    if (topology->in_force == known->number) {
+void progress_release(struct progress_tracker *progress)
+{
+    mem_free(progress->reports);
+    buf_release(&progress->own_reports);
+}
+
+void progress_on_configuration(struct progress_tracker *progress,
+                               const struct configuration *previous)
+{
+    const struct configuration *latest = &progress->topology->latest;
+
+    if (previous == NULL) {
+        mem_free(progress->reports);
+        progress->reports = mem_alloc_zero(latest->partitions_count, sizeof(progress->reports[0]));
+    } else {
+        ASSERT(previous->partitions_count == latest->partitions_count);
+        for (uint32_t p = 0; p < latest->partitions_count; p++) {
+            if (memcmp(&previous->partitions[p], &latest->partitions[p],
+                       sizeof(latest->partitions[p])) != 0) {
+                progress->reports[p] = (struct change_report){0};
+            }
+        }
+    }
+    eta_update(&progress->eta, progress->env->now.ns, latest->paused ? 0 : latest->copies);
+}
+
+/* -- When a configuration becomes effective. */
+
+static void check_effective(struct progress_tracker *progress)
+{
+    struct topology *topology = progress->topology;
+    uint16_t voters[CONFIGURATION_VOTERS_MAX], self = progress->members->self;
+    unsigned stored_count = 0;
+
+    if (topology_is_effective(topology)) {
         return;
     }
-    unsigned count = configuration_voters(known, voters);
+    unsigned count = configuration_voters(&topology->latest, voters);
     for (unsigned i = 0; i < count; i++) {
-        uint64_t stored =
-            voters[i] == node->self ? topology->stored : node->members[voters[i]].stored;
-        have += stored >= known->number;
+        uint64_t stored = voters[i] == self ? topology->stored : progress->stored[voters[i]];
+        stored_count += stored >= topology->latest.number;
     }
-    if (2 * have <= count) {
+    if (2 * stored_count <= count) {
         return;
     }
-    topology->in_force = known->number;
-    topology->tell = topology->look = true;
-    if (topology->obeyed < known->number) {
-        topology_obey(node);
-    }
-    if (known->members[node->self].status == MEMBER_GONE) {
-        gone_in_order(node);
+    topology_make_effective(topology);
+    if (member_table_has_left(progress->members, self)) {
+        removed_on_left(progress->removed);
     }
 }
+
+void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint64_t number)
+{
+    ASSERT(member_table_is_peer(progress->members, member));
+    progress->stored[member] = number;
+    check_effective(progress);
+}
+
+/* -- Handoff reports. */
 
 static void put_report(struct buf *out, uint32_t p, uint64_t epoch, enum report report)
 {
+    ASSERT(p <= UINT16_MAX);
     buf_put_be16(out, (uint16_t)p);
     buf_put_be64(out, epoch);
     buf_put_u8(out, (uint8_t)report);
+    ASSERT(out->size % REPORT_SIZE == 0);
 }
 
-static void put_reports(struct node *node, struct buf *out)
+static void put_own_reports(const struct progress_tracker *progress, struct buf *out)
 {
-    const struct configuration *known = &node->topology.known;
+    const struct configuration *latest = &progress->topology->latest;
+    struct quorum *quorum = progress->env->quorum;
+    uint16_t self = progress->members->self;
 
-    for (uint32_t p = 0; p < known->partitions_count && known->number > 1; p++) {
-        const struct configured_partition *partition = &known->partitions[p];
-        if (quorum_owners(node->quorum, (uint16_t)p)->epoch != partition->epoch) {
-            continue; /* It is not obeyed yet: what would be said is about another one. */
+    for (uint32_t p = 0; p < latest->partitions_count && latest->number > 1; p++) {
+        const struct configured_partition *partition = &latest->partitions[p];
+        if (quorum_owners(quorum, (uint16_t)p)->epoch != partition->epoch) {
+            continue; /* The quorum layer's state still refers to an older epoch. */
         }
-        if (partition->old.count > 0 && configured_set_has(&partition->new, node->self) &&
-            quorum_joined(node->quorum, (uint16_t)p)) {
-            put_report(out, p, partition->epoch, REPORT_JOINED);
+        if (partition->old.count > 0 && configured_set_has(&partition->new, self) &&
+            quorum_joined(quorum, (uint16_t)p)) {
+            put_report(out, p, partition->epoch, REPORT_CAUGHT_UP);
         } else if (partition->old.count == 0 && partition->leaving_count > 0 &&
-                   configured_partition_has(partition, node->self) &&
-                   !configured_set_has(&partition->new, node->self) &&
-                   quorum_drained(node->quorum, (uint16_t)p)) {
-            put_report(out, p, partition->epoch, REPORT_DRAINED);
+                   configured_partition_has(partition, self) &&
+                   !configured_set_has(&partition->new, self) &&
+                   quorum_drained(quorum, (uint16_t)p)) {
+            put_report(out, p, partition->epoch, REPORT_HANDED_OFF);
         }
     }
 }
 
-static void take_report(struct node *node, uint16_t member, uint32_t p, uint64_t epoch,
-                        enum report report)
+static void on_report(struct progress_tracker *progress, uint16_t member,
+                      const uint8_t encoded[REPORT_SIZE])
 {
-    const struct configuration *known = &node->topology.known;
+    const struct configuration *latest = &progress->topology->latest;
+    uint16_t p = be16_at(encoded);
 
-    if (p >= known->partitions_count || known->partitions[p].epoch != epoch) {
-        return; /* It will say it again. */
+    if (p >= latest->partitions_count || latest->partitions[p].epoch != be64_at(encoded + 2)) {
+        return; /* The member repeats its reports in every PING. */
     }
-    const struct configured_partition *partition = &known->partitions[p];
-    struct change_report *reports = &node->topology.reports[p];
-    struct change_report before = *reports;
-    for (unsigned i = 0; i < partition->new.count &&report == REPORT_JOINED; i++) {
-        reports->joined |= (uint8_t)((partition->new.members[i] == member) << i);
+    const struct configured_partition *partition = &latest->partitions[p];
+    struct change_report *report = &progress->reports[p];
+    struct change_report before = *report;
+    if (encoded[10] == REPORT_CAUGHT_UP) {
+        for (unsigned i = 0; i < partition->new.count; i++) {
+            report->joined |= (uint8_t)((partition->new.members[i] == member) << i);
+        }
+    } else if (encoded[10] == REPORT_HANDED_OFF) {
+        for (unsigned i = 0; i < partition->leaving_count; i++) {
+            report->drained |= (uint16_t)((partition->leaving[i] == member) << i);
+        }
     }
-    for (unsigned i = 0; i < partition->leaving_count && report == REPORT_DRAINED; i++) {
-        reports->drained |= (uint16_t)((partition->leaving[i] == member) << i);
+    if (before.joined != report->joined || before.drained != report->drained) {
+        node_env_mark(progress->env, DIRTY_PROPOSAL);
     }
-    node->topology.look |= before.joined != reports->joined || before.drained != reports->drained;
 }
 
-static void take_reports(struct node *node, uint16_t member, struct bytes reports)
+void progress_on_reports(struct progress_tracker *progress, uint16_t member, struct bytes reports)
 {
-    for (size_t i = 0; i + REPORT_SIZE <= reports.size; i += REPORT_SIZE) {
-        const uint8_t *at = reports.data + i;
-        take_report(node, member, be16_at(at), be64_at(at + 2), (enum report)at[10]);
+    ASSERT(member < progress->members->count);
+    for (size_t at = 0; at + REPORT_SIZE <= reports.size; at += REPORT_SIZE) {
+        on_report(progress, member, reports.data + at);
     }
 }
 
-void topology_note_pace(struct node *node)
+void progress_on_tick(struct progress_tracker *progress)
 {
-    struct topology *topology = &node->topology;
-    const struct configuration *known = &topology->known;
+    struct node_env *env = progress->env;
+    struct buf reports;
 
-    eta_update(&topology->copies_eta, node->now.ns, known->paused ? 0 : known->copies);
+    ASSERT(env->state == NODE_BOOTSTRAPPING || env->state == NODE_SERVING);
+    check_effective(progress);
+    buf_init(&reports, SIZE_MAX);
+    put_own_reports(progress, &reports);
+    if (!bytes_equal(buf_bytes(&reports), buf_bytes(&progress->own_reports))) {
+        node_env_mark(env, DIRTY_HEARTBEAT);
+    }
+    /* Unchanged reports are recorded again, because a new configuration may have cleared them. */
+    progress_on_reports(progress, progress->members->self, buf_bytes(&reports));
+    buf_release(&progress->own_reports);
+    progress->own_reports = reports;
+    if (progress->topology->latest.copies > 0 &&
+        node_env_since_ms(env, progress->concurrency_ns) >= CONCURRENCY_MS) {
+        node_env_mark(env, DIRTY_PROPOSAL); /* The concurrency may rise now. */
+    }
 }
 
-/* As many as there are members, so that each has part in some four of them. Twice as many after
- * each time in which nobody was late. */
-uint32_t progress_moves(struct node *node)
-{
-    struct topology *topology = &node->topology;
-    uint32_t few = MAX((uint32_t)node->members_count, (uint32_t)MOVES_MIN);
-    bool late = quorum_is_late(node->quorum);
+/* -- The pace of handoff. */
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        late = late || (i != node->self && node->members[i].live && node->members[i].late);
+uint32_t progress_concurrency(struct progress_tracker *progress)
+{
+    struct node_env *env = progress->env;
+    uint32_t initial = MAX((uint32_t)progress->members->count, (uint32_t)CONCURRENCY_MIN);
+    bool any_busy = quorum_is_late(env->quorum);
+
+    for (uint16_t i = 0; i < progress->members->count; i++) {
+        const struct link_peer *peer = &progress->links->peers[i];
+        any_busy = any_busy || (peer->live && peer->status.busy);
     }
-    if (late || change_moving(&topology->known) == 0) {
-        topology->moves = few;
-    } else if (node->now.ns - topology->moves_at_ns < (uint64_t)MOVES_MS * 1000000) {
-        return topology->moves;
+    if (any_busy || change_moving(&progress->topology->latest) == 0) {
+        progress->concurrency = initial;
+    } else if (node_env_since_ms(env, progress->concurrency_ns) < CONCURRENCY_MS) {
+        return progress->concurrency;
     } else {
-        topology->moves = MIN(2 * MAX(topology->moves, few), (uint32_t)CHANGE_MOVES_MAX);
+        progress->concurrency =
+            MIN(2 * MAX(progress->concurrency, initial), (uint32_t)CHANGE_MOVES_MAX);
     }
-    topology->moves_at_ns = node->now.ns;
-    return topology->moves;
+    ASSERT(progress->concurrency >= CONCURRENCY_MIN);
+    progress->concurrency_ns = env->now.ns;
+    return progress->concurrency;
 }
 
-uint32_t topology_eta_s(const struct node *node)
+uint32_t progress_eta_s(const struct progress_tracker *progress)
 {
-    const struct topology *topology = &node->topology;
+    const struct configuration *latest = &progress->topology->latest;
 
-    if (topology->known.copies == 0 && change_moving(&topology->known) == 0) {
+    if (latest->copies == 0 && change_moving(latest) == 0) {
         return 0;
     }
     /* A paused handoff, and the cleanup after the last copy, have no rate. */
-    return topology->copies_eta.left == 0 ? ETA_UNKNOWN
-                                          : eta_seconds(&topology->copies_eta, node->now.ns);
+    return progress->eta.left == 0 ? ETA_UNKNOWN
+                                   : eta_seconds(&progress->eta, progress->env->now.ns);
 }
 
-unsigned topology_put_ping(struct node *node, struct buf *body)
+uint32_t progress_count_stuck(const struct progress_tracker *progress)
 {
-    const struct topology *topology = &node->topology;
+    const struct configuration *latest = &progress->topology->latest;
+    uint32_t count = 0;
 
-    if (topology->known.number == 1) {
-        return 0;
-    }
-    if (body != NULL) {
-        pack_u64(body, PING_STORED);
-        pack_u64(body, topology->stored);
-        pack_u64(body, PING_REPORTS);
-        pack_bin(body, buf_bytes(&topology->own_reports));
-        pack_u64(body, PING_PROMISE);
-        pack_u64(body, retire_promised(node));
-    }
-    return 3;
-}
-
-void topology_on_ping(struct node *node, struct connection *connection, uint64_t field,
-                      struct unpack *in)
-{
-    struct node_member *member = &node->members[connection->member];
-
-    if (field == PING_STORED) {
-        uint64_t stored = unpack_u64(in);
-        if (!in->failed) {
-            member->stored = stored;
-            see_force(node);
+    for (uint32_t p = 0; p < latest->partitions_count; p++) {
+        const struct configured_set *set = topology_complete_replicas(progress->topology, p);
+        unsigned live = 0;
+        uint8_t r, w;
+        configuration_quorums(latest, set, &r, &w);
+        for (unsigned i = 0; i < set->count; i++) {
+            live += link_is_up(progress->links, set->members[i]);
         }
-    } else if (field == PING_PROMISE) {
-        uint64_t promise = unpack_u64(in);
-        if (!in->failed) {
-            retire_on_promise(node, connection->member, promise);
-        }
-    } else if (field == PING_REPORTS) {
-        struct bytes reports = unpack_bin(in);
-        if (!in->failed) {
-            take_reports(node, connection->member, reports);
-        }
-    } else {
-        unpack_skip(in);
+        /* A new replica must read enough replicas to intersect every read and write quorum. */
+        count += live < 1U + set->count - MIN(r, w);
     }
-}
-
-void progress_share_events(struct node *node)
-{
-    uint32_t events = 0;
-
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        events |= i != node->self && node->members[i].live ? node->members[i].notify_events : 0;
-    }
-    clients_set_peer_notify_events(node->clients, events);
-}
-
-void topology_on_timer(struct node *node)
-{
-    struct topology *topology = &node->topology;
-    struct buf reports;
-
-    progress_share_events(node);
-    if (topology->events_told != node->options.notify_events) {
-        topology->events_told = node->options.notify_events; /* CONFIG SET */
-        topology->tell = true;
-    }
-    if (node->state != NODE_SERVING && node->state != NODE_FORMING) {
-        return;
-    }
-    see_force(node);
-    buf_init(&reports, SIZE_MAX);
-    put_reports(node, &reports);
-    topology->tell |= !bytes_equal(buf_bytes(&reports), buf_bytes(&topology->own_reports));
-    take_reports(node, node->self, buf_bytes(&reports)); /* A new configuration forgets them. */
-    buf_release(&topology->own_reports);
-    topology->own_reports = reports;
-    for (uint16_t i = 0; i < node->members_count && topology->tell; i++) {
-        if (node->members[i].connection != NULL) {
-            recall_ping(node, node->members[i].connection);
-        }
-    }
-    topology->tell = false;
-    if (topology->gone_at_ns != 0 && node->now.ns >= topology->gone_at_ns) {
-        stop_begin(node);
-        return;
-    }
-    /* By now more partitions may be on their way. */
-    topology->look |= topology->known.copies > 0 &&
-                      node->now.ns - topology->moves_at_ns >= (uint64_t)MOVES_MS * 1000000;
-    retire_on_timer(node);
-    vote_on_timer(node);
+    return count;
 }

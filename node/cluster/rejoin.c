@@ -1,57 +1,51 @@
-/* node/cluster/rejoin.c - a node that begins with an empty directory, and a cluster that knows it.
- *
- * Who has lost its directory asks its initial-members (form_on_form). It finds nobody where it had
- * begun alone, or where all of those have left. But today's members look for it: they knock by UDP
- * (gossip/gossip.c), and dial it (node/cluster/removed.c). So a store that is to be made of this
- * node alone opens its peer port, if that is free, and listens before it serves for the first time:
- *
- *     start --> 1.5 s without a datagram --> serves
- *                 | datagram: 8 s more
- *                 v
- *     a member of a cluster with our own beginning, which we do not know, says hello
- *     and proves that it knows the secret --> this process begins anew, as by `ringfort join`
- *
- * The default peer-listen, which no other machine reaches, is not worth that time: such a store
- * serves at once. Who has served may have acknowledged writes, and gives them up for nobody's word:
- * in its first minute it ends and says what can be done, later it only refuses the stranger. */
-#include "node/env/state.h"
+#include "node/cluster/rejoin.h"
 
 #include "gossip/datagram.h"
 #include "node/config/address.h"
 
 #include <string.h>
 
-enum { KNOCKED_MS = 8000, YOUNG_MS = 60000 };
+enum { WAIT_MS = 1500, PROBED_WAIT_MS = 8000, NEW_CLUSTER_MS = 60000 };
 
-/* Nobody else is to be a member, and nothing says that we ever were one. Who ended before it had
- * become a store has not started yet. */
-static bool is_first_start(const struct node *node)
+/* Return whether this is a single node with no trace of an earlier cluster. A previous process that
+ * stopped before it had created a cluster does not count. */
+static bool is_first_start(const struct rejoin *rejoin)
 {
-    return (node->boot == 1 || node->phase == PHASE_EMPTY) && node->members_count == 1 &&
-           node->topology.known.number == 1 && !node->memory.rebuilding && !node->memory.lost;
+    return (rejoin->identity->boot == 1 || rejoin->identity->phase == PHASE_EMPTY) &&
+           rejoin->members->count == 1 && rejoin->topology->latest.number == 1 &&
+           !rejoin->durability->rebuilding;
 }
 
-void known_listen(struct node *node)
+void rejoin_listen(struct rejoin *rejoin)
 {
-    if (is_first_start(node) && node->port == PORT_CLOSED && node->options.peer_listen[0] != '\0') {
-        node->port = PORT_ASKED;
-        effect_add(node, EFFECT_PEER_LISTEN)->peer_listen.only_if_free = true;
+    ASSERT(rejoin->env->state == NODE_IDENTIFYING);
+    if (is_first_start(rejoin) && rejoin->env->options.peer_listen[0] != '\0') {
+        link_listen(rejoin->links, true /* optional */);
     }
 }
 
-bool known_waits(const struct node *node)
+void rejoin_begin_wait(struct rejoin *rejoin)
 {
-    return is_first_start(node) && node->options.members_count == 0 &&
-           (node->port == PORT_ASKED || node->port == PORT_OPEN) &&
-           strcmp(node->options.peer_listen, OPTIONS_PEER_LISTEN) != 0;
+    ASSERT(rejoin->env->state == NODE_BOOTSTRAPPING);
+    ASSERT(rejoin->wait_until_ns == 0);
+    rejoin->wait_until_ns = node_env_after_ns(rejoin->env, WAIT_MS);
 }
 
-/* This node does not know the cluster id yet, so the datagram may name any. */
-static bool is_authentic(const struct node *node, struct bytes bytes)
+bool rejoin_is_listening(const struct rejoin *rejoin)
+{
+    const struct options *options = &rejoin->env->options;
+
+    return is_first_start(rejoin) && options->members_count == 0 &&
+           (rejoin->links->port == PORT_OPENING || rejoin->links->port == PORT_OPEN) &&
+           strcmp(options->peer_listen, OPTIONS_PEER_LISTEN) != 0;
+}
+
+/* This node does not know the cluster id yet, so the datagram may name any cluster. */
+static bool is_authentic(const struct options *options, struct bytes bytes)
 {
     struct datagram_key key = {
-        .secret = {node->options.secret, node->options.secret_size},
-        .accept = {node->options.accept_secret, node->options.accept_secret_size},
+        .secret = {options->secret, options->secret_size},
+        .accept = {options->accept_secret, options->accept_secret_size},
     };
     struct datagram datagram;
 
@@ -62,68 +56,82 @@ static bool is_authentic(const struct node *node, struct bytes bytes)
     return datagram_get(bytes, &key, &datagram) == OK;
 }
 
-void known_on_datagram(struct node *node, struct bytes bytes)
+void rejoin_on_datagram(struct rejoin *rejoin, struct bytes datagram)
 {
-    if (node->state == NODE_FORMING && node->phase == PHASE_EMPTY && !node->knocked &&
-        is_authentic(node, bytes)) {
-        node->knocked = true;
-        node->memory.hear_until_ns = node->now.ns + (uint64_t)KNOCKED_MS * 1000000;
+    if (rejoin->env->state == NODE_BOOTSTRAPPING && rejoin->identity->phase == PHASE_EMPTY &&
+        !rejoin->was_probed && is_authentic(&rejoin->env->options, datagram)) {
+        rejoin->was_probed = true;
+        rejoin->wait_until_ns = node_env_after_ns(rejoin->env, PROBED_WAIT_MS);
     }
 }
 
-/* It has promised nothing to anybody. */
-static bool has_nothing(const struct node *node)
+static bool is_empty(const struct rejoin *rejoin)
 {
-    return node->state == NODE_FORMING && node->phase == PHASE_EMPTY && node->form_sequence == 0;
+    return rejoin->env->state == NODE_BOOTSTRAPPING && !identity_has_cluster(rejoin->identity);
 }
 
-bool known_may_be(const struct node *node)
+static bool may_rejoin(const struct rejoin *rejoin)
 {
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        if (node->members[i].connection != NULL) {
-            return false; /* Who was told of with us is there, and tells us who we are. */
+    for (uint16_t i = 0; i < rejoin->members->count; i++) {
+        if (rejoin->links->peers[i].connection != NULL) {
+            return false; /* A connected member restores this node's identity through bootstrap. */
         }
     }
-    bool young = node->state == NODE_SERVING && is_first_start(node) &&
-                 node->now.ns < node->memory.hear_until_ns + (uint64_t)YOUNG_MS * 1000000;
-    return node->topology.known.number == 1 && (has_nothing(node) || young);
+    bool is_new = rejoin->env->state == NODE_SERVING && is_first_start(rejoin) &&
+                  node_env_since_ms(rejoin->env, rejoin->wait_until_ns) < NEW_CLUSTER_MS;
+    return rejoin->topology->latest.number == 1 && (is_empty(rejoin) || is_new);
 }
 
-/* Whether `client`, where a member that we know by `peer` serves clients, is there for us, too: who
- * serves its own machine only says so of a loopback address. */
-static bool is_reached(const char *client, const char *peer)
+bool rejoin_is_candidate(const struct rejoin *rejoin, const struct hello *hello)
 {
-    char client_host[128], peer_host[128];
+    const struct options *options = &rejoin->env->options;
+
+    ASSERT(hello->genesis.size == sizeof(rejoin->identity->genesis));
+    return may_rejoin(rejoin) && hello->phase == PHASE_SERVING && hello->cluster_id.size > 0 &&
+           memcmp(hello->genesis.data, rejoin->identity->genesis, hello->genesis.size) == 0 &&
+           bytes_equal(hello->cluster_name, bytes_of(options->cluster_name)) &&
+           !bytes_equal(hello->node_name, bytes_of(options->node_name));
+}
+
+/* A member's client address is unreachable if it is a loopback address on another machine. */
+static bool is_reachable(const char *client_address, const char *remote_address)
+{
+    char client_host[128], remote_host[128];
     uint16_t port;
 
-    return address_parse(client, client_host, &port) && address_parse(peer, peer_host, &port) &&
-           (!address_is_loopback(client_host) || address_is_loopback(peer_host));
+    return address_parse(client_address, client_host, &port) &&
+           address_parse(remote_address, remote_host, &port) &&
+           (!address_is_loopback(client_host) || address_is_loopback(remote_host));
 }
 
-void known_begin_anew(struct node *node, const char *peer, struct bytes name, struct bytes client)
+void rejoin_on_authenticated(struct rejoin *rejoin, const struct hello *hello,
+                             const char *remote_address)
 {
+    struct bytes client = hello->advertise[ADDRESS_CLIENT];
+    int name_size = (int)MIN(hello->node_name.size, (size_t)63);
     char address[128] = "";
-    int size = (int)MIN(name.size, (size_t)63);
 
+    ASSERT(hello->phase == PHASE_SERVING);
+    if (!may_rejoin(rejoin)) {
+        return; /* Another member has restored this node's identity in the meantime. */
+    }
     memcpy(address, client.data, MIN(client.size, sizeof(address) - 1));
-    bool reached = is_reached(address, peer);
-    if (!has_nothing(node) || !reached) {
-        node_fatal(
-            node,
-            "%.*s knows this node as a member of its cluster, whose data directory must have "
-            "been lost. To bring it back, start it with an empty data-dir, its old name and "
-            "its old peer-listen: ringfort join %s%s",
-            size, name.data, reached ? address : "HOST:PORT",
-            has_nothing(node)
-                ? ""
-                : ". What it has now was written since the loss; to go on with that, as a "
-                  "store of its own, just start this one again");
+    bool reachable = is_reachable(address, remote_address);
+    if (!is_empty(rejoin) || !reachable) {
+        node_env_fatal(rejoin->env,
+                       "%.*s knows this node as a member of its cluster, so this node's data "
+                       "directory must have been lost. To rejoin, use an empty data-dir, the old "
+                       "node-name and the old peer-listen: ringfort join %s%s",
+                       name_size, hello->node_name.data, reachable ? address : "HOST:PORT",
+                       is_empty(rejoin) ? ""
+                                        : ". The current data was written after the loss; to keep "
+                                          "it as a separate cluster, start this node again");
         return;
     }
-    node_log(node, LOG_WARNING,
-             "%.*s knows this node as a member of its cluster, whose data directory must have been "
-             "lost: this node joins it again, and catches up from the others",
-             size, name.data);
-    effect_add(node, EFFECT_REJOIN)->rejoin.address =
-        arena_copy(&node->step, address, strlen(address) + 1);
+    node_env_log(rejoin->env, LOG_WARNING,
+                 "%.*s knows this node as a member of its cluster, so this node's data directory "
+                 "must have been lost: rejoining the cluster and catching up from the other nodes",
+                 name_size, hello->node_name.data);
+    node_env_effect(rejoin->env, EFFECT_REJOIN)->rejoin.address =
+        node_env_copy_text(rejoin->env, address);
 }

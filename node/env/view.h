@@ -20,8 +20,8 @@ struct verdict {
     enum rumor_state state;
     uint64_t incarnation; /* Grows with each restart and each refuted suspicion. */
     uint64_t since_ms;    /* Time spent in `state`. */
-    char
-        accusers[RUMOR_ACCUSERS_MAX * 64]; /* Members that reported the failure, space-separated. */
+    /* The members that reported the failure, separated by spaces. */
+    char accusers[RUMOR_ACCUSERS_MAX * 64];
 };
 
 /* One member of the cluster. Strings are NUL-terminated. */
@@ -83,7 +83,6 @@ struct view {
     uint8_t cluster_id[16];
     uint8_t context_key[16]; /* The SipHash key that authenticates contexts and session tokens. */
     char cluster_name[64];
-    uint64_t boot; /* This node's number of starts. */
     uint64_t actor;
     enum disk_space room; /* The level of free space on this node's disk. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */

@@ -1,153 +1,124 @@
-/* node/identity/actor.c - who a node is for this run: settled durably, before it promises anything.
- *
- * A node draws a new actor at every start that cannot prove that it remembers every dot it issued.
- * The clean-stop mark proves it, if no later process can have gone on from it; and so does a store
- * that ends with the last commit of a process that was killed (node/io/commit_shm.h). */
-#include "node/env/state.h"
+#include "node/identity/actor.h"
 
 #include "base/mutant.h"
 #include "quorum/maintenance.h"
 #include "quorum/record/meta.h"
+#include "quorum/record/timestamp.h"
 #include "quorum/recovery.h"
 
-#include <string.h>
-
 enum {
-    HLC_AHEAD_MS = 10000, /* The durable bound of the hybrid clock is this far ahead. */
-    ACTOR_MEMBER_BITS = 20,
-    ACTOR_RANDOM_BITS = 64 - ACTOR_MEMBER_BITS - ACTOR_GENERATION_BITS,
-    HEAR_MS = 1500, /* So long a start waits to hear what its peers remember. */
+    HLC_AHEAD_MS = 10000, /* The stored bound is this far ahead of the HLC. */
+    MEMBER_BITS = 20,
+    RANDOM_BITS = 64 - MEMBER_BITS - ACTOR_GENERATION_BITS,
 };
 
-void start_on_start(struct node *node, const struct event_start *event)
+static void load_hlc_bound(struct actor *actor, uint64_t bound)
 {
+    const int64_t day_ms = 24 * 3600 * 1000; /* A margin, because the bound is ahead of the HLC. */
+    struct node_env *env = actor->env;
 
-    form_genesis(node, node->genesis);
-    form_draw_key(node);
-    node->peers_at_ns = UINT64_MAX;
-    node->phase = PHASE_EMPTY;
-    memory_on_start(node, event);
-    if (event->configuration.size > 0) {
-        load_configuration(node, event->configuration);
-        node->topology.stored = 0; /* It is not yet. */
-    }
-}
-
-void meta_put(struct node *node, struct bytes name, const void *data, size_t size)
-{
-    struct bytes value = {data, size};
-
-    quorum_put_meta(node->quorum, name, &value);
-}
-
-void meta_put_u64(struct node *node, struct bytes name, uint64_t value)
-{
-    uint8_t bytes[8];
-
-    be64_set(bytes, value);
-    meta_put(node, name, bytes, sizeof(bytes));
-}
-
-/* No clock of ours may be closed for the actor, whatever the configuration here says. */
-static uint64_t generation_now(const struct node *node)
-{
-    return MAX(node->topology.known.generation, quorum_closed(node->quorum));
-}
-
-void start_new_actor(struct node *node)
-{
-    uint64_t hlc = node->state == NODE_IDENTIFYING ? node->hlc_bound : quorum_hlc(node->quorum);
-    uint64_t generation = generation_now(node);
-
-    node->actor = ((uint64_t)node->self + 1) << (64 - ACTOR_MEMBER_BITS) |
-                  generation << ACTOR_RANDOM_BITS | prng_next(&node->prng) >> ACTOR_RANDOM_BITS;
-    quorum_set_identity(node->quorum, node->actor, MUTANT(hlc_reset_on_restart) ? 0 : hlc);
-    meta_put_u64(node, BYTES_LITERAL("actor"), node->actor);
-    meta_put_u64(node, BYTES_LITERAL("boot"), node->boot); /* A peer may have known a higher one. */
-    node->memory.commit_marker.boot = node->boot;
-}
-
-void start_identify(struct node *node)
-{
-    static const uint8_t format[1] = {NODE_FORMAT_VERSION};
-
-    if (!memory_identify(node)) {
+    if (bound > timestamp_limit(env->now.wall_ms + day_ms)) {
+        node_env_fatal(env,
+                       "the data directory %s holds timestamps more than %d years ahead of this "
+                       "machine's clock: correct the clock, or give this node an empty data-dir",
+                       env->options.data_dir, TIMESTAMP_AHEAD_YEARS);
         return;
     }
-    node->state = NODE_IDENTIFYING;
-    bool agreed = node->topology.known.number > 1;
-    if (!node->known && agreed) {
-        memcpy(node->id, node->topology.known.members[node->self].id, NODE_ID_SIZE);
-    } else if (!node->known) {
-        node_random(node, node->id, NODE_ID_SIZE);
+    actor->hlc_bound = bound;
+}
+
+void actor_load(struct actor *actor, struct bytes name, struct bytes value)
+{
+    struct reader in = reader_of(value);
+
+    ASSERT(actor->env->state == NODE_LOADING_META);
+    if (bytes_equal(name, BYTES_LITERAL("actor"))) {
+        actor->id = reader_be64(&in);
+    } else if (bytes_equal(name, BYTES_LITERAL("hlc"))) {
+        load_hlc_bound(actor, reader_be64(&in));
+    } else if (bytes_equal(name, BYTES_LITERAL("clean"))) {
+        actor->stopped_cleanly = true;
+    } else if (bytes_equal(name, BYTES_LITERAL(QUORUM_COMPACTION_RECORD))) {
+        actor->was_compacting = true;
     }
-    node->known = true;
-    if (agreed) {
-        topology_obey(node);
-    }
-    memcpy(node->members[node->self].id, node->id, NODE_ID_SIZE);
-    node->members[node->self].id_known = true;
-    node->boot++;
-    bool forgot = node->memory.verdict == MEMORY_AMNESIAC && !MUTANT(data_loss_keeps_actor);
-    bool whole = memory_is_whole(node);
-    bool young = actor_generation(node->actor) >= generation_now(node);
-    node->keeps_actor =
-        (node->clean || whole) && node->actor != 0 && !forgot && !node->folding && young;
-    memory_settle(node);
-    if (node->memory.lost) {
-        node->identity_sequence = UINT64_MAX; /* It goes no further, and writes nothing. */
-        return;
-    }
-    if (node->keeps_actor || (MUTANT(reuse_actor) && node->actor != 0)) {
-        quorum_set_identity(node->quorum, node->actor,
-                            MUTANT(hlc_reset_on_restart) ? 0 : node->hlc_bound);
+}
+
+void actor_set_generation(struct actor *actor, uint64_t generation)
+{
+    ASSERT(generation <= CONFIGURATION_GENERATION_MAX);
+    actor->generation = generation;
+}
+
+/* An actor must not belong to a generation that a local version vector has closed, even if this
+ * node's configuration is older than that. */
+static uint64_t current_generation(const struct actor *actor)
+{
+    return MAX(actor->generation, quorum_closed(actor->env->quorum));
+}
+
+void actor_choose(struct actor *actor)
+{
+    const struct durability *durability = actor->durability;
+    bool lost_data = durability->result == DURABILITY_DATA_LOST && !MUTANT(data_loss_keeps_actor);
+    bool remembers_dots = actor->stopped_cleanly || durability_lost_nothing(durability);
+
+    ASSERT(actor->env->state == NODE_IDENTIFYING);
+    /* After an interrupted compaction, replicas may lack the sum that the next increment needs. */
+    actor->is_reused = actor->id != 0 && remembers_dots && !lost_data && !actor->was_compacting &&
+                       actor_generation(actor->id) >= current_generation(actor);
+}
+
+void actor_activate(struct actor *actor)
+{
+    ASSERT(actor->env->state == NODE_IDENTIFYING);
+    if (actor->is_reused || (MUTANT(reuse_actor) && actor->id != 0)) {
+        quorum_set_identity(actor->env->quorum, actor->id,
+                            MUTANT(hlc_reset_on_restart) ? 0 : actor->hlc_bound);
     } else {
-        start_new_actor(node);
+        actor_replace(actor);
     }
-    meta_put(node, BYTES_LITERAL("format"), format, sizeof(format));
-    meta_put(node, BYTES_LITERAL("node"), node->id, NODE_ID_SIZE);
-    meta_put(node, BYTES_LITERAL("name"), node->options.node_name, strlen(node->options.node_name));
-    meta_put_u64(node, BYTES_LITERAL("boot"), node->boot);
-    quorum_put_meta(node->quorum, BYTES_LITERAL("clean"), NULL);
-    quorum_put_meta(node->quorum, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
-    form_save_key(node);
-    if (node->topology.stored == 0) {
-        topology_store(node);
-    }
-    node->identity_sequence = quorum_sequence(node->quorum);
-    node_log(node, LOG_INFO, "%s; boot %llu, actor %016llx",
-             node->clean       ? "recovered after an orderly stop"
-             : node->boot == 1 ? "began with an empty store"
-             : whole           ? "recovered after an unclean stop that lost nothing"
-                               : "recovered after an unclean stop",
-             (unsigned long long)node->boot, (unsigned long long)node->actor);
-    known_listen(node);
+    ASSERT(actor->id != 0);
 }
 
-bool start_hlc_is_due(const struct node *node)
+void actor_clear_stop_marks(struct actor *actor)
 {
-    return node->state >= NODE_IDENTIFYING && !node->memory.lost &&
-           quorum_hlc(node->quorum) >= node->hlc_bound;
+    quorum_put_meta(actor->env->quorum, BYTES_LITERAL("clean"), NULL);
+    quorum_put_meta(actor->env->quorum, BYTES_LITERAL(QUORUM_COMPACTION_RECORD), NULL);
 }
 
-void start_keep_hlc(struct node *node)
+void actor_replace(struct actor *actor)
 {
-    if (start_hlc_is_due(node)) {
-        /* In the same batch as the writes that moved it, so that it never falls behind them. */
-        node->hlc_bound = quorum_hlc(node->quorum) + ((uint64_t)HLC_AHEAD_MS << 16);
-        meta_put_u64(node, BYTES_LITERAL("hlc"), node->hlc_bound);
+    struct node_env *env = actor->env;
+    uint64_t hlc = env->state == NODE_IDENTIFYING ? actor->hlc_bound : quorum_hlc(env->quorum);
+
+    ASSERT(env->state >= NODE_IDENTIFYING);
+    actor->id = ((uint64_t)actor->members->self + 1) << (64 - MEMBER_BITS) |
+                current_generation(actor) << RANDOM_BITS | prng_next(&env->prng) >> RANDOM_BITS;
+    quorum_set_identity(env->quorum, actor->id, MUTANT(hlc_reset_on_restart) ? 0 : hlc);
+    node_env_put_meta_u64(env, BYTES_LITERAL("actor"), actor->id);
+    /* A peer may have reported a higher boot count since the start. */
+    node_env_put_meta_u64(env, BYTES_LITERAL("boot"), actor->identity->boot);
+    durability_update_marker(actor->durability);
+}
+
+bool actor_hlc_is_due(const struct actor *actor)
+{
+    return actor->env->state >= NODE_IDENTIFYING && !actor->durability->no_replicas &&
+           quorum_hlc(actor->env->quorum) >= actor->hlc_bound;
+}
+
+void actor_extend_hlc(struct actor *actor)
+{
+    if (actor_hlc_is_due(actor)) {
+        /* The bound shares a batch with the writes that advanced the HLC, so it never lags them. */
+        actor->hlc_bound = quorum_hlc(actor->env->quorum) + ((uint64_t)HLC_AHEAD_MS << 16);
+        node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), actor->hlc_bound);
     }
 }
 
-void start_on_durable(struct node *node, uint64_t sequence)
+void actor_mark_clean_stop(struct actor *actor)
 {
-    if (node->state != NODE_IDENTIFYING || sequence < node->identity_sequence) {
-        return;
-    }
-    node->state = NODE_FORMING;
-    node->memory.hear_until_ns = node->now.ns + (uint64_t)HEAR_MS * 1000000;
-    if (node->members_count > 1 || node->options.members_count > 0 || known_waits(node)) {
-        node->peers_at_ns = node->now.ns;
-    }
-    form_step(node);
+    ASSERT(actor->env->state == NODE_STOPPING);
+    node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), quorum_hlc(actor->env->quorum) + 1);
+    node_env_put_meta(actor->env, BYTES_LITERAL("clean"), "1", 1);
 }

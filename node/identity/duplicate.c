@@ -1,442 +1,427 @@
-/* node/identity/duplicate.c - two processes with one identity: none of them serves until one is
- * gone.
- *
- * A directory was copied, or a machine with all that it had, and both run. Every process draws a
- * *life* at its start and says it in HELLO. Each member notes of every other one which lives it has
- * heard of, and when each was alive for certain: it answered a PING that was sent then, or proved
- * itself on a connection that was opened then. Two lives are twins when each was alive after the
- * other had been heard of. So a restart is none, nor a process that was paused until its successor
- * came, nor what a network has held back.
- *
- *     hello of a life --- the member is connected under another one --> that one is asked (PING)
- *        |                                                                | it has answered
- *        | alone                                                          v
- *        v                     one is gone, or silent for TWIN_MS       both are *held*
- *     let in  <---- dials again <---- connection is closed <----------- and told so (TWIN)
- *
- * Of a connection that is held nothing counts but that its process lives: the member is down for
- * everybody. When it closes, that process is gone, and the other one is let in at once. Who is told
- * serves nothing. Whom one member refuses, all refuse: they tell each other in PONG.
- *
- * Whose twin was never let in has missed nothing, and goes on as it was. The other one has: it is
- * an amnesiac once it has been told so for TWIN_SURE_MS, and catches up before it counts. */
-#include "node/env/state.h"
+#include "node/identity/duplicate.h"
 
 #include "base/mutant.h"
 #include "base/pack.h"
 #include "node/config/address.h"
 #include "quorum/membership.h"
 
-#include <stdio.h>
 #include <string.h>
 
 enum {
-    TWIN_MS = 4000,
-    TWIN_TELL_MS = 250,  /* Who is held is told so often, */
-    TWIN_TOLD_MS = 1500, /* and serves nothing for so long after each time. */
-    TWIN_SURE_MS = 2000,
-    TELL_MS = 1500, /* Members tell each other who was alive within this. */
-    ALIVE_MS = 1000,
-    NOTHING_MISSED = 1, /* The request number of a TWIN whose receiver may go on as it was. */
+    SILENT_MS = 4000,        /* A run that is silent for this long counts as exited. */
+    RECENT_MS = 1000,        /* A run that was alive within this time is not displaced. */
+    REPORT_MS = 1500,        /* A PONG lists the runs that were alive within this time. */
+    NOTICE_MS = 250,         /* The interval between notices to a held process. */
+    NOTICE_VALID_MS = 1500,  /* A process serves nothing for this long after a notice. */
+    REBUILD_AFTER_MS = 2000, /* Notices of missed writes for this long start a rebuild. */
+    NOTHING_MISSED = 1,      /* The request number of a notice that requires no rebuild. */
 };
 
-/* What a life is to us that was heard of just now. */
-enum judgement { JUDGED_ALONE, JUDGED_LATER, JUDGED_TWIN };
+enum finding { FOUND_UNIQUE, FOUND_UNDECIDED, FOUND_DUPLICATE };
 
-static uint64_t ago_ns(const struct node *node, uint64_t ms)
+static uint64_t ago_ns(const struct duplicates *duplicates, uint64_t ms)
 {
-    return node->now.ns - MIN(node->now.ns, ms * 1000000);
+    return duplicates->env->now.ns - MIN(duplicates->env->now.ns, ms * 1000000);
 }
 
-/* -- Who lives. */
-
-static struct sighting *find(struct node_member *member, uint64_t run_id)
+static struct connection *connection_of(const struct duplicates *duplicates, uint16_t member)
 {
-    for (unsigned i = 0; i < ARRAY_COUNT(member->sightings); i++) {
-        if (member->sightings[i].run_id == run_id) {
-            return &member->sightings[i];
+    ASSERT(member < duplicates->members->count);
+    return duplicates->links->peers[member].connection;
+}
+
+/* -- Sightings. */
+
+static struct sighting *find(struct member_runs *runs, uint64_t run_id)
+{
+    ASSERT(run_id != 0);
+    for (unsigned i = 0; i < ARRAY_COUNT(runs->sightings); i++) {
+        if (runs->sightings[i].run_id == run_id) {
+            return &runs->sightings[i];
         }
     }
     return NULL;
 }
 
-/* A life that was heard of at `heard_ns` was alive at `alive_ns`. What is new takes the place of
- * who was silent for longest. */
-static struct sighting *sight(struct node_member *member, uint64_t run_id, uint64_t heard_ns,
-                              uint64_t alive_ns)
+/* Record that a run was seen at `seen_ns` and alive at `alive_ns`. A new run replaces the entry
+ * that has been silent longest. */
+static struct sighting *record(struct member_runs *runs, uint64_t run_id, uint64_t seen_ns,
+                               uint64_t alive_ns)
 {
-    struct sighting *it = find(member, run_id);
+    struct sighting *it = find(runs, run_id);
 
-    ASSERT(run_id != 0);
     if (it == NULL) {
-        it = &member->sightings[0];
-        for (unsigned i = 1; i < ARRAY_COUNT(member->sightings); i++) {
-            it = member->sightings[i].last_ns < it->last_ns ? &member->sightings[i] : it;
+        it = &runs->sightings[0];
+        for (unsigned i = 1; i < ARRAY_COUNT(runs->sightings); i++) {
+            it = runs->sightings[i].alive_ns < it->alive_ns ? &runs->sightings[i] : it;
         }
-        *it = (struct sighting){.run_id = run_id, .first_ns = heard_ns};
+        *it = (struct sighting){.run_id = run_id, .first_ns = seen_ns};
     }
-    it->first_ns = MIN(it->first_ns, heard_ns);
-    it->last_ns = alive_ns > it->gone_ns ? MAX(it->last_ns, alive_ns) : it->last_ns;
+    it->first_ns = MIN(it->first_ns, seen_ns);
+    if (alive_ns > it->exited_ns) {
+        it->alive_ns = MAX(it->alive_ns, alive_ns);
+    }
     return it;
 }
 
-static bool is_alive(const struct node *node, const struct sighting *it)
+static bool was_alive_within(const struct duplicates *duplicates, const struct sighting *it,
+                             uint64_t ms)
 {
-    return it->run_id != 0 && it->last_ns != 0 && it->last_ns >= ago_ns(node, TWIN_MS);
+    ASSERT(ms <= SILENT_MS);
+    return it->alive_ns != 0 && it->alive_ns >= ago_ns(duplicates, ms);
 }
 
-static bool has_twins(const struct node *node, const struct node_member *member)
+static bool has_duplicates(const struct duplicates *duplicates, uint16_t member)
 {
-    bool duplicated = false;
+    const struct member_runs *runs = &duplicates->runs[member];
+    bool found = false;
 
-    for (unsigned i = 1; i < ARRAY_COUNT(member->sightings); i++) {
-        const struct sighting *a = &member->sightings[i];
-        for (unsigned j = 0; j < i && is_alive(node, a); j++) {
-            const struct sighting *b = &member->sightings[j];
-            duplicated = duplicated || (is_alive(node, b) && a->last_ns >= b->first_ns &&
-                                        b->last_ns >= a->first_ns);
+    for (unsigned i = 1; i < ARRAY_COUNT(runs->sightings); i++) {
+        const struct sighting *a = &runs->sightings[i];
+        for (unsigned j = 0; j < i && was_alive_within(duplicates, a, SILENT_MS); j++) {
+            const struct sighting *b = &runs->sightings[j];
+            found = found || (was_alive_within(duplicates, b, SILENT_MS) &&
+                              a->alive_ns >= b->first_ns && b->alive_ns >= a->first_ns);
         }
     }
-    return duplicated && !MUTANT(clone_accepted);
+    return found && !MUTANT(clone_accepted);
 }
 
-void twin_gone(struct node *node, const struct connection *connection)
+/* Return whether another run of the member was admitted and was alive within `ms`. */
+static bool other_was_admitted(const struct duplicates *duplicates,
+                               const struct connection *connection, uint64_t ms)
 {
-    struct sighting *it = find(&node->members[connection->member], connection->run_id);
+    const struct member_runs *runs = &duplicates->runs[connection->member];
 
-    for (size_t i = 0; i < node->connections_count; i++) {
-        const struct connection *other = node->connections[i];
-        if (other != connection && other->established && other->member == connection->member &&
-            other->run_id == connection->run_id) {
-            return; /* It has dialed again meanwhile. */
+    for (unsigned i = 0; i < ARRAY_COUNT(runs->sightings); i++) {
+        const struct sighting *it = &runs->sightings[i];
+        if (it->run_id != connection->run_id && it->admitted &&
+            was_alive_within(duplicates, it, ms)) {
+            return true;
         }
     }
-    if (it != NULL && connection->run_id != 0) {
-        it->last_ns = 0;
-        it->gone_ns = node->now.ns;
+    return false;
+}
+
+void duplicate_on_closed(struct duplicates *duplicates, const struct connection *connection)
+{
+    const struct links *links = duplicates->links;
+
+    ASSERT(connection->state >= CONNECTION_ESTABLISHED);
+    if (connection->run_id == 0) {
+        return;
+    }
+    for (size_t i = 0; i < links->connections_count; i++) {
+        const struct connection *other = links->connections[i];
+        if (other != connection && other->state >= CONNECTION_ESTABLISHED &&
+            other->member == connection->member && other->run_id == connection->run_id) {
+            return; /* The process has already reconnected. */
+        }
+    }
+    struct sighting *it = find(&duplicates->runs[connection->member], connection->run_id);
+    if (it != NULL) {
+        it->alive_ns = 0;
+        it->exited_ns = duplicates->env->now.ns;
     }
 }
 
-void twin_on_alive(struct node *node, const struct connection *connection, uint64_t alive_ns)
+static void on_alive(struct duplicates *duplicates, const struct connection *connection,
+                     uint64_t alive_ns)
 {
+    ASSERT(alive_ns <= duplicates->env->now.ns);
     if (connection->run_id != 0) {
-        struct sighting *it =
-            sight(&node->members[connection->member], connection->run_id, node->now.ns, alive_ns);
-        it->let_in = it->let_in || !connection->held;
+        struct sighting *it = record(&duplicates->runs[connection->member], connection->run_id,
+                                     duplicates->env->now.ns, alive_ns);
+        it->admitted = it->admitted || connection->state == CONNECTION_ESTABLISHED;
     }
 }
 
-/* -- Who is refused. */
+/* -- Refusing duplicates. */
 
-static bool is_another(const struct node_member *member, uint64_t run_id)
+static bool other_is_connected(const struct duplicates *duplicates, uint16_t member,
+                               uint64_t run_id)
 {
-    return member->connection != NULL && member->connection->run_id != 0 &&
-           member->connection->run_id != run_id && !MUTANT(clone_accepted);
+    const struct connection *current = connection_of(duplicates, member);
+
+    return current != NULL && current->run_id != 0 && current->run_id != run_id &&
+           !MUTANT(clone_accepted);
 }
 
-/* The member is connected under another life, and was heard of just now. */
-static bool is_beside(const struct node *node, const struct node_member *member, uint64_t run_id)
+/* Return whether an admitted run is probably about to reconnect. Its connection was closed because
+ * of a duplicate that has since exited, and a third run must not take its place. */
+static bool other_is_returning(const struct duplicates *duplicates,
+                               const struct connection *connection)
 {
-    return is_another(member, run_id) && member->connection->heard_ns >= ago_ns(node, ALIVE_MS);
-}
-
-/* Another life of this member was let in, and was alive just now. Its connection was closed because
- * of a twin that is gone: it is on its way back, and must not find somebody else in its place. */
-static bool is_awaited(const struct node *node, const struct node_member *member, uint64_t run_id)
-{
-    bool awaited = false;
-
-    for (unsigned i = 0; i < ARRAY_COUNT(member->sightings); i++) {
-        const struct sighting *it = &member->sightings[i];
-        awaited = awaited || (it->run_id != run_id && it->let_in && is_alive(node, it) &&
-                              it->last_ns >= ago_ns(node, ALIVE_MS));
-    }
-    return awaited && member->connection == NULL && !MUTANT(clone_accepted) &&
+    return other_was_admitted(duplicates, connection, RECENT_MS) &&
+           connection_of(duplicates, connection->member) == NULL && !MUTANT(clone_accepted) &&
            !MUTANT(original_displaced);
 }
 
-static enum judgement judge(struct node *node, const struct connection *connection)
+static enum finding examine(struct duplicates *duplicates, const struct connection *connection)
 {
-    struct node_member *member = &node->members[connection->member];
-    uint64_t heard_ns = node->now.ns;
+    uint16_t member = connection->member;
+    struct member_runs *runs = &duplicates->runs[member];
+    struct connection *current = connection_of(duplicates, member);
+    uint64_t seen_ns = duplicates->env->now.ns;
 
+    ASSERT(connection != current);
     if (connection->run_id == 0) {
-        return JUDGED_ALONE; /* A version that does not tell. */
+        return FOUND_UNIQUE; /* An older version sends no run id. */
     }
-    if (is_beside(node, member, connection->run_id)) {
-        if (member->rival != connection->run_id) {
-            member->rival = connection->run_id;
-            member->rival_ns = node->now.ns;
-            recall_ping(node, member->connection);
+    if (other_is_connected(duplicates, member, connection->run_id) &&
+        current->received_ns >= ago_ns(duplicates, RECENT_MS)) {
+        if (runs->rival_id != connection->run_id) {
+            runs->rival_id = connection->run_id;
+            runs->rival_ns = seen_ns;
+            duplicates->ping(duplicates->context, current);
         }
-        if (member->alive_ns < member->rival_ns) {
-            return JUDGED_LATER; /* What was heard may have waited somewhere, or we have slept. */
+        /* Recent data may have been delayed. Only an answer to the new PING is proof of life. */
+        if (duplicates->links->peers[member].acked_ns < runs->rival_ns) {
+            return FOUND_UNDECIDED;
         }
-        heard_ns = member->rival_ns;
-    } else if (find(member, connection->run_id) == NULL &&
-               is_awaited(node, member, connection->run_id)) {
-        return JUDGED_LATER;
+        seen_ns = runs->rival_ns;
+    } else if (find(runs, connection->run_id) == NULL &&
+               other_is_returning(duplicates, connection)) {
+        return FOUND_UNDECIDED;
     }
-    (void)sight(member, connection->run_id, heard_ns, connection->opened_ns);
-    return has_twins(node, member) ? JUDGED_TWIN : JUDGED_ALONE;
+    (void)record(runs, connection->run_id, seen_ns, connection->opened_ns);
+    return has_duplicates(duplicates, member) ? FOUND_DUPLICATE : FOUND_UNIQUE;
 }
 
-/* The other one was let in, by us or by others, and may have been told what this one was not. */
-static bool has_missed(const struct node *node, const struct node_member *member, uint64_t run_id)
+/* Send WIRE_TWIN with the address of the other process, if that is known. */
+static void send_notice(struct duplicates *duplicates, struct connection *connection)
 {
-    bool missed = member->recall.known && member->recall.run_id != run_id;
+    const struct peer_record *recorded = &duplicates->records->items[connection->member];
+    struct links *links = duplicates->links;
+    const char *address = "";
 
-    for (unsigned i = 0; i < ARRAY_COUNT(member->sightings); i++) {
-        const struct sighting *it = &member->sightings[i];
-        missed = missed || (it->run_id != run_id && it->let_in && is_alive(node, it));
-    }
-    return missed;
-}
-
-/* Say that there are two of it, and where the other one is, as far as we know. */
-static void tell(struct node *node, struct connection *connection)
-{
-    const char *where = "";
-
-    for (size_t i = 0; i < node->connections_count; i++) {
-        const struct connection *other = node->connections[i];
-        if (other->established && other->member == connection->member &&
+    ASSERT(connection->state == CONNECTION_HELD);
+    for (size_t i = 0; i < links->connections_count; i++) {
+        const struct connection *other = links->connections[i];
+        if (other->state >= CONNECTION_ESTABLISHED && other->member == connection->member &&
             other->run_id != connection->run_id) {
-            where = other->listens;
+            address = other->peer_address;
         }
     }
-    bool missed = has_missed(node, &node->members[connection->member], connection->run_id);
-    recall_ping(node, connection);
-    peers_send_request(node, connection, WIRE_TWIN, missed ? 0 : NOTHING_MISSED, bytes_of(where));
+    /* If the other process was admitted, it may have received writes that this process lacks. */
+    bool missed = (recorded->known && recorded->run_id != connection->run_id) ||
+                  other_was_admitted(duplicates, connection, SILENT_MS);
+    duplicates->ping(duplicates->context, connection);
+    link_send_request(links, connection, WIRE_TWIN, missed ? 0 : NOTHING_MISSED, bytes_of(address));
 }
 
-static void hold(struct node *node, struct connection *connection)
+static void refuse(struct duplicates *duplicates, struct connection *connection)
 {
-    struct node_member *member = &node->members[connection->member];
+    node_env_log(duplicates->env, LOG_WARNING,
+                 "refused %s at %s: two processes run with this name and node id, and both are "
+                 "refused until one exits; stop the copy",
+                 member_table_name(duplicates->members, connection->member),
+                 connection->peer_address);
+    link_hold(duplicates->links, connection);
+    send_notice(duplicates, connection);
+}
 
-    connection->held = connection->established = true;
-    connection->in.size_max = peers_frame_size_max(node);
-    if (member->connection == connection) {
-        member->connection = NULL;
-        member->heard_ns = connection->heard_ns;
-        member->dialing = connection->dialed; /* It is not dialed again meanwhile. */
-        peers_set_live(node, connection->member);
-        publish_on_closed(node, connection); /* Nobody waits for it any more. */
+static void refuse_established(struct duplicates *duplicates, uint16_t member)
+{
+    if (connection_of(duplicates, member) != NULL && !MUTANT(duplicate_one_rejected)) {
+        refuse(duplicates, connection_of(duplicates, member));
     }
 }
 
-static void refuse(struct node *node, struct connection *connection)
+bool duplicate_admit(struct duplicates *duplicates, struct connection *connection, bool is_reverse)
 {
-    node->strangers++;
-    node_log(node, LOG_WARNING,
-             "refused %s at %s: two processes run with this name and node id, and both are refused "
-             "until one is gone: stop the one that is a copy",
-             node->members[connection->member].ring.name, connection->listens);
-    hold(node, connection);
-    tell(node, connection);
-}
+    uint16_t member = connection->member;
 
-/* The process that was let in, if there is one. */
-static void refuse_member(struct node *node, struct node_member *member)
-{
-    if (member->connection != NULL && !MUTANT(duplicate_one_rejected)) {
-        refuse(node, member->connection);
+    ASSERT(connection->state == CONNECTION_GREETED);
+    ASSERT(member_table_is_peer(duplicates->members, member));
+    enum finding finding = examine(duplicates, connection);
+    if (finding == FOUND_UNIQUE && !is_reverse) {
+        return true;
     }
-}
-
-bool twin_is_kept_out(struct node *node, struct connection *connection, bool knocks)
-{
-    struct node_member *member = &node->members[connection->member];
-    enum judgement judgement = judge(node, connection);
-
-    if (judgement == JUDGED_TWIN) {
-        refuse(node, connection);
-        refuse_member(node, member);
-    } else if (judgement == JUDGED_LATER && knocks) {
-        hold(node, connection); /* It would come again only after a while. */
-    } else if (judgement == JUDGED_LATER || knocks) {
-        if (judgement == JUDGED_ALONE && is_another(member, connection->run_id)) {
-            peers_close(node, member->connection, true); /* Silent: we dial its successor. */
+    if (finding == FOUND_DUPLICATE) {
+        refuse(duplicates, connection);
+        refuse_established(duplicates, member);
+    } else if (finding == FOUND_UNDECIDED && is_reverse) {
+        link_hold(duplicates->links, connection); /* A reverse dial is not repeated soon. */
+    } else {
+        if (finding == FOUND_UNIQUE && other_is_connected(duplicates, member, connection->run_id)) {
+            /* The previous process is silent. This node will dial its successor. */
+            link_close(duplicates->links, connection_of(duplicates, member));
         }
-        peers_close(node, connection, true); /* It comes again in a moment, or is dialed. */
+        link_close(duplicates->links, connection);
     }
-    return judgement != JUDGED_ALONE || knocks;
+    return false;
 }
 
-bool twin_may_be(const struct node *node, uint16_t index, uint64_t run_id)
+bool duplicate_is_possible(const struct duplicates *duplicates, uint16_t member, uint64_t run_id)
 {
-    const struct node_member *member = &node->members[index];
-
-    return is_another(member, run_id) || has_twins(node, member);
+    return other_is_connected(duplicates, member, run_id) || has_duplicates(duplicates, member);
 }
 
-bool twin_on_timer(struct node *node, struct connection *connection)
+void duplicate_on_established(struct duplicates *duplicates, uint16_t member)
 {
-    struct node_member *member = &node->members[connection->member];
-    enum judgement judgement = judge(node, connection);
+    ASSERT(member_table_is_peer(duplicates->members, member));
+    duplicates->runs[member].rival_id = 0;
+}
 
-    if (judgement == JUDGED_ALONE) {
-        peers_close(node, connection, true); /* Who is left dials again, or is dialed. */
+bool duplicate_on_tick(struct duplicates *duplicates, struct connection *connection)
+{
+    ASSERT(connection->state == CONNECTION_HELD);
+    enum finding finding = examine(duplicates, connection);
+    if (finding == FOUND_UNIQUE) {
+        link_close(duplicates->links, connection); /* The remaining process reconnects. */
         return false;
     }
-    if (judgement == JUDGED_TWIN) {
-        refuse_member(node, member);
-    }
-    if (judgement == JUDGED_TWIN && connection->sent_ns <= ago_ns(node, TWIN_TELL_MS)) {
-        tell(node, connection);
+    if (finding == FOUND_DUPLICATE) {
+        refuse_established(duplicates, connection->member);
+        if (connection->sent_ns <= ago_ns(duplicates, NOTICE_MS)) {
+            send_notice(duplicates, connection);
+        }
     }
     return true;
 }
 
-void twin_on_frame(struct node *node, struct connection *connection, const struct frame *frame)
+void duplicate_on_held_frame(struct duplicates *duplicates, struct connection *connection,
+                             const struct frame *frame)
 {
+    ASSERT(connection->state == CONNECTION_HELD);
     if (frame->type == WIRE_PONG) {
-        twin_on_alive(node, connection, MIN(frame->request, node->now.ns));
+        on_alive(duplicates, connection, MIN(frame->request, duplicates->env->now.ns));
     } else if (frame->type == WIRE_TWIN) {
-        twin_on_told(node, connection, frame);
+        duplicate_on_notice(duplicates, connection->member, frame);
     }
 }
 
-bool twin_is_held(const struct node *node, uint16_t index)
+/* -- Exchanging run ids. */
+
+void duplicate_refuse_known(struct duplicates *duplicates)
 {
-    bool held = false;
-
-    for (size_t i = 0; i < node->connections_count; i++) {
-        held = held || (node->connections[i]->held && node->connections[i]->member == index);
-    }
-    return held;
-}
-
-/* -- What members tell each other. */
-
-void twin_look(struct node *node)
-{
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        if (has_twins(node, &node->members[i])) {
-            refuse_member(node, &node->members[i]);
+    for (uint16_t i = 0; i < duplicates->members->count; i++) {
+        if (has_duplicates(duplicates, i)) {
+            refuse_established(duplicates, i);
         }
     }
 }
 
-void twin_put_lives(const struct node *node, struct buf *out, bool let_in)
+static bool is_reported(struct duplicates *duplicates, const struct connection *connection,
+                        enum connection_state state)
 {
-    uint64_t since_ns = ago_ns(node, TELL_MS);
+    if (connection->state != state || connection->run_id == 0) {
+        return false;
+    }
+    const struct sighting *it = find(&duplicates->runs[connection->member], connection->run_id);
+    return it != NULL && was_alive_within(duplicates, it, REPORT_MS);
+}
+
+void duplicate_put_runs(struct duplicates *duplicates, enum connection_state state, struct buf *out)
+{
+    const struct links *links = duplicates->links;
     uint32_t count = 0;
 
-    for (unsigned pass = 0; pass < 2; pass++) {
-        for (size_t i = 0; i < node->connections_count; i++) {
-            const struct connection *it = node->connections[i];
-            if (!it->established || it->held == let_in || it->run_id == 0) {
-                continue;
-            }
-            const struct sighting *sighting = find(&node->members[it->member], it->run_id);
-            if (sighting == NULL || !is_alive(node, sighting) || sighting->last_ns < since_ns) {
-                continue;
-            }
-            if (pass == 0) {
-                count++;
-            } else {
-                pack_u64(out, it->member);
-                pack_u64(out, it->run_id);
-            }
-        }
-        if (pass == 0) {
-            pack_array(out, 2 * count);
+    ASSERT(state >= CONNECTION_ESTABLISHED);
+    for (size_t i = 0; i < links->connections_count; i++) {
+        count += is_reported(duplicates, links->connections[i], state);
+    }
+    pack_array(out, 2 * count);
+    for (size_t i = 0; i < links->connections_count; i++) {
+        if (is_reported(duplicates, links->connections[i], state)) {
+            pack_u64(out, links->connections[i]->member);
+            pack_u64(out, links->connections[i]->run_id);
         }
     }
 }
 
-void twin_on_lives(struct node *node, struct unpack *in, uint64_t sent_ns, bool let_in)
+void duplicate_on_runs(struct duplicates *duplicates, enum connection_state state, uint64_t sent_ns,
+                       struct unpack *in)
 {
-    uint64_t told_ns = sent_ns - MIN(sent_ns, TELL_MS * 1000000ULL);
+    uint64_t alive_ns = sent_ns - MIN(sent_ns, REPORT_MS * 1000000ULL);
     uint32_t count = unpack_array(in);
 
+    ASSERT(state >= CONNECTION_ESTABLISHED);
     for (uint32_t i = 0; i + 2 <= count && !in->failed; i += 2) {
-        uint64_t index = unpack_u64(in);
+        uint64_t member = unpack_u64(in);
         uint64_t run_id = unpack_u64(in);
-        if (!in->failed && index < node->members_count && index != node->self && run_id != 0) {
-            struct sighting *it = sight(&node->members[index], run_id, node->now.ns, told_ns);
-            it->let_in = it->let_in || let_in;
+        if (!in->failed && member < duplicates->members->count &&
+            member != duplicates->members->self && run_id != 0) {
+            struct sighting *it =
+                record(&duplicates->runs[member], run_id, duplicates->env->now.ns, alive_ns);
+            it->admitted = it->admitted || state == CONNECTION_ESTABLISHED;
         }
     }
 }
 
-/* -- Being told. */
+/* -- This node as a duplicate. */
 
-/* The other one has gone on under our identity, and we cannot know with what. */
-static void forget(struct node *node)
+void duplicate_on_pong(struct duplicates *duplicates, const struct connection *connection,
+                       uint64_t sent_ns)
 {
-    struct memory *memory = &node->memory;
-    uint8_t n, r, w;
+    struct links *links = duplicates->links;
 
-    quorum_effective(node->quorum, &n, &r, &w);
-    if (memory->rebuilding || n == 1 || MUTANT(duplicate_not_rebuilt) ||
-        memory->twin_since_ns > ago_ns(node, TWIN_SURE_MS)) {
+    ASSERT(connection->state == CONNECTION_ESTABLISHED);
+    on_alive(duplicates, connection, sent_ns);
+    if (links->refused_until_ns == 0) {
         return;
     }
-    memory->twin_since_ns = UINT64_MAX; /* Once is enough, until it is let in. */
-    memory_forget(node, memory->commit_marker.epoch + 1,
-                  "another process has run with this node's name and id");
-    start_new_actor(node);
+    link_set_refused(links, connection->member, 0);
+    if (links->refused_until_ns == 0) {
+        duplicates->missed_last_ns = 0;
+    }
 }
 
-void twin_on_let_in(struct node *node, uint16_t index)
+/* Clients are shown the address, so anything that is not a valid address is discarded. */
+static void set_other_address(struct duplicates *duplicates, struct bytes text)
 {
-    if (node->memory.twin_until_ns == 0) {
-        return;
-    }
-    node->members[index].refuses_until_ns = node->memory.twin_until_ns = 0;
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        node->memory.twin_until_ns =
-            MAX(node->memory.twin_until_ns, node->members[i].refuses_until_ns);
-    }
-    if (node->memory.twin_until_ns == 0) {
-        node->memory.twin_missed_ns = 0;
-    }
-    node->view_dirty = true;
-    peers_set_live(node, index);
-}
-
-/* Where the other one listens, if this member knows. Clients are told, so it must be an address. */
-static void take_address(struct node *node, struct bytes said)
-{
-    struct memory *memory = &node->memory;
-    char where[sizeof(memory->twin_at)] = "", host[128];
-    bool clean = said.size > 0 && said.size < sizeof(where);
+    char address[sizeof(duplicates->other_address)] = "", host[128];
+    bool is_printable = text.size > 0 && text.size < sizeof(address);
     uint16_t port;
 
-    for (size_t i = 0; i < said.size && clean; i++) {
-        where[i] = (char)said.data[i];
-        clean = said.data[i] > ' ' && said.data[i] <= '~';
+    for (size_t i = 0; i < text.size && is_printable; i++) {
+        address[i] = (char)text.data[i];
+        is_printable = text.data[i] > ' ' && text.data[i] <= '~';
     }
-    if (clean && address_parse(where, host, &port)) {
-        memcpy(memory->twin_at, where, sizeof(where));
-    } else if (node->now.ns >= memory->twin_until_ns) {
-        memory->twin_at[0] = '\0';
+    if (is_printable && address_parse(address, host, &port)) {
+        memcpy(duplicates->other_address, address, sizeof(address));
+    } else if (!link_is_refused(duplicates->links)) {
+        duplicates->other_address[0] = '\0';
     }
 }
 
-void twin_on_told(struct node *node, struct connection *connection, const struct frame *frame)
+/* The other process may have acknowledged writes under this node's id. */
+static void on_missed_writes(struct duplicates *duplicates)
 {
-    struct memory *memory = &node->memory;
-    uint64_t told_ns = (uint64_t)TWIN_TOLD_MS * 1000000;
+    struct durability *durability = duplicates->durability;
+    uint64_t now_ns = duplicates->env->now.ns;
+    uint8_t n, r, w;
 
-    take_address(node, frame->body);
-    node_log(node, node->now.ns < memory->twin_until_ns ? LOG_DEBUG : LOG_ERROR,
-             "%s says that another process runs with our name and node id%s%s; neither serves "
-             "until one of them is gone: stop the one that is a copy",
-             node->members[connection->member].ring.name, memory->twin_at[0] != '\0' ? ", at " : "",
-             memory->twin_at);
-    memory->twin_until_ns = node->now.ns + told_ns;
-    node->members[connection->member].refuses_until_ns = memory->twin_until_ns;
-    node->view_dirty = true;
-    peers_set_live(node, connection->member);
-    if (frame->request == NOTHING_MISSED) {
+    ASSERT(link_is_refused(duplicates->links));
+    if (duplicates->missed_last_ns == 0 ||
+        now_ns - duplicates->missed_last_ns > NOTICE_VALID_MS * 1000000ULL) {
+        duplicates->missed_first_ns = now_ns;
+    }
+    duplicates->missed_last_ns = now_ns;
+    quorum_effective(duplicates->env->quorum, &n, &r, &w);
+    if (durability->rebuilding || n == 1 || MUTANT(duplicate_not_rebuilt) ||
+        duplicates->missed_first_ns > ago_ns(duplicates, REBUILD_AFTER_MS)) {
         return;
     }
-    if (memory->twin_missed_ns == 0 || node->now.ns - memory->twin_missed_ns > told_ns) {
-        memory->twin_since_ns = node->now.ns;
+    duplicates->missed_first_ns = UINT64_MAX; /* One rebuild per series of notices suffices. */
+    durability_begin_rebuild(durability, durability->marker.epoch + 1,
+                             "another process has run with this node's name and id");
+    actor_replace(duplicates->actor);
+}
+
+void duplicate_on_notice(struct duplicates *duplicates, uint16_t member, const struct frame *frame)
+{
+    ASSERT(frame->type == WIRE_TWIN);
+    set_other_address(duplicates, frame->body);
+    node_env_log(duplicates->env, link_is_refused(duplicates->links) ? LOG_DEBUG : LOG_ERROR,
+                 "%s reports that another process runs with this node's name and node id%s%s; "
+                 "neither serves until one exits, so stop the copy",
+                 member_table_name(duplicates->members, member),
+                 duplicates->other_address[0] != '\0' ? ", at " : "", duplicates->other_address);
+    link_set_refused(duplicates->links, member,
+                     node_env_after_ns(duplicates->env, NOTICE_VALID_MS));
+    if (frame->request != NOTHING_MISSED) {
+        on_missed_writes(duplicates);
     }
-    memory->twin_missed_ns = node->now.ns;
-    forget(node);
 }

@@ -1,26 +1,4 @@
-/* node/identity/durability_check.c - can this node prove that it remembers all that it
- * acknowledged?
- *
- * Every commit carries the record "commit": its number and a hash over all commits so far; behind
- * them a sum over all that is stored, which quorum/scrub/startup_check.c looks after. The shell
- * writes number and hash, with who we are, into the file `anchor` once the commit is durable. At a
- * start the two are compared:
- *
- *     store          anchor        verdict
- *     nothing        nothing       new: a member that lost everything learns it from its peers
- *     nothing        of a cluster  amnesiac: the store was lost
- *     of a cluster   nothing       amnesiac: the anchor was lost; older versions kept none: proven
- *     behind         ahead         amnesiac: the end of the log was lost
- *     same number    other hash    amnesiac: this is not the store that the anchor was written for
- *     same           same          proven
- *     ahead          behind        proven: all that was synced is there. Of what came later a
- *                                  part may be missing, see quorum/scrub/startup_check.c
- *     other names or ids           refused: one of the two is of another node
- *
- * The anchor reaches the disk itself up to commit-marker-sync-ms later than the store. After kill
- * -9 the page cache has it exactly; after the machine has failed the last moments are vouched for
- * only by what peers remember (node/identity/peer_record.c), and so is an older copy of both. */
-#include "node/env/state.h"
+#include "node/identity/durability_check.h"
 
 #include "base/hash.h"
 #include "base/mutant.h"
@@ -31,330 +9,373 @@
 #include <string.h>
 
 enum {
-    ACTOR_MEMBER_BITS = 20,
     COMMIT_RECORD_SIZE = 24,
-    COMMIT_RECORD_SHORT = 16, /* Without the content, where it is not known. */
+    COMMIT_RECORD_SHORT_SIZE = 16, /* Without the content checksum, while that is unknown. */
 };
 
-static bool same_id(const uint8_t a[16], const uint8_t b[16])
+/* -- Comparing the store with its marker. */
+
+static bool belong_together(const struct commit_marker *store, const struct commit_marker *marker)
 {
-    return memcmp(a, b, 16) == 0;
+    bool same_ids = memcmp(store->node_id, marker->node_id, sizeof(store->node_id)) == 0 &&
+                    memcmp(store->cluster_id, marker->cluster_id, sizeof(store->cluster_id)) == 0;
+
+    return strcmp(store->name, marker->name) == 0 &&
+           (same_ids || !store->bootstrapped || !marker->bootstrapped);
 }
 
-/* -- The verdict. */
-
-enum memory_verdict memory_judge(const struct commit_marker *store,
-                                 const struct commit_marker *commit_marker, char *words,
-                                 size_t size)
+enum durability_result durability_compare(const struct commit_marker *store,
+                                          const struct commit_marker *marker, char *reason,
+                                          size_t size)
 {
-    bool no_store = store->name[0] == '\0';
+    bool is_empty = store->name[0] == '\0';
 
-    words[0] = '\0';
-    if (MUTANT(commit_marker_ignored) ||
-        (no_store && (commit_marker == NULL || !commit_marker->bootstrapped))) {
-        return no_store ? MEMORY_NEW : MEMORY_PROVEN;
+    ASSERT(size > 0);
+    reason[0] = '\0';
+    if (MUTANT(commit_marker_ignored) || (is_empty && (marker == NULL || !marker->bootstrapped))) {
+        return is_empty ? DURABILITY_NEW : DURABILITY_INTACT;
     }
-    if (commit_marker == NULL) {
+    if (marker == NULL) {
         if (!store->bootstrapped || store->commit == 0) {
-            return MEMORY_PROVEN; /* Nothing was promised; or written before there were anchors. */
+            return DURABILITY_INTACT; /* Nothing was acknowledged, or the store predates markers. */
         }
-        (void)snprintf(words, size, "the file anchor is missing or damaged");
-        return MEMORY_AMNESIAC;
+        (void)snprintf(reason, size, "the commit marker (the file `anchor`) is missing or damaged");
+        return DURABILITY_DATA_LOST;
     }
-    if (no_store) {
-        (void)snprintf(words, size, "the store is empty, %llu commits are missing",
-                       (unsigned long long)commit_marker->commit);
-        return commit_marker->recovered ? MEMORY_ACCEPTED : MEMORY_AMNESIAC;
+    if (is_empty) {
+        (void)snprintf(reason, size, "the store is empty, %llu commits are missing",
+                       (unsigned long long)marker->commit);
+        return marker->recovered ? DURABILITY_ACCEPTED : DURABILITY_DATA_LOST;
     }
-    bool both = store->bootstrapped && commit_marker->bootstrapped;
-    if (strcmp(store->name, commit_marker->name) != 0 ||
-        (both && (!same_id(store->node_id, commit_marker->node_id) ||
-                  !same_id(store->cluster_id, commit_marker->cluster_id)))) {
-        (void)snprintf(words, size,
-                       "its store belongs to node '%s' and its file anchor to node '%s' of another "
-                       "formation",
-                       store->name, commit_marker->name);
-        return MEMORY_REFUSED;
+    if (!belong_together(store, marker)) {
+        (void)snprintf(reason, size,
+                       "the store belongs to node '%s', and the file `anchor` to a different node "
+                       "named '%s'",
+                       store->name, marker->name);
+        return DURABILITY_MISMATCH;
     }
-    if (commit_marker->recovered) {
-        return MEMORY_ACCEPTED;
+    if (marker->recovered) {
+        return DURABILITY_ACCEPTED;
     }
-    if (store->commit < commit_marker->commit) {
-        (void)snprintf(words, size,
-                       "the store ends at commit %llu, the last %llu synced ones are missing",
-                       (unsigned long long)store->commit,
-                       (unsigned long long)(commit_marker->commit - store->commit));
-        return MEMORY_AMNESIAC;
+    if (store->commit < marker->commit) {
+        (void)snprintf(
+            reason, size,
+            "the store ends at commit %llu, and the last %llu synced commits are missing",
+            (unsigned long long)store->commit,
+            (unsigned long long)(marker->commit - store->commit));
+        return DURABILITY_DATA_LOST;
     }
-    if ((commit_marker->bootstrapped && !store->bootstrapped) ||
-        store->epoch < commit_marker->epoch || store->boot < commit_marker->boot ||
-        (store->commit == commit_marker->commit && store->hash != commit_marker->hash)) {
-        (void)snprintf(words, size,
-                       "the store is not the one that the file anchor was written for");
-        return MEMORY_AMNESIAC;
+    if ((marker->bootstrapped && !store->bootstrapped) || store->epoch < marker->epoch ||
+        store->boot < marker->boot ||
+        (store->commit == marker->commit && store->hash != marker->hash)) {
+        (void)snprintf(reason, size,
+                       "the store does not match its commit marker (the file `anchor`)");
+        return DURABILITY_DATA_LOST;
     }
-    return MEMORY_PROVEN;
+    return DURABILITY_INTACT;
 }
 
 /* -- Commits. */
 
-void memory_on_put(struct node *node, int family, struct bytes key, const struct bytes *value)
+void durability_update_marker(struct durability *durability)
 {
-    struct memory *memory = &node->memory;
-    uint64_t kind = (uint64_t)family + 1;
+    const struct identity *identity = durability->identity;
+    struct commit_marker *marker = &durability->marker;
+    bool has_cluster = identity_has_cluster(identity);
 
-    if (family == STORAGE_BLOB) {
-        return; /* Pieces of large values are no part of commits. */
-    }
-    memory->hash = hash_seeded(key, memory->hash ^ kind << 56);
-    memory->hash = value != NULL ? hash_seeded(*value, memory->hash) : ~memory->hash;
-    memory->batch_counts |= !memory->noting;
+    ASSERT(identity->has_node_id);
+    memcpy(marker->node_id, identity->node_id, NODE_ID_SIZE);
+    marker->boot = identity->boot;
+    /* An empty store beside a member's marker still belongs to that member's cluster. */
+    marker->bootstrapped = has_cluster || (durability->has_found && durability->found.bootstrapped);
+    memcpy(marker->cluster_id,
+           !has_cluster && durability->has_found ? durability->found.cluster_id
+                                                 : identity->cluster_id,
+           sizeof(marker->cluster_id));
 }
 
-void memory_on_turn(struct node *node, uint64_t sequence)
+void durability_put(struct durability *durability, int family, struct bytes key,
+                    const struct bytes *value)
 {
-    struct memory *memory = &node->memory;
-    uint8_t record[COMMIT_RECORD_SIZE];
-    struct bytes value = {record, COMMIT_RECORD_SHORT};
-    uint64_t hash = memory->hash, content;
+    struct node_env *env = durability->env;
+    struct bytes key_copy = arena_copy_bytes(&env->step, key);
 
-    memory->counted = memory->batch_counts ? sequence : memory->counted;
-    memory->batch_counts = false;
-    memory->commit_marker.commit = sequence;
-    memory->commit_marker.hash = hash;
+    ASSERT(family < STORAGE_FAMILIES_COUNT);
+    if (value != NULL) {
+        node_env_effect(env, EFFECT_DISK_PUT)->disk_put = (struct effect_disk_put){
+            (enum storage_family)family, key_copy, arena_copy_bytes(&env->step, *value)};
+    } else {
+        node_env_effect(env, EFFECT_DISK_DELETE)->disk_delete =
+            (struct effect_disk_delete){(enum storage_family)family, key_copy};
+    }
+    if (family == STORAGE_BLOB) {
+        return; /* The chunks of large values are not part of commits. */
+    }
+    durability->hash = hash_seeded(key, durability->hash ^ ((uint64_t)family + 1) << 56);
+    durability->hash = value != NULL ? hash_seeded(*value, durability->hash) : ~durability->hash;
+    durability->batch_is_significant |= !durability->in_insignificant_put;
+}
+
+void durability_put_insignificant(struct durability *durability, struct bytes name,
+                                  struct bytes value)
+{
+    ASSERT(!durability->in_insignificant_put);
+    durability->in_insignificant_put = true;
+    quorum_put_meta(durability->env->quorum, name, &value); /* Calls durability_put. */
+    durability->in_insignificant_put = false;
+}
+
+void durability_commit(struct durability *durability, uint64_t sequence)
+{
+    struct node_env *env = durability->env;
+    uint8_t record[COMMIT_RECORD_SIZE];
+    struct bytes value = {record, COMMIT_RECORD_SHORT_SIZE};
+    uint64_t hash = durability->hash, content;
+
+    ASSERT(sequence > durability->marker.commit);
+    if (durability->batch_is_significant) {
+        durability->significant = sequence;
+    }
+    durability->marker.commit = sequence;
+    durability->marker.hash = hash;
     be64_set(record, sequence);
     be64_set(record + 8, hash);
-    if (quorum_content(node->quorum, &content)) {
+    if (quorum_content(env->quorum, &content)) {
         be64_set(record + 16, content);
         value.size = sizeof(record);
     }
-    node_put(node, STORAGE_META, BYTES_LITERAL("commit"), &value);
-    memory->hash = hash;
-    memory->batch_counts = false;
-    struct effect *effect = effect_add(node, EFFECT_DISK_COMMIT);
+    durability_put(durability, STORAGE_META, BYTES_LITERAL("commit"), &value);
+    /* The record itself belongs to neither the hash nor the next batch. */
+    durability->hash = hash;
+    durability->batch_is_significant = false;
+    struct effect *effect = node_env_effect(env, EFFECT_DISK_COMMIT);
     effect->disk_commit.sequence = sequence;
     effect->disk_commit.commit_marker =
-        arena_copy(&node->step, &memory->commit_marker, sizeof(memory->commit_marker));
+        arena_copy(&env->step, &durability->marker, sizeof(durability->marker));
 }
 
-uint64_t memory_durable(const struct node *node)
+void durability_on_durable(struct durability *durability, uint64_t sequence)
 {
-    return MIN(node->memory.counted, node->memory.durable);
+    durability->durable = MAX(durability->durable, sequence);
 }
 
-/* -- The start. */
-
-void memory_on_start(struct node *node, const struct event_start *event)
+uint64_t durability_reported_commit(const struct durability *durability)
 {
-    struct memory *memory = &node->memory;
+    return MIN(durability->significant, durability->durable);
+}
 
-    memory->has_found = event->commit_marker != NULL;
-    if (memory->has_found) {
-        memory->found = *event->commit_marker;
+/* -- Data loss. */
+
+static bool has_replicas(const struct durability *durability)
+{
+    uint8_t n, r, w;
+
+    quorum_effective(durability->env->quorum, &n, &r, &w);
+    return n > 1;
+}
+
+static const char *advice(const struct durability *durability)
+{
+    return has_replicas(durability)
+               ? "The node serves nothing until it has caught up from its peers; no action is "
+                 "needed"
+               : "The node knows of no other replica and serves nothing. Restore the lost files; "
+                 "or, if other nodes had joined it, run `ringfort join` with the address of one of "
+                 "them; or see `ringfort help recover`";
+}
+
+void durability_begin_rebuild(struct durability *durability, uint32_t epoch, const char *reason)
+{
+    struct node_env *env = durability->env;
+
+    ASSERT(env->state >= NODE_IDENTIFYING);
+    durability->rebuilding = true;
+    durability->no_replicas = !has_replicas(durability);
+    node_env_log(env, LOG_ERROR,
+                 "data loss detected: %s. Acknowledged writes may be missing on this node. %s "
+                 "(store epoch %u)",
+                 reason, advice(durability), epoch);
+    if (reason != durability->reason) {
+        (void)snprintf(durability->reason, sizeof(durability->reason), "%s", reason);
     }
-    memory->last_commit =
-        event->last_commit != NULL ? *event->last_commit : (struct last_commit){0};
-    memory->store = (struct commit_marker){0};
-    memory->commit_marker = (struct commit_marker){0};
-    (void)snprintf(memory->commit_marker.name, sizeof(memory->commit_marker.name), "%s",
-                   node->options.node_name);
+    node_env_mark(env, DIRTY_VIEW);
+    if (durability->no_replicas) {
+        return; /* The remaining files may be the only copy, so they stay unchanged. */
+    }
+    if (!MUTANT(data_loss_serves)) {
+        quorum_set_amnesiac(env->quorum, env->now, epoch);
+    }
+    durability->marker.epoch = epoch;
+}
+
+/* A rebuild must read enough intact replicas to intersect every past quorum. That is impossible
+ * once min(R, W) members have lost data. */
+static bool is_deadlocked(const struct durability *durability)
+{
+    unsigned count = 0;
+    uint8_t n, r, w;
+
+    ASSERT(durability->rebuilding);
+    quorum_effective(durability->env->quorum, &n, &r, &w);
+    for (uint16_t i = 0; i < durability->members->count; i++) {
+        const struct link_peer *peer = &durability->links->peers[i];
+        count += i == durability->members->self || (peer->live && peer->status.rebuilding);
+    }
+    return count > 1 && count >= MIN(r, w);
+}
+
+void durability_on_tick(struct durability *durability)
+{
+    struct node_env *env = durability->env;
+    bool can_rebuild = durability->rebuilding && !durability->no_replicas;
+    bool deadlocked = can_rebuild && is_deadlocked(durability);
+
+    if (deadlocked != durability->deadlocked) {
+        node_env_mark(env, DIRTY_VIEW);
+    }
+    if (deadlocked && !durability->deadlocked) {
+        node_env_log(env, LOG_ERROR,
+                     "too many nodes have lost data to rebuild from each other: restore a backup, "
+                     "or see `ringfort help recover`");
+    }
+    durability->deadlocked = deadlocked;
+    if (can_rebuild && !quorum_is_amnesiac(env->quorum)) {
+        durability->rebuilding = false;
+        node_env_mark(env, DIRTY_VIEW);
+        node_env_log(env, LOG_INFO,
+                     "rebuild complete: all partitions have caught up, and this node serves again");
+    }
+}
+
+/* -- Startup. */
+
+void durability_start(struct durability *durability, const struct event_start *event)
+{
+    struct commit_marker *marker = &durability->marker;
+
+    ASSERT(durability->env->state == NODE_LOADING_META);
+    durability->has_found = event->commit_marker != NULL;
+    if (durability->has_found) {
+        durability->found = *event->commit_marker;
+    }
+    if (event->last_commit != NULL) {
+        durability->previous = *event->last_commit;
+    }
+    (void)snprintf(marker->name, sizeof(marker->name), "%s", durability->env->options.node_name);
     if (event->boot_id != NULL) {
-        memcpy(memory->commit_marker.boot_id, event->boot_id,
-               sizeof(memory->commit_marker.boot_id));
+        memcpy(marker->boot_id, event->boot_id, sizeof(marker->boot_id));
     }
-    memory->run_id = prng_next(&node->prng) | 1; /* 0 says: unknown. */
 }
 
-bool memory_is_whole(const struct node *node)
+enum err durability_load(struct durability *durability, struct bytes record)
 {
-    const struct memory *memory = &node->memory;
-    const struct last_commit *last = &memory->last_commit;
-    bool same = last->commit == memory->store.commit && last->hash == memory->store.hash;
-
-    return last->commit != 0 && (same || MUTANT(shared_marker_ignored));
-}
-
-enum err memory_load(struct node *node, struct bytes value)
-{
-    if (value.size != COMMIT_RECORD_SIZE && value.size != COMMIT_RECORD_SHORT) {
+    ASSERT(durability->env->state == NODE_LOADING_META);
+    if (record.size != COMMIT_RECORD_SIZE && record.size != COMMIT_RECORD_SHORT_SIZE) {
         return ERR_MALFORMED;
     }
-    if (value.size == COMMIT_RECORD_SIZE) {
-        quorum_recover_content(node->quorum, be64_at(value.data + 16));
+    if (record.size == COMMIT_RECORD_SIZE) {
+        quorum_recover_content(durability->env->quorum, be64_at(record.data + 16));
     }
-    node->memory.store.commit = be64_at(value.data);
-    node->memory.store.hash = be64_at(value.data + 8);
+    durability->store.commit = be64_at(record.data);
+    durability->store.hash = be64_at(record.data + 8);
     return OK;
 }
 
-/* Where the words end: what the operator has to do. */
-static const char *memory_advice(const struct node *node)
+bool durability_lost_nothing(const struct durability *durability)
 {
-    uint8_t n, r, w;
+    const struct last_commit *previous = &durability->previous;
+    bool same =
+        previous->commit == durability->store.commit && previous->hash == durability->store.hash;
 
-    quorum_effective(node->quorum, &n, &r, &w);
-    return n > 1 ? "It serves nothing until it has caught up from its peers; nothing needs to be "
-                   "done"
-                 : "It knows of no other copy and serves nothing: put the lost files back; or, if "
-                   "others have joined it, start it with `ringfort join` and the address of one of "
-                   "them; or see `ringfort help recover`";
+    return previous->commit != 0 && (same || MUTANT(shared_marker_ignored));
 }
 
-void memory_forget(struct node *node, uint32_t epoch, const char *words)
+/* Complete `store` with the loaded identity. */
+static void describe_store(struct durability *durability)
 {
-    struct memory *memory = &node->memory;
-    uint8_t n, r, w;
+    const struct identity *identity = durability->identity;
+    struct commit_marker *store = &durability->store;
 
-    quorum_effective(node->quorum, &n, &r, &w);
-    memory->rebuilding = true;
-    memory->lost = n == 1;
-    node_log(node, LOG_ERROR,
-             "amnesiac: %s. This node cannot prove that it remembers every write "
-             "it acknowledged. %s (store epoch %u)",
-             words, memory_advice(node), epoch);
-    if (words != memory->words) {
-        (void)snprintf(memory->words, sizeof(memory->words), "%s", words);
+    if (identity->has_node_id) {
+        memcpy(store->node_id, identity->node_id, NODE_ID_SIZE);
+        (void)snprintf(store->name, sizeof(store->name), "%s", durability->env->options.node_name);
     }
-    node->view_dirty = true;
-    if (memory->lost) {
-        return; /* Changes nothing on the disk: what is there may be all there is. */
-    }
-    if (!MUTANT(data_loss_serves)) {
-        quorum_set_amnesiac(node->quorum, node->now, epoch);
-    }
-    memory->commit_marker.epoch = epoch;
+    store->bootstrapped = identity->phase >= PHASE_STORED;
+    memcpy(store->cluster_id, identity->cluster_id, sizeof(store->cluster_id));
+    store->boot = identity->boot;
+    store->epoch = quorum_epoch_of(durability->env->quorum, durability->members->self);
 }
 
-/* Join the verdict with what else is known, once everything is loaded. Return false: refused. */
-bool memory_identify(struct node *node)
+bool durability_check(struct durability *durability)
 {
-    struct memory *memory = &node->memory;
-    struct commit_marker *store = &memory->store;
-    const struct commit_marker *found = memory->has_found ? &memory->found : NULL;
+    struct node_env *env = durability->env;
+    struct identity *identity = durability->identity;
+    const struct commit_marker *store = &durability->store;
+    const struct commit_marker *found = durability->has_found ? &durability->found : NULL;
 
-    if (node->known) {
-        memcpy(store->node_id, node->id, NODE_ID_SIZE);
-        (void)snprintf(store->name, sizeof(store->name), "%s", node->options.node_name);
-    }
-    store->bootstrapped = node->phase >= PHASE_STORED;
-    memcpy(store->cluster_id, node->cluster_id, sizeof(store->cluster_id));
-    store->boot = node->boot;
-    store->epoch = quorum_epoch_of(node->quorum, node->self);
-    memory->verdict = memory_judge(store, found, memory->words, sizeof(memory->words));
-    if (found != NULL && strcmp(found->name, node->options.node_name) != 0) {
-        node_fatal(node,
-                   "the data directory %s belongs to node '%s', this is '%s': give each node "
-                   "its own data-dir, or the name it had",
-                   node->options.data_dir, found->name, node->options.node_name);
+    ASSERT(env->state == NODE_LOADING_HINTS);
+    describe_store(durability);
+    durability->result =
+        durability_compare(store, found, durability->reason, sizeof(durability->reason));
+    if (found != NULL && strcmp(found->name, env->options.node_name) != 0) {
+        node_env_fatal(env,
+                       "the data directory %s belongs to node '%s', but this node is '%s': give "
+                       "each node its own data-dir, or use the original node-name",
+                       env->options.data_dir, found->name, env->options.node_name);
         return false;
     }
-    if (memory->verdict == MEMORY_REFUSED) {
-        node_fatal(node,
-                   "the data directory %s is of two nodes: %s; put back what belongs "
-                   "together, or delete %s/store, and this node fills it again from its peers",
-                   node->options.data_dir, memory->words, node->options.data_dir);
+    if (durability->result == DURABILITY_MISMATCH) {
+        node_env_fatal(env,
+                       "the data directory %s mixes the files of two nodes: %s. Restore the "
+                       "matching files, or delete %s/store to rebuild this node from its peers",
+                       env->options.data_dir, durability->reason, env->options.data_dir);
         return false;
-    }
-    /* A store from before the cluster gave this member its id back has another one. */
-    if (found != NULL && (!node->known || (found->bootstrapped && !store->bootstrapped))) {
-        memcpy(node->id, found->node_id, NODE_ID_SIZE);
-        node->known = true;
     }
     if (found != NULL) {
-        node->boot = MAX(node->boot, found->boot);
+        /* A store that predates the bootstrap may hold a provisional node id. */
+        if (!identity->has_node_id || (found->bootstrapped && !store->bootstrapped)) {
+            identity_set_node_id(identity, found->node_id);
+        }
+        identity_raise_boot(identity, found->boot);
+        if (store->commit > found->commit && !durability_lost_nothing(durability)) {
+            quorum_recover_unsynced(env->quorum);
+        }
     }
-    if (found != NULL && store->commit > found->commit && !memory_is_whole(node)) {
-        quorum_recover_unsynced(node->quorum);
-    }
-    memory->recovered = store->commit;
-    memory->hash = store->hash;
-    quorum_recover_sequence(node->quorum, MAX(store->commit, found != NULL ? found->commit : 0));
-    memory->durable = quorum_sequence(node->quorum) - 1;
-    memory->counted = store->commit;
+    durability->hash = store->hash;
+    quorum_recover_sequence(env->quorum, MAX(store->commit, found != NULL ? found->commit : 0));
+    durability->durable = quorum_sequence(env->quorum) - 1;
+    durability->significant = store->commit;
     return true;
 }
 
-void memory_settle(struct node *node)
+void durability_apply_result(struct durability *durability)
 {
-    struct memory *memory = &node->memory;
-    uint32_t epoch = quorum_epoch_of(node->quorum, node->self);
+    struct node_env *env = durability->env;
+    uint16_t self = durability->members->self;
+    uint32_t epoch = quorum_epoch_of(env->quorum, self);
 
-    memcpy(memory->commit_marker.node_id, node->id, NODE_ID_SIZE);
-    memory->commit_marker.boot = node->boot;
-    memory_formed(node);
-    if (memory->has_found) {
-        epoch = MAX(epoch, memory->found.epoch);
+    ASSERT(env->state == NODE_IDENTIFYING);
+    ASSERT(durability->result != DURABILITY_MISMATCH);
+    durability_update_marker(durability);
+    if (durability->has_found) {
+        epoch = MAX(epoch, durability->found.epoch);
     }
-    memory->commit_marker.epoch = epoch;
-    if (memory->verdict == MEMORY_AMNESIAC) {
-        memory_forget(node, epoch + 1, memory->words);
-        return;
-    }
-    if (memory->verdict == MEMORY_ACCEPTED) {
-        quorum_accept_loss(node->quorum, node->now);
-        quorum_member_epoch(node->quorum, node->now, node->self, epoch + 1);
-        memory->commit_marker.epoch = epoch + 1;
-        node_log(node, LOG_WARNING,
-                 "recover: what this directory holds is taken as the truth, as "
-                 "an operator has accepted (store epoch %u)",
-                 epoch + 1);
-        return;
-    }
-    memory->rebuilding = quorum_is_amnesiac(node->quorum);
-    if (memory->rebuilding) {
-        (void)snprintf(memory->words, sizeof(memory->words),
-                       "it began to catch up before its last "
-                       "stop");
-        node_log(node, LOG_WARNING, "amnesiac still: %s. %s", memory->words, memory_advice(node));
-    }
-}
-
-void memory_formed(struct node *node)
-{
-    struct memory *memory = &node->memory;
-    bool formed = node->phase >= PHASE_STORED || node->form_sequence != 0;
-    /* An empty store beside the anchor of a member is still a member's. */
-    const uint8_t *id = !formed && memory->has_found ? memory->found.cluster_id : node->cluster_id;
-
-    memory->commit_marker.bootstrapped =
-        formed || (memory->has_found && memory->found.bootstrapped);
-    memcpy(memory->commit_marker.cluster_id, id, sizeof(memory->commit_marker.cluster_id));
-}
-
-void memory_on_durable(struct node *node, uint64_t sequence)
-{
-    node->memory.durable = MAX(node->memory.durable, sequence);
-}
-
-/* Who has forgotten joins so many others that every quorum of the past met one of them, as
- * transfer_joins_needed says; who has forgotten as well is none of them. */
-static bool is_stuck(const struct node *node)
-{
-    unsigned rebuilding = 0;
-    uint8_t n, r, w;
-
-    quorum_effective(node->quorum, &n, &r, &w);
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        rebuilding += i == node->self || (node->members[i].live && node->members[i].rebuilding);
-    }
-    return rebuilding > 1 && rebuilding >= MIN(r, w);
-}
-
-void memory_step(struct node *node)
-{
-    struct memory *memory = &node->memory;
-    bool stuck = memory->rebuilding && !memory->lost && is_stuck(node);
-
-    node->view_dirty = node->view_dirty || stuck != memory->stuck;
-    if (stuck && !memory->stuck) {
-        node_log(node, LOG_ERROR,
-                 "too many members are amnesiac at once to fill each other: put back what they "
-                 "have lost, or see `ringfort help recover`");
-    }
-    memory->stuck = stuck;
-    if (memory->rebuilding && !memory->lost && !quorum_is_amnesiac(node->quorum)) {
-        memory->rebuilding = false;
-        node->view_dirty = true;
-        node_log(node, LOG_INFO, "healed: all partitions have caught up, this node serves again");
+    durability->marker.epoch = epoch;
+    if (durability->result == DURABILITY_DATA_LOST) {
+        durability_begin_rebuild(durability, epoch + 1, durability->reason);
+    } else if (durability->result == DURABILITY_ACCEPTED) {
+        quorum_accept_loss(env->quorum, env->now);
+        quorum_member_epoch(env->quorum, env->now, self, epoch + 1);
+        durability->marker.epoch = epoch + 1;
+        node_env_log(env, LOG_WARNING,
+                     "recover: an operator has accepted the data loss, so this data directory is "
+                     "treated as complete (store epoch %u)",
+                     epoch + 1);
+    } else if (quorum_is_amnesiac(env->quorum)) {
+        durability->rebuilding = true;
+        (void)snprintf(durability->reason, sizeof(durability->reason),
+                       "a rebuild was in progress when the node stopped");
+        node_env_log(env, LOG_WARNING, "still rebuilding: %s. %s", durability->reason,
+                     advice(durability));
     }
 }

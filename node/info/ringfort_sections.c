@@ -129,8 +129,8 @@ void ringfort_sections_put_node(struct clients *clients, struct buf *out)
     buf_printf(out, "ringfort_version:%s\r\ncluster_name:%s\r\nnode_name:%s\r\nnode_id:%s\r\n",
                RINGFORT_VERSION, view->cluster_name, self == NULL ? "" : self->name,
                self == NULL ? "" : self->id);
-    buf_printf(out, "boot_count:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n", (ull)view->boot,
-               (ull)view->actor, (ull)view->configuration);
+    buf_printf(out, "boot_count:%llu\r\nactor:%016llx\r\nconfiguration:%llu\r\n",
+               (ull)view->members[view->self].boot, (ull)view->actor, (ull)view->configuration);
     buf_printf(out, "serving:%d\r\nn:%u\r\nr:%u\r\nw:%u\r\n", view->ready, view->n, view->r,
                view->w);
     buf_printf(out, "ready:%d\r\npartitions_behind:%u\r\nalerts:%u\r\n",

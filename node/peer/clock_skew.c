@@ -1,27 +1,99 @@
-/* node/peer/clock_skew.c - whose wall clock is far from the others'.
- *
- * Nothing but time to live goes by wall clocks, and that is exact as far as they agree. Nobody
- * notices by himself that his is wrong, so members tell each other the time in every PONG: it was
- * read between our PING and now (Cristian, Distributed Computing 1989), which is exact enough when
- * the answer was quick; others are not used. Each clock is compared with the median of all that are
- * known, our own among them: so a wrong one is named by everybody alike, also by its owner. Of two
- * clocks nobody can tell which is wrong; then both are named.
- *
- * Whose own is wrong goes by the others', as their difference from our monotonic clock tells it: so
- * also in the second until they are compared again. Where most are set, all follow. A monotonic
- * clock may stand still with its machine: so nobody goes by that for long. */
-#include "node/env/state.h"
-
-#include <stdlib.h>
+#include "node/peer/clock_skew.h"
 
 #include "base/mutant.h"
 
+#include <stdlib.h>
+
 enum {
-    JUDGE_MS = 1000,
-    ALONE_MS = 60000, /* Who has heard nobody for so long goes by its own clock. */
+    COMPARE_MS = 1000,
+    /* The monotonic clock may stop while a machine is suspended, so an old median is not used. */
+    MEDIAN_TTL_MS = 60000,
 };
 
-static int compare(const void *a, const void *b)
+static int64_t monotonic_ms(const struct clock_skew *skew)
+{
+    return (int64_t)(skew->env->now.ns / 1000000);
+}
+
+/* A skewed clock must return to half the limit, so that its state does not flap. */
+static int64_t limit_ms(const struct clock_skew *skew, const struct member_clock *clock)
+{
+    return skew->env->options.max_clock_drift_ms / (clock->skewed ? 2 : 1);
+}
+
+/* -- The time of a step. */
+
+/* Return whether `reported_ms` is later than `now_ms` and within the drift of two good clocks. */
+static bool is_plausibly_later(const struct clock_skew *skew, int64_t reported_ms, int64_t now_ms)
+{
+    return reported_ms > now_ms &&
+           reported_ms - skew->trusted_ms <= 2 * (int64_t)skew->env->options.max_clock_drift_ms &&
+           !MUTANT(expiry_time_ignored);
+}
+
+static void advance(struct clock_skew *skew, int64_t reported_ms, uint64_t from_ns)
+{
+    ASSERT(from_ns <= skew->env->now.ns);
+    if (is_plausibly_later(skew, reported_ms, skew->env->now.wall_ms)) {
+        skew->env->now.wall_ms = skew->latest_ms = reported_ms;
+        skew->latest_ns = from_ns;
+    }
+}
+
+/* The latest reported time keeps advancing, or else a short TTL would last until the local clock
+ * caught up. It advances at 31/32 of real time, and a time from a message only from the next turn
+ * of the loop, so that two nodes cannot push each other's time forward. */
+static int64_t extrapolate_ms(struct clock_skew *skew, uint64_t now_ns)
+{
+    ASSERT(skew->latest_ns <= now_ns);
+    if (skew->latest_ns == 0 && now_ns > skew->env->now.ns) {
+        skew->latest_ns = now_ns;
+    }
+    uint64_t passed_ns = skew->latest_ns == 0 ? 0 : now_ns - skew->latest_ns;
+    return skew->latest_ms + (int64_t)(passed_ns / 32 * 31 / 1000000);
+}
+
+int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event)
+{
+    int64_t median_ms = skew->median_offset_ms + (int64_t)(event->now_ns / 1000000);
+    bool has_median = skew->median_offset_ms != 0 &&
+                      event->now_ns < skew->compare_at_ns + MEDIAN_TTL_MS * 1000000ULL;
+    bool is_skewed = has_median && llabs(event->wall_ms - median_ms) >
+                                       limit_ms(skew, &skew->clocks[skew->members->self]);
+
+    ASSERT(event->now_ns >= skew->env->now.ns);
+    skew->own_ms = event->wall_ms;
+    skew->trusted_ms = is_skewed && !MUTANT(expiry_by_own_clock) && !MUTANT(skewed_clock_used)
+                           ? median_ms
+                           : event->wall_ms;
+    int64_t latest_ms = extrapolate_ms(skew, event->now_ns);
+    if (is_plausibly_later(skew, latest_ms, skew->trusted_ms)) {
+        return latest_ms;
+    }
+    skew->latest_ms = skew->trusted_ms;
+    skew->latest_ns = event->now_ns;
+    return skew->trusted_ms;
+}
+
+void clock_skew_on_message(struct clock_skew *skew, const struct message *message)
+{
+    if (message->type == MESSAGE_READ || message->type == MESSAGE_READ_RESPONSE) {
+        uint64_t wall_ms =
+            message->type == MESSAGE_READ ? message->read.wall_ms : message->read_response.wall_ms;
+        advance(skew, (int64_t)MIN(wall_ms, (uint64_t)INT64_MAX / 4), 0);
+    }
+}
+
+/* -- Comparing clocks. */
+
+static bool is_known(const struct clock_skew *skew, uint16_t member)
+{
+    ASSERT(member < skew->members->count);
+    return member == skew->members->self ||
+           (skew->clocks[member].known && skew->links->peers[member].connection != NULL);
+}
+
+static int compare_offsets(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a;
     int64_t y = *(const int64_t *)b;
@@ -29,173 +101,105 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static bool is_known(const struct node *node, uint16_t index)
+/* Return the median of the known offsets, and the lower median in `low_ms`. */
+static int64_t median_offset_ms(const struct clock_skew *skew, int64_t *low_ms)
 {
-    const struct node_member *member = &node->members[index];
-
-    return index == node->self || (member->wall_known && member->connection != NULL);
-}
-
-/* The middle one of the clocks that are known, or the mean of the two in the middle. `low`: the
- * earlier of these two. */
-static int64_t median_ms(struct node *node, int64_t *low_ms)
-{
-    int64_t *walls = ARENA_ARRAY(&node->step, int64_t, node->members_count);
+    int64_t *offsets = ARENA_ARRAY(&skew->env->step, int64_t, skew->members->count);
     size_t count = 0;
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        if (is_known(node, i)) {
-            walls[count++] = node->members[i].wall_ms;
+    for (uint16_t i = 0; i < skew->members->count; i++) {
+        if (is_known(skew, i)) {
+            offsets[count++] = skew->clocks[i].offset_ms;
         }
     }
     ASSERT(count > 0);
-    qsort(walls, count, sizeof(walls[0]), compare);
-    int64_t low = walls[(count - 1) / 2];
-    int64_t high = walls[count / 2];
+    qsort(offsets, count, sizeof(offsets[0]), compare_offsets);
+    int64_t low = offsets[(count - 1) / 2];
+    int64_t high = offsets[count / 2];
     *low_ms = low;
-    return MUTANT(skew_from_own_clock) ? node->members[node->self].wall_ms : low + (high - low) / 2;
+    return MUTANT(skew_from_own_clock) ? skew->clocks[skew->members->self].offset_ms
+                                       : low + (high - low) / 2;
 }
 
-/* More than half of the clocks that are known, and two at least, are as near to this as they should
- * be. */
-static bool most_agree(const struct node *node, int64_t middle_ms)
+/* Return whether a majority of the known clocks, and at least two, are close to the median. */
+static bool majority_agrees(const struct clock_skew *skew, int64_t median_ms)
 {
-    unsigned known = 0, near = 0;
+    unsigned known = 0, close = 0;
 
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        bool is_near =
-            llabs(node->members[i].wall_ms - middle_ms) <= node->options.max_clock_drift_ms;
-        known += is_known(node, i);
-        near += is_known(node, i) && is_near;
+    for (uint16_t i = 0; i < skew->members->count; i++) {
+        if (is_known(skew, i)) {
+            known++;
+            close += llabs(skew->clocks[i].offset_ms - median_ms) <=
+                     skew->env->options.max_clock_drift_ms;
+        }
     }
-    return near >= 2 && near > known / 2;
+    return close >= 2 && close > known / 2;
 }
 
-/* How far this clock may be from most. One that is near the limit does not leap from side to side.
- */
-static int64_t far_limit_ms(const struct node *node, const struct node_member *member)
+static void classify(struct clock_skew *skew, uint16_t member, int64_t median_ms)
 {
-    return node->options.max_clock_drift_ms / (member->clock_skewed ? 2 : 1);
-}
+    struct member_clock *clock = &skew->clocks[member];
+    const char *name = member_table_name(skew->members, member);
 
-/* What time it has been for anybody, it is for all: so nobody is shown what has expired for another
- * (quorum/coordinator/expiry.c). Of clocks that are as near to each other as they should be. */
-static bool is_later(const struct node *node, int64_t told_ms, int64_t now_ms)
-{
-    return told_ms > now_ms &&
-           told_ms - node->wall_near_ms <= 2 * (int64_t)node->options.max_clock_drift_ms &&
-           !MUTANT(expiry_time_ignored);
-}
-
-/* `since_ns`: see latest_ms. */
-static void hear(struct node *node, int64_t told_ms, uint64_t since_ns)
-{
-    if (is_later(node, told_ms, node->now.wall_ms)) {
-        node->now.wall_ms = node->wall_latest_ms = told_ms;
-        node->wall_latest_ns = since_ns;
-    }
-}
-
-/* The latest that was told goes on: else what has 50 ms to live would last until our own clock gets
- * there. It goes on slower than clocks do, and what others go by, not their clock, from the next
- * turn on: it may have been told after this one began. So nobody hurries those on who tell him. */
-static int64_t latest_ms(struct node *node, uint64_t now_ns)
-{
-    if (node->wall_latest_ns == 0 && now_ns > node->now.ns) {
-        node->wall_latest_ns = now_ns;
-    }
-    uint64_t passed_ns = node->wall_latest_ns == 0 ? 0 : now_ns - node->wall_latest_ns;
-    return node->wall_latest_ms + (int64_t)(passed_ns / 32 * 31 / 1000000);
-}
-
-int64_t wall_now_ms(struct node *node, const struct event *event)
-{
-    int64_t common_ms = node->wall_common_ms + (int64_t)(event->now_ns / 1000000);
-    bool heard = node->wall_common_ms != 0 &&
-                 event->now_ns < node->wall_judge_ns + (uint64_t)ALONE_MS * 1000000;
-    bool far =
-        heard && llabs(event->wall_ms - common_ms) > far_limit_ms(node, &node->members[node->self]);
-
-    node->wall_near_ms = far && !MUTANT(expiry_by_own_clock) && !MUTANT(skewed_clock_used)
-                             ? common_ms
-                             : event->wall_ms;
-    int64_t told_ms = latest_ms(node, event->now_ns);
-    if (is_later(node, told_ms, node->wall_near_ms)) {
-        return told_ms;
-    }
-    node->wall_latest_ms = node->wall_near_ms;
-    node->wall_latest_ns = event->now_ns;
-    return node->wall_near_ms;
-}
-
-void wall_on_message(struct node *node, const struct message *message)
-{
-    if (message->type == MESSAGE_READ || message->type == MESSAGE_READ_RESPONSE) {
-        uint64_t wall_ms =
-            message->type == MESSAGE_READ ? message->read.wall_ms : message->read_response.wall_ms;
-        hear(node, (int64_t)MIN(wall_ms, (uint64_t)INT64_MAX / 4), 0);
-    }
-}
-
-static void judge(struct node *node, uint16_t index, int64_t middle_ms)
-{
-    struct node_member *member = &node->members[index];
-
-    member->wall_ahead_ms = is_known(node, index) ? member->wall_ms - middle_ms : 0;
-    long long off_ms = llabs(member->wall_ahead_ms);
-    bool far = off_ms > far_limit_ms(node, member);
-    if (far == member->clock_skewed) {
+    clock->ahead_ms = is_known(skew, member) ? clock->offset_ms - median_ms : 0;
+    long long off_ms = llabs(clock->ahead_ms);
+    bool skewed = off_ms > limit_ms(skew, clock);
+    if (skewed == clock->skewed) {
         return;
     }
-    member->clock_skewed = far;
-    node->view_dirty = true;
-    if (far) {
-        node_log(node, LOG_WARNING,
-                 "the wall clock of %s is %lld.%03lld s %s most others: %s; set that clock",
-                 member->ring.name, off_ms / 1000, off_ms % 1000,
-                 member->wall_ahead_ms > 0 ? "ahead of" : "behind",
-                 node->wall_common_ms != 0 ? "it goes by theirs"
-                                           : "time to live is inexact by as much");
+    clock->skewed = skewed;
+    node_env_mark(skew->env, DIRTY_VIEW);
+    if (skewed) {
+        node_env_log(skew->env, LOG_WARNING,
+                     "the wall clock of %s is %lld.%03lld s %s most others: %s; correct that clock",
+                     name, off_ms / 1000, off_ms % 1000,
+                     clock->ahead_ms > 0 ? "ahead of" : "behind",
+                     skew->median_offset_ms != 0 ? "the node uses the cluster's time instead"
+                                                 : "TTLs are inexact by that amount");
     } else {
-        node_log(node, LOG_INFO, "the wall clock of %s agrees with the others", member->ring.name);
+        node_env_log(skew->env, LOG_INFO, "the wall clock of %s agrees with the others", name);
     }
 }
 
-static void compare_all(struct node *node, bool others_known)
+static void compare_clocks(struct clock_skew *skew, bool knows_peer)
 {
+    struct node_env *env = skew->env;
     int64_t low_ms;
 
-    node->wall_judge_ns = node->now.ns + (uint64_t)JUDGE_MS * 1000000;
-    node->members[node->self].wall_ms = node->wall_own_ms - (int64_t)(node->now.ns / 1000000);
-    int64_t middle_ms = median_ms(node, &low_ms);
-    node->wall_common_ms = most_agree(node, middle_ms) ? middle_ms : node->wall_common_ms;
-    if (others_known) { /* Else our own may be all there is. */
-        quorum_hear_wall(node->quorum, node->now, low_ms + (int64_t)(node->now.ns / 1000000));
+    skew->compare_at_ns = node_env_after_ns(env, COMPARE_MS);
+    skew->clocks[skew->members->self].offset_ms = skew->own_ms - monotonic_ms(skew);
+    int64_t median_ms = median_offset_ms(skew, &low_ms);
+    if (majority_agrees(skew, median_ms)) {
+        skew->median_offset_ms = median_ms;
     }
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        judge(node, i, middle_ms);
+    if (knows_peer) {
+        quorum_hear_wall(env->quorum, env->now, low_ms + monotonic_ms(skew));
+    }
+    for (uint16_t i = 0; i < skew->members->count; i++) {
+        classify(skew, i, median_ms);
     }
 }
 
-void wall_on_pong(struct node *node, uint16_t index, uint64_t sent_ns, int64_t wall_ms)
+void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_ns, int64_t wall_ms)
 {
-    struct node_member *member = &node->members[index];
-    uint64_t way_ms = (node->now.ns - sent_ns) / 1000000;
-    bool news = false;
+    struct member_clock *clock = &skew->clocks[member];
+    uint32_t drift_ms = skew->env->options.max_clock_drift_ms;
+    uint64_t round_trip_ms = node_env_since_ms(skew->env, sent_ns);
+    bool jumped = false;
 
-    /* Both less our monotonic clock, so that they stay comparable when our wall clock is set. */
-    if (way_ms <= node->options.max_clock_drift_ms / 4) {
-        int64_t told_ms = wall_ms + (int64_t)(way_ms / 2) - (int64_t)(node->now.ns / 1000000);
-        news = !member->wall_known ||
-               llabs(told_ms - member->wall_ms) > node->options.max_clock_drift_ms;
-        member->wall_ms = told_ms;
-        member->wall_known = true;
+    ASSERT(member_table_is_peer(skew->members, member));
+    ASSERT(wall_ms >= 0);
+    if (round_trip_ms <= drift_ms / 4) {
+        int64_t offset_ms = wall_ms + (int64_t)(round_trip_ms / 2) - monotonic_ms(skew);
+        jumped = !clock->known || llabs(offset_ms - clock->offset_ms) > drift_ms;
+        clock->offset_ms = offset_ms;
+        clock->known = true;
     }
-    /* News count at once: who has just started serves clients already. */
-    if (node->now.ns >= node->wall_judge_ns || news) {
-        compare_all(node, member->wall_known);
+    if (skew->env->now.ns >= skew->compare_at_ns || jumped) {
+        compare_clocks(skew, clock->known);
     }
-    if (member->wall_known && !member->clock_skewed) { /* Where nobody asks nothing else tells. */
-        hear(node, wall_ms, node->now.ns);
+    /* In an idle cluster, PONG is the only source of the peers' time. */
+    if (clock->known && !clock->skewed) {
+        advance(skew, wall_ms, skew->env->now.ns);
     }
 }

@@ -1,479 +1,665 @@
-/* node/peer/link.c - connections between members: who dials, what is sent, who is live.
- *
- * The member with the lower index dials (but see node/cluster/removed.c). A member is live while
- * its connection is established, not blocked, and was heard within the last peer-alive-ms. */
-#include "node/cluster/handshake.h"
-#include "node/env/state.h"
-#include "node/peer/subscriber_count.h"
+#include "node/peer/link.h"
+
 #include "quorum/membership.h"
 
-#include <stdio.h>
 #include <string.h>
 
 enum {
-    PEERS_TICK_MS = 100,
-    FRAME_SLACK = 64 * 1024,
+    TICK_MS = 100,
+    PING_MS = 250,
+    HANDSHAKE_TIMEOUT_MS = 2000,
+    BACKOFF_MIN_MS = 50,
+    BACKOFF_MAX_MS = 2000,
+    REVERSE_DIAL_MS = 500, /* The wait for a member with a lower index to dial this node. */
+    LOG_FAILURE_MS = 5000, /* A shorter outage, such as a restart, logs no dial failure. */
+    EXPECTED_MS = 2000,
+    PAUSE_MS = 500, /* A tick that is this late means that the process was paused. */
+    FRAME_OVERHEAD = 64 * 1024,
     FRAME_VALUE_MIN = 1024 * 1024,
-    TELL_MS = 1000, /* PING comes at least so often: it tells what must be remembered. */
 };
 
-size_t peers_frame_size_max(const struct node *node)
+/* The encoding of struct peer_status in the flags of a frame. */
+enum {
+    FLAGS_PHASE = 0xff,
+    FLAG_REBUILDING = 0x100,
+    FLAG_STOPPING = 0x200,
+    FLAG_BUSY = 0x400,
+    FLAGS_DISK_SHIFT = 12,
+};
+
+static struct link_peer *peer_of(struct links *links, uint16_t member)
 {
-    return MAX((size_t)node->value_max, (size_t)FRAME_VALUE_MIN) + FRAME_SLACK;
+    ASSERT(member < links->members->count);
+    return &links->peers[member];
+}
+
+static size_t frame_size_max(const struct links *links)
+{
+    return MAX((size_t)links->env->value_max, (size_t)FRAME_VALUE_MIN) + FRAME_OVERHEAD;
+}
+
+void link_init(struct links *links)
+{
+    const struct options *options = &links->env->options;
+    bool has_peers = options->members_count > 0 || options->join[0] != '\0';
+
+    ASSERT(links->connections == NULL);
+    links->port = options->peer_listen[0] != '\0' && has_peers ? PORT_OPEN : PORT_CLOSED;
+    links->tick_at_ns = UINT64_MAX;
+}
+
+void link_add_members(struct links *links, uint16_t first)
+{
+    ASSERT(first <= links->members->count);
+    for (uint16_t i = first; i < links->members->count; i++) {
+        ASSERT(links->peers[i].connection == NULL);
+        links->peers[i] =
+            (struct link_peer){.backoff_ms = BACKOFF_MIN_MS, .changed_ns = links->env->now.ns};
+    }
+}
+
+void link_listen(struct links *links, bool optional)
+{
+    ASSERT(links->env->options.peer_listen[0] != '\0');
+    if (links->port == PORT_CLOSED) {
+        links->port = PORT_OPENING;
+        node_env_effect(links->env, EFFECT_PEER_LISTEN)->peer_listen.only_if_free = optional;
+    }
+}
+
+void link_on_listening(struct links *links, enum err err)
+{
+    links->port = err == OK ? PORT_OPEN : err == ERR_NOT_FOUND ? PORT_CLOSED : PORT_FAILED;
+    if (err == OK && links->env->state >= NODE_BOOTSTRAPPING) {
+        link_tick_soon(links);
+    }
 }
 
 /* -- Sending. */
 
-void peers_send_request(struct node *node, struct connection *connection, enum wire_type type,
-                        uint64_t request, struct bytes body)
+void link_send_request(struct links *links, struct connection *connection, enum wire_type type,
+                       uint64_t request, struct bytes body)
 {
-    struct frame frame = {
+    struct peer_status own = links->events.status(links->events.context);
+    unsigned flags = (unsigned)own.phase | (own.rebuilding ? FLAG_REBUILDING : 0U) |
+                     (own.stopping ? FLAG_STOPPING : 0U) | (own.busy ? FLAG_BUSY : 0U) |
+                     (unsigned)own.disk << FLAGS_DISK_SHIFT;
+    const struct frame frame = {
         .type = (uint8_t)type,
         .request = request,
-        .flags =
-            (uint16_t)((unsigned)node->phase | (node->memory.rebuilding ? SAYS_AMNESIAC : 0U) |
-                       (node->state == NODE_STOPPING ? SAYS_STOPPING : 0U) |
-                       (node->quorum != NULL && quorum_is_late(node->quorum) ? SAYS_LATE : 0U) |
-                       (unsigned)node->room << ROOM_SHIFT),
-        .hlc = node->quorum != NULL ? quorum_hlc(node->quorum) : 0,
+        .flags = (uint16_t)flags,
+        .hlc = quorum_hlc(links->env->quorum),
     };
-    size_t start = wire_begin(&connection->out, &frame);
 
-    buf_put_bytes(&connection->out, body);
-    wire_end(&connection->out, start);
-    connection->sent_ns = node->now.ns;
+    /* A process learns nothing from this node before it has sent a HELLO with a valid tag. */
+    ASSERT(connection->auth.peer_hello.size > 0 || connection->state >= CONNECTION_ESTABLISHED ||
+           type == WIRE_HELLO);
+    connection_put_frame(connection, &frame, body);
+    connection->sent_ns = links->env->now.ns;
 }
 
-void peers_send_frame(struct node *node, struct connection *connection, enum wire_type type,
-                      struct bytes body)
+void link_send_frame(struct links *links, struct connection *connection, enum wire_type type,
+                     struct bytes body)
 {
-    peers_send_request(node, connection, type, 0, body);
+    link_send_request(links, connection, type, 0, body);
 }
 
-/* All owners of a key are sent the same DELTA, one after the other: what was packed for the first
- * is copied for the next. Equal is what has the same request, clock and pointers in the same step.
- */
-static void put_delta(struct node *node, struct connection *connection,
+/* The replicas of a key receive the same write one after another, so the frame that was encoded for
+ * the first is copied for the others. Within one step, bytewise equal messages are identical. */
+static void put_write(struct links *links, struct connection *connection,
                       const struct message *message)
 {
-    struct sent *sent = &node->sent;
+    const struct connection *first = links->last_write.connection;
 
-    if (sent->connection != NULL && sent->connection != connection && message->request != 0 &&
-        memcmp(&sent->message, message, sizeof(*message)) == 0) {
-        ASSERT(sent->at + sent->size <= sent->connection->out.size);
-        buf_put(&connection->out, sent->connection->out.data + sent->at, sent->size);
+    if (first != NULL && first != connection && message->request != 0 &&
+        memcmp(&links->last_write.message, message, sizeof(*message)) == 0) {
+        ASSERT(links->last_write.at + links->last_write.size <= first->out.size);
+        buf_put(&connection->out, first->out.data + links->last_write.at, links->last_write.size);
         return;
     }
-    sent->at = connection->out.size;
+    links->last_write.at = connection->out.size;
     wire_put_message(&connection->out, message);
-    sent->size = connection->out.size - sent->at;
-    sent->connection = connection;
-    memcpy(&sent->message, message, sizeof(*message)); /* With what lies between its fields. */
+    links->last_write.size = connection->out.size - links->last_write.at;
+    links->last_write.connection = connection;
+    memcpy(&links->last_write.message, message, sizeof(*message)); /* Including the padding. */
 }
 
-void peers_send(void *context, uint16_t member, const struct message *message)
+void link_send_message(struct links *links, uint16_t member, const struct message *message)
 {
-    struct node *node = context;
-
-    ASSERT(member < node->members_count);
-    ASSERT(member != node->self);
-    struct connection *connection = node->members[member].connection;
+    ASSERT(member_table_is_peer(links->members, member));
+    struct connection *connection = links->peers[member].connection;
     if (connection == NULL || connection->blocked) {
-        node->deltas_dropped += message->type == MESSAGE_WRITE;
+        links->stats.writes_dropped += message->type == MESSAGE_WRITE;
         return;
     }
+    ASSERT(connection->state == CONNECTION_ESTABLISHED);
     size_t before = connection->out.size;
     if (message->type == MESSAGE_WRITE) {
-        put_delta(node, connection, message);
+        put_write(links, connection, message);
     } else {
         wire_put_message(&connection->out, message);
     }
-    if (connection->out.size - before > peers_frame_size_max(node)) {
-        node_log(node, LOG_ERROR,
-                 "a message of %zu bytes to %s is over the limit of a frame; dropped",
-                 connection->out.size - before, node->members[member].ring.name);
+    if (connection->out.size - before > frame_size_max(links)) {
+        node_env_log(links->env, LOG_ERROR,
+                     "dropped a message of %zu bytes to %s: it exceeds the maximum frame size",
+                     connection->out.size - before, member_table_name(links->members, member));
         connection->out.size = before;
-        node->sent.connection = NULL;
+        links->last_write.connection = NULL;
         return;
     }
-    connection->sent_ns = node->now.ns;
-    node->messages_sent++;
+    connection->sent_ns = links->env->now.ns;
+    links->stats.messages_sent++;
 }
 
-void peers_flush(struct node *node)
+static void emit_send(struct links *links, const struct connection *connection)
 {
-    for (size_t i = 0; i < node->connections_count; i++) {
-        struct connection *connection = node->connections[i];
+    struct effect *effect = node_env_effect(links->env, EFFECT_PEER_SEND);
+
+    ASSERT(connection->out.size >= WIRE_HEADER_SIZE);
+    effect->peer_send.id = connection->id;
+    effect->peer_send.bytes = arena_copy_bytes(&links->env->step, buf_bytes(&connection->out));
+}
+
+static void emit_close(struct links *links, uint64_t id, bool discard_unsent)
+{
+    node_env_effect(links->env, EFFECT_PEER_CLOSE)->peer_close =
+        (struct effect_peer_close){.id = id, .discard_unsent = discard_unsent};
+}
+
+void link_flush(struct links *links)
+{
+    for (size_t i = 0; i < links->connections_count; i++) {
+        struct connection *connection = links->connections[i];
         if (connection->out.size > 0) {
-            struct effect *effect = effect_add(node, EFFECT_PEER_SEND);
-            effect->peer_send.id = connection->id;
-            effect->peer_send.bytes = arena_copy_bytes(&node->step, buf_bytes(&connection->out));
-            node->bytes_sent += connection->out.size;
+            emit_send(links, connection);
+            links->stats.bytes_sent += connection->out.size;
             buf_clear_shrink(&connection->out, 1024 * 1024);
         }
     }
-    node->sent.connection = NULL;
+    links->last_write.connection = NULL;
 }
 
-/* -- Life of a connection. */
+/* -- Reachability. */
 
-struct connection *peers_find(struct node *node, uint64_t id)
+/* Only the loss of its connection shows that a member is gone: an exiting process closes the
+ * connection, and the shell closes a partitioned one after some seconds. Silence may be load. */
+static enum reach reach_of(const struct links *links, const struct link_peer *peer)
 {
-    for (size_t i = 0; i < node->connections_count; i++) {
-        if (node->connections[i]->id == id) {
-            return node->connections[i];
+    const struct connection *connection = peer->connection;
+    const struct node_env *env = links->env;
+
+    if (connection == NULL || peer->status.phase < PHASE_STORED ||
+        env->now.ns < peer->refuses_until_ns) {
+        return env->now.ns < peer->expected_until_ns ? REACH_SUSPECT : REACH_DOWN;
+    }
+    bool is_recent = node_env_since_ms(env, connection->received_ns) < env->options.peer_alive_ms;
+    return !connection->blocked && is_recent ? REACH_LIVE : REACH_SUSPECT;
+}
+
+static const char *down_reason(const struct links *links, uint16_t member)
+{
+    const struct link_peer *peer = &links->peers[member];
+
+    ASSERT(!peer->live);
+    return link_is_held(links, member)   ? "down: two processes use its node id"
+           : peer->refuses_until_ns != 0 ? "down: it refuses this node"
+           : peer->connection == NULL    ? "down: its connection closed"
+           : peer->connection->blocked   ? "slow: its queue is full"
+                                         : "silent";
+}
+
+void link_update(struct links *links, uint16_t member)
+{
+    struct node_env *env = links->env;
+    struct link_peer *peer = peer_of(links, member);
+    enum reach reach = reach_of(links, peer);
+    bool live = reach == REACH_LIVE, reconnected = false;
+
+    ASSERT(member != links->members->self);
+    if (live != peer->live) {
+        peer->live = live;
+        peer->changed_ns = env->now.ns;
+        node_env_mark(env, DIRTY_VIEW | DIRTY_PROPOSAL);
+        if (live) {
+            reconnected = peer->connection->id != peer->live_connection;
+            peer->live_connection = peer->connection->id;
+        } else {
+            links->events.down(links->events.context);
+        }
+        node_env_log_change(env, live ? LOG_INFO : LOG_WARNING, "%s is %s",
+                            member_table_name(links->members, member),
+                            live ? "up" : down_reason(links, member));
+    }
+    quorum_on_member(env->quorum, env->now, member, reach, reconnected);
+}
+
+struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t flags)
+{
+    struct link_peer *peer = peer_of(links, member);
+    struct peer_status before = peer->status;
+
+    peer->status = (struct peer_status){
+        .phase = (enum bootstrap_phase)MIN(flags & FLAGS_PHASE, PHASE_SERVING),
+        .rebuilding = (flags & FLAG_REBUILDING) != 0,
+        .stopping = (flags & FLAG_STOPPING) != 0,
+        .busy = (flags & FLAG_BUSY) != 0,
+        .disk = (enum disk_space)MIN(flags >> FLAGS_DISK_SHIFT, (int)DISK_SPACE_FULL),
+    };
+    return before;
+}
+
+void link_on_pong(struct links *links, uint16_t member, uint64_t sent_ns)
+{
+    struct link_peer *peer = peer_of(links, member);
+
+    ASSERT(sent_ns <= links->env->now.ns);
+    peer->acked_ns = MAX(peer->acked_ns, sent_ns);
+}
+
+void link_set_refused(struct links *links, uint16_t member, uint64_t until_ns)
+{
+    ASSERT(until_ns == 0 || until_ns > links->env->now.ns);
+    peer_of(links, member)->refuses_until_ns = until_ns;
+    links->refused_until_ns = 0;
+    for (uint16_t i = 0; i < links->members->count; i++) {
+        links->refused_until_ns = MAX(links->refused_until_ns, links->peers[i].refuses_until_ns);
+    }
+    node_env_mark(links->env, DIRTY_VIEW);
+    link_update(links, member);
+}
+
+bool link_is_refused(const struct links *links)
+{
+    return links->env->now.ns < links->refused_until_ns;
+}
+
+bool link_is_held(const struct links *links, uint16_t member)
+{
+    for (size_t i = 0; i < links->connections_count; i++) {
+        const struct connection *connection = links->connections[i];
+        if (connection->state == CONNECTION_HELD && connection->member == member) {
+            return true;
         }
     }
-    return NULL;
+    return false;
 }
 
-static void connection_free(struct node *node, struct connection *connection)
+bool link_is_up(const struct links *links, uint16_t member)
 {
-    node->sent.connection = NULL;
-    buf_release(&connection->in);
-    buf_release(&connection->out);
-    buf_release(&connection->own_hello);
-    buf_release(&connection->in_hello);
-    buf_release(&connection->large_in);
-    mem_free(connection);
+    ASSERT(member < links->members->count);
+    return member == links->members->self || links->peers[member].live;
 }
 
-/* Who is gone is known from its connection alone: a process that has ended closes it, and a host
- * that is cut off loses it after some seconds (end_when_cut in node/io/peer.c). Silence may be
- * load.
- */
-static enum reach reach_of(const struct node *node, const struct node_member *member)
+/* -- Closing. */
+
+static void back_off(struct links *links, struct link_peer *peer)
 {
-    const struct connection *connection = member->connection;
-    uint64_t alive_ns = (uint64_t)node->options.peer_alive_ms * 1000000;
+    uint64_t half_ns = (uint64_t)peer->backoff_ms * 500000;
 
-    if (connection == NULL || member->phase < PHASE_STORED ||
-        node->now.ns < member->refuses_until_ns) {
-        return node->now.ns < member->expected_until_ns ? REACH_SUSPECT : REACH_DOWN;
-    }
-    uint64_t silence_ns = node->now.ns - connection->heard_ns;
-    return !connection->blocked && silence_ns < alive_ns ? REACH_LIVE : REACH_SUSPECT;
+    ASSERT(peer->backoff_ms >= BACKOFF_MIN_MS);
+    peer->dialing = false;
+    peer->dial_at_ns = links->env->now.ns + half_ns + prng_below(&links->env->prng, half_ns + 1);
+    peer->backoff_ms = MIN(peer->backoff_ms * 2, (uint32_t)BACKOFF_MAX_MS);
 }
 
-void peers_set_live(struct node *node, uint16_t index)
+/* Leave the member without a connection. */
+static void detach(struct links *links, const struct connection *connection)
 {
-    struct node_member *member = &node->members[index];
-    const struct connection *connection = member->connection;
-    enum reach reach = reach_of(node, member);
-    bool live = reach == REACH_LIVE;
+    struct link_peer *peer = peer_of(links, connection->member);
 
-    if (live == member->live) {
-        if (node->quorum != NULL) {
-            quorum_on_member(node->quorum, node->now, index, reach, false);
-        }
-        return;
-    }
-    member->live = live;
-    member->changed_ns = node->now.ns;
-    node->view_dirty = node->topology.look = true;
-    if (!live) {
-        clients_on_member_down(node->clients);
-    }
-    node_log_change(node, live ? LOG_INFO : LOG_WARNING, "%s is %s", member->ring.name,
-                    live                            ? "up"
-                    : twin_is_held(node, index)     ? "down: two processes run with its identity"
-                    : member->refuses_until_ns != 0 ? "down for us: it refuses us"
-                    : connection == NULL            ? "down: its connection closed"
-                    : connection->blocked           ? "slow: its queue is full"
-                                                    : "silent");
-    bool fresh = live && connection->id != member->live_connection;
-    member->live_connection = live ? connection->id : member->live_connection;
-    quorum_on_member(node->quorum, node->now, index, reach, fresh);
+    ASSERT(peer->connection == connection);
+    peer->connection = NULL;
+    peer->received_ns = connection->received_ns;
+    link_update(links, connection->member);
+    links->events.closed(links->events.context, connection);
 }
 
-/* Forget the connection. `tell`: the other side does not know yet. */
-void peers_close(struct node *node, struct connection *connection, bool tell)
+/* Remove and free a connection. The shell has closed it or has been told to. */
+static void discard(struct links *links, struct connection *connection)
 {
-    uint16_t index = connection->member;
+    size_t at = 0;
 
-    for (size_t i = 0; i < node->connections_count; i++) {
-        if (node->connections[i] == connection) {
-            node->connections[i] = node->connections[--node->connections_count];
-            break;
-        }
+    while (links->connections[at] != connection) {
+        at++;
+        ASSERT(at < links->connections_count);
     }
-    if (tell) {
-        if (connection->out.size > 0) {
-            struct effect *effect = effect_add(node, EFFECT_PEER_SEND);
-            effect->peer_send.id = connection->id;
-            effect->peer_send.bytes = arena_copy_bytes(&node->step, buf_bytes(&connection->out));
-        }
-        effect_add(node, EFFECT_PEER_CLOSE)->peer_close.id = connection->id;
+    links->connections[at] = links->connections[--links->connections_count];
+    if (connection->state == CONNECTION_ESTABLISHED) {
+        detach(links, connection);
     }
-    if (index != MEMBER_NONE) {
-        struct node_member *member = &node->members[index];
-        if (member->connection == connection) {
-            member->connection = NULL;
-            member->heard_ns = connection->heard_ns;
-            peers_set_live(node, index);
-            publish_on_closed(node, connection);
-        }
-        if (connection->dialed) {
-            member->dialing = false;
-            member->dial_at_ns = node->now.ns + (uint64_t)member->backoff_ms * 1000000 / 2 +
-                                 prng_below(&node->prng, (uint64_t)member->backoff_ms * 500000 + 1);
-            member->backoff_ms = MIN(member->backoff_ms * 2, (uint32_t)PEER_BACKOFF_MAX_MS);
-        }
+    if (connection->dialed) {
+        back_off(links, peer_of(links, connection->member));
     }
-    connection_free(node, connection);
+    links->last_write.connection = NULL;
+    connection_free(connection);
 }
 
-void peers_close_all(struct node *node)
+void link_close(struct links *links, struct connection *connection)
 {
-    while (node->connections_count > 0) {
-        peers_close(node, node->connections[node->connections_count - 1], true);
+    if (connection->out.size > 0) {
+        emit_send(links, connection);
+    }
+    emit_close(links, connection->id, false /* discard_unsent */);
+    discard(links, connection);
+}
+
+void link_close_all(struct links *links)
+{
+    while (links->connections_count > 0) {
+        link_close(links, links->connections[links->connections_count - 1]);
     }
 }
 
-void peers_release(struct node *node)
+void link_on_closed(struct links *links, struct connection *connection)
 {
-    while (node->connections_count > 0) {
-        struct connection *connection = node->connections[--node->connections_count];
-        if (connection->member != MEMBER_NONE &&
-            node->members[connection->member].connection == connection) {
-            node->members[connection->member].connection = NULL;
-        }
-        if (node->state == NODE_STOPPING) {
-            effect_add(node, EFFECT_PEER_CLOSE)->peer_close.id = connection->id;
-        }
-        connection_free(node, connection);
+    if (connection->state >= CONNECTION_ESTABLISHED) {
+        peer_of(links, connection->member)->exited = true; /* The next dial corrects this guess. */
     }
-    mem_free(node->connections);
-    node->connections = NULL;
-    node->connections_capacity = 0;
-    node->peers_at_ns = UINT64_MAX;
+    discard(links, connection);
 }
 
-/* -- Open, closed, time. */
-
-static bool is_unauthenticated(const struct connection *connection)
+void link_release(struct links *links)
 {
-    return (!connection->established || connection->held) && !connection->dialed;
+    while (links->connections_count > 0) {
+        struct connection *connection = links->connections[--links->connections_count];
+        if (connection->state == CONNECTION_ESTABLISHED) {
+            peer_of(links, connection->member)->connection = NULL;
+        }
+        links->last_write.connection = NULL;
+        connection_free(connection);
+    }
+    mem_free(links->connections);
+    links->connections = NULL;
+    links->connections_capacity = 0;
 }
 
-/* Return how many unauthenticated connections come from the same host as `connection`. */
-static unsigned count_from_host(const struct node *node, const struct connection *connection)
+void link_shut_down(struct links *links)
+{
+    ASSERT(links->env->state == NODE_STOPPING);
+    link_flush(links);
+    for (size_t i = links->connections_count; i > 0; i--) {
+        emit_close(links, links->connections[i - 1]->id, false /* discard_unsent */);
+    }
+    link_release(links);
+    links->tick_at_ns = UINT64_MAX;
+}
+
+/* -- Opening. */
+
+static bool is_evictable(const struct connection *connection)
+{
+    return connection->state != CONNECTION_ESTABLISHED && !connection->dialed;
+}
+
+/* Return how many evictable connections come from the same host as `connection`. */
+static unsigned count_from_host(const struct links *links, const struct connection *connection)
 {
     const char *colon = strrchr(connection->address, ':');
     size_t size = colon != NULL ? (size_t)(colon - connection->address) + 1 : 0;
     unsigned count = 0;
 
-    for (size_t i = 0; i < node->connections_count; i++) {
-        const struct connection *other = node->connections[i];
-        count +=
-            is_unauthenticated(other) && memcmp(other->address, connection->address, size) == 0;
+    for (size_t i = 0; i < links->connections_count; i++) {
+        const struct connection *other = links->connections[i];
+        count += is_evictable(other) && memcmp(other->address, connection->address, size) == 0;
     }
+    ASSERT(count > 0);
     return count;
 }
 
-/* Choose the unauthenticated connection to close next: one from the host that has the most, if
+/* At the limit of unauthenticated connections, close one: from the host that has the most, if
  * possible one without a valid HELLO, and of those the oldest. A member sends its HELLO at once, so
  * a flood of connections displaces its own connections and not the member's. */
-static struct connection *next_stranger_out(const struct node *node, unsigned *count)
+static void evict_if_full(struct links *links)
 {
-    struct connection *out = NULL;
-    unsigned out_rank = 0;
+    struct connection *victim = NULL;
+    unsigned victim_rank = 0, count = 0;
 
-    *count = 0;
-    for (size_t i = 0; i < node->connections_count; i++) {
-        struct connection *it = node->connections[i];
-        if (!is_unauthenticated(it)) {
+    for (size_t i = 0; i < links->connections_count; i++) {
+        struct connection *it = links->connections[i];
+        if (!is_evictable(it)) {
             continue;
         }
-        unsigned rank = 2 * count_from_host(node, it) + !it->hello_heard;
-        if (out == NULL || rank > out_rank || (rank == out_rank && it->id < out->id)) {
-            out = it;
-            out_rank = rank;
+        unsigned rank = 2 * count_from_host(links, it) + (it->state == CONNECTION_OPENED);
+        if (victim == NULL || rank > victim_rank || (rank == victim_rank && it->id < victim->id)) {
+            victim = it;
+            victim_rank = rank;
         }
-        (*count)++;
+        count++;
     }
-    return out;
+    if (count >= PEER_UNAUTHENTICATED_MAX) {
+        emit_close(links, victim->id, true /* discard_unsent */);
+        discard(links, victim);
+    }
 }
 
-static void make_room_for_stranger(struct node *node)
-{
-    unsigned count;
-    struct connection *stranger = next_stranger_out(node, &count);
-
-    if (count < PEER_UNAUTHENTICATED_MAX) {
-        return;
-    }
-    struct effect *effect = effect_add(node, EFFECT_PEER_CLOSE);
-    effect->peer_close.id = stranger->id;
-    effect->peer_close.discard_unsent = true;
-    node->strangers++;
-    peers_close(node, stranger, false);
-}
-
-void peers_on_open(struct node *node, const struct event_peer_open *event)
+void link_on_open(struct links *links, const struct event_peer_open *event)
 {
     bool dialed = event->member != MEMBER_NONE;
 
-    if (node->state < NODE_FORMING || node->stop_sequence != 0) {
-        effect_add(node, EFFECT_PEER_CLOSE)->peer_close.id = event->id;
+    if (links->env->state < NODE_BOOTSTRAPPING) {
+        emit_close(links, event->id, false /* discard_unsent */);
         if (dialed) {
-            node->members[event->member].dialing = false;
+            peer_of(links, event->member)->dialing = false;
         }
         return;
     }
     if (!dialed) {
-        make_room_for_stranger(node);
+        evict_if_full(links);
     }
-    struct connection *connection = mem_alloc_zero(1, sizeof(*connection));
-    connection->id = event->id;
-    connection->member = event->member;
-    connection->dialed = dialed;
-    connection->opened_ns = connection->heard_ns = node->now.ns;
-    hello_note_own(connection, event->local_address);
-    buf_init(&connection->in, PEER_BEFORE_HELLO_MAX);
-    buf_init(&connection->out, SIZE_MAX);
-    buf_init(&connection->own_hello, PEER_BEFORE_HELLO_MAX);
-    buf_init(&connection->in_hello, PEER_BEFORE_HELLO_MAX);
-    buf_init(&connection->large_in, SIZE_MAX);
-    (void)snprintf(connection->address, sizeof(connection->address), "%s",
-                   event->address != NULL ? event->address : "?");
-    if (node->connections_count == node->connections_capacity) {
-        node->connections_capacity = MAX((size_t)8, node->connections_capacity * 2);
-        node->connections = mem_resize(node->connections,
-                                       node->connections_capacity * sizeof(node->connections[0]));
+    struct connection *connection = connection_new(links->env, event);
+    if (links->connections_count == links->connections_capacity) {
+        links->connections_capacity = MAX((size_t)8, links->connections_capacity * 2);
+        links->connections = mem_resize(links->connections, links->connections_capacity *
+                                                                sizeof(links->connections[0]));
     }
-    node->connections[node->connections_count++] = connection;
-    if (dialed) {
-        hello_send(node, connection);
-    }
+    links->connections[links->connections_count++] = connection;
+    links->events.opened(links->events.context, connection);
 }
 
-/* Once, and not of a restart: why somebody is not there is asked at night. */
-static void tell_unreached(struct node *node, uint16_t index, const char *why)
+struct connection *link_find(const struct links *links, uint64_t id)
 {
-    struct node_member *member = &node->members[index];
-    uint64_t away_ns = node->now.ns - MIN(node->now.ns, member->changed_ns);
-
-    if (why != NULL && !member->unreached_told &&
-        away_ns >= (uint64_t)PEER_UNREACHED_MS * 1000000) {
-        member->unreached_told = true;
-        node_log(node, LOG_WARNING, "%s cannot be reached at %s: %s", member->ring.name,
-                 detect_address(node, index), why);
-    }
-}
-
-void peers_on_failed(struct node *node, const struct event_peer_failed *event)
-{
-    ASSERT(event->member < node->members_count);
-    struct node_member *member = &node->members[event->member];
-
-    tell_unreached(node, event->member, event->reason);
-    member->dialing = false;
-    member->unreachable = true;
-    member->ended = event->refused;
-    member->moved_fails = !member->moved_fails;
-    member->dial_at_ns = node->now.ns + (uint64_t)member->backoff_ms * 1000000 / 2 +
-                         prng_below(&node->prng, (uint64_t)member->backoff_ms * 500000 + 1);
-    member->backoff_ms = MIN(member->backoff_ms * 2, (uint32_t)PEER_BACKOFF_MAX_MS);
-    form_step(node);
-}
-
-void peers_on_closed(struct node *node, uint64_t id)
-{
-    struct connection *connection = peers_find(node, id);
-
-    if (connection != NULL) {
-        if (connection->established) {
-            twin_gone(node, connection);
-            node->members[connection->member].ended = true; /* Or the next dial finds nobody. */
-        }
-        peers_close(node, connection, false);
-    }
-}
-
-void peers_on_blocked(struct node *node, uint64_t id, bool on)
-{
-    struct connection *connection = peers_find(node, id);
-
-    if (connection != NULL) {
-        connection->blocked = on;
-        if (!on) {
-            publish_go_on(node, connection);
-        }
-        if (connection->established) {
-            peers_set_live(node, connection->member);
+    for (size_t i = 0; i < links->connections_count; i++) {
+        if (links->connections[i]->id == id) {
+            return links->connections[i];
         }
     }
+    return NULL;
 }
 
-static void dial_members(struct node *node)
+void link_establish(struct links *links, struct connection *connection, enum bootstrap_phase phase)
 {
-    for (uint16_t i = 0; i < node->members_count; i++) {
-        struct node_member *member = &node->members[i];
-        if (member->expected_until_ns != 0 && member->expected_until_ns <= node->now.ns) {
-            member->expected_until_ns = 0;
-            peers_set_live(node, i);
+    struct link_peer *peer = peer_of(links, connection->member);
+
+    ASSERT(peer->connection == NULL);
+    connection_move(connection, CONNECTION_ESTABLISHED, frame_size_max(links));
+    connection->received_ns = links->env->now.ns;
+    peer->connection = connection;
+    peer->status.phase = phase;
+    peer->acked_ns = 0;
+    peer->dialing = peer->dial_failed = peer->failure_logged = peer->exited = false;
+    peer->backoff_ms = BACKOFF_MIN_MS;
+}
+
+void link_hold(struct links *links, struct connection *connection)
+{
+    bool was_established = connection->state == CONNECTION_ESTABLISHED;
+
+    connection_move(connection, CONNECTION_HELD, frame_size_max(links));
+    if (was_established) {
+        /* The member is not dialed again while a dialed connection is held. */
+        peer_of(links, connection->member)->dialing = connection->dialed;
+        detach(links, connection);
+    }
+}
+
+void link_on_received(struct links *links, struct connection *connection, size_t size)
+{
+    links->stats.bytes_received += size;
+    connection->received_ns = links->env->now.ns;
+    if (connection->state >= CONNECTION_ESTABLISHED) {
+        link_update(links, connection->member);
+    }
+}
+
+void link_count_messages(struct links *links, size_t count)
+{
+    links->stats.messages_received += count;
+}
+
+/* -- Dialing. */
+
+const char *link_address(const struct links *links, uint16_t member)
+{
+    ASSERT(member < links->members->count);
+    const struct link_peer *peer = &links->peers[member];
+    bool use_alternate = peer->alternate[0] != '\0' && !peer->skip_alternate;
+    return use_alternate ? peer->alternate : links->members->items[member].address;
+}
+
+void link_set_alternate(struct links *links, uint16_t member, const char *address)
+{
+    struct link_peer *peer = peer_of(links, member);
+
+    ASSERT(strlen(address) < sizeof(peer->alternate));
+    memcpy(peer->alternate, address, strlen(address) + 1);
+    peer->skip_alternate = false;
+}
+
+void link_dial_soon(struct links *links, uint16_t member)
+{
+    struct link_peer *peer = peer_of(links, member);
+
+    peer->dial_at_ns = MIN(peer->dial_at_ns, links->env->now.ns);
+    peer->backoff_ms = BACKOFF_MIN_MS;
+}
+
+void link_expect(struct links *links, uint16_t member)
+{
+    peer_of(links, member)->expected_until_ns = node_env_after_ns(links->env, EXPECTED_MS);
+    link_dial_soon(links, member);
+    link_update(links, member);
+}
+
+/* Log the reason once per outage, and use the member's other address next time. */
+static void on_unreachable(struct links *links, uint16_t member, const char *reason)
+{
+    struct link_peer *peer = peer_of(links, member);
+
+    if (reason != NULL && !peer->failure_logged &&
+        node_env_since_ms(links->env, peer->changed_ns) >= LOG_FAILURE_MS) {
+        peer->failure_logged = true;
+        node_env_log(links->env, LOG_WARNING, "%s cannot be reached at %s: %s",
+                     member_table_name(links->members, member), link_address(links, member),
+                     reason);
+    }
+    peer->skip_alternate = !peer->skip_alternate;
+}
+
+void link_on_dial_failed(struct links *links, const struct event_peer_failed *event)
+{
+    struct link_peer *peer = peer_of(links, event->member);
+
+    on_unreachable(links, event->member, event->reason);
+    peer->dial_failed = true;
+    peer->exited = event->refused;
+    back_off(links, peer);
+}
+
+/* A reverse dial lets this node learn that it was removed (node/cluster/removed.h). A node that is
+ * refused as a duplicate dials at once, so that every member sees both processes. */
+static bool should_reverse_dial(const struct links *links, uint16_t member,
+                                uint64_t patient_until_ns)
+{
+    uint64_t from_ns = MAX(links->peers[member].changed_ns, patient_until_ns);
+
+    ASSERT(member < links->members->self);
+    return node_env_since_ms(links->env, from_ns) >= REVERSE_DIAL_MS || link_is_refused(links);
+}
+
+void link_dial(struct links *links, uint64_t patient_until_ns)
+{
+    uint64_t now_ns = links->env->now.ns;
+    uint16_t self = links->members->self;
+
+    for (uint16_t i = 0; i < links->members->count; i++) {
+        struct link_peer *peer = &links->peers[i];
+        if (peer->expected_until_ns != 0 && peer->expected_until_ns <= now_ns) {
+            peer->expected_until_ns = 0;
+            link_update(links, i);
         }
-        if (i == node->self || (i < node->self && !gone_knocks(node, i))) {
+        if (i == self || (i < self && !should_reverse_dial(links, i, patient_until_ns))) {
             continue;
         }
-        if (member->connection == NULL && !member->dialing && member->status != MEMBER_GONE &&
-            member->dial_at_ns <= node->now.ns) {
-            member->dialing = true;
-            struct effect *effect = effect_add(node, EFFECT_PEER_DIAL);
-            effect->peer_dial.member = i;
-            effect->peer_dial.address = detect_address(node, i);
+        if (peer->connection == NULL && !peer->dialing &&
+            !member_table_has_left(links->members, i) && peer->dial_at_ns <= now_ns) {
+            peer->dialing = true;
+            node_env_effect(links->env, EFFECT_PEER_DIAL)->peer_dial =
+                (struct effect_peer_dial){.member = i, .address = link_address(links, i)};
         }
     }
 }
 
-void peers_on_timer(struct node *node)
-{
-    uint32_t ping_ms = MIN((uint32_t)PEER_PING_MS, node->options.peer_alive_ms / 3);
-    uint64_t ping_ns = (uint64_t)ping_ms * 1000000;
-    uint64_t late_ns = node->now.ns - MIN(node->now.ns, node->peers_at_ns);
-    uint64_t hello_ns = (uint64_t)PEER_HELLO_TIMEOUT_MS * 1000000;
+/* -- Timers. */
 
-    node->peers_at_ns = node->now.ns + (uint64_t)MIN((uint32_t)PEERS_TICK_MS, ping_ms) * 1000000;
-    for (size_t i = 0; i < node->connections_count; i++) {
-        struct connection *connection = node->connections[i];
-        /* It was we who slept: what the others said meanwhile has not been read yet. */
-        connection->heard_ns = MIN(connection->heard_ns + late_ns, node->now.ns);
-        if (connection->held) {
-            i -= !twin_on_timer(node, connection);
-            continue;
-        }
-        if (!connection->established) {
-            if (node->now.ns - connection->opened_ns > hello_ns) {
-                if (connection->dialed) {
-                    struct node_member *silent = &node->members[connection->member];
-                    tell_unreached(node, connection->member,
-                                   "it takes the connection and says nothing (is it stopped?)");
-                    silent->moved_fails = !silent->moved_fails;
-                }
-                peers_close(node, connection, true);
-                i--; /* The last one took its place. */
-            }
-            continue;
-        }
-        struct node_member *member = &node->members[connection->member];
-        bool quiet = node->now.ns - MIN(connection->sent_ns, connection->heard_ns) >= ping_ns;
-        uint64_t pinged_ago_ns = node->now.ns - member->pinged_ns;
-        bool woke = member->pinged_ns < node->woke_ns; /* What it says next is new: forward.c. */
-        if ((quiet && pinged_ago_ns >= ping_ns) || pinged_ago_ns >= TELL_MS * 1000000ULL || woke) {
-            member->pinged_ns = node->now.ns;
-            recall_ping(node, connection);
-        }
-        peers_set_live(node, connection->member);
+uint32_t link_ping_interval_ms(const struct links *links)
+{
+    return MIN((uint32_t)PING_MS, links->env->options.peer_alive_ms / 3);
+}
+
+void link_tick_soon(struct links *links)
+{
+    ASSERT(links->env->state >= NODE_BOOTSTRAPPING);
+    links->tick_at_ns = links->env->now.ns;
+}
+
+/* Return false if the connection was closed. */
+static bool tick_connection(struct links *links, struct connection *connection)
+{
+    if (connection->state == CONNECTION_HELD) {
+        return links->events.tick(links->events.context, connection);
     }
-    publish_on_timer(node, late_ns);
-    listeners_on_timer(node);
-    dial_members(node);
-    detect_step(node);
-    recall_keep(node, false /* now */);
-    memory_step(node);
-    topology_on_timer(node);
-    if (node->state == NODE_FORMING) {
-        form_step(node);
+    if (connection->state == CONNECTION_ESTABLISHED) {
+        bool is_open = links->events.tick(links->events.context, connection);
+        ASSERT(is_open);
+        link_update(links, connection->member);
+        return true;
     }
+    if (links->env->now.ns - connection->opened_ns <= HANDSHAKE_TIMEOUT_MS * 1000000ULL) {
+        return true;
+    }
+    if (connection->dialed) {
+        on_unreachable(links, connection->member,
+                       "it accepts the connection but does not answer (is the process paused?)");
+    }
+    link_close(links, connection);
+    return false;
+}
+
+uint64_t link_tick(struct links *links)
+{
+    uint64_t now_ns = links->env->now.ns;
+
+    ASSERT(links->tick_at_ns <= now_ns);
+    uint64_t late_ns = now_ns - links->tick_at_ns;
+    links->tick_at_ns =
+        node_env_after_ns(links->env, MIN((uint32_t)TICK_MS, link_ping_interval_ms(links)));
+    for (size_t i = 0; i < links->connections_count;) {
+        struct connection *connection = links->connections[i];
+        /* A late tick means that this process was slow, and the peer's data may still be unread. */
+        connection->received_ns = MIN(connection->received_ns + late_ns, now_ns);
+        /* Closing a connection moves the last one into its place. */
+        i += tick_connection(links, connection);
+    }
+    return late_ns;
+}
+
+uint64_t link_detect_pause(struct links *links)
+{
+    uint64_t due_ns = MAX(links->tick_at_ns, links->resumed_ns);
+
+    if (node_env_since_ms(links->env, due_ns) < PAUSE_MS) {
+        return 0;
+    }
+    links->resumed_ns = links->env->now.ns;
+    return links->resumed_ns - due_ns;
 }

@@ -1,202 +1,219 @@
-/* node/peer/pubsub_bus.c - messages of publish/subscribe, from node to node.
- *
- * What is published on a node goes to all others, over the connections that carry data: in its
- * order, at most once, and never so much of it that data has to wait for long. Of each connection
- * at most WINDOW_SIZE bytes of messages are under way, as the other side's WIRE_PUBLISHED tells.
- * Who publishes more waits (publish_has_room), so that a message is only dropped for a node that
- * cannot be reached, or has taken in nothing for PATIENCES times peer-alive-ms.
- *
- * A large message is kept here, once for all nodes, and goes in pieces as each of them takes them
- * in. Small ones of other clients go between these; the next large one waits. */
-#include "node/env/state.h"
-#include "node/peer/subscriber_count.h"
+#include "node/peer/pubsub_bus.h"
 
 #include "base/pack.h"
 #include "base/refbuf.h"
 
 enum {
     WINDOW_SIZE = 4 * 1024 * 1024,
-    TELL_SIZE = 256 * 1024, /* Taken in before it is told: the least that a window must hold. */
-    PIECE_SIZE = 256 * 1024,
-    PIECES_AHEAD = 4 * PIECE_SIZE,
-    NOTICES_SIZE = 16 * 1024 * 1024, /* On top, for keyspace notifications: nobody waits. */
-    BODY_SLACK = 64,                 /* Around channel and message. */
-    PATIENCES = 3,
+    ACK_SIZE = 256 * 1024, /* A receiver acknowledges after this many bytes. */
+    CHUNK_SIZE = 256 * 1024,
+    CHUNK_WINDOW_SIZE = 4 * CHUNK_SIZE,
+    /* Keyspace events cannot wait for the window, so they may exceed it by this much. */
+    OVERDRAFT_SIZE = 16 * 1024 * 1024,
+    BODY_OVERHEAD = 64,
+    STALL_FACTOR = 3, /* Times peer-alive-ms. */
 };
 
-/* Of max-value-bytes, which other nodes may have set higher than this one. */
-static const uint64_t LARGE_MAX = (512ULL << 20) + KEY_USER_MAX + 1024;
+/* The highest possible max-value-bytes, plus a channel name and the encoding. */
+static const uint64_t LARGE_SIZE_MAX = (512ULL << 20) + KEY_USER_MAX + 1024;
 
 enum publish_field { PUBLISH_KIND, PUBLISH_CHANNEL, PUBLISH_MESSAGE, PUBLISH_FIELDS_COUNT };
-enum piece_field { PIECE_WHOLE, PIECE_AT, PIECE_BYTES, PIECE_FIELDS_COUNT };
+enum chunk_field { CHUNK_TOTAL, CHUNK_OFFSET, CHUNK_BYTES, CHUNK_FIELDS_COUNT };
 
-/* A piece without fields: what has come of a large message may be forgotten. */
-#define FORGET "\x80"
+/* A chunk that is an empty map makes the receiver discard its incomplete large message. */
+#define CHUNK_ABORT "\x80"
 
-/* ---- Who has room ---- */
-
-static bool is_told(const struct node *node, unsigned index)
+static void release_large(struct pubsub_large *large)
 {
-    return index != node->self && node->members[index].status != MEMBER_GONE;
+    large->size = 0;
+    buf_release(&large->head);
+    refbuf_release(large->buffer);
+    large->buffer = NULL;
 }
 
-static bool has_room(const struct node *node, const struct connection *connection, size_t size,
-                     size_t more)
+void pubsub_bus_init(struct pubsub_bus *bus)
 {
-    uint64_t under_way = connection->published - connection->published_taken;
-    uint64_t window = MIN(WINDOW_SIZE + more, node->options.peer_queue_max_bytes / 2);
-
-    ASSERT(connection->published >= connection->published_taken);
-    return !connection->blocked && (under_way <= TELL_SIZE || under_way + size <= window);
-}
-
-static void wait_for(struct node *node, struct connection *connection)
-{
-    if (connection->full_ns == 0) {
-        connection->full_ns = node->now.ns;
+    ASSERT(bus->large.number == 0);
+    buf_init(&bus->large.head, SIZE_MAX);
+    for (size_t i = 0; i < ARRAY_COUNT(bus->streams); i++) {
+        buf_init(&bus->streams[i].large_in, SIZE_MAX);
     }
 }
 
-bool publish_has_room(struct node *node, size_t size, uint64_t last)
+void pubsub_bus_release(struct pubsub_bus *bus)
+{
+    release_large(&bus->large);
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        buf_release(&bus->streams[i].large_in);
+    }
+}
+
+/* -- Flow control. */
+
+static struct connection *connection_of(const struct pubsub_bus *bus, uint16_t member)
+{
+    ASSERT(member < bus->members->count);
+    return bus->links->peers[member].connection;
+}
+
+static bool is_recipient(const struct pubsub_bus *bus, uint16_t member)
+{
+    return member != bus->members->self && !member_table_has_left(bus->members, member);
+}
+
+static bool fits_window(const struct pubsub_bus *bus, uint16_t member, size_t size,
+                        size_t overdraft)
+{
+    const struct pubsub_stream *stream = &bus->streams[member];
+    uint64_t in_flight = stream->sent - stream->acked;
+    uint64_t window = MIN(WINDOW_SIZE + overdraft, bus->env->options.peer_queue_max_bytes / 2);
+
+    ASSERT(stream->sent >= stream->acked);
+    return !connection_of(bus, member)->blocked &&
+           (in_flight <= ACK_SIZE || in_flight + size <= window);
+}
+
+static void wait_for(const struct pubsub_bus *bus, struct pubsub_stream *stream)
+{
+    if (stream->full_since_ns == 0) {
+        stream->full_since_ns = bus->env->now.ns;
+    }
+}
+
+bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
 {
     bool is_large = size > PUBLICATION_LARGE_SIZE;
-    bool has = true;
+    bool may = true;
 
-    if (node->large.size > 0 && (is_large || last == node->large.number)) {
+    ASSERT(last <= bus->large.number);
+    if (bus->large.size > 0 && (is_large || last == bus->large.number)) {
         return false;
     }
-    for (unsigned i = 0; i < node->members_count && !is_large; i++) {
-        struct connection *connection = node->members[i].connection;
-        if (is_told(node, i) && connection != NULL && !connection->stuck &&
-            !has_room(node, connection, size + BODY_SLACK, 0)) {
-            wait_for(node, connection);
-            has = false;
+    for (uint16_t i = 0; i < bus->members->count && !is_large; i++) {
+        if (is_recipient(bus, i) && connection_of(bus, i) != NULL && !bus->streams[i].stalled &&
+            !fits_window(bus, i, size + BODY_OVERHEAD, 0)) {
+            wait_for(bus, &bus->streams[i]);
+            may = false;
         }
     }
-    return has;
+    return may;
 }
 
-/* ---- Large messages ---- */
+/* -- Sending large messages. */
 
-static struct bytes piece_at(const struct large *large, size_t at)
+static struct bytes chunk_at(const struct pubsub_large *large, size_t at)
 {
+    ASSERT(at < large->size);
     if (at < large->head.size) {
         return (struct bytes){large->head.data + at, large->head.size - at};
     }
     at -= large->head.size;
     return (struct bytes){large->message.data + at,
-                          MIN(large->message.size - at, (size_t)PIECE_SIZE)};
+                          MIN(large->message.size - at, (size_t)CHUNK_SIZE)};
 }
 
-static void send_piece(struct node *node, struct connection *connection)
+static void send_chunk(struct pubsub_bus *bus, struct connection *connection)
 {
-    size_t at = connection->large_sent;
-    struct bytes piece = piece_at(&node->large, at);
+    struct pubsub_stream *stream = &bus->streams[connection->member];
+    struct bytes chunk = chunk_at(&bus->large, stream->large_sent);
     struct buf body;
 
-    buf_init(&body, PIECE_SIZE + BODY_SLACK);
-    pack_map(&body, PIECE_FIELDS_COUNT);
-    pack_u64(&body, PIECE_WHOLE);
-    pack_u64(&body, node->large.size);
-    pack_u64(&body, PIECE_AT);
-    pack_u64(&body, at);
-    pack_u64(&body, PIECE_BYTES);
-    pack_bin(&body, piece);
-    peers_send_frame(node, connection, WIRE_PUBLISH_PIECE, buf_bytes(&body));
+    ASSERT(stream->large_number == bus->large.number);
+    buf_init(&body, CHUNK_SIZE + BODY_OVERHEAD);
+    pack_map(&body, CHUNK_FIELDS_COUNT);
+    pack_u64(&body, CHUNK_TOTAL);
+    pack_u64(&body, bus->large.size);
+    pack_u64(&body, CHUNK_OFFSET);
+    pack_u64(&body, stream->large_sent);
+    pack_u64(&body, CHUNK_BYTES);
+    pack_bin(&body, chunk);
+    link_send_frame(bus->links, connection, WIRE_PUBLISH_PIECE, buf_bytes(&body));
     buf_release(&body);
-    connection->large_sent += piece.size;
-    connection->pieces += piece.size;
+    stream->large_sent += chunk.size;
+    stream->chunks_sent += chunk.size;
 }
 
-void publish_release(struct node *node)
+/* Send the chunks that fit the windows, and release the message once all members have it. */
+static void send_chunks(struct pubsub_bus *bus)
 {
-    struct large *large = &node->large;
+    uint64_t window = MIN((uint64_t)CHUNK_WINDOW_SIZE, bus->env->options.peer_queue_max_bytes / 2);
+    bool is_complete = true;
 
-    large->size = 0;
-    buf_release(&large->head);
-    refbuf_release(large->share);
-    large->share = NULL;
-}
-
-/* Send what finds room. Return true when all of it has left, or there is nothing to send. */
-static bool large_step(struct node *node)
-{
-    uint64_t ahead = MIN((uint64_t)PIECES_AHEAD, node->options.peer_queue_max_bytes / 2);
-    bool has_left = true;
-
-    if (node->large.size == 0) {
-        return true;
+    if (bus->large.size == 0) {
+        return;
     }
-    for (unsigned i = 0; i < node->members_count; i++) {
-        struct connection *connection = node->members[i].connection;
-        if (connection == NULL || connection->large_number != node->large.number) {
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        struct connection *connection = connection_of(bus, i);
+        struct pubsub_stream *stream = &bus->streams[i];
+        if (connection == NULL || stream->large_number != bus->large.number) {
             continue;
         }
-        while (connection->large_sent < node->large.size && !connection->blocked &&
-               connection->pieces - connection->pieces_taken < ahead) {
-            send_piece(node, connection);
+        ASSERT(stream->chunks_sent >= stream->chunks_acked);
+        while (stream->large_sent < bus->large.size && !connection->blocked &&
+               stream->chunks_sent - stream->chunks_acked < window) {
+            send_chunk(bus, connection);
         }
-        if (connection->large_sent < node->large.size) {
-            wait_for(node, connection);
-            has_left = false;
+        if (stream->large_sent < bus->large.size) {
+            wait_for(bus, stream);
+            is_complete = false;
         }
     }
-    if (has_left) {
-        publish_release(node);
+    if (is_complete) {
+        release_large(&bus->large);
     }
-    return has_left;
 }
 
-static uint64_t large_begin(struct node *node, struct buf *head,
+/* The bus takes ownership of `head`. */
+static uint64_t begin_large(struct pubsub_bus *bus, const struct buf *head,
                             const struct publication *publication)
 {
-    ASSERT(node->large.size == 0); /* publish_has_room has said so. */
-    node->large = (struct large){
-        .number = node->large.number + 1,
+    ASSERT(bus->large.size == 0);
+    bus->large = (struct pubsub_large){
+        .number = bus->large.number + 1,
         .size = head->size + publication->message.size,
         .head = *head,
         .message = publication->message,
-        .share = refbuf_retain(publication->share),
+        .buffer = refbuf_retain(publication->share),
     };
-    for (unsigned i = 0; i < node->members_count; i++) {
-        struct connection *connection = node->members[i].connection;
-        if (!is_told(node, i)) {
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        if (!is_recipient(bus, i)) {
             continue;
         }
-        if (connection == NULL || connection->stuck) {
-            node->publishes_dropped++;
+        if (connection_of(bus, i) == NULL || bus->streams[i].stalled) {
+            bus->dropped++;
             continue;
         }
-        connection->large_number = node->large.number;
-        connection->large_sent = 0;
+        bus->streams[i].large_number = bus->large.number;
+        bus->streams[i].large_sent = 0;
     }
-    (void)large_step(node);
-    return node->large.number;
+    send_chunks(bus);
+    return bus->large.number;
 }
 
-/* The rest of it does not go there. Return false when nothing was to. */
-static bool large_give_up(struct node *node, struct connection *connection)
+/* Stop sending the large message on a stream. Return whether part of it was still unsent. */
+static bool abandon_large(struct pubsub_bus *bus, struct pubsub_stream *stream)
 {
-    bool was_coming = node->large.size > 0 && connection->large_number == node->large.number &&
-                      connection->large_sent < node->large.size;
+    bool was_sending = bus->large.size > 0 && stream->large_number == bus->large.number &&
+                       stream->large_sent < bus->large.size;
 
-    node->publishes_dropped += was_coming;
-    connection->large_number = 0;
-    return was_coming;
+    bus->dropped += was_sending;
+    stream->large_number = 0;
+    return was_sending;
 }
 
-bool publish_is_busy(const struct node *node)
+bool pubsub_bus_is_busy(const struct pubsub_bus *bus)
 {
-    return node->large.size > 0;
+    return bus->large.size > 0;
 }
 
-/* ---- Sending ---- */
+/* -- Sending. */
 
-uint64_t publish_send(struct node *node, const struct publication *publication)
+uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication)
 {
     struct buf body;
 
-    if (node->members_count == 1) {
+    ASSERT(publication->kind == CHANNEL_NAME || publication->kind == CHANNEL_SHARD);
+    if (bus->members->count == 1) {
         return 0;
     }
     buf_init(&body, SIZE_MAX);
@@ -208,85 +225,109 @@ uint64_t publish_send(struct node *node, const struct publication *publication)
     pack_u64(&body, PUBLISH_MESSAGE);
     if (publication->share != NULL) {
         pack_bin_head(&body, publication->message.size);
-        return large_begin(node, &body, publication);
+        return begin_large(bus, &body, publication);
     }
     pack_bin(&body, publication->message);
-    for (unsigned i = 0; i < node->members_count; i++) {
-        struct connection *connection = node->members[i].connection;
-        if (!is_told(node, i)) {
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        struct connection *connection = connection_of(bus, i);
+        if (!is_recipient(bus, i)) {
             continue;
         }
         if (connection == NULL ||
-            !has_room(node, connection, body.size, connection->stuck ? 0 : NOTICES_SIZE)) {
-            node->publishes_dropped++;
+            !fits_window(bus, i, body.size, bus->streams[i].stalled ? 0 : OVERDRAFT_SIZE)) {
+            bus->dropped++;
             continue;
         }
-        peers_send_frame(node, connection, WIRE_PUBLISH, buf_bytes(&body));
-        connection->published += body.size;
+        link_send_frame(bus->links, connection, WIRE_PUBLISH, buf_bytes(&body));
+        bus->streams[i].sent += body.size;
     }
     buf_release(&body);
     return 0;
 }
 
-void publish_go_on(struct node *node, struct connection *connection)
+static void resume(struct pubsub_bus *bus)
 {
-    connection->full_ns = 0;
-    connection->stuck = false;
-    (void)large_step(node);
-    clients_on_peers_writable(node->clients, node->now);
+    send_chunks(bus);
+    bus->events.resume(bus->events.context);
 }
 
-void publish_on_closed(struct node *node, struct connection *connection)
+static void on_progress(struct pubsub_bus *bus, struct pubsub_stream *stream)
 {
-    (void)large_give_up(node, connection);
-    listeners_on_closed(node, connection);
-    publish_go_on(node, connection);
+    stream->full_since_ns = 0;
+    stream->stalled = false;
+    resume(bus);
 }
 
-void publish_on_taken(struct node *node, struct connection *connection, const struct frame *frame)
+void pubsub_bus_on_ack(struct pubsub_bus *bus, uint16_t member, uint64_t total)
 {
-    if (frame->request > connection->published_taken && frame->request <= connection->published) {
-        connection->published_taken = frame->request;
-        publish_go_on(node, connection);
+    struct pubsub_stream *stream = &bus->streams[member];
+
+    ASSERT(member_table_is_peer(bus->members, member));
+    if (total > stream->acked && total <= stream->sent) {
+        stream->acked = total;
+        on_progress(bus, stream);
     }
 }
 
-void publish_on_timer(struct node *node, uint64_t late_ns)
+void pubsub_bus_on_unblocked(struct pubsub_bus *bus, const struct connection *connection)
 {
-    uint64_t patience_ns = (uint64_t)PATIENCES * node->options.peer_alive_ms * 1000000;
-    bool gave_up = false;
+    ASSERT(!connection->blocked);
+    if (connection->state == CONNECTION_ESTABLISHED) {
+        on_progress(bus, &bus->streams[connection->member]);
+    }
+}
 
-    for (unsigned i = 0; i < node->members_count; i++) {
-        struct connection *connection = node->members[i].connection;
-        if (connection == NULL || connection->full_ns == 0) {
+void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member)
+{
+    struct pubsub_stream *stream = &bus->streams[member];
+
+    ASSERT(connection_of(bus, member) == NULL);
+    (void)abandon_large(bus, stream);
+    buf_release(&stream->large_in);
+    *stream = (struct pubsub_stream){0};
+    buf_init(&stream->large_in, SIZE_MAX);
+    resume(bus);
+}
+
+void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
+{
+    struct node_env *env = bus->env;
+    bool any_stalled = false;
+
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        struct connection *connection = connection_of(bus, i);
+        struct pubsub_stream *stream = &bus->streams[i];
+        if (connection == NULL || stream->full_since_ns == 0) {
             continue;
         }
-        connection->full_ns = MIN(connection->full_ns + late_ns, node->now.ns);
-        if (node->now.ns - connection->full_ns >= patience_ns) {
-            node_log(node, LOG_WARNING, "%s takes in no messages of PUBLISH: it misses some",
-                     node->members[i].ring.name);
-            connection->full_ns = 0;
-            connection->stuck = gave_up = true;
-            if (large_give_up(node, connection)) {
-                peers_send_frame(node, connection, WIRE_PUBLISH_PIECE, BYTES_LITERAL(FORGET));
+        stream->full_since_ns = MIN(stream->full_since_ns + late_ns, env->now.ns);
+        if (node_env_since_ms(env, stream->full_since_ns) >=
+            (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
+            node_env_log(env, LOG_WARNING,
+                         "%s does not acknowledge pub/sub messages: some will be dropped",
+                         member_table_name(bus->members, i));
+            stream->full_since_ns = 0;
+            stream->stalled = any_stalled = true;
+            if (abandon_large(bus, stream)) {
+                link_send_frame(bus->links, connection, WIRE_PUBLISH_PIECE,
+                                BYTES_LITERAL(CHUNK_ABORT));
             }
         }
     }
-    if (gave_up) {
-        (void)large_step(node);
-        clients_on_peers_writable(node->clients, node->now);
+    if (any_stalled) {
+        resume(bus);
     }
 }
 
-/* ---- Receiving ---- */
+/* -- Receiving. */
 
-/* `share`: where the body of a large one lies; else NULL. */
-static bool deliver(struct node *node, struct bytes body, struct refbuf *share)
+/* `buffer` holds the body of a large message and is NULL for a small one. */
+static bool deliver(struct pubsub_bus *bus, struct bytes body, struct refbuf *buffer)
 {
-    struct unpack in = unpack_of(body, &node->step);
+    struct unpack in = unpack_of(body, &bus->env->step);
     uint32_t fields = unpack_map(&in);
     uint64_t kind = CHANNEL_KINDS_COUNT;
-    struct publication publication = {.share = share};
+    struct publication publication = {.share = buffer};
 
     for (uint32_t i = 0; i < fields && !in.failed; i++) {
         switch (unpack_u64(&in)) {
@@ -304,81 +345,90 @@ static bool deliver(struct node *node, struct bytes body, struct refbuf *share)
         }
     }
     if (!unpack_done(&in) || (kind != CHANNEL_NAME && kind != CHANNEL_SHARD) ||
-        (share != NULL && !refbuf_contains(share, publication.message))) {
+        (buffer != NULL && !refbuf_contains(buffer, publication.message))) {
         return false;
     }
     publication.kind = (enum channel_kind)kind;
-    clients_on_published(node->clients, node->now, &publication);
+    bus->events.deliver(bus->events.context, &publication);
     return true;
 }
 
-bool publish_on_frame(struct node *node, struct connection *connection, const struct frame *frame)
+bool pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
+                           const struct frame *frame)
 {
-    connection->heard_published += frame->body.size;
-    if (connection->heard_published - connection->told_published >= TELL_SIZE) {
-        connection->told_published = connection->heard_published;
-        peers_send_request(node, connection, WIRE_PUBLISHED, connection->heard_published,
-                           (struct bytes){NULL, 0});
+    struct pubsub_stream *stream = &bus->streams[connection->member];
+
+    ASSERT(connection == connection_of(bus, connection->member));
+    stream->received += frame->body.size;
+    if (stream->received - stream->received_acked >= ACK_SIZE) {
+        stream->received_acked = stream->received;
+        link_send_request(bus->links, connection, WIRE_PUBLISHED, stream->received,
+                          (struct bytes){NULL, 0});
     }
-    return deliver(node, frame->body, NULL);
+    return deliver(bus, frame->body, NULL);
 }
 
-static bool take_piece(struct node *node, struct connection *connection, uint64_t whole,
-                       uint64_t at, struct bytes piece)
+static bool append_chunk(struct pubsub_bus *bus, struct connection *connection, uint64_t total,
+                         uint64_t offset, struct bytes chunk)
 {
-    struct buf *large = &connection->large_in;
+    struct pubsub_stream *stream = &bus->streams[connection->member];
+    struct buf *large = &stream->large_in;
 
-    if (at == 0) {
-        buf_release(large); /* Of one that was given up. */
+    if (offset == 0) {
+        buf_release(large); /* The sender may have abandoned the previous message. */
     }
-    if (whole == 0) {
-        return piece.size == 0;
+    if (total == 0) {
+        return chunk.size == 0;
     }
-    if (whole > LARGE_MAX || at != large->size || at >= whole || piece.size == 0 ||
-        piece.size > whole - at) {
+    if (total > LARGE_SIZE_MAX || offset != large->size || offset >= total || chunk.size == 0 ||
+        chunk.size > total - offset) {
         return false;
     }
-    buf_put_bytes(large, piece);
-    connection->heard_pieces += piece.size;
-    peers_send_request(node, connection, WIRE_PUBLISH_PIECE, connection->heard_pieces,
-                       (struct bytes){NULL, 0});
-    if (large->size < whole) {
+    buf_put_bytes(large, chunk);
+    ASSERT(large->size <= total);
+    stream->chunks_received += chunk.size;
+    link_send_request(bus->links, connection, WIRE_PUBLISH_PIECE, stream->chunks_received,
+                      (struct bytes){NULL, 0});
+    if (large->size < total) {
         return true;
     }
-    struct refbuf *share = refbuf_from_buf(large);
-    bool fits = deliver(node, buf_bytes(&share->buf), share);
-    refbuf_release(share);
-    return fits;
+    struct refbuf *buffer = refbuf_from_buf(large);
+    bool is_valid = deliver(bus, buf_bytes(&buffer->buf), buffer);
+    refbuf_release(buffer);
+    return is_valid;
 }
 
-bool publish_on_piece(struct node *node, struct connection *connection, const struct frame *frame)
+bool pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
+                         const struct frame *frame)
 {
-    struct unpack in = unpack_of(frame->body, &node->step);
-    struct bytes piece = {NULL, 0};
-    uint64_t whole = 0, at = 0;
+    struct pubsub_stream *stream = &bus->streams[connection->member];
+    struct unpack in = unpack_of(frame->body, &bus->env->step);
+    struct bytes chunk = {NULL, 0};
+    uint64_t total = 0, offset = 0;
 
-    if (frame->body.size == 0) {
-        if (frame->request > connection->pieces_taken && frame->request <= connection->pieces) {
-            connection->pieces_taken = frame->request;
-            publish_go_on(node, connection);
+    ASSERT(connection == connection_of(bus, connection->member));
+    if (frame->body.size == 0) { /* An acknowledgment. */
+        if (frame->request > stream->chunks_acked && frame->request <= stream->chunks_sent) {
+            stream->chunks_acked = frame->request;
+            on_progress(bus, stream);
         }
         return true;
     }
     uint32_t fields = unpack_map(&in);
     for (uint32_t i = 0; i < fields && !in.failed; i++) {
         switch (unpack_u64(&in)) {
-        case PIECE_WHOLE:
-            whole = unpack_u64(&in);
+        case CHUNK_TOTAL:
+            total = unpack_u64(&in);
             break;
-        case PIECE_AT:
-            at = unpack_u64(&in);
+        case CHUNK_OFFSET:
+            offset = unpack_u64(&in);
             break;
-        case PIECE_BYTES:
-            piece = unpack_bin(&in);
+        case CHUNK_BYTES:
+            chunk = unpack_bin(&in);
             break;
         default:
             unpack_skip(&in);
         }
     }
-    return unpack_done(&in) && take_piece(node, connection, whole, at, piece);
+    return unpack_done(&in) && append_chunk(bus, connection, total, offset, chunk);
 }

@@ -1,202 +1,218 @@
-/* node/peer/subscriber_count.c - one asking per PUBSUB NUMSUB, until all have answered. */
 #include "node/peer/subscriber_count.h"
 
 #include "base/pack.h"
 
-/* The messages of the quorum have smaller numbers. */
-static const uint64_t LISTENERS_FIRST = 1ULL << 63;
+/* This bit distinguishes the module's request numbers from those of the quorum layer. */
+static const uint64_t REQUEST_BIT = 1ULL << 63;
 
-enum listeners_field { LISTENERS_KIND, LISTENERS_NAMES, LISTENERS_COUNTS };
+enum field { FIELD_KIND, FIELD_NAMES, FIELD_COUNTS };
 
-struct asking {
+struct query {
     struct list link;
-    uint64_t number, token, until_ns;
-    uint64_t *asked; /* Connections; 0: has answered. */
-    unsigned asked_count, left;
+    uint64_t number, token, deadline_ns;
+    uint64_t *awaited; /* Connection ids. An entry becomes 0 when its member has responded. */
+    unsigned awaited_count, pending;
     uint64_t *counts;
     uint32_t names_count;
 };
 
-static void asking_free(struct asking *asking)
+static void query_free(struct query *query)
 {
-    list_remove(&asking->link);
-    mem_free(asking->asked);
-    mem_free(asking->counts);
-    mem_free(asking);
+    list_remove(&query->link);
+    mem_free(query->awaited);
+    mem_free(query->counts);
+    mem_free(query);
 }
 
-/* Answer those that are complete, or late. Each may begin another one. */
-static void answer_due(struct node *node)
+static struct query *query_find(struct subscriber_count *counter, uint64_t number)
 {
-    struct list *item = node->askings.next;
-
-    while (item != &node->askings) {
-        struct asking *asking = CONTAINER_OF(item, struct asking, link);
-        item = item->next;
-        if (asking->left == 0 || node->now.ns >= asking->until_ns) {
-            list_remove(&asking->link);
-            clients_on_subscriber_counts(node->clients, node->now, asking->token, asking->counts);
-            asking_free(asking);
-            item = node->askings.next;
+    LIST_FOR (item, &counter->queries) {
+        struct query *query = CONTAINER_OF(item, struct query, link);
+        if (query->number == number) {
+            return query;
         }
     }
+    return NULL;
 }
 
-void listeners_ask(struct node *node, const struct subscribers_query *query, uint64_t token)
+/* Stop waiting for a connection. Return false if the query was not waiting for it. */
+static bool query_cross_off(struct query *query, const struct connection *connection)
 {
-    struct asking *asking = mem_alloc_zero(1, sizeof(*asking));
-    struct buf body;
-
-    asking->number = LISTENERS_FIRST | ++node->askings_count;
-    asking->token = token;
-    asking->until_ns = node->now.ns + (uint64_t)node->options.request_timeout_ms * 1000000;
-    asking->asked = mem_alloc_zero(node->members_count, sizeof(asking->asked[0]));
-    asking->counts = mem_alloc_zero(query->names_count, sizeof(asking->counts[0]));
-    asking->names_count = query->names_count;
-    list_push_back(&node->askings, &asking->link);
-    buf_init(&body, SIZE_MAX);
-    pack_map(&body, 2);
-    pack_u64(&body, LISTENERS_KIND);
-    pack_u64(&body, query->kind);
-    pack_u64(&body, LISTENERS_NAMES);
-    pack_array(&body, query->names_count);
-    for (uint32_t i = 0; i < query->names_count; i++) {
-        pack_bin(&body, query->names[i]);
-    }
-    for (unsigned i = 0; i < node->members_count; i++) {
-        struct connection *connection = node->members[i].connection;
-        bool can_answer = connection != NULL && !connection->blocked && node->members[i].live;
-        if (i != node->self && can_answer) {
-            asking->asked[asking->asked_count++] = connection->id;
-            peers_send_request(node, connection, WIRE_LISTENERS, asking->number, buf_bytes(&body));
-        }
-    }
-    asking->left = asking->asked_count;
-    buf_release(&body);
-    answer_due(node);
-}
-
-/* The connection has answered, or will not. Return false when it was not asked, or has before. */
-static bool strike_out(struct asking *asking, const struct connection *connection)
-{
-    for (unsigned i = 0; i < asking->asked_count; i++) {
-        if (asking->asked[i] == connection->id) {
-            asking->asked[i] = 0;
-            asking->left--;
+    ASSERT(connection->id != 0);
+    for (unsigned i = 0; i < query->awaited_count; i++) {
+        if (query->awaited[i] == connection->id) {
+            ASSERT(query->pending > 0);
+            query->awaited[i] = 0;
+            query->pending--;
             return true;
         }
     }
     return false;
 }
 
-static bool take_counts(struct node *node, const struct connection *connection, uint64_t number,
-                        struct unpack *in)
+void subscriber_count_init(struct subscriber_count *counter)
 {
+    ASSERT(counter->serial == 0);
+    list_init(&counter->queries);
+}
+
+void subscriber_count_release(struct subscriber_count *counter)
+{
+    while (!list_empty(&counter->queries)) {
+        query_free(CONTAINER_OF(counter->queries.next, struct query, link));
+    }
+}
+
+void subscriber_count_on_tick(struct subscriber_count *counter)
+{
+    struct list *item = counter->queries.next;
+
+    while (item != &counter->queries) {
+        struct query *query = CONTAINER_OF(item, struct query, link);
+        item = item->next;
+        ASSERT(query->pending <= query->awaited_count);
+        if (query->pending == 0 || counter->env->now.ns >= query->deadline_ns) {
+            list_remove(&query->link);
+            counter->events.done(counter->events.context, query->token, query->counts);
+            query_free(query);
+            item = counter->queries.next; /* The callback may have changed the list. */
+        }
+    }
+}
+
+void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
+                            uint64_t token)
+{
+    struct query *started = mem_alloc_zero(1, sizeof(*started));
+    struct buf body;
+
+    ASSERT(query->kind == CHANNEL_NAME || query->kind == CHANNEL_SHARD);
+    started->number = REQUEST_BIT | ++counter->serial;
+    started->token = token;
+    started->deadline_ns =
+        node_env_after_ns(counter->env, counter->env->options.request_timeout_ms);
+    started->awaited = mem_alloc_zero(counter->members->count, sizeof(started->awaited[0]));
+    started->counts = mem_alloc_zero(query->names_count, sizeof(started->counts[0]));
+    started->names_count = query->names_count;
+    list_push_back(&counter->queries, &started->link);
+    buf_init(&body, SIZE_MAX);
+    pack_map(&body, 2);
+    pack_u64(&body, FIELD_KIND);
+    pack_u64(&body, query->kind);
+    pack_u64(&body, FIELD_NAMES);
+    pack_array(&body, query->names_count);
+    for (uint32_t i = 0; i < query->names_count; i++) {
+        pack_bin(&body, query->names[i]);
+    }
+    for (uint16_t i = 0; i < counter->members->count; i++) {
+        const struct link_peer *peer = &counter->links->peers[i];
+        if (peer->connection != NULL && !peer->connection->blocked && peer->live) {
+            started->awaited[started->awaited_count++] = peer->connection->id;
+            link_send_request(counter->links, peer->connection, WIRE_LISTENERS, started->number,
+                              buf_bytes(&body));
+        }
+    }
+    ASSERT(started->awaited_count < counter->members->count);
+    started->pending = started->awaited_count;
+    buf_release(&body);
+    subscriber_count_on_tick(counter);
+}
+
+static bool on_response(struct subscriber_count *counter, const struct connection *connection,
+                        uint64_t number, struct unpack *in)
+{
+    struct query *query = query_find(counter, number);
     uint32_t count = unpack_array(in);
 
-    LIST_FOR (item, &node->askings) {
-        struct asking *asking = CONTAINER_OF(item, struct asking, link);
-        if (asking->number != number) {
-            continue;
-        }
-        if (count != asking->names_count || !strike_out(asking, connection)) {
-            return false;
-        }
-        for (uint32_t i = 0; i < count; i++) {
-            asking->counts[i] += unpack_u64(in) & UINT32_MAX;
+    if (query == NULL) { /* The query has timed out. */
+        for (uint32_t i = 0; i < count && !in->failed; i++) {
+            unpack_skip(in);
         }
         return !in->failed;
     }
-    for (uint32_t i = 0; i < count && !in->failed; i++) {
-        unpack_skip(in); /* It was late. */
+    if (count != query->names_count || !query_cross_off(query, connection)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        query->counts[i] += unpack_u64(in) & UINT32_MAX;
     }
     return !in->failed;
 }
 
-static void tell_counts(struct node *node, struct connection *connection, uint64_t number,
-                        uint64_t kind, struct unpack *in)
+static void on_request(struct subscriber_count *counter, struct connection *connection,
+                       uint64_t number, enum channel_kind kind, struct unpack *in)
 {
     uint32_t count = unpack_array(in);
     struct buf body;
 
+    ASSERT(kind == CHANNEL_NAME || kind == CHANNEL_SHARD);
     buf_init(&body, SIZE_MAX);
     pack_map(&body, 1);
-    pack_u64(&body, LISTENERS_COUNTS);
+    pack_u64(&body, FIELD_COUNTS);
     pack_array(&body, count);
     for (uint32_t i = 0; i < count && !in->failed; i++) {
         struct bytes name = unpack_bin(in);
-        pack_u64(&body, clients_subscribers_count(node->clients, (enum channel_kind)kind, name));
+        pack_u64(&body, counter->events.count_local(counter->events.context, kind, name));
     }
     if (!in->failed) {
-        peers_send_request(node, connection, WIRE_LISTENERS, number, buf_bytes(&body));
+        link_send_request(counter->links, connection, WIRE_LISTENERS, number, buf_bytes(&body));
     }
     buf_release(&body);
 }
 
-bool listeners_on_frame(struct node *node, struct connection *connection, const struct frame *frame)
+bool subscriber_count_on_frame(struct subscriber_count *counter, struct connection *connection,
+                               const struct frame *frame)
 {
-    struct unpack in = unpack_of(frame->body, &node->step);
+    struct unpack in = unpack_of(frame->body, &counter->env->step);
     uint32_t fields = unpack_map(&in);
     uint64_t kind = CHANNEL_KINDS_COUNT;
-    bool fits = true;
+    bool is_valid = true;
 
-    for (uint32_t i = 0; i < fields && fits && !in.failed; i++) {
+    ASSERT(connection->state == CONNECTION_ESTABLISHED);
+    for (uint32_t i = 0; i < fields && is_valid && !in.failed; i++) {
         switch (unpack_u64(&in)) {
-        case LISTENERS_KIND:
+        case FIELD_KIND:
             kind = unpack_u64(&in);
-            fits = kind == CHANNEL_NAME || kind == CHANNEL_SHARD;
+            is_valid = kind == CHANNEL_NAME || kind == CHANNEL_SHARD;
             break;
-        case LISTENERS_NAMES:
-            fits = kind != CHANNEL_KINDS_COUNT;
-            if (fits) {
-                tell_counts(node, connection, frame->request, kind, &in);
+        case FIELD_NAMES:
+            is_valid = kind != CHANNEL_KINDS_COUNT;
+            if (is_valid) {
+                on_request(counter, connection, frame->request, (enum channel_kind)kind, &in);
             }
             break;
-        case LISTENERS_COUNTS:
-            fits = take_counts(node, connection, frame->request, &in);
+        case FIELD_COUNTS:
+            is_valid = on_response(counter, connection, frame->request, &in);
             break;
         default:
             unpack_skip(&in);
         }
     }
-    if (!fits || !unpack_done(&in)) {
+    if (!is_valid || !unpack_done(&in)) {
         return false;
     }
-    answer_due(node);
+    subscriber_count_on_tick(counter);
     return true;
 }
 
-bool listeners_on_unsupported(struct node *node, const struct connection *connection,
-                              uint64_t number)
+bool subscriber_count_on_unsupported(struct subscriber_count *counter,
+                                     const struct connection *connection, uint64_t number)
 {
-    if ((number & LISTENERS_FIRST) == 0) {
+    if ((number & REQUEST_BIT) == 0) {
         return false;
     }
-    LIST_FOR (item, &node->askings) {
-        struct asking *asking = CONTAINER_OF(item, struct asking, link);
-        if (asking->number == number) {
-            (void)strike_out(asking, connection);
-        }
+    struct query *query = query_find(counter, number);
+    if (query != NULL) {
+        (void)query_cross_off(query, connection);
     }
-    answer_due(node);
+    subscriber_count_on_tick(counter);
     return true;
 }
 
-void listeners_on_closed(struct node *node, const struct connection *connection)
+void subscriber_count_on_closed(struct subscriber_count *counter,
+                                const struct connection *connection)
 {
-    LIST_FOR (item, &node->askings) {
-        (void)strike_out(CONTAINER_OF(item, struct asking, link), connection);
-    }
-}
-
-void listeners_on_timer(struct node *node)
-{
-    answer_due(node);
-}
-
-void listeners_release(struct node *node)
-{
-    while (!list_empty(&node->askings)) {
-        asking_free(CONTAINER_OF(node->askings.next, struct asking, link));
+    LIST_FOR (item, &counter->queries) {
+        (void)query_cross_off(CONTAINER_OF(item, struct query, link), connection);
     }
 }

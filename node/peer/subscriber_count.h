@@ -1,22 +1,47 @@
-/* node/peer/subscriber_count.h - how many clients listen to a channel, whichever node they are
- * connected to: PUBSUB NUMSUB of the plain face.
+/* node/peer/subscriber_count.h - counts a channel's subscribers on the other nodes.
  *
- * Socket.IO's servers ask for it to know how many of them there are, and so how many answers each
- * has to wait for. All members that are live are asked; who does not answer in time has no
- * listeners. */
+ * In standalone mode, PUBSUB NUMSUB covers the whole cluster. Socket.IO, for example, uses the
+ * count to know how many servers will answer a request. The node asks every live member, and a
+ * member that does not answer within request-timeout-ms counts as having no subscribers. */
 #pragma once
 
-#include "node/env/state.h"
+#include "node/env/view.h"
+#include "node/peer/link.h"
 
-/* As clients_io.listeners. */
-void listeners_ask(struct node *node, const struct subscribers_query *query, uint64_t token);
-/* False: malformed. */
-MUST_CHECK bool listeners_on_frame(struct node *node, struct connection *connection,
-                                   const struct frame *frame);
-/* A member of an older version does not know message `number`. False: that was no question of ours.
- */
-MUST_CHECK bool listeners_on_unsupported(struct node *node, const struct connection *connection,
-                                         uint64_t number);
-void listeners_on_closed(struct node *node, const struct connection *connection);
-void listeners_on_timer(struct node *node);
-void listeners_release(struct node *node);
+struct subscriber_count_events {
+    void *context;
+    /* Return the number of local subscribers of a channel. */
+    uint64_t (*count_local)(void *context, enum channel_kind kind, struct bytes channel);
+    /* A query has finished. `counts` has one sum per channel and is borrowed for the call. */
+    void (*done)(void *context, uint64_t token, const uint64_t *counts);
+};
+
+struct subscriber_count {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+    struct subscriber_count_events events;
+
+    struct list queries; /* Queries in flight. */
+    uint64_t serial;     /* Of the last query. */
+};
+
+/* Initialize the module. The caller has set the first four fields and zeroed the rest. */
+void subscriber_count_init(struct subscriber_count *counter);
+/* Free the queries in flight without finishing them. */
+void subscriber_count_release(struct subscriber_count *counter);
+/* Start a query. `done` is called exactly once with `token`, possibly during this call. */
+void subscriber_count_start(struct subscriber_count *counter, const struct subscribers_query *query,
+                            uint64_t token);
+/* Handle WIRE_LISTENERS, a request or a response. Return false if the frame is malformed. */
+MUST_CHECK bool subscriber_count_on_frame(struct subscriber_count *counter,
+                                          struct connection *connection, const struct frame *frame);
+/* Handle WIRE_UNSUPPORTED for request `number`. Return false if another module sent the request. */
+MUST_CHECK bool subscriber_count_on_unsupported(struct subscriber_count *counter,
+                                                const struct connection *connection,
+                                                uint64_t number);
+/* Stop waiting for responses on a connection. The next tick finishes the affected queries. */
+void subscriber_count_on_closed(struct subscriber_count *counter,
+                                const struct connection *connection);
+/* Finish the queries that are complete or have timed out. */
+void subscriber_count_on_tick(struct subscriber_count *counter);

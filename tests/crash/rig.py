@@ -165,7 +165,7 @@ class Machine:
                         return True
             except (OSError, AttributeError):
                 pass
-            if "amnesiac: " in read_text(self.log):
+            if "data loss detected: " in read_text(self.log):
                 raise Broken(f"the disk has lost what was synced:\n{tail(self.log)}")
             check(time.monotonic() < deadline, f"neither serves nor ends in {PATIENCE_S} s:\n{tail(self.log)}")
             time.sleep(0.003)
@@ -209,7 +209,7 @@ class Machine:
         left = [line for line in self.log_lines("warning") if "probably because of a power failure" in line]
         self.rig.count("manifests_mended", len(left))
         # On a machine that has much else to do RocksDB's own threads fall behind for a moment.
-        behind = [line for line in self.log_lines("warning") if "behind with its compactions" in line]
+        behind = [line for line in self.log_lines("warning") if "write stall: compaction" in line]
         self.rig.count("compactions_behind", len(behind))
         complaints = [line for line in self.log_lines("error", "warning") if line not in left + behind]
         if complaints or LOG_ALARMS.search(text):

@@ -1,7 +1,7 @@
 /* tests/lib/replicas_step.h - gives a node a new replica set without a membership change. */
 #pragma once
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "quorum/membership.h"
 
 /* Set the replicas of `partition` as one step of the node, and return the step's effects. The
@@ -9,11 +9,9 @@
 static inline void replicas_step(struct node *core, struct now now, uint16_t partition,
                                  const struct replica_sets *replicas, struct effects *effects)
 {
-    core->now = now;
-    arena_reset(&core->step);
-    core->effects_count = 0;
-    quorum_set_owners(core->quorum, now, partition, replicas);
-    peers_flush(core);
+    node_env_begin_step(&core->env, now);
+    quorum_set_owners(core->env.quorum, now, partition, replicas);
+    link_flush(&core->links);
     /* An immediate timer event makes the node compute its real deadline. */
-    *effects = (struct effects){core->effects, core->effects_count, now.ns, true};
+    *effects = (struct effects){core->env.effects, core->env.effects_count, now.ns, true};
 }

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/coverage.h"
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/consensus.h"
@@ -188,7 +188,7 @@ static void note_suspected(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        if (core != NULL && core->gossip != NULL && !node_hears_all(core)) {
+        if (core != NULL && core->liveness.gossip != NULL && !liveness_all_alive(&core->liveness)) {
             sim_mark(sim, MARK_MEMBER_SUSPECTED);
         }
     }
@@ -199,7 +199,8 @@ static void wait_all_alive(struct sim *sim)
 {
     uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MAX_MS * MILLI;
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->failed == CHECK_NONE;) {
-        bool all_alive = sim->nodes[i].core != NULL && node_hears_all(sim->nodes[i].core);
+        bool all_alive =
+            sim->nodes[i].core != NULL && liveness_all_alive(&sim->nodes[i].core->liveness);
         if (all_alive || member_has_left(sim, i)) {
             i++;
         } else if (sim->now_ns < until_ns) {

@@ -123,7 +123,7 @@ def operators_who_ask_at_once_all_get_what_they_asked_for(cluster):
                      ask(cluster, 0, "rebalance", "n1=2"), ask(cluster, others, "rebalance", "n2=2")]
             said = [process.communicate(timeout=60)[0] for process in asked]
         for process, words in zip(asked, said):  # Who is quick may have been followed by the next one already.
-            check(process.returncode == 0 or "changed it again" in words, f"each is told the truth: {said}")
+            check(process.returncode == 0 or "cancelled or replaced it" in words, f"each is told the truth: {said}")
         check_equal([process.returncode for process in asked[2:]], [0, 0], f"nothing contradicts a weight: {said}")
         check(any("is already in progress" in words for words in said[:2]), f"the later one waits: {said}")
         check(copies(cluster) in ({2}, {4}), f"one n came last: {copies(cluster)}")
@@ -144,7 +144,7 @@ def who_waits_for_a_change_is_told_that_it_was_cancelled(cluster):
     check("in progress any more" in ringfort(cluster, "cancel"), "words of cancel")
     for process in waiting:
         said = process.communicate(timeout=20)[0]
-        check(process.returncode == 1 and "has cancelled it" in said, f"words for who waited: {said}")
+        check(process.returncode == 1 and "cancelled or replaced it" in said, f"words for who waited: {said}")
     check_equal(copies(cluster), {3}, "owners of partitions: nobody has asked again")
 
 

@@ -110,7 +110,7 @@ def refusal(port):
             answers = [str(connection.call("GET", "twin")), str(connection.call("SET", "twin", "0"))]
     except OSError:
         return None
-    words = ("one of two processes with the name n", "neither serves until one of them is gone; stop the one that is")
+    words = ("one of two processes with the name n", "neither serves until one exits, so stop the copy")
     return answers[0] if all(word in answer for answer in answers for word in words) else None
 
 
@@ -148,7 +148,7 @@ def two_processes_with_one_id_are_refused_until_one_is_gone(left, _):
         check_both_are_refused(left, node, twin)
         twin.stop()
         wait_until(lambda: serves(node.port, 3), lambda: f"the original serves again:\n{tail(node.log)}")
-        check("amnesiac: " not in read_text(node.log), f"it has missed nothing:\n{tail(node.log)}")
+        check("data loss detected: " not in read_text(node.log), f"it has missed nothing:\n{tail(node.log)}")
         twin.start()
         check_both_are_refused(left, node, twin)
         node.kill()
@@ -160,7 +160,7 @@ def two_processes_with_one_id_are_refused_until_one_is_gone(left, _):
     left.wait_all_live()
     wait_until(lambda: serves(node.port, 5), lambda: f"the original serves:\n{tail(node.log)}")
     check_twin_is(left, 5)
-    check("amnesiac: " in read_text(node.log), "it knows that it has missed something")
+    check("data loss detected: " in read_text(node.log), "it knows that it has missed something")
 
 
 def the_original_survives_a_copy_that_was_there_first(left, _):
@@ -179,7 +179,7 @@ def the_original_survives_a_copy_that_was_there_first(left, _):
     wait_until(lambda: serves(node.port, 7), lambda: f"the original serves again:\n{tail(node.log)}")
     left.wait_all_live()
     check_twin_is(left, 7)
-    check("amnesiac: " in read_text(node.log), "it knows that it has missed something")
+    check("data loss detected: " in read_text(node.log), "it knows that it has missed something")
 
 
 def who_meets_its_twin_at_one_member_is_refused_by_all(left, _):

@@ -89,7 +89,7 @@ def the_plan_names_the_disk(cluster):
 
     def names_it():  # How much there is nodes tell each other every second.
         plan[:] = [run([*cluster.joiner.command, "--plan"])]
-        return re.search(r"^violates:disk: n4 would get about \d+ MB, and \d+ MB above disk-reserve are free there: it "
+        return re.search(r"^violates:disk: n4 would receive about \d+ MB but has only \d+ MB free above disk-reserve: it "
                          "takes what fits", plan[0], re.MULTILINE)
     wait_until(names_it, lambda: f"the plan names the disk:\n{plan[0]}")
 
@@ -103,7 +103,7 @@ def it_takes_what_fits_and_serves_that(cluster):
     has = owned_by_joiner(cluster)
     check(0 < has < PARTITIONS * 3 // 4, f"n4 has a part of its share: {has}")
     count("partitions_that_fit", has)
-    check("this node takes no further partitions: " in read_text(node.log), "its log says so")
+    check("this node accepts no more partitions: " in read_text(node.log), "its log says so")
     with node.connect() as connection:
         info = connection.info()
         check_equal(info["disk_space_level"], "ok", "what it owns is written to as before")
@@ -127,7 +127,7 @@ def who_waits_for_it_is_told_and_can_cancel(cluster):
     """Of four nodes one is to leave, and n4 has no room for what it would get."""
     cluster.disk.put_ballast(cluster.disk.free_mb() - RESERVE_MB * 9 // 8)
     verb = [cluster.binary, "leave", "-p", str(cluster[0].port), "n3"]
-    wait_until(lambda: "violates:disk: n4 would get" in run([*verb, "--plan"]), "the plan of a leave names n4's disk")
+    wait_until(lambda: "violates:disk: n4 would receive" in run([*verb, "--plan"]), "the plan of a leave names n4's disk")
     said = []
 
     def leave():

@@ -26,7 +26,7 @@ def recover(cluster, *words):
 
 def nobody_is_given_up_who_is_there(cluster):
     status, words = recover(cluster, "--i-accept-data-loss")
-    check(status == 1 and "all are there" in words, f"recover of a whole cluster: {words}")
+    check(status == 1 and "all are reachable" in words, f"recover of a whole cluster: {words}")
     cluster[4].kill()
     wait_until(lambda: cluster[0].live_count() == 4, "one is lost")
     status, words = recover(cluster, "--i-accept-data-loss")
@@ -98,7 +98,7 @@ def the_last_one_knows_that_nobody_can_fill_it(cluster):
     last.kill()
     os.unlink(os.path.join(last.directory, "anchor"))
     last.start()
-    wait_until(lambda: "It knows of no other copy and serves nothing" in tail(last.log), lambda: tail(last.log))
+    wait_until(lambda: "The node knows of no other replica and serves nothing" in tail(last.log), lambda: tail(last.log))
     last.terminate()
     run([cluster.binary, "recover", "--data-dir", last.directory, "--i-accept-data-loss"])
     last.start()

@@ -62,8 +62,8 @@ def record_starts(path):
 
 # --- the damages: each returns what the node must say ---------------------------------------------
 
-BEHIND = r"amnesiac: the store ends at commit \d+, the last \d+ synced ones are missing"
-ASIDE = r"it was moved to \S+store\.damaged-\d+.*\n(.*\n)*.*amnesiac: the store is empty"
+BEHIND = r"data loss detected: the store ends at commit \d+, and the last \d+ synced commits are missing"
+ASIDE = r"it was moved to \S+store\.damaged-\d+.*\n(.*\n)*.*data loss detected: the store is empty"
 
 
 def log_cut_inside_a_record(node):
@@ -95,7 +95,7 @@ def one_byte_flipped(node):
 
 def log_file_missing(node):
     os.unlink(wal(node))
-    return r"amnesiac: the store (ends at commit|is empty)|" + ASIDE
+    return r"data loss detected: the store (ends at commit|is empty)|" + ASIDE
 
 
 def table(node):
@@ -139,18 +139,18 @@ def current_missing(node):
 
 def anchor_missing(node):
     os.unlink(os.path.join(node.directory, "anchor"))
-    return r"amnesiac: the file anchor is missing or damaged"
+    return r"data loss detected: the commit marker .* is missing or damaged"
 
 
 def store_missing(node):
     shutil.rmtree(store(node))
-    return r"amnesiac: the store is empty, \d+ commits are missing"
+    return r"data loss detected: the store is empty, \d+ commits are missing"
 
 
 def emptied(node):
     shutil.rmtree(store(node))
     os.unlink(os.path.join(node.directory, "anchor"))
-    return r"amnesiac: the data directory is empty, and n\d knows this node as a member"
+    return r"data loss detected: the data directory is empty, but n\d knows this node as a member"
 
 
 DAMAGES = [log_cut_inside_a_record, table_file_missing, log_cut_between_records, one_sector_of_zeros,
@@ -182,7 +182,7 @@ def heal(cluster, load, node, words, log_from):
 
     def healed():
         load.check()
-        return "healed: all partitions have caught up" in read_text(node.log)[log_from:]
+        return "rebuild complete: all partitions have caught up" in read_text(node.log)[log_from:]
     wait_until(healed, lambda: f"{node.name} has caught up; its log:\n{tail(node.log)}", HEALED_S)
     node.wait_serving()
     cluster.wait_all_live()
@@ -227,7 +227,7 @@ def an_older_copy_is_noticed_by_the_peers(cluster, load):
         shutil.rmtree(store(victim))
         shutil.copytree(os.path.join(copy, "store"), store(victim))
         shutil.copy(os.path.join(copy, "anchor"), victim.directory)
-        return r"amnesiac: n\d remembers boot \d+ and commit \d+.*it is an older copy"
+        return r"data loss detected: the data directory is an older copy: .* n\d has recorded boot \d+ and commit \d+"
     damage_one(cluster, load, node, older)
     count("amnesia_damages", 1)
 
@@ -247,14 +247,14 @@ def swapped_directories_are_refused_and_work_again_once_swapped_back(cluster, lo
     for node, other in ((first, second), (second, first)):
         status, text = exit_of(node.start_command() or node.command)
         check_equal(status, 1, f"exit status of {node.name} with the directory of {other.name}")
-        check(f"belongs to node '{other.name}', this is '{node.name}'" in text, text)
+        check(f"belongs to node '{other.name}', but this node is '{node.name}'" in text, text)
     swap()
     log_from = {node.name: len(read_text(node.log)) for node in (first, second)}
     for node in (first, second):
         node.start()
     for node in (first, second):
         node.wait_serving()
-        check("amnesiac:" not in read_text(node.log)[log_from[node.name]:],
+        check("data loss detected:" not in read_text(node.log)[log_from[node.name]:],
               f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
     cluster.wait_all_live()
     goes_on(load, load.of_others(None))
@@ -288,7 +288,7 @@ def a_copy_that_runs_beside_the_original_stops_both(cluster, load):
     finally:
         stop(clone)
     goes_on(load, load.of_others(None))
-    check("amnesiac:" not in read_text(node.log)[log_from:],
+    check("data loss detected:" not in read_text(node.log)[log_from:],
           f"{node.name} has lost nothing; its log:\n{tail(node.log)}")
     count("amnesia_damages", 1)
 
@@ -321,7 +321,7 @@ def two_copies_at_once_need_an_operator(cluster, load):
     for node in cluster.nodes[:2]:
         os.remove(os.path.join(node.directory, "anchor"))
         node.start()
-    with_words = "too many members are amnesiac at once"
+    with_words = "too many nodes have lost data"
     for node in cluster.nodes[:2]:
         wait_until(lambda node=node: with_words in read_text(node.log), f"{node.name}'s log says what to do", HEALED_S)
     with cluster[0].connect() as connection:
@@ -335,7 +335,7 @@ def two_copies_at_once_need_an_operator(cluster, load):
                 return connection.call("RF.STATUS").decode()
         except OSError:
             return ""
-    wait_until(lambda: "waiting for members n1 (amnesiac) n2 (amnesiac)" in says(), says, HEALED_S)
+    wait_until(lambda: "waiting for members n1 (rebuilding) n2 (rebuilding)" in says(), says, HEALED_S)
     cluster[0].kill()
     status, text = exit_of([cluster.binary, "recover", "--data-dir", cluster[0].directory, "--i-accept-data-loss"])
     check(status == 0 and "Done: the next start" in text, text)
@@ -364,7 +364,7 @@ def the_only_copy_needs_an_operator(cluster, _):
     log_cut_between_records(node)
     for _ in range(2):  # The second start must know no better.
         process = spawn(command, log)
-        wait_until(lambda: str(node.call("GET", "k")).startswith("LOADING Ringfort is amnesiac: the "),
+        wait_until(lambda: str(node.call("GET", "k")).startswith("LOADING Ringfort is unavailable after data loss: the "),
                    lambda: f"it refuses: {node.call('GET', 'k')}; its log:\n{tail(log)}", 20)
         check_equal(stop(process), 0, "exit status")
     status, text = exit_of(recover)
@@ -382,7 +382,7 @@ def the_only_copy_needs_an_operator(cluster, _):
     for _ in range(2):  # What the first start puts aside is all there is: the second must not delete it.
         manifest_missing(node)
         process = spawn(command, log)
-        wait_until(lambda: "amnesiac" in str(node.call("GET", "k")), lambda: tail(log), 20)
+        wait_until(lambda: "data loss" in str(node.call("GET", "k")), lambda: tail(log), 20)
         check_equal(stop(process), 0, "exit status")
         aside = aside or glob.glob(os.path.join(directory, "store.damaged-*"))
     check(aside and os.path.isdir(aside[0]), f"{aside} is still there; the log:\n{tail(log)}")

@@ -173,13 +173,13 @@ def a_full_disk_has_the_others_write(cluster):
         check(f"disk-reserve is {RESERVE_MB} MB, so it stores only deletes" in status, f"status:\n{status}")
     count("values_until_full", len(cluster.acked))
     said = read_text(cluster[2].log)
-    changes = said.count("no values are written here; reads and deletes go on")
-    check_equal(changes, 1 + said.count("writes are taken again"), "one line in n3's log for each change")
+    changes = said.count("this node stores no new values; reads and deletes continue")
+    check_equal(changes, 1 + said.count("this node accepts writes again"), "one line in n3's log for each change")
 
 
 def reads_go_on_and_others_write(cluster):
     audit(cluster, [cluster[2], cluster[0]])
-    wait_until(lambda: "n3 takes no writes" in read_text(cluster[0].log), "n1 has heard of n3's disk")
+    wait_until(lambda: "n3 accepts no writes" in read_text(cluster[0].log), "n1 has heard of n3's disk")
     with cluster[0].connect(30) as connection:
         wait_until(lambda: b" disk-full " in connection.call("RF.STATUS"), "n1's status shows n3 as full")
         for i in range(50):  # n1 and n2 are W = 2 owners.
@@ -256,7 +256,7 @@ def with_space_writes_go_on_without_a_restart(cluster):
         for i in range(20):
             check_equal(set_key(cluster, connection, f"after:{i}"), "OK", "SET through n3")
     said = read_text(cluster[2].log)
-    check("writes are taken again" in said, "n3's log says so")
+    check("this node accepts writes again" in said, "n3's log says so")
     audit(cluster, cluster)
 
 

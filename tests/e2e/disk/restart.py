@@ -237,12 +237,12 @@ def what_does_not_fit_the_data_is_refused(cluster):
     copy = os.path.join(cluster.root, "n1-copy")
     cluster[0].terminate()
     shutil.copytree(cluster[0].directory, copy)
-    refuses(cluster, {"data-dir": copy}, r"belongs to node 'n1', this is 'n3'")
+    refuses(cluster, {"data-dir": copy}, r"belongs to node 'n1', but this node is 'n3'")
     changed = members.replace(str(cluster[1].peer_port), str(cluster[1].peer_port + 5))
     check(changed != members, "an address was changed")
     for value in (members + f", n4@127.0.0.1:{cluster.base + 1008}",
                   members.replace("n2@", "m2@"), members.replace(", ", " weight=2, ", 1)):
-        refuses(cluster, {"initial-members": value}, r"formed with other members")
+        refuses(cluster, {"initial-members": value}, r"created with other members")
     refuses(cluster, {"n": "2", "r": "2", "w": "2"}, r"other members, racks, weights, partitions, n")
     for partitions in ("64", "2048"):
         refuses(cluster, {"partitions": partitions}, r"other members, racks, weights, partitions")
@@ -261,15 +261,15 @@ def a_lost_directory_is_filled_again_and_the_old_one_is_not_believed(cluster):
     log = os.path.join(cluster.root, "empty.log")
     process = spawn([cluster.binary, "server", "-c", node.configuration, "--data-dir", empty], log)
     try:
-        wait_until(lambda: "healed: all partitions have caught up" in read_text(log),
+        wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(log),
                    lambda: f"n3 is filled again:\n{tail(log)}", REFUSES_S)
         cluster.wait_all_live()
         check_keys(cluster)
     finally:
         stop(process)
     node.start()
-    wait_until(lambda: "it is an older copy" in read_text(node.log) and
-               "healed: all partitions have caught up" in read_text(node.log),
+    wait_until(lambda: "is an older copy" in read_text(node.log) and
+               "rebuild complete: all partitions have caught up" in read_text(node.log),
                lambda: f"n3 with its old directory catches up:\n{tail(node.log)}", REFUSES_S)
     cluster.wait_all_live()
     check_keys(cluster)
@@ -284,7 +284,7 @@ def a_store_deleted_under_a_running_node_ends_it(cluster):
     check("was deleted or moved away while this node ran" in tail(node.log, 1), f"last words:\n{tail(node.log)}")
     ended = len(read_text(node.log))
     node.start()
-    wait_until(lambda: "healed: all partitions have caught up" in read_text(node.log)[ended:],
+    wait_until(lambda: "rebuild complete: all partitions have caught up" in read_text(node.log)[ended:],
                lambda: f"n3 is filled again:\n{tail(node.log)}", REFUSES_S)
     cluster.wait_all_live()
     check_keys(cluster)
@@ -406,7 +406,7 @@ def a_demo_that_cannot_go_on_says_how_to_begin_anew(cluster):
     stop(first)
     status, said = exit_of([*command, "--partitions", "8"], REFUSES_S)
     check_equal(status, 1, f"exit status; it said: {said}")
-    for part in ("n1 exited during startup", "was formed with other", f"to start without the data of earlier demos, delete {directory} "):
+    for part in ("n1 exited during startup", "was created with other", f"to start without the data of earlier demos, delete {directory} "):
         check(part in said, f"it says '{part}':\n{said}")
 
 

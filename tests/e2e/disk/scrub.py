@@ -206,7 +206,7 @@ def a_rotten_table_file_is_found_and_replaced(cluster, _):
 def begins_anew(cluster, node, log_from, pid):
     def healed():
         said = read_text(node.log)[log_from:]
-        return "this node restarts with an empty store" in said and "healed: all partitions have caught up" in said
+        return "this node restarts with an empty store" in said and "rebuild complete: all partitions have caught up" in said
     wait_until(healed, lambda: f"it is replaced; its log:\n{read_text(node.log)[log_from:]}", HEALED_S)
     check(node.is_running() and node.pid == pid, "the process goes on")
     node.wait_serving()

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "tests/sim/sim.h"
 
 enum { MILLI = 1000000, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
@@ -42,9 +42,9 @@ static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
     int64_t drift_ms = sim->swarm.wall_drift_ppm * REPORT_AGE_MS / 1000000;
     for (*by = 0; *by < sim->swarm.shape.nodes; (*by)++) {
         const struct node *core = sim->nodes[*by].core;
-        for (*whom = 0; core != NULL && *whom < core->members_count; (*whom)++) {
+        for (*whom = 0; core != NULL && *whom < core->members.count; (*whom)++) {
             int64_t off_ms = llabs(node_wall_ms(sim, *whom) - median);
-            bool far = core->members[*whom].clock_skewed;
+            bool far = core->clock_skew.clocks[*whom].skewed;
             if (member_has_left(sim, *by) || member_has_left(sim, *whom)) {
                 continue;
             }
@@ -62,17 +62,17 @@ void skew_check(struct sim *sim)
     unsigned by = 0, whom = 0;
     while (sim->failed == CHECK_NONE && misjudged(sim, &by, &whom)) {
         if (sim->now_ns >= until_ns) {
-            const struct node_member *member = &sim->nodes[by].core->members[whom];
+            const struct member_clock *clock = &sim->nodes[by].core->clock_skew.clocks[whom];
             sim_fail(sim, CHECK_SKEW,
                      "n%u %s the wall clock of n%u, which is %" PRId64 " ms from the median",
-                     by + 1, member->clock_skewed ? "reports a skew in" : "reports no skew in",
-                     whom + 1, node_wall_ms(sim, whom) - median_ms(sim));
+                     by + 1, clock->skewed ? "reports a skew in" : "reports no skew in", whom + 1,
+                     node_wall_ms(sim, whom) - median_ms(sim));
             return;
         }
         sim_until(sim, sim->now_ns + (uint64_t)LOOK_MS * MILLI);
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        if (sim->nodes[i].core != NULL && sim->nodes[i].core->members[i].clock_skewed) {
+        if (sim->nodes[i].core != NULL && sim->nodes[i].core->clock_skew.clocks[i].skewed) {
             sim_mark(sim, MARK_SKEW_DETECTED);
         }
     }

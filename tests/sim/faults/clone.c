@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "tests/sim/sim.h"
 
 enum { CUT_ONE_IN = 3, CLIENTS_ONE_IN = 3 };
@@ -63,8 +63,8 @@ static void make(struct sim *sim)
     unsigned copy = sim->swarm.shape.nodes;
     const struct sim_node *original = &sim->nodes[of];
 
-    if (original->core == NULL || original->core->state != NODE_SERVING || original->durable == 0 ||
-        !data_loss_is_tolerable(sim)) {
+    if (original->core == NULL || original->core->env.state != NODE_SERVING ||
+        original->durable == 0 || !data_loss_is_tolerable(sim)) {
         return;
     }
     sim->clone.made = true;
@@ -103,21 +103,21 @@ static bool is_rejected(const struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
 
-    return core != NULL && core->now.ns < core->memory.twin_until_ns;
+    return core != NULL && link_is_refused(&core->links);
 }
 
 static bool goes_on(const struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
 
-    return core != NULL && core->state != NODE_STOPPING && core->state != NODE_STOPPED;
+    return core != NULL && core->env.state != NODE_STOPPING && core->env.state != NODE_STOPPED;
 }
 
 static bool serves(const struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
 
-    return core != NULL && core->state == NODE_SERVING && !core->memory.rebuilding &&
+    return core != NULL && core->env.state == NODE_SERVING && !core->durability.rebuilding &&
            !is_rejected(sim, index);
 }
 

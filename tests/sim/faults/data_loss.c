@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "quorum/membership.h"
 #include "quorum/recovery.h"
 #include "tests/sim/check/tombstones.h"
@@ -44,7 +44,8 @@ bool data_loss_is_tolerable(const struct sim *sim)
 
 /* Return whether the peers are certain to detect a rollback to `copy`. Every peer must be up and
  * remember a later commit, and no enabled fault may erase that record. */
-static bool peers_detect_rollback(const struct sim *sim, unsigned index, const struct recall *copy)
+static bool peers_detect_rollback(const struct sim *sim, unsigned index,
+                                  const struct peer_record *copy)
 {
     const bool *faults = sim->swarm.faults;
     if (effective(sim, sim->swarm.shape.r) < 2 || faults[FAULT_POWER] || faults[FAULT_POWER_ALL] ||
@@ -56,9 +57,9 @@ static bool peers_detect_rollback(const struct sim *sim, unsigned index, const s
         if (i == index) {
             continue;
         }
-        if (core == NULL || core->state != NODE_SERVING ||
-            (core->members[index].recall.dirty && faults[FAULT_KILL]) ||
-            !recall_forgot(&core->members[index].recall, copy)) {
+        if (core == NULL || core->env.state != NODE_SERVING ||
+            (core->records.items[index].dirty && faults[FAULT_KILL]) ||
+            !peer_record_is_rollback(&core->records.items[index], copy)) {
             return false;
         }
     }
@@ -77,7 +78,7 @@ void data_loss_inject(struct sim *sim)
     enum data_loss kind = (enum data_loss)prng_below(&sim->prng, DATA_LOSS_KINDS);
     struct sim_node *node = &sim->nodes[index];
     bool serves = node->core != NULL && node->state == MACHINE_UP &&
-                  node->core->state == NODE_SERVING && !node->core->memory.rebuilding;
+                  node->core->env.state == NODE_SERVING && !node->core->durability.rebuilding;
 
     if (node->damaged || !serves || !members_can_lose_one(sim) || !data_loss_is_tolerable(sim)) {
         return;
@@ -86,7 +87,7 @@ void data_loss_inject(struct sim *sim)
     sim->data_losses++;
     node->damaged_epoch = quorum_epoch_of(node_quorum(node->core), (uint16_t)index);
     node_crash(sim, index, false /* power */);
-    struct recall copy = {.known = true, .run_id = 1};
+    struct peer_record copy = {.known = true, .run_id = 1};
     kind = disk_lose_data(sim, index, kind, &copy);
     if (kind == DATA_LOSS_ROLLBACK && !peers_detect_rollback(sim, index, &copy)) {
         /* Now the node detects the loss itself. */
@@ -123,14 +124,14 @@ void data_loss_check(struct sim *sim, unsigned index)
 {
     struct sim_node *node = &sim->nodes[index];
     const struct node *core = node->core;
-    if (core == NULL || core->state < NODE_FORMING || clone_is_duplicated(sim, index)) {
+    if (core == NULL || core->env.state < NODE_BOOTSTRAPPING || clone_is_duplicated(sim, index)) {
         return;
     }
-    bool rebuilding = core->memory.rebuilding;
-    uint32_t epoch = quorum_epoch_of(core->quorum, (uint16_t)index);
+    bool rebuilding = core->durability.rebuilding;
+    uint32_t epoch = quorum_epoch_of(core->env.quorum, (uint16_t)index);
     if (rebuilding && !node->damaged) {
         sim_fail(sim, CHECK_DATA_LOSS, "%s reports data loss although its disk is intact: %s",
-                 node->name, core->memory.words);
+                 node->name, core->durability.reason);
     }
     if (rebuilding && !node->rebuilding) {
         sim_mark(sim, MARK_DATA_LOSS_DETECTED);
@@ -138,14 +139,14 @@ void data_loss_check(struct sim *sim, unsigned index)
     node->rebuilding = rebuilding;
     /* The node may learn only later which partitions it holds, if its configuration was lost
      * too. */
-    if (!node->damaged || rebuilding || core->state != NODE_SERVING ||
-        epoch <= node->damaged_epoch || core->phase != PHASE_SERVING ||
-        quorum_is_amnesiac(core->quorum)) {
+    if (!node->damaged || rebuilding || core->env.state != NODE_SERVING ||
+        epoch <= node->damaged_epoch || core->identity.phase != PHASE_SERVING ||
+        quorum_is_amnesiac(core->env.quorum)) {
         node->rebuilt_sequence = 0;
         return;
     }
     if (node->rebuilt_sequence == 0) {
-        node->rebuilt_sequence = quorum_sequence(core->quorum);
+        node->rebuilt_sequence = quorum_sequence(core->env.quorum);
     }
     if (node->durable >= node->rebuilt_sequence) { /* An earlier crash restarts the rebuild. */
         node->damaged = false;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "quorum/membership.h"
 #include "tests/sim/sim.h"
 
@@ -20,7 +20,8 @@ static bool serves(const struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
 
-    return core != NULL && core->state == NODE_SERVING && sim->nodes[index].state == MACHINE_UP &&
+    return core != NULL && core->env.state == NODE_SERVING &&
+           sim->nodes[index].state == MACHINE_UP &&
            sim->nodes[index].paused_until_ns <= sim->now_ns;
 }
 
@@ -33,9 +34,9 @@ bool member_has_left(const struct sim *sim, unsigned index)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->swarm.leavers > 0; i++) {
         const struct node *core = sim->nodes[i].core;
-        if (core != NULL && index < core->members_count &&
-            core->members[index].status == MEMBER_GONE &&
-            core->topology.in_force == core->topology.known.number) {
+        if (core != NULL && index < core->members.count &&
+            core->members.items[index].status == MEMBER_GONE &&
+            core->topology.effective == core->topology.latest.number) {
             return true;
         }
     }
@@ -66,10 +67,10 @@ void member_rejoins(struct sim *sim, unsigned index, const char *address)
     trace_line(&sim->trace, sim->now_ns, "%s: rejoins through %s", sim->nodes[index].name, address);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        if (serves(sim, i) && strcmp(core->options.client_listen, address) == 0 &&
-            core->topology.in_force == core->topology.known.number) {
+        if (serves(sim, i) && strcmp(core->env.options.client_listen, address) == 0 &&
+            core->topology.effective == core->topology.latest.number) {
             buf_clear(configuration);
-            configuration_encode(&core->topology.known, configuration);
+            configuration_encode(&core->topology.latest, configuration);
             return;
         }
     }
@@ -90,7 +91,7 @@ static bool submit(struct sim *sim, struct change_request *change, unsigned abou
     if (!serves(sim, index)) {
         return false;
     }
-    operator_change(sim->nodes[index].core, change, result);
+    membership_change(&sim->nodes[index].core->membership, change, result);
     return result->problem == NULL && result->agreed;
 }
 
@@ -103,13 +104,13 @@ static bool all_are_registered(const struct sim *sim)
             member_has_left(sim, i)) {
             continue;
         }
-        if (!serves(sim, i) || core->topology.in_force != core->topology.known.number) {
+        if (!serves(sim, i) || core->topology.effective != core->topology.latest.number) {
             return false;
         }
-        for (uint16_t m = 0; m < core->members_count; m++) {
-            const struct configured_member *member = &core->topology.known.members[m];
+        for (uint16_t m = 0; m < core->members.count; m++) {
+            const struct configured_member *member = &core->topology.latest.members[m];
             if (member->status != MEMBER_GONE &&
-                member->epoch != quorum_epoch_of(core->quorum, m)) {
+                member->epoch != quorum_epoch_of(core->env.quorum, m)) {
                 return false;
             }
         }
@@ -121,10 +122,10 @@ bool members_agree(const struct sim *sim)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        for (uint16_t m = 0; !member_has_left(sim, i) && m < core->members_count; m++) {
-            const struct configured_member *member = &core->topology.known.members[m];
+        for (uint16_t m = 0; !member_has_left(sim, i) && m < core->members.count; m++) {
+            const struct configured_member *member = &core->topology.latest.members[m];
             if (member->status != MEMBER_GONE &&
-                member->epoch != quorum_epoch_of(core->quorum, m)) {
+                member->epoch != quorum_epoch_of(core->env.quorum, m)) {
                 return false;
             }
         }
@@ -140,7 +141,7 @@ static bool has_three_voters(const struct sim *sim)
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
         if (sim->swarm.late + sim->swarm.leavers > 0 && member_may_run(sim, i) &&
-            !member_has_left(sim, i) && configuration_voters(&core->topology.known, voters) < 3) {
+            !member_has_left(sim, i) && configuration_voters(&core->topology.latest, voters) < 3) {
             return false;
         }
     }
@@ -282,11 +283,11 @@ static void change_step(struct sim *sim)
     }
     /* Wait for other changes to finish, because the cancel would also undo a join. */
     if (change.kind == CHANGE_REPLICATION &&
-        !change_request_is_applied(&core->topology.known, &cancel) &&
-        !change_request_is_applied(&core->topology.known, &change)) {
+        !change_request_is_applied(&core->topology.latest, &cancel) &&
+        !change_request_is_applied(&core->topology.latest, &change)) {
         return;
     }
-    operator_change(core, &change, &result);
+    membership_change(&core->membership, &change, &result);
     bool last = sim->members.turn + 1 == ARRAY_COUNT(CHANGES);
     if (result.agreed && (!last || result.done)) {
         trace_line(&sim->trace, sim->now_ns, "members: change of kind %d committed",
@@ -315,11 +316,11 @@ static bool is_set(const struct configuration *known, const struct configured_se
 static void check_replica_sets(struct sim *sim, unsigned index)
 {
     const struct node *core = sim->nodes[index].core;
-    const struct configuration *known = &core->topology.known;
+    const struct configuration *known = &core->topology.latest;
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        const struct replica_sets *replicas = quorum_owners(core->quorum, (uint16_t)p);
+        const struct replica_sets *replicas = quorum_owners(core->env.quorum, (uint16_t)p);
         if (partition->epoch == replicas->epoch &&
             !(is_set(known, &partition->old, &replicas->old) &&
               is_set(known, &partition->new, &replicas->new))) {
@@ -405,10 +406,10 @@ bool members_have_one_copy(const struct sim *sim, unsigned partition)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         const struct node *core = sim->nodes[i].core;
-        if (!serves(sim, i) || partition >= core->topology.known.partitions_count) {
+        if (!serves(sim, i) || partition >= core->topology.latest.partitions_count) {
             continue;
         }
-        const struct configured_partition *known = &core->topology.known.partitions[partition];
+        const struct configured_partition *known = &core->topology.latest.partitions[partition];
         if (known->old.count == 1 || known->new.count == 1) {
             return true;
         }
@@ -439,15 +440,15 @@ bool members_settled(struct sim *sim, char *detail, size_t detail_size)
             continue;
         }
         const struct topology *topology = core == NULL ? NULL : &core->topology;
-        if (topology == NULL || topology->in_force != topology->known.number ||
-            change_moving(&topology->known) + change_copies_left(&topology->known) > 0) {
+        if (topology == NULL || topology->effective != topology->latest.number ||
+            change_moving(&topology->latest) + change_copies_left(&topology->latest) > 0) {
             (void)snprintf(detail, detail_size,
                            "n%u knows configuration %u and uses %u; %u partitions are moving and "
                            "%u copies remain",
-                           i + 1, topology == NULL ? 0 : (unsigned)topology->known.number,
-                           topology == NULL ? 0 : (unsigned)topology->in_force,
-                           topology == NULL ? 0 : change_moving(&topology->known),
-                           topology == NULL ? 0 : change_copies_left(&topology->known));
+                           i + 1, topology == NULL ? 0 : (unsigned)topology->latest.number,
+                           topology == NULL ? 0 : (unsigned)topology->effective,
+                           topology == NULL ? 0 : change_moving(&topology->latest),
+                           topology == NULL ? 0 : change_copies_left(&topology->latest));
             return false;
         }
     }

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "ring/slot.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/sim.h"
@@ -30,7 +30,7 @@ static unsigned lose_most(struct sim *sim)
 {
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
     unsigned there = 0, lost = 0;
-    unsigned count = configuration_voters(&sim->nodes[0].core->topology.known, voters);
+    unsigned count = configuration_voters(&sim->nodes[0].core->topology.latest, voters);
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         there += !member_has_left(sim, i);
@@ -53,8 +53,8 @@ static bool all_failures_detected(const struct sim *sim)
 {
     const struct node *core = sim->nodes[0].core;
 
-    for (unsigned i = 1; i < core->members_count; i++) {
-        if (core->members[i].live == member_has_left(sim, i)) {
+    for (unsigned i = 1; i < core->members.count; i++) {
+        if (core->links.peers[i].live == member_has_left(sim, i)) {
             return false;
         }
     }
@@ -63,7 +63,7 @@ static bool all_failures_detected(const struct sim *sim)
 
 static bool has_copy(const struct sim *sim, const struct sim_key *key)
 {
-    const struct configuration *known = &sim->nodes[0].core->topology.known;
+    const struct configuration *known = &sim->nodes[0].core->topology.latest;
     uint16_t partition = slot_partition(slot_of(bytes_of(key->name)), known->partitions_count);
 
     for (uint16_t i = 0; i < known->members_count; i++) {
@@ -106,8 +106,9 @@ static bool is_settled(const struct sim *sim)
         if (member_has_left(sim, i)) {
             continue;
         }
-        if (core == NULL || core->topology.in_force != core->topology.known.number ||
-            change_moving(&core->topology.known) + change_copies_left(&core->topology.known) > 0) {
+        if (core == NULL || core->topology.effective != core->topology.latest.number ||
+            change_moving(&core->topology.latest) + change_copies_left(&core->topology.latest) >
+                0) {
             return false;
         }
     }

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "quorum/membership.h"
 #include "quorum/stats.h"
 #include "tests/sim/sim.h"
@@ -58,8 +58,8 @@ static const struct quorum *serving(const struct sim *sim, unsigned node)
 {
     const struct sim_node *at = &sim->nodes[node];
     bool ready = at->state == MACHINE_UP && at->paused_until_ns <= sim->now_ns &&
-                 at->core != NULL && at->core->state == NODE_SERVING;
-    return ready ? at->core->quorum : NULL;
+                 at->core != NULL && at->core->env.state == NODE_SERVING;
+    return ready ? at->core->env.quorum : NULL;
 }
 
 /* Append a replica set with R and W, as in "n1 n2 n3 2/2". */

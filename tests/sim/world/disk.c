@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/mutant.h"
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
 #include "tests/sim/check/blobs.h"
@@ -309,7 +309,7 @@ static bool marker_roll_back(struct sim_disk *disk, uint64_t commit)
 }
 
 enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss kind,
-                              struct recall *copy)
+                              struct peer_record *copy)
 {
     struct storage *storage = sim->nodes[index].storage;
     struct sim_disk *disk = sim->nodes[index].disk;

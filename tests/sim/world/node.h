@@ -14,7 +14,7 @@ struct sim_event;
 struct sim_node_events;
 struct sim_disk;
 struct replica_sets;
-struct recall;
+struct peer_record;
 
 enum machine {
     MACHINE_DOWN,
@@ -124,7 +124,7 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
  * DATA_LOSS_MARKER if no rollback was possible. After a rollback, `copy` holds what the node will
  * report at its next start. */
 enum data_loss disk_lose_data(struct sim *sim, unsigned index, enum data_loss kind,
-                              struct recall *copy);
+                              struct peer_record *copy);
 /* Return the contents of the commit marker file, or NULL if the file is missing. */
 const struct commit_marker *disk_marker(const struct sim *sim, unsigned index);
 /* Copy the current disk contents of node `from` to node `to`. */

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/env/state.h"
+#include "node/wiring.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
 #include "tests/sim/check/ttl.h"

@@ -1,6 +1,5 @@
-/* tests/unit/node/identity/test_durability_check.c - what store and anchor say together, and what
- * peers remember. */
-#include "node/env/state.h"
+/* tests/unit/node/identity/test_durability_check.c - comparing a store with its commit marker. */
+#include "node/identity/durability_check.h"
 
 #include <string.h>
 
@@ -8,119 +7,92 @@
 
 static struct commit_marker at(uint64_t commit, uint64_t hash)
 {
-    struct commit_marker commit_marker = {
+    struct commit_marker marker = {
         .name = "n1", .bootstrapped = true, .epoch = 3, .boot = 7, .commit = commit, .hash = hash};
 
-    memset(commit_marker.node_id, 1, sizeof(commit_marker.node_id));
-    memset(commit_marker.cluster_id, 2, sizeof(commit_marker.cluster_id));
-    return commit_marker;
+    memset(marker.node_id, 1, sizeof(marker.node_id));
+    memset(marker.cluster_id, 2, sizeof(marker.cluster_id));
+    return marker;
 }
 
-static enum memory_verdict judge(struct commit_marker store,
-                                 const struct commit_marker *commit_marker)
+/* Also check that exactly the results that show a problem come with a reason. */
+static enum durability_result compare(struct commit_marker store,
+                                      const struct commit_marker *marker)
 {
-    char words[256];
-    enum memory_verdict verdict = memory_judge(&store, commit_marker, words, sizeof(words));
-    bool tells = verdict == MEMORY_AMNESIAC || verdict == MEMORY_REFUSED;
+    char reason[256];
+    enum durability_result result = durability_compare(&store, marker, reason, sizeof(reason));
+    bool is_problem = result == DURABILITY_DATA_LOST || result == DURABILITY_MISMATCH;
 
-    ck_assert(tells == (words[0] != '\0') || verdict == MEMORY_ACCEPTED);
-    return verdict;
+    ck_assert(is_problem == (reason[0] != '\0') || result == DURABILITY_ACCEPTED);
+    return result;
 }
 
-TEST(a_store_at_the_anchor_or_ahead_is_proven)
+TEST(a_store_at_or_ahead_of_the_marker_is_intact)
 {
-    struct commit_marker commit_marker = at(100, 5);
+    struct commit_marker marker = at(100, 5);
 
-    ck_assert_int_eq(judge(at(100, 5), &commit_marker), MEMORY_PROVEN);
-    ck_assert_int_eq(judge(at(101, 9), &commit_marker), MEMORY_PROVEN);
+    ck_assert_int_eq(compare(at(100, 5), &marker), DURABILITY_INTACT);
+    ck_assert_int_eq(compare(at(101, 9), &marker), DURABILITY_INTACT);
 }
 
-TEST(a_store_behind_the_anchor_or_of_another_history_is_amnesiac)
+TEST(a_store_behind_the_marker_or_with_another_history_has_lost_data)
 {
-    struct commit_marker commit_marker = at(100, 5);
-    struct commit_marker older = at(100, 5);
+    struct commit_marker marker = at(100, 5), older = at(100, 5);
 
-    ck_assert_int_eq(judge(at(99, 5), &commit_marker), MEMORY_AMNESIAC);
-    ck_assert_int_eq(judge(at(100, 6), &commit_marker), MEMORY_AMNESIAC);
+    ck_assert_int_eq(compare(at(99, 5), &marker), DURABILITY_DATA_LOST);
+    ck_assert_int_eq(compare(at(100, 6), &marker), DURABILITY_DATA_LOST);
     older.epoch = 2;
-    ck_assert_int_eq(judge(older, &commit_marker), MEMORY_AMNESIAC);
+    ck_assert_int_eq(compare(older, &marker), DURABILITY_DATA_LOST);
     older = at(101, 5);
     older.boot = 6;
-    ck_assert_int_eq(judge(older, &commit_marker), MEMORY_AMNESIAC);
+    ck_assert_int_eq(compare(older, &marker), DURABILITY_DATA_LOST);
 }
 
-TEST(one_without_the_other_is_amnesiac_unless_nothing_was_promised)
+TEST(a_missing_store_or_marker_is_data_loss_only_after_bootstrap)
 {
-    struct commit_marker commit_marker = at(100, 5), empty = {0}, unformed = at(2, 5),
-                         old = at(0, 0);
+    struct commit_marker marker = at(100, 5), empty = {0}, early = at(2, 5), old = at(0, 0);
 
-    unformed.bootstrapped = false;
-    ck_assert_int_eq(judge(empty, NULL), MEMORY_NEW);
-    ck_assert_int_eq(judge(empty, &unformed), MEMORY_NEW);
-    ck_assert_int_eq(judge(empty, &commit_marker), MEMORY_AMNESIAC);
-    ck_assert_int_eq(judge(at(100, 5), NULL), MEMORY_AMNESIAC);
-    ck_assert_int_eq(judge(unformed, NULL), MEMORY_PROVEN);
-    ck_assert_int_eq(judge(old, NULL), MEMORY_PROVEN); /* A version that kept no anchor. */
+    early.bootstrapped = false;
+    ck_assert_int_eq(compare(empty, NULL), DURABILITY_NEW);
+    ck_assert_int_eq(compare(empty, &early), DURABILITY_NEW);
+    ck_assert_int_eq(compare(empty, &marker), DURABILITY_DATA_LOST);
+    ck_assert_int_eq(compare(at(100, 5), NULL), DURABILITY_DATA_LOST);
+    ck_assert_int_eq(compare(early, NULL), DURABILITY_INTACT);
+    ck_assert_int_eq(compare(old, NULL), DURABILITY_INTACT); /* The store predates markers. */
 }
 
-TEST(halves_of_two_directories_are_refused)
+TEST(a_store_and_a_marker_of_different_nodes_are_a_mismatch)
 {
-    struct commit_marker commit_marker = at(100, 5), other = at(100, 5);
+    struct commit_marker marker = at(100, 5), other = at(100, 5);
 
     other.node_id[0] ^= 1;
-    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
+    ck_assert_int_eq(compare(other, &marker), DURABILITY_MISMATCH);
     other = at(100, 5);
     other.cluster_id[15] ^= 1;
-    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
-    commit_marker.bootstrapped =
-        false; /* It had promised nothing: the store took back its identity since. */
-    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_PROVEN);
-    commit_marker.bootstrapped = true;
+    ck_assert_int_eq(compare(other, &marker), DURABILITY_MISMATCH);
+    marker.bootstrapped = false; /* The ids in a marker from before bootstrap are provisional. */
+    ck_assert_int_eq(compare(other, &marker), DURABILITY_INTACT);
+    marker.bootstrapped = true;
     other.bootstrapped = false;
-    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_AMNESIAC);
+    ck_assert_int_eq(compare(other, &marker), DURABILITY_DATA_LOST);
     other = at(100, 5);
     memcpy(other.name, "n2", 2);
-    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
+    ck_assert_int_eq(compare(other, &marker), DURABILITY_MISMATCH);
 }
 
-TEST(an_operators_word_outweighs_what_is_missing_but_not_whose_it_is)
+TEST(an_operator_can_accept_data_loss_but_not_a_mismatch)
 {
-    struct commit_marker commit_marker = at(100, 5), empty = {0}, other = at(100, 5);
+    struct commit_marker marker = at(100, 5), empty = {0}, other = at(100, 5);
 
-    commit_marker.recovered = true;
-    ck_assert_int_eq(judge(at(99, 5), &commit_marker), MEMORY_ACCEPTED);
-    ck_assert_int_eq(judge(empty, &commit_marker), MEMORY_ACCEPTED);
+    marker.recovered = true;
+    ck_assert_int_eq(compare(at(99, 5), &marker), DURABILITY_ACCEPTED);
+    ck_assert_int_eq(compare(empty, &marker), DURABILITY_ACCEPTED);
     other.node_id[0] ^= 1;
-    ck_assert_int_eq(judge(other, &commit_marker), MEMORY_REFUSED);
+    ck_assert_int_eq(compare(other, &marker), DURABILITY_MISMATCH);
 }
 
-static bool forgot(uint32_t epoch, uint64_t boot, uint64_t run_id, uint64_t commit)
-{
-    const struct recall recall = {
-        .known = true, .epoch = 3, .boot = 7, .run_id = 70, .commit = 100};
-    const struct recall said = {.epoch = epoch, .boot = boot, .run_id = run_id, .commit = commit};
-
-    return recall_forgot(&recall, &said);
-}
-
-TEST(peers_notice_who_says_less_than_before)
-{
-    const struct recall none = {0}, said = {.epoch = 0, .boot = 1, .run_id = 9, .commit = 0};
-
-    ck_assert(!forgot(3, 7, 70, 0));   /* The same process again. */
-    ck_assert(!forgot(3, 8, 80, 100)); /* The next one, with all that was told. */
-    ck_assert(forgot(3, 8, 80, 99));
-    ck_assert(forgot(3, 7, 80, 100)); /* Another process of the same boot: a copy. */
-    ck_assert(forgot(3, 6, 60, 200));
-    ck_assert(forgot(2, 9, 90, 200));
-    ck_assert(!forgot(4, 1, 10, 0)); /* It knows that it has forgotten. */
-    ck_assert(!forgot(3, 1, 0, 0));  /* A version that does not tell. */
-    ck_assert(!recall_forgot(&none, &said));
-}
-
-UNIT_MAIN(a_store_at_the_anchor_or_ahead_is_proven,
-          a_store_behind_the_anchor_or_of_another_history_is_amnesiac,
-          one_without_the_other_is_amnesiac_unless_nothing_was_promised,
-          halves_of_two_directories_are_refused,
-          an_operators_word_outweighs_what_is_missing_but_not_whose_it_is,
-          peers_notice_who_says_less_than_before)
+UNIT_MAIN(a_store_at_or_ahead_of_the_marker_is_intact,
+          a_store_behind_the_marker_or_with_another_history_has_lost_data,
+          a_missing_store_or_marker_is_data_loss_only_after_bootstrap,
+          a_store_and_a_marker_of_different_nodes_are_a_mismatch,
+          an_operator_can_accept_data_loss_but_not_a_mismatch)

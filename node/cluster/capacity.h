@@ -1,0 +1,46 @@
+/* node/cluster/capacity.h - estimates whether incoming partitions fit on each member's disk.
+ *
+ * Every PING reports how much data its sender holds and how much more it can accept. The proposer
+ * of a configuration assigns no member more partitions than fit (ring/change.h). A node with a
+ * small disk therefore takes what it can, and the other nodes keep the rest.
+ *
+ *     free space:   |<- disk-reserve ->|<- a quarter of it ->|<- available for partitions ->
+ *
+ * The extra quarter absorbs the transfers in flight, so that client writes can continue. */
+#pragma once
+
+#include "node/cluster/topology.h"
+
+/* Whether this node's incoming partitions fit on its disk: all, some, or not one more. */
+enum capacity_fit { CAPACITY_ALL, CAPACITY_SOME, CAPACITY_NONE };
+
+/* The caller sets the first four fields and zeroes the rest. */
+struct capacity {
+    struct node_env *env;
+    const struct member_table *members;
+    const struct links *links;
+    const struct topology *topology;
+
+    enum capacity_fit fit; /* As last logged. */
+    struct {
+        uint64_t available_bytes, used_bytes; /* Both are 0 until the member reports them. */
+    } reports[CONFIGURATION_MEMBERS_MAX];
+    uint32_t incoming[CONFIGURATION_MEMBERS_MAX]; /* The cache of capacity_incoming. */
+    uint64_t incoming_number;                     /* The configuration of that cache. */
+};
+
+/* Return the bytes that a member has available for partitions, or UINT64_MAX if it cannot know. */
+uint64_t capacity_available_bytes(const struct capacity *capacity, uint16_t member);
+/* Return the size of this node's store in bytes. */
+uint64_t capacity_used_bytes(const struct capacity *capacity);
+/* Return the average size of a partition on the live members in bytes, which may be 0. */
+uint64_t capacity_partition_bytes(const struct capacity *capacity);
+/* Return how many partitions a member has yet to receive. */
+uint32_t capacity_incoming(struct capacity *capacity, uint16_t member);
+/* Write, for each member, how many more partitions fit on its disk. */
+void capacity_limits(const struct capacity *capacity, uint32_t *out);
+/* Log a warning when new shell statistics show that this node's incoming partitions do not fit. */
+void capacity_on_stats(struct capacity *capacity);
+/* Record the figures in a member's PING, in MiB. An absurd `available_mb` means unlimited. */
+void capacity_on_report(struct capacity *capacity, uint16_t member, uint64_t used_mb,
+                        uint64_t available_mb);

@@ -1,0 +1,35 @@
+/* node/cluster/disk_space.h - restricts writes when the disk is nearly full or the store stalls.
+ *
+ *            free < reserve             free < reserve / 4
+ *   ENOUGH ------------------> SHORT --------------------------> NONE
+ *          <------------------       <--------------------------
+ *          free >= 9/8 reserve       free >= 9/8 reserve / 4
+ *
+ * At SHORT the node writes no values, but accepts deletes and read repair. At NONE it refuses those
+ * too, because a tombstone uses space before it frees any, and the store needs the last quarter of
+ * `disk-reserve` for flushes and compactions. Reads are always served. The hysteresis keeps the
+ * level from flapping. Every control frame reports the level to the peers. */
+#pragma once
+
+#include "node/peer/link.h"
+
+/* The caller sets the first three fields and zeroes the rest. */
+struct disk_space_monitor {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+
+    enum disk_space level;
+    uint64_t worsened_ns;   /* When the level last became worse. */
+    enum write_stall stall; /* The store's write stall, as last logged. */
+};
+
+/* Return the level for `free_bytes` of free space, given the previous level. Pure. */
+enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
+                                 uint64_t reserve_bytes);
+/* Update the level and the write stall from new shell statistics, and notify the peers. */
+void disk_space_on_stats(struct disk_space_monitor *disk);
+/* Pass a member's reported level to the quorum layer, and log if it differs from `previous`. */
+void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum disk_space previous);
+/* Return the level of a member, which may be this node. */
+enum disk_space disk_space_of(const struct disk_space_monitor *disk, uint16_t member);

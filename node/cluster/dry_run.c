@@ -1,0 +1,224 @@
+#include "node/cluster/dry_run.h"
+
+#include "ring/change_target.h"
+#include "ring/fair_share.h"
+
+#include <string.h>
+
+typedef unsigned long long ull;
+
+enum { MEGABYTE = 1024 * 1024 };
+
+/* The outcome of a change. The arrays count partitions per member. */
+struct forecast {
+    struct configuration next; /* The configuration with the request granted. */
+    struct place target;       /* The placement once handoff has finished. */
+    uint32_t before[CONFIGURATION_MEMBERS_MAX], after[CONFIGURATION_MEMBERS_MAX];
+    /* The fair shares by weight, rounded up; 0 for inactive members. */
+    uint32_t fair_before[CONFIGURATION_MEMBERS_MAX], fair_after[CONFIGURATION_MEMBERS_MAX];
+    unsigned active_count;
+};
+
+/* Identify a rack by the index of its first member. */
+static uint16_t rack_of(const struct configuration *configuration, unsigned member)
+{
+    uint16_t first = 0;
+
+    ASSERT(member < configuration->members_count);
+    while (strcmp(configuration->members[first].ring.rack,
+                  configuration->members[member].ring.rack) != 0) {
+        first++;
+    }
+    return first;
+}
+
+/* Write each member's fair share of partitions to `fair`. Return the number of active members. */
+static unsigned compute_fair_shares(const struct configuration *configuration, uint32_t *fair)
+{
+    uint32_t weights[CONFIGURATION_MEMBERS_MAX], low[CONFIGURATION_MEMBERS_MAX];
+    uint32_t high[CONFIGURATION_MEMBERS_MAX];
+    uint16_t racks[CONFIGURATION_MEMBERS_MAX];
+    struct fair_share_input input = {.weights = weights,
+                                     .racks = racks,
+                                     .racks_count = configuration->members_count,
+                                     .partitions_count = configuration->partitions_count};
+
+    ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
+    for (unsigned i = 0; i < configuration->members_count; i++) {
+        if (configuration->members[i].status == MEMBER_ACTIVE) {
+            weights[input.members_count] = configuration->members[i].ring.weight;
+            racks[input.members_count++] = rack_of(configuration, i);
+        }
+    }
+    input.replicas_count = MIN(configuration->n, input.members_count);
+    input.rack_limit = fair_share_rack_limit(&input);
+    fair_share_bounds(&input, low, high);
+    for (unsigned i = 0, m = 0; i < configuration->members_count; i++) {
+        fair[i] = configuration->members[i].status == MEMBER_ACTIVE ? high[m++] : 0;
+    }
+    return input.members_count;
+}
+
+static void forecast_init(struct forecast *forecast, const struct configuration *latest,
+                          const struct change_request *request)
+{
+    change_preview(latest, request, &forecast->next);
+    change_target(&forecast->next, &forecast->target);
+    ASSERT(forecast->next.partitions_count == latest->partitions_count);
+    for (uint32_t p = 0; p < latest->partitions_count; p++) {
+        const struct configured_set *set = &latest->partitions[p].new;
+        for (unsigned i = 0; i < set->count; i++) {
+            forecast->before[set->members[i]]++;
+        }
+        for (unsigned i = 0; i < place_replicas_count(&forecast->target); i++) {
+            forecast->after[place_replicas(&forecast->target, p)[i]]++;
+        }
+    }
+    (void)compute_fair_shares(latest, forecast->fair_before);
+    forecast->active_count = compute_fair_shares(&forecast->next, forecast->fair_after);
+}
+
+/* -- Cost and balance. */
+
+/* A new replica reads several old ones, and each member sends at most at the configured rate. */
+static void put_copies(const struct dry_run *dry_run, const struct forecast *forecast,
+                       struct buf *out)
+{
+    const struct configuration *latest = &dry_run->topology->latest;
+    uint32_t copies = change_copies_left(&forecast->next);
+    uint64_t each = capacity_partition_bytes(dry_run->capacity);
+    uint64_t sources = 1U + latest->n - MIN(latest->r, latest->w);
+    uint64_t rate = MAX(dry_run->env->options.transfer_bytes_per_second, (uint64_t)1);
+
+    ASSERT(forecast->active_count > 0);
+    buf_printf(out, "copies:%u partitions, about %llu MB, at least %llu s (longer under load)\n",
+               copies, (ull)(copies * each / MEGABYTE),
+               (ull)(copies * each * sources / (rate * forecast->active_count)));
+}
+
+/* Append the range of `counts` relative to the fair shares. */
+static void put_spread(const uint32_t *counts, const uint32_t *fair, struct buf *out)
+{
+    double least = 1e9, most = 0;
+
+    for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+        if (fair[i] > 0) {
+            double ratio = (double)counts[i] / fair[i];
+            least = MIN(least, ratio);
+            most = MAX(most, ratio);
+        }
+    }
+    buf_printf(out, "%.2f to %.2f", least, most);
+}
+
+/* -- Weakened guarantees. */
+
+/* Return the number of partitions that would have two replicas in one rack. */
+static uint32_t count_rack_conflicts(const struct forecast *forecast)
+{
+    const struct configuration *next = &forecast->next;
+    uint32_t count = 0;
+
+    for (uint32_t p = 0; p < next->partitions_count; p++) {
+        const uint16_t *replicas = place_replicas(&forecast->target, p);
+        bool conflicts = false;
+        for (unsigned i = 1; i < place_replicas_count(&forecast->target); i++) {
+            for (unsigned j = 0; j < i; j++) {
+                conflicts = conflicts || rack_of(next, replicas[i]) == rack_of(next, replicas[j]);
+            }
+        }
+        count += conflicts;
+    }
+    return count;
+}
+
+/* Name the members whose disks are too small. `joiner_bytes` is the space on a joining node, or 0
+ * if that is unknown. */
+static void put_full_disks(const struct dry_run *dry_run, const struct forecast *forecast,
+                           uint64_t joiner_bytes, struct buf *out)
+{
+    const struct configuration *next = &forecast->next;
+    uint64_t each = capacity_partition_bytes(dry_run->capacity);
+    uint32_t incoming[CONFIGURATION_MEMBERS_MAX];
+
+    change_incoming(next, incoming);
+    for (uint16_t i = 0; i < next->members_count; i++) {
+        bool is_new = i >= dry_run->topology->latest.members_count;
+        bool is_known = is_new ? joiner_bytes > 0 : link_is_up(dry_run->links, i);
+        uint64_t available = is_new ? joiner_bytes : capacity_available_bytes(dry_run->capacity, i);
+        uint64_t needed = incoming[i] * each;
+        if (is_known && needed > available) {
+            buf_printf(out,
+                       "violates:disk: %s would receive about %llu MB but has only %llu MB free "
+                       "above disk-reserve: it takes what fits, and the others keep the rest\n",
+                       next->members[i].ring.name, (ull)needed / MEGABYTE + 1,
+                       (ull)available / MEGABYTE);
+        }
+    }
+}
+
+static void put_violations(const struct dry_run *dry_run, const struct forecast *forecast,
+                           const struct change_request *request, struct buf *out)
+{
+    const struct configuration *next = &forecast->next;
+    uint32_t stuck = progress_count_stuck(dry_run->progress);
+    uint32_t conflicts = count_rack_conflicts(forecast);
+    size_t size_before = out->size;
+    bool has_racks = false;
+
+    for (unsigned i = 0; i < next->members_count; i++) {
+        has_racks =
+            has_racks || (forecast->fair_after[i] > 0 && rack_of(next, i) != rack_of(next, 0));
+    }
+    if (forecast->active_count < next->n) {
+        buf_printf(out,
+                   "violates:n: there are %u members, so every key has %u copies instead of %u\n",
+                   forecast->active_count, forecast->active_count, next->n);
+    }
+    if (has_racks && conflicts > 0) {
+        buf_printf(out, "violates:racks: %u partitions have two copies in one rack\n", conflicts);
+    }
+    if (forecast->active_count == 2) {
+        buf_printf(out, "violates:majority: if either of two members loses its disk, no further "
+                        "membership change can be agreed\n");
+    }
+    if (stuck > 0) {
+        buf_printf(out,
+                   "violates:quorum: %u partitions cannot move because too many of their replicas "
+                   "are down\n",
+                   stuck);
+    }
+    put_full_disks(dry_run, forecast, request->capacity_bytes, out);
+    if (out->size == size_before) {
+        buf_printf(out, "violates:nothing\n");
+    }
+}
+
+const char *dry_run_report(const struct dry_run *dry_run, const struct change_request *request,
+                           struct buf *out)
+{
+    const char *problem = change_request_error(&dry_run->topology->latest, request);
+
+    if (problem != NULL) {
+        return problem;
+    }
+    struct forecast *forecast = arena_alloc_zero(&dry_run->env->step, sizeof(*forecast));
+    forecast_init(forecast, &dry_run->topology->latest, request);
+    put_copies(dry_run, forecast, out);
+    buf_printf(out, "balance:members have ");
+    put_spread(forecast->before, forecast->fair_before, out);
+    buf_printf(out, " of their fair share now, ");
+    put_spread(forecast->after, forecast->fair_after, out);
+    buf_printf(out, " afterward\n");
+    put_violations(dry_run, forecast, request, out);
+    buf_printf(out, "\n%-16s %10s %6s\n", "member", "partitions", "after");
+    for (unsigned i = 0; i < forecast->next.members_count; i++) {
+        if (forecast->next.members[i].status != MEMBER_GONE) {
+            buf_printf(out, "%-16s %10u %6u\n", forecast->next.members[i].ring.name,
+                       forecast->before[i], forecast->after[i]);
+        }
+    }
+    place_release(&forecast->target);
+    configuration_release(&forecast->next);
+    return NULL;
+}

@@ -1,0 +1,22 @@
+/* node/cluster/dry_run.h - describes what a membership change would do, without making it.
+ *
+ * The report has a line `copies:` (data to move), a line `balance:`, one or more lines `violates:`
+ * (weakened guarantees), and a table of the partitions per member. */
+#pragma once
+
+#include "node/cluster/capacity.h"
+#include "node/cluster/progress.h"
+
+/* The module only reads other modules and has no state of its own. */
+struct dry_run {
+    struct node_env *env;
+    const struct links *links;
+    const struct topology *topology;
+    const struct progress_tracker *progress;
+    const struct capacity *capacity;
+};
+
+/* Append the report for `request` to `out` and return NULL, or return why the request is invalid.
+ */
+const char *dry_run_report(const struct dry_run *dry_run, const struct change_request *request,
+                           struct buf *out);

@@ -1,0 +1,53 @@
+/* node/cluster/heartbeat.h - the PING and PONG frames, on which other modules piggyback state.
+ *
+ *     PING   durable commit (peer_record.h), stored configuration and handoff reports (progress.h),
+ *            disk usage (capacity.h), actor GC state (actor_gc.h), notify-keyspace-events
+ *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
+ *
+ * The request number of a PING is its send time, which the PONG repeats. A connection carries a
+ * PING when it has been idle, at least once a second, and whenever DIRTY_HEARTBEAT is set. */
+#pragma once
+
+#include "node/cluster/actor_gc.h"
+#include "node/cluster/capacity.h"
+#include "node/cluster/progress.h"
+#include "node/identity/duplicate.h"
+#include "node/peer/clock_skew.h"
+
+/* The caller sets the pointers and zeroes the rest. */
+struct heartbeat {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+    struct clock_skew *clock_skew;
+    const struct durability *durability;
+    struct peer_records *records;
+    struct duplicates *duplicates;
+    const struct topology *topology;
+    struct progress_tracker *progress;
+    struct capacity *capacity;
+    struct actor_gc *actor_gc;
+
+    uint32_t announced_events; /* notify-keyspace-events, as last sent to all peers. */
+    struct {
+        uint64_t pinged_ns;       /* When the last periodic PING was sent. */
+        uint32_t keyspace_events; /* The member's notify-keyspace-events. */
+    } peers[CONFIGURATION_MEMBERS_MAX];
+};
+
+/* Send a PING on an established or held connection. */
+void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection);
+/* Send a PING to every connected member. */
+void heartbeat_ping_all(struct heartbeat *heartbeat);
+/* Send the periodic PING on an established connection if it is due. */
+void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connection);
+/* Send a PING to every connected member if its content has changed. */
+void heartbeat_announce_changes(struct heartbeat *heartbeat);
+/* Pass the fields of a PING to their modules, and answer it. Malformed fields are ignored. */
+void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,
+                       const struct frame *frame);
+/* Pass the fields of a PONG to their modules. The connection may be held afterward. */
+void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connection,
+                       const struct frame *frame);
+/* Return the union of the live peers' notify-keyspace-events, which this node must publish too. */
+uint32_t heartbeat_keyspace_events(const struct heartbeat *heartbeat);

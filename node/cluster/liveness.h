@@ -1,0 +1,51 @@
+/* node/cluster/liveness.h - connects the gossip failure detector (gossip/gossip.h) to the node.
+ *
+ * Gossip starts after bootstrap, when all members know each other's node ids. Its results change
+ * neither routing nor placement: requests go to the members that are live according to this node's
+ * own connections (node/peer/link.h). Gossip adds whether the cluster as a whole considers a member
+ * dead, which members reported the failure, and where a member listens after an address change. */
+#pragma once
+
+#include "gossip/gossip.h"
+#include "node/env/view.h"
+#include "node/identity/durability_check.h"
+
+/* The caller sets the first five fields and zeroes the rest. */
+struct liveness {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+    const struct identity *identity;
+    const struct durability *durability;
+
+    struct gossip *gossip; /* NULL until gossip has started. */
+    struct roster roster;  /* The node ids of the participants; valid while `gossip` is. */
+    uint64_t incarnation;  /* The incarnation with which `gossip` was started. */
+    uint64_t sync_at_ns;   /* When the full state is next exchanged with a random member. */
+};
+
+/* Free the failure detector, if it has started. */
+void liveness_release(struct liveness *liveness);
+/* Start or restart gossip if necessary, follow the member table, and exchange the full state with a
+ * random member every gossip-push-pull-ms. */
+void liveness_on_tick(struct liveness *liveness);
+/* Exchange the full state on a new connection that this node has dialed. */
+void liveness_on_established(struct liveness *liveness, struct connection *connection);
+/* Handle WIRE_RUMORS. Return false if the frame is malformed. */
+MUST_CHECK bool liveness_on_state(struct liveness *liveness, struct connection *connection,
+                                  const struct frame *frame);
+/* Handle a UDP datagram from `address`. Return false if gossip has not started. */
+bool liveness_on_datagram(struct liveness *liveness, const char *address, struct bytes datagram);
+/* Run the failure detector's timers. */
+void liveness_on_timer(struct liveness *liveness);
+/* Return when liveness_on_timer is due, or UINT64_MAX. */
+uint64_t liveness_deadline_ns(const struct liveness *liveness);
+/* Announce a graceful shutdown. */
+void liveness_leave(struct liveness *liveness);
+
+/* Describe a member's state. A member that does not take part in gossip is reported as alive. */
+void liveness_describe(const struct liveness *liveness, uint16_t member, struct verdict *out);
+/* Return whether gossip considers a member alive or merely suspect. False if gossip is off. */
+bool liveness_may_be_alive(const struct liveness *liveness, uint16_t member);
+/* Return whether gossip considers every member alive. True for a single node. */
+bool liveness_all_alive(const struct liveness *liveness);

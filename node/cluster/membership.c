@@ -1,0 +1,178 @@
+#include "node/cluster/membership.h"
+
+#include <string.h>
+
+/* A running member must not be removed as dead, nor may a joining node take its name. */
+static const char *running_member_problem(const struct membership *membership,
+                                          const struct change_request *request, int index)
+{
+    if (index < 0 || !link_is_up(membership->links, (uint16_t)index)) {
+        return NULL;
+    }
+    const struct configured_member *member = &membership->topology->latest.members[index];
+    if (request->kind == CHANGE_REMOVE && member->status < MEMBER_REMOVED) {
+        return "it is alive: use `ringfort leave`, or stop it first";
+    }
+    return request->kind == CHANGE_JOIN && strcmp(member->address, request->member.address) != 0
+               ? "a member of this name is alive at another address: choose another node-name"
+               : NULL;
+}
+
+static bool is_loopback(const char *address)
+{
+    return strncmp(address, "127.", 4) == 0 || strncmp(address, "localhost:", 10) == 0 ||
+           strncmp(address, "[::1]:", 6) == 0;
+}
+
+/* Begin to open the peer port for a joining node. Return why that is impossible, or NULL. */
+static const char *open_peer_port(struct membership *membership,
+                                  const struct change_request *request)
+{
+    ASSERT(membership->links->port != PORT_OPEN);
+    if (membership->env->options.peer_listen[0] == '\0') {
+        return "this node was started with peer-listen off: restart it with a peer port";
+    }
+    if (is_loopback(node_env_address(membership->env, ADDRESS_PEER)) &&
+        !is_loopback(request->member.address)) {
+        return "this node's peer-listen is a loopback address: restart it with an address that "
+               "other machines can reach, and with secret-file";
+    }
+    link_listen(membership->links, false /* optional */);
+    return membership->links->port == PORT_FAILED
+               ? "this node cannot open its peer-listen (see its log): restart it with another "
+                 "address"
+               : NULL;
+}
+
+/* Return the latest configuration, encoded in the step arena. */
+static struct bytes encode_configuration(struct membership *membership)
+{
+    struct buf encoded;
+
+    topology_complete(membership->topology);
+    buf_init(&encoded, SIZE_MAX);
+    configuration_encode(&membership->topology->latest, &encoded);
+    struct bytes copy = arena_copy_bytes(&membership->env->step, buf_bytes(&encoded));
+    buf_release(&encoded);
+    return copy;
+}
+
+/* The configuration lacks the change. That is an error if the operator saw it agreed earlier. */
+static const char *reverted_problem(const struct change_request *request)
+{
+    return request->follows
+               ? "the change was agreed, but another operator has since cancelled or replaced it"
+               : NULL;
+}
+
+/* Report on a join, leave or removal of the member `index`, which is -1 for an unknown name. */
+static void report_on_member(const struct membership *membership,
+                             const struct change_request *request, int index,
+                             struct change_result *out)
+{
+    const struct configuration *latest = &membership->topology->latest;
+
+    out->agreed = change_request_is_applied(latest, request);
+    if (!out->agreed) {
+        out->problem = out->problem == NULL ? reverted_problem(request) : out->problem;
+        return;
+    }
+    ASSERT(index >= 0);
+    out->done = request->kind == CHANGE_JOIN || latest->members[index].status == MEMBER_GONE;
+    for (uint32_t p = 0; p < latest->partitions_count && request->kind != CHANGE_JOIN; p++) {
+        out->left += configured_partition_has(&latest->partitions[p], (uint16_t)index);
+    }
+}
+
+/* Return whether a majority of the voters has answered a PING since this series of polls began. A
+ * voter with a newer configuration sends that first, so the latest one is then up to date. */
+static bool configuration_is_current(struct membership *membership, enum change_kind kind)
+{
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+    unsigned count = configuration_voters(&membership->topology->latest, voters), answered = 0;
+
+    ASSERT(kind < ARRAY_COUNT(membership->polls));
+    bool is_first_poll = membership->env->now.ns >= membership->polls[kind].until_ns;
+    if (is_first_poll) {
+        membership->polls[kind].since_ns = membership->env->now.ns;
+    }
+    membership->polls[kind].until_ns = node_env_after_ns(membership->env, PROPOSER_REQUEST_TTL_MS);
+    for (unsigned i = 0; i < count; i++) {
+        const struct link_peer *peer = &membership->links->peers[voters[i]];
+        answered += voters[i] == membership->members->self ||
+                    peer->acked_ns >= membership->polls[kind].since_ns;
+        if (is_first_poll && peer->connection != NULL) {
+            heartbeat_ping(membership->heartbeat, peer->connection);
+        }
+    }
+    return 2 * answered > count;
+}
+
+/* Report on a request that concerns the whole cluster. */
+static void report_on_cluster(struct membership *membership, const struct change_request *request,
+                              struct change_result *out)
+{
+    const struct configuration *latest = &membership->topology->latest;
+    bool moves_data = request->kind != CHANGE_PAUSE && request->kind != CHANGE_RESUME;
+
+    ASSERT(request->kind > CHANGE_REMOVE);
+    if (!configuration_is_current(membership, request->kind)) {
+        return;
+    }
+    out->agreed = change_request_is_applied(latest, request);
+    out->problem = out->agreed ? NULL : reverted_problem(request);
+    out->left = request->kind == CHANGE_REPLICATION ? change_replication_copies_left(latest)
+                                                    : MAX(latest->copies, change_moving(latest));
+    out->done = out->agreed && (!moves_data || out->left == 0);
+    if (out->done) {
+        membership->polls[request->kind].until_ns = 0;
+    }
+}
+
+static void submit(struct membership *membership, const struct change_request *request,
+                   struct change_result *out)
+{
+    struct change_request submitted = *request;
+
+    ASSERT(!out->agreed);
+    out->problem = change_request_error(&membership->topology->latest, request);
+    out->waits = change_request_blocker(&membership->topology->latest, request);
+    if (request->kind == CHANGE_JOIN) {
+        node_env_random(membership->env, submitted.member.id, sizeof(submitted.member.id));
+    }
+    if (out->problem == NULL && out->waits == NULL) {
+        out->proposed = proposer_submit(membership->proposer, &submitted);
+    }
+}
+
+void membership_change(struct membership *membership, const struct change_request *request,
+                       struct change_result *out)
+{
+    const struct configuration *latest = &membership->topology->latest;
+
+    ASSERT(request->kind != CHANGE_NONE);
+    *out = (struct change_result){0};
+    if (request->kind == CHANGE_JOIN && membership->links->port != PORT_OPEN) {
+        out->problem = open_peer_port(membership, request);
+        return;
+    }
+    if (request->kind <= CHANGE_REMOVE) {
+        int index = configuration_find(latest, request->member.ring.name);
+        out->problem = running_member_problem(membership, request, index);
+        report_on_member(membership, request, index, out);
+    } else {
+        report_on_cluster(membership, request, out);
+    }
+    /* Progress may be reported from any chosen configuration, but completion only from one that is
+     * effective. */
+    if (out->done && !topology_is_effective(membership->topology)) {
+        out->agreed = out->done = false;
+    }
+    out->paused = latest->paused;
+    if (!out->agreed && out->problem == NULL && !request->follows) {
+        submit(membership, request, out);
+    }
+    if (out->agreed && request->kind == CHANGE_JOIN) {
+        out->configuration = encode_configuration(membership);
+    }
+}

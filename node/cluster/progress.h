@@ -1,0 +1,50 @@
+/* node/cluster/progress.h - tracks how far the members have carried out the latest configuration.
+ *
+ * Every PING carries the number of the sender's stored configuration and its handoff reports. Any
+ * member can therefore decide when a configuration is effective and what the next one should be,
+ * and no further messages are needed. A report has this layout:
+ *
+ *     partition u16 | partition epoch u64 | 1: the sender has caught up, 2: it has handed off */
+#pragma once
+
+#include "base/eta.h"
+#include "node/cluster/removed.h"
+#include "ring/change.h"
+
+struct progress_tracker {
+    struct node_env *env;
+    const struct member_table *members;
+    const struct links *links;
+    struct topology *topology;
+    struct removed *removed;
+
+    uint64_t stored[CONFIGURATION_MEMBERS_MAX]; /* Each peer's stored configuration number. */
+    struct change_report *reports;              /* The members' reports, per partition. */
+    struct buf own_reports;                     /* This node's reports, encoded for PING. */
+    struct eta eta;
+    uint32_t concurrency;    /* The number of partitions that may be in handoff at once. */
+    uint64_t concurrency_ns; /* When that number was last adjusted. */
+};
+
+/* Initialize the tracker. The caller has set the first five fields and zeroed the rest. */
+void progress_init(struct progress_tracker *progress);
+/* Free the reports. */
+void progress_release(struct progress_tracker *progress);
+/* Discard the reports of the partitions that differ from `previous`, or all reports if it is NULL.
+ * Call this function when the latest configuration has been replaced. */
+void progress_on_configuration(struct progress_tracker *progress,
+                               const struct configuration *previous);
+/* Record a member's stored configuration number, which may make the latest one effective. */
+void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint64_t number);
+/* Record a member's encoded reports. Reports about other partition epochs are ignored. */
+void progress_on_reports(struct progress_tracker *progress, uint16_t member, struct bytes reports);
+/* Refresh this node's own reports, and set the dirty flags for any progress. */
+void progress_on_tick(struct progress_tracker *progress);
+
+/* Adjust and return how many partitions may be in handoff at once. The limit starts at the number
+ * of members, doubles every 500 ms, and falls back when any member is busy. */
+uint32_t progress_concurrency(struct progress_tracker *progress);
+/* Return the estimated seconds until handoff ends: 0 if none is running, or ETA_UNKNOWN. */
+uint32_t progress_eta_s(const struct progress_tracker *progress);
+/* Return the number of partitions with too few live replicas to fill a new replica. */
+uint32_t progress_count_stuck(const struct progress_tracker *progress);

@@ -1,0 +1,148 @@
+#include "node/cluster/proposer.h"
+
+#include "quorum/membership.h"
+
+#include <string.h>
+
+enum { DEAD_MS = 10000 }; /* A replaced member that returns within this time hands off its data. */
+
+static bool same_request(const struct change_request *a, const struct change_request *b)
+{
+    return a->kind == b->kind && a->force == b->force &&
+           strcmp(a->member.ring.name, b->member.ring.name) == 0 &&
+           memcmp(a->weights, b->weights, sizeof(a->weights)) == 0 &&
+           memcmp(&a->replication, &b->replication, sizeof(a->replication)) == 0;
+}
+
+bool proposer_submit(struct proposer *proposer, const struct change_request *request)
+{
+    bool is_new = proposer->request.kind == CHANGE_NONE;
+
+    ASSERT(request->kind != CHANGE_NONE);
+    if (proposer->env->state != NODE_SERVING ||
+        (!is_new && !same_request(&proposer->request, request))) {
+        return false;
+    }
+    if (is_new) {
+        proposer->request = *request;
+        proposer->request_grants = proposer->topology->latest.grants;
+    }
+    proposer->request_until_ns = node_env_after_ns(proposer->env, PROPOSER_REQUEST_TTL_MS);
+    return is_new;
+}
+
+static void expire_request(struct proposer *proposer)
+{
+    const struct configuration *latest = &proposer->topology->latest;
+    /* A cluster-wide request may have been granted through another node and then reverted. */
+    bool is_superseded =
+        proposer->request.kind > CHANGE_REMOVE && proposer->request_grants != latest->grants;
+
+    if (change_request_is_applied(latest, &proposer->request) || is_superseded ||
+        proposer->env->now.ns >= proposer->request_until_ns) {
+        proposer->request.kind = CHANGE_NONE;
+    }
+}
+
+static bool is_first_live_member(const struct proposer *proposer)
+{
+    for (uint16_t i = 0; i < proposer->members->self; i++) {
+        const struct link_peer *peer = &proposer->links->peers[i];
+        if (peer->live && !peer->status.rebuilding &&
+            proposer->members->items[i].status == MEMBER_ACTIVE) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The only consequence of being dead is that a replaced member's handoff is not awaited. */
+static bool is_dead(const struct proposer *proposer, uint16_t member)
+{
+    return !link_is_up(proposer->links, member) &&
+           !liveness_may_be_alive(proposer->liveness, member) &&
+           node_env_since_ms(proposer->env, proposer->links->peers[member].changed_ns) >= DEAD_MS;
+}
+
+static bool replaced_member_is_dead(const struct proposer *proposer)
+{
+    for (uint16_t i = 0; i < proposer->members->count; i++) {
+        if (proposer->members->items[i].status == MEMBER_LEAVING && is_dead(proposer, i) &&
+            change_is_replaced(&proposer->topology->latest, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Propose the next configuration. Return false if there is nothing to change. */
+static bool propose_next(struct proposer *proposer, const struct change_request *request)
+{
+    const struct configuration *latest = &proposer->topology->latest;
+    bool live[CONFIGURATION_MEMBERS_MAX], dead[CONFIGURATION_MEMBERS_MAX];
+    bool full[CONFIGURATION_MEMBERS_MAX];
+    uint32_t epochs[CONFIGURATION_MEMBERS_MAX], limits[CONFIGURATION_MEMBERS_MAX];
+    struct change_facts facts = {
+        .members_count = proposer->members->count,
+        .live = live,
+        .epochs = epochs,
+        .reports = proposer->progress->reports,
+        .dead = dead,
+        .full = full,
+        .partitions_fit = limits,
+    };
+    /* A cluster keeps configuration 1, which is never stored, until something needs recording. */
+    bool is_pristine = latest->number == 1 && request->kind == CHANGE_NONE;
+    struct configuration next;
+
+    ASSERT(facts.members_count == latest->members_count);
+    ASSERT(proposer->topology->stored == latest->number);
+    for (uint16_t i = 0; i < facts.members_count; i++) {
+        const struct link_peer *peer = &proposer->links->peers[i];
+        live[i] =
+            i == proposer->members->self || (peer->live && peer->status.phase == PHASE_SERVING);
+        epochs[i] = quorum_epoch_of(proposer->env->quorum, i);
+        dead[i] = is_dead(proposer, i);
+        full[i] = disk_space_of(proposer->disk_space, i) == DISK_SPACE_FULL;
+        is_pristine = is_pristine && epochs[i] == 0;
+    }
+    actor_gc_facts(proposer->actor_gc, &facts.generation);
+    if (is_pristine && !facts.generation.long_vectors) {
+        return false;
+    }
+    facts.moves = progress_concurrency(proposer->progress);
+    capacity_limits(proposer->capacity, limits);
+    topology_complete(proposer->topology);
+    if (!change_next(latest, &facts, request, &next)) {
+        return false;
+    }
+    paxos_propose(proposer->paxos, &next);
+    configuration_release(&next);
+    return true;
+}
+
+void proposer_on_tick(struct proposer *proposer)
+{
+    const struct topology *topology = proposer->topology;
+    const struct change_request none = {.kind = CHANGE_NONE};
+    struct node_env *env = proposer->env;
+
+    expire_request(proposer);
+    bool has_request = proposer->request.kind != CHANGE_NONE;
+    bool is_ready = env->state == NODE_SERVING && !proposer->durability->rebuilding &&
+                    topology_is_effective(topology) &&
+                    topology->stored == topology->latest.number &&
+                    env->now.ns >= proposer->paxos->retry_at_ns;
+    if (!is_ready || (!has_request && !actor_gc_wants_proposal(proposer->actor_gc) &&
+                      !is_first_live_member(proposer))) {
+        return;
+    }
+    /* A ballot that has timed out is started again with the current facts. */
+    if (node_env_take(env, DIRTY_PROPOSAL) || has_request || paxos_is_proposing(proposer->paxos) ||
+        replaced_member_is_dead(proposer)) {
+        if (!propose_next(proposer, has_request ? &proposer->request : &none)) {
+            proposer->request.kind = CHANGE_NONE;
+            paxos_abandon(proposer->paxos);
+        }
+    }
+}

@@ -1,0 +1,33 @@
+/* node/cluster/removed.h - how a node learns that it is no longer a member, and then stops.
+ *
+ * A node that was removed while it was down starts with an outdated configuration, and no member
+ * dials it. The node therefore dials the members itself, including those that would normally dial
+ * it (a reverse dial; see link_dial). A member authenticates the node, answers WIRE_GONE, and
+ * closes the connection. A name is never reused, so the answer of one member is sufficient. */
+#pragma once
+
+#include "node/cluster/topology.h"
+
+/* The caller sets the first four fields and zeroes the rest. */
+struct removed {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+    const struct topology *topology;
+
+    uint64_t stop_at_ns; /* When this node stops after leaving gracefully; 0 if it has not left. */
+};
+
+/* Send WIRE_GONE to an authenticated former member, and close the connection. */
+void removed_notify(struct removed *removed, struct connection *connection);
+/* Handle WIRE_GONE, whose body is the sender's client address. A node that was leaving stops
+ * gracefully; for any other node the frame is a fatal error. */
+void removed_on_notice(struct removed *removed, struct bytes client_address);
+/* Stop with a fatal error that explains how to rejoin through `client_address`, which may be
+ * empty. */
+void removed_fail(struct removed *removed, struct bytes client_address);
+/* Record that this node's requested departure is complete. The node keeps answering for a few
+ * seconds, so that the operator's command sees the result. */
+void removed_on_left(struct removed *removed);
+/* Return whether those seconds are over and the node should shut down. */
+bool removed_should_stop(const struct removed *removed);

@@ -1,0 +1,89 @@
+/* node/cluster/topology.h - the cluster configuration that this node knows and applies.
+ *
+ * A configuration (ring/configuration.h) passes through these stages on each node. The model in
+ * model/topology_model.py checks them.
+ *
+ *     latest      Paxos has chosen it, here or elsewhere.
+ *     stored      It is durable on this node, and every PING reports its number.
+ *     effective   A majority of its own voters has stored it. Only then may its successor be
+ *                 chosen, and only then may a member that it removes stop.
+ *     applied     The quorum layer uses its replica sets. That happens when it is effective here,
+ *                 or when another member is seen to use it.
+ *
+ * Configuration 1 is derived from `initial-members` and is never stored. A node that learns a
+ * configuration sends it to every connected member. */
+#pragma once
+
+#include "node/identity/identity.h"
+#include "node/peer/link.h"
+#include "ring/place.h"
+
+struct topology_events {
+    void *context;
+    /* `latest` has been replaced. `previous` is NULL if the new value was loaded at startup. */
+    void (*replaced)(void *context, const struct configuration *previous);
+    /* The replica sets of `latest` are about to be passed to the quorum layer. */
+    void (*applying)(void *context);
+};
+
+struct topology {
+    struct node_env *env;
+    struct member_table *members;
+    struct links *links;
+    struct identity *identity;
+    struct topology_events events;
+
+    struct configuration latest;
+    struct buf encoded;                  /* `latest`, encoded; empty for configuration 1. */
+    uint64_t stored, effective, applied; /* Configuration numbers. */
+    uint64_t storing;                    /* The number that is being written. */
+    uint64_t storing_sequence;           /* The commit that makes it durable; 0 if none. */
+    struct place place;                  /* The replicas of each partition, as shown to clients. */
+
+    uint64_t newer_epoch; /* A partition epoch that a peer uses and this node does not; or 0. */
+    uint16_t newer_member;
+    uint64_t requested_ns; /* When this node last requested a newer configuration. */
+};
+
+/* Build configuration 1 from the member table. The caller has set the first five fields and zeroed
+ * the rest. */
+void topology_init(struct topology *topology);
+/* Free the configuration and the placement table. */
+void topology_release(struct topology *topology);
+/* At startup, replace configuration 1 with `configuration`, in which this node has index `self`.
+ * The module takes ownership of the configuration; `encoded` is its encoding. */
+void topology_restore(struct topology *topology, const struct configuration *configuration,
+                      struct bytes encoded, uint16_t self);
+/* Note that the restored configuration came from `ringfort join` and is not on disk yet. */
+void topology_mark_unstored(struct topology *topology);
+/* Give a new quorum layer the replica sets of the partitions that have never moved. */
+void topology_seed_quorum(struct topology *topology);
+/* Add the cluster id and the node ids, which bootstrap has decided, to configuration 1. */
+void topology_complete(struct topology *topology);
+
+/* Adopt, store and broadcast a chosen configuration, unless it is not newer than `latest`. Return
+ * false if it is malformed or belongs to another cluster. */
+MUST_CHECK bool topology_learn(struct topology *topology, struct bytes encoded);
+/* Add `latest` to the open batch, unless it is configuration 1. */
+void topology_store(struct topology *topology);
+/* Handle EVENT_DURABLE. */
+void topology_on_durable(struct topology *topology, uint64_t sequence);
+/* Send `latest` to a peer, unless it is configuration 1. */
+void topology_send(struct topology *topology, struct connection *connection);
+/* Pass the replica sets of `latest` to the quorum layer. */
+void topology_apply(struct topology *topology);
+/* Record that a majority of its voters has stored `latest`, and apply it if necessary. */
+void topology_make_effective(struct topology *topology);
+/* Return whether `latest` is effective. */
+bool topology_is_effective(const struct topology *topology);
+
+/* Note that a member uses a newer partition epoch. The quorum layer calls this function in the
+ * middle of an operation, so the reaction waits until topology_catch_up. */
+void topology_on_newer_epoch(struct topology *topology, uint16_t member, uint64_t epoch);
+/* At the end of a step, apply or request the configuration of such an epoch. */
+void topology_catch_up(struct topology *topology);
+
+/* Return the replicas that hold all data of a partition: the old set during a handoff, and
+ * otherwise the only set. */
+const struct configured_set *topology_complete_replicas(const struct topology *topology,
+                                                        uint32_t partition);

@@ -1,0 +1,338 @@
+#include "node/cluster/view_cache.h"
+
+#include "node/config/address.h"
+#include "quorum/membership.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    MAX_AGE_MS = 100,
+    ANNOUNCE_MS = 1000, /* A rebuilding member names its partitions within this time. */
+    REASON_SIZE = 512,
+};
+
+void view_cache_release(struct view_cache *cache)
+{
+    mem_free(cache->entries);
+    mem_free(cache->map);
+}
+
+/* -- Members. */
+
+/* Split "host:port" or "[host]:port". The results are "" and 0 if there is no port. */
+static void split_address(const char *address, char host[128], uint16_t *port)
+{
+    const char *colon = strrchr(address, ':');
+    size_t size = colon != NULL ? (size_t)(colon - address) : 0;
+
+    host[0] = '\0';
+    *port = 0;
+    if (colon == NULL || size >= 128) {
+        return;
+    }
+    bool bracketed = size >= 2 && address[0] == '[' && address[size - 1] == ']';
+    memcpy(host, address + (bracketed ? 1 : 0), size - (bracketed ? 2 : 0));
+    host[size - (bracketed ? 2 : 0)] = '\0';
+    *port = (uint16_t)strtoul(colon + 1, NULL, 10);
+}
+
+/* The id that clients see is the node id followed by the store epoch plus 1, in hexadecimal. */
+static void format_id(const struct member_entry *member, uint32_t epoch, char out[41])
+{
+    static const char HEX[] = "0123456789abcdef";
+
+    for (unsigned i = 0; i < NODE_ID_SIZE; i++) {
+        uint8_t byte = member->id_known ? member->id[i] : 0;
+        out[i * 2] = HEX[byte >> 4];
+        out[i * 2 + 1] = HEX[byte & 15];
+    }
+    (void)snprintf(out + 32, 9, "%08x", member->id_known ? 1 + epoch : 0U);
+}
+
+static const char *address_of(const struct view_cache *cache, uint16_t member,
+                              enum node_address which)
+{
+    const char *advertised = cache->handshake->peers[member].advertise[which];
+
+    ASSERT(member < cache->members->count);
+    if (member == cache->members->self) {
+        return node_env_address(cache->env, which);
+    }
+    return which == ADDRESS_PEER && advertised[0] == '\0' ? cache->members->items[member].address
+                                                          : advertised;
+}
+
+static void fill_addresses(const struct view_cache *cache, uint16_t member, struct view_member *out)
+{
+    char ip[48];
+
+    split_address(address_of(cache, member, ADDRESS_CLIENT), out->client_host, &out->client_port);
+    split_address(address_of(cache, member, ADDRESS_CLUSTER), out->cluster_host,
+                  &out->cluster_port);
+    split_address(address_of(cache, member, ADDRESS_PEER), out->peer_host, &out->peer_port);
+    handshake_cluster_ip(cache->handshake, member, ip);
+    bool use_ip = address_is_hostname(out->cluster_host) && ip[0] != '\0';
+    (void)snprintf(out->cluster_ip, sizeof(out->cluster_ip), "%s", use_ip ? ip : out->cluster_host);
+}
+
+static void fill_reachability(const struct view_cache *cache, uint16_t member,
+                              struct view_member *out)
+{
+    const struct node_env *env = cache->env;
+    const struct link_peer *peer = &cache->links->peers[member];
+    const struct connection *connection = peer->connection;
+    uint64_t received_ns = connection != NULL ? connection->received_ns : peer->received_ns;
+    uint64_t pinged_ns = cache->heartbeat->peers[member].pinged_ns;
+
+    ASSERT(!out->self || connection == NULL);
+    out->live = link_is_up(cache->links, member);
+    out->connected = out->self || connection != NULL;
+    out->bootstrapping = !out->live && connection != NULL && peer->status.phase == PHASE_EMPTY &&
+                         node_env_since_ms(env, received_ns) < env->options.peer_alive_ms;
+    out->ended = peer->exited;
+    out->duplicated = link_is_held(cache->links, member);
+    out->refuses = env->now.ns < peer->refuses_until_ns;
+    out->rebuilding = out->self ? cache->durability->rebuilding : peer->status.rebuilding;
+    out->stops = out->self ? env->state == NODE_STOPPING : peer->status.stopping;
+    out->since_ms = node_env_since_ms(env, peer->changed_ns);
+    out->waits_for_pong = pinged_ns > received_ns;
+    out->heard = received_ns != 0;
+    out->ping_ms_ago = node_env_since_ms(env, pinged_ns);
+    out->pong_ms_ago = node_env_since_ms(env, received_ns);
+    liveness_describe(cache->liveness, member, &out->verdict);
+}
+
+static void fill_member(const struct view_cache *cache, uint16_t member, uint64_t partition_bytes)
+{
+    const struct member_entry *entry = &cache->members->items[member];
+    struct view_member *out = &cache->entries[member];
+    uint64_t available = capacity_available_bytes(cache->capacity, member);
+
+    ASSERT(partition_bytes > 0);
+    memcpy(out->name, entry->ring.name, sizeof(out->name));
+    memcpy(out->rack, entry->ring.rack, sizeof(out->rack));
+    format_id(entry, quorum_epoch_of(cache->env->quorum, member), out->id);
+    out->weight = entry->ring.weight;
+    out->status = entry->status;
+    out->self = member == cache->members->self;
+    /* An empty member's boot count is known from the handshake, but is not recorded. */
+    out->boot = out->self
+                    ? cache->identity->boot
+                    : MAX(cache->handshake->peers[member].boot, cache->records->items[member].boot);
+    fill_addresses(cache, member, out);
+    fill_reachability(cache, member, out);
+    out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
+    out->clock_skewed = cache->clock_skew->clocks[member].skewed;
+    out->room = disk_space_of(cache->disk_space, member);
+    out->incoming = capacity_incoming(cache->capacity, member);
+    uint64_t needed = out->incoming * partition_bytes;
+    out->missing = needed - MIN(needed, available);
+    out->at_capacity = available < partition_bytes;
+}
+
+/* -- Why the node is not ready. The texts are valid until the step ends. */
+
+static const char *rebuilding_reason(const struct view_cache *cache)
+{
+    const struct durability *durability = cache->durability;
+    struct arena *arena = &cache->env->step;
+    struct quorum_stats stats;
+
+    ASSERT(durability->rebuilding);
+    if (durability->no_replicas) {
+        return arena_printf(arena, "unavailable after data loss: %s; see `ringfort help recover`",
+                            durability->reason);
+    }
+    quorum_stats(cache->env->quorum, &stats);
+    uint64_t done = stats.syncing[SYNC_TRUNCATED] + stats.syncing[SYNC_NONE];
+    return arena_printf(
+        arena, "rebuilding after data loss: %llu of %llu partitions caught up%s",
+        (unsigned long long)done, (unsigned long long)(done + stats.syncing[SYNC_DATA_LOSS]),
+        durability->deadlocked ? ", but too many nodes have lost data: see `ringfort help recover`"
+                               : "");
+}
+
+static const char *missing_members_reason(const struct view_cache *cache)
+{
+    const struct member_table *members = cache->members;
+    char *text = arena_alloc(&cache->env->step, REASON_SIZE);
+    size_t size = (size_t)snprintf(text, REASON_SIZE, "waiting for members");
+    unsigned named = 0, dialers = 0;
+
+    for (uint16_t i = 0; i < members->count && size < 400; i++) {
+        const struct link_peer *peer = &cache->links->peers[i];
+        bool is_behind = cache->identity->phase != PHASE_EMPTY && peer->status.phase == PHASE_EMPTY;
+        bool is_missing = i != members->self && !member_table_has_left(members, i) &&
+                          (peer->connection == NULL || is_behind);
+        if (is_missing || peer->status.rebuilding) {
+            named++;
+            dialers += i < members->self && peer->connection == NULL;
+            size +=
+                (size_t)snprintf(text + size, REASON_SIZE - size, " %s%s",
+                                 member_table_name(members, i), is_missing ? "" : " (rebuilding)");
+        }
+    }
+    ASSERT(size < REASON_SIZE);
+    if (named > 0 && dialers == named) { /* Those members may have an outdated address. */
+        (void)snprintf(text + size, REASON_SIZE - size, " to connect to %.100s",
+                       node_env_address(cache->env, ADDRESS_PEER));
+    }
+    return text;
+}
+
+static const char *not_ready_reason(const struct view_cache *cache)
+{
+    struct node_env *env = cache->env;
+    const char *other_address = cache->duplicates->other_address;
+
+    ASSERT(!cache->view.ready);
+    /* A copy of a running node has often lost data too, but the duplicate is the cause. */
+    if (link_is_refused(cache->links)) {
+        return arena_printf(&env->step,
+                            "one of two processes with the name %s and the same node id%s%s: "
+                            "neither serves until one exits, so stop the copy",
+                            env->options.node_name,
+                            other_address[0] != '\0' ? ", the other is at " : "", other_address);
+    }
+    if (cache->durability->rebuilding) {
+        return rebuilding_reason(cache);
+    }
+    if (env->state < NODE_BOOTSTRAPPING) {
+        return "recovering its data";
+    }
+    if (env->state == NODE_STOPPING) {
+        return "stopping";
+    }
+    if (rejoin_is_listening(cache->rejoin)) {
+        return "starting for the first time, and checking whether a cluster already knows it";
+    }
+    return missing_members_reason(cache);
+}
+
+/* -- The snapshot. */
+
+static void fill_partitions(struct view_cache *cache)
+{
+    struct quorum *quorum = cache->env->quorum;
+    uint32_t count = cache->env->options.partitions;
+    struct view *view = &cache->view;
+
+    view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
+    cache->map = mem_resize(cache->map, count + 1);
+    for (uint32_t p = 0; p < count; p++) {
+        const struct replica_sets *replicas = quorum_owners(quorum, (uint16_t)p);
+        bool reachable = quorum_partition_reachable(quorum, (uint16_t)p);
+        bool in_handoff = replicas->old.count > 0 || replicas->leaving_count > 0;
+        if (replica_set_index(&replicas->new, cache->members->self) >= 0) {
+            view->partitions_count++;
+            view->partitions_reachable += reachable;
+        }
+        view->partitions_behind += quorum_partition_behind(quorum, (uint16_t)p);
+        view->lost += !reachable;
+        cache->map[p] = (char)(!reachable ? VIEW_LOST : in_handoff ? VIEW_MOVES : VIEW_QUORUM);
+    }
+    cache->map[count] = '\0';
+    view->map = cache->map;
+}
+
+/* A rebuilding member that has just connected has not named its incomplete partitions yet, so they
+ * would wrongly count toward a quorum. */
+static bool awaits_announcement(const struct view_cache *cache)
+{
+    for (uint16_t i = 0; i < cache->members->count; i++) {
+        const struct link_peer *peer = &cache->links->peers[i];
+        if (peer->status.rebuilding && peer->connection != NULL &&
+            node_env_since_ms(cache->env, peer->changed_ns) < ANNOUNCE_MS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void rebuild(struct view_cache *cache)
+{
+    const struct configuration *latest = &cache->topology->latest;
+    struct node_env *env = cache->env;
+    struct view *view = &cache->view;
+    uint64_t partition_bytes = MAX(capacity_partition_bytes(cache->capacity), (uint64_t)1);
+
+    ASSERT(latest->partitions_count == env->options.partitions);
+    if (cache->entries == NULL) {
+        cache->entries = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(cache->entries[0]));
+    }
+    view->present_count = 0;
+    for (uint16_t i = 0; i < cache->members->count; i++) {
+        fill_member(cache, i, partition_bytes);
+        view->present_count += !member_table_has_left(cache->members, i);
+    }
+    view->members = cache->entries;
+    view->members_count = cache->members->count;
+    view->self = cache->members->self;
+    view->moving = change_moving(latest);
+    view->copies_left = latest->copies;
+    view->stuck = view->moving > 0 ? progress_count_stuck(cache->progress) : 0;
+    view->can_agree = force_recover_has_majority(cache->force_recover);
+    view->copies_eta_s = progress_eta_s(cache->progress);
+    view->place = &cache->topology->place;
+    view->agreed = latest;
+    view->configuration = cache->topology->effective;
+    memcpy(view->cluster_name, env->options.cluster_name, sizeof(view->cluster_name));
+    fill_partitions(cache);
+    /* A node without partitions is useful if it can forward to any partition. */
+    bool has_quorum = view->partitions_count == 0 ? view->lost < env->options.partitions
+                                                  : view->partitions_reachable > 0;
+    if (env->state == NODE_SERVING && has_quorum && !awaits_announcement(cache)) {
+        cache->had_quorum = true;
+    }
+    cache->built_ns = env->now.ns;
+}
+
+static void fill_statistics(struct view_cache *cache)
+{
+    const struct link_stats *stats = &cache->links->stats;
+    struct view *view = &cache->view;
+
+    view->peer_messages_sent = stats->messages_sent;
+    view->peer_messages_received = stats->messages_received;
+    view->peer_bytes_sent = stats->bytes_sent;
+    view->peer_bytes_received = stats->bytes_received;
+    view->peer_writes_dropped = stats->writes_dropped;
+    view->peer_publishes_dropped = cache->bus->dropped;
+    if (cache->liveness->gossip != NULL) {
+        gossip_stats(cache->liveness->gossip, &view->gossip);
+    }
+}
+
+const struct view *view_cache_get(struct view_cache *cache)
+{
+    const struct durability *durability = cache->durability;
+    struct node_env *env = cache->env;
+    struct view *view = &cache->view;
+    uint8_t n, r, w;
+
+    if (node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
+        env->now.ns - cache->built_ns > MAX_AGE_MS * 1000000ULL) {
+        rebuild(cache);
+    }
+    view->has_duplicate = link_is_refused(cache->links);
+    view->rebuilding = durability->rebuilding;
+    view->needs_recovery =
+        durability->rebuilding && (durability->no_replicas || durability->deadlocked);
+    view->serving = env->state == NODE_SERVING && !view->rebuilding && !view->has_duplicate;
+    view->ready = view->serving && cache->had_quorum;
+    view->waiting = view->ready ? NULL : not_ready_reason(cache);
+    view->store_epoch = durability->marker.epoch;
+    memcpy(view->cluster_id, cache->identity->cluster_id, sizeof(view->cluster_id));
+    memcpy(view->context_key, cache->identity->token_key, sizeof(view->context_key));
+    view->actor = cache->actor->id;
+    view->room = cache->disk_space->level;
+    view->newest_epoch = quorum_newest_epoch(env->quorum);
+    quorum_effective(env->quorum, &n, &r, &w);
+    view->n = n;
+    view->r = r;
+    view->w = w;
+    fill_statistics(cache);
+    return view;
+}

@@ -1,0 +1,45 @@
+/* node/cluster/view_cache.h - builds the snapshot of the cluster that the client side reads.
+ *
+ * The per-member and per-partition parts are expensive, and are rebuilt only when DIRTY_VIEW is set
+ * or they are older than 100 ms. The other fields are refreshed on every call. */
+#pragma once
+
+#include "node/cluster/disk_space.h"
+#include "node/cluster/force_recover.h"
+#include "node/cluster/handshake.h"
+#include "node/env/view.h"
+#include "node/peer/pubsub_bus.h"
+
+/* The caller sets the pointers to modules and zeroes the rest. */
+struct view_cache {
+    struct node_env *env;
+    const struct member_table *members;
+    const struct links *links;
+    const struct clock_skew *clock_skew;
+    const struct pubsub_bus *bus;
+    const struct identity *identity;
+    const struct durability *durability;
+    const struct actor *actor;
+    const struct peer_records *records;
+    const struct duplicates *duplicates;
+    const struct topology *topology;
+    const struct progress_tracker *progress;
+    struct capacity *capacity;
+    const struct disk_space_monitor *disk_space;
+    const struct liveness *liveness;
+    const struct heartbeat *heartbeat;
+    const struct handshake *handshake;
+    const struct rejoin *rejoin;
+    const struct force_recover *force_recover;
+
+    struct view view;
+    uint64_t built_ns;
+    bool had_quorum;             /* Some partition has had a live quorum since the start. */
+    char *map;                   /* The memory of view.map. */
+    struct view_member *entries; /* The memory of view.members. */
+};
+
+/* Free the snapshot. */
+void view_cache_release(struct view_cache *cache);
+/* Return the current snapshot. The next call may overwrite it. */
+const struct view *view_cache_get(struct view_cache *cache);

@@ -1,0 +1,45 @@
+/* node/peer/clock_skew.h - detects wrong wall clocks and chooses the time that TTLs use.
+ *
+ * Every PONG carries the sender's wall time, which was read between the PING and the PONG
+ * (Cristian, "Probabilistic clock synchronization", 1989). Slow answers are ignored. Each clock is
+ * compared with the median of all known clocks, so every node blames the same clock. With only two
+ * clocks the wrong one cannot be identified, and both are reported.
+ *
+ * A node whose own clock is skewed uses the median instead, stored as an offset from its monotonic
+ * clock. A node also never uses an earlier time than a peer has reported, so that no client reads a
+ * key that has already expired for another client. */
+#pragma once
+
+#include "node/peer/link.h"
+
+struct member_clock {
+    int64_t offset_ms; /* The member's wall clock minus this node's monotonic clock. */
+    bool known;
+    bool skewed;      /* The clock differs from the median by more than max-clock-drift-ms. */
+    int64_t ahead_ms; /* The difference from the median. */
+};
+
+/* The caller sets the first three fields and zeroes the rest. */
+struct clock_skew {
+    struct node_env *env;
+    const struct member_table *members;
+    const struct links *links;
+
+    int64_t own_ms;           /* The local wall clock in this step. */
+    int64_t trusted_ms;       /* own_ms, or the median if the local clock is skewed. */
+    int64_t median_offset_ms; /* The last median that a majority was close to; 0 if none. */
+    uint64_t compare_at_ns;   /* When the clocks are next compared. */
+    int64_t latest_ms;        /* The latest time that this node has used or been sent. */
+    uint64_t latest_ns; /* From when latest_ms advances; 0 means from the next change of time. */
+    struct member_clock clocks[CONFIGURATION_MEMBERS_MAX];
+};
+
+/* Return the Unix time in milliseconds for the step that `event` begins. Call this function before
+ * the environment's time is updated. */
+int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event);
+/* Advance the time of this step if a read request or response carries a later, plausible time. */
+void clock_skew_on_message(struct clock_skew *skew, const struct message *message);
+/* Record a member's wall time from the answer to a PING that was sent at `sent_ns`. The clocks are
+ * compared once a second, and at once when a clock is new or has jumped. */
+void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_ns,
+                        int64_t wall_ms);

@@ -1,0 +1,86 @@
+#include "node/peer/connection.h"
+
+#include "node/config/address.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A loopback address does not show how clients on other machines reach this node. */
+static void set_local_ip(struct connection *connection, const char *address)
+{
+    char host[128];
+    uint16_t port;
+
+    if (address != NULL && address_parse(address, host, &port) && !address_is_loopback(host) &&
+        strlen(host) < sizeof(connection->local_ip)) {
+        memcpy(connection->local_ip, host, strlen(host) + 1);
+    }
+}
+
+struct connection *connection_new(struct node_env *env, const struct event_peer_open *event)
+{
+    struct connection *connection = mem_alloc_zero(1, sizeof(*connection));
+
+    connection->id = event->id;
+    connection->member = event->member;
+    connection->dialed = event->member != MEMBER_NONE;
+    connection->opened_ns = connection->received_ns = env->now.ns;
+    set_local_ip(connection, event->local_address);
+    peer_auth_init(&connection->auth, env, connection->dialed);
+    buf_init(&connection->in, PEER_AUTH_FRAME_SIZE_MAX);
+    buf_init(&connection->out, SIZE_MAX);
+    (void)snprintf(connection->address, sizeof(connection->address), "%s",
+                   event->address != NULL ? event->address : "?");
+    return connection;
+}
+
+void connection_free(struct connection *connection)
+{
+    buf_release(&connection->in);
+    buf_release(&connection->out);
+    peer_auth_release(&connection->auth);
+    mem_free(connection);
+}
+
+void connection_greet(struct connection *connection, uint16_t member)
+{
+    ASSERT(connection->state == CONNECTION_OPENED);
+    ASSERT(!connection->dialed || member == connection->member);
+    connection->state = CONNECTION_GREETED;
+    connection->member = member;
+}
+
+void connection_identify(struct connection *connection, uint64_t run_id, struct bytes peer_address)
+{
+    ASSERT(connection->auth.secret != SECRET_UNKNOWN);
+    connection->run_id = run_id;
+    (void)snprintf(connection->peer_address, sizeof(connection->peer_address), "%.*s",
+                   (int)peer_address.size, peer_address.data);
+}
+
+void connection_move(struct connection *connection, enum connection_state state,
+                     size_t frame_size_max)
+{
+    ASSERT(connection->auth.secret != SECRET_UNKNOWN);
+    ASSERT(connection->member != MEMBER_NONE);
+    ASSERT(connection->state >= CONNECTION_GREETED);
+    ASSERT(state > connection->state);
+    connection->state = state;
+    connection->in.size_max = frame_size_max;
+    peer_auth_release(&connection->auth);
+}
+
+void connection_set_blocked(struct connection *connection, bool blocked)
+{
+    connection->blocked = blocked;
+}
+
+void connection_put_frame(struct connection *connection, const struct frame *header,
+                          struct bytes body)
+{
+    size_t start = wire_begin(&connection->out, header);
+
+    ASSERT(header->type < MESSAGE_READ || header->type >= MESSAGE_END);
+    buf_put_bytes(&connection->out, body);
+    wire_end(&connection->out, start);
+}

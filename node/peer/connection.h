@@ -1,0 +1,52 @@
+/* node/peer/connection.h - the state and the buffers of one TCP connection to a peer.
+ *
+ *     OPENED --valid HELLO--> GREETED --valid PROOF--> ESTABLISHED
+ *                                |                         |
+ *                                +--------> HELD <---------+   (duplicate node id)
+ *
+ * link.h owns the connections of a node. */
+#pragma once
+
+#include "node/peer/auth.h"
+#include "node/peer/wire.h"
+
+enum connection_state {
+    CONNECTION_OPENED,
+    CONNECTION_GREETED,
+    CONNECTION_ESTABLISHED,
+    CONNECTION_HELD, /* Authenticated, but kept out of service; see node/identity/duplicate.h. */
+};
+
+struct connection {
+    uint64_t id;
+    enum connection_state state;
+    uint16_t member; /* MEMBER_NONE on an accepted connection until a HELLO names a member. */
+    bool dialed;
+    bool blocked; /* The shell's send queue is full. */
+    struct peer_auth auth;
+    uint64_t run_id;        /* Of the peer's process; 0 if unknown. */
+    char peer_address[128]; /* The peer address that the process advertises. */
+    char address[64];       /* The remote end of the socket. */
+    char local_ip[48];      /* The local end of the socket; "" if unknown or loopback. */
+    struct buf in;          /* An incomplete frame. Its size_max is the frame size limit. */
+    struct buf out;         /* The frames of the current step. */
+    uint64_t opened_ns, received_ns, sent_ns;
+};
+
+/* Create a connection in the state CONNECTION_OPENED. */
+struct connection *connection_new(struct node_env *env, const struct event_peer_open *event);
+/* Free a connection and its unsent output. */
+void connection_free(struct connection *connection);
+/* Record a valid HELLO from `member`, which is MEMBER_NONE for a node of an unknown cluster. */
+void connection_greet(struct connection *connection, uint16_t member);
+/* Record the run id and the advertised peer address of the authenticated process. */
+void connection_identify(struct connection *connection, uint64_t run_id, struct bytes peer_address);
+/* Move an authenticated connection to CONNECTION_ESTABLISHED or CONNECTION_HELD, after which it
+ * accepts frames of up to `frame_size_max` bytes. */
+void connection_move(struct connection *connection, enum connection_state state,
+                     size_t frame_size_max);
+/* Record whether the shell's send queue is full. The caller then calls link_update. */
+void connection_set_blocked(struct connection *connection, bool blocked);
+/* Append a control frame with the given header to the output. */
+void connection_put_frame(struct connection *connection, const struct frame *header,
+                          struct bytes body);

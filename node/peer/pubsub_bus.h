@@ -1,0 +1,83 @@
+/* node/peer/pubsub_bus.h - broadcasts pub/sub messages to the other nodes.
+ *
+ * Messages share the peer connections with data, and arrive in order and at most once. A sliding
+ * window per connection limits the unacknowledged bytes, so that data never waits long behind
+ * messages. A publisher waits while a window is full. A message is dropped only for a node that is
+ * disconnected or has acknowledged nothing for three times peer-alive-ms.
+ *
+ * A large message is stored once and sent in chunks at each node's pace. Small messages pass
+ * between the chunks, and the next large message waits. */
+#pragma once
+
+#include "node/env/view.h"
+#include "node/peer/link.h"
+
+struct pubsub_bus_events {
+    void *context;
+    /* A message has arrived from another node. It is borrowed for the call. */
+    void (*deliver)(void *context, const struct publication *publication);
+    /* The result of pubsub_bus_may_publish may have changed. */
+    void (*resume)(void *context);
+};
+
+/* Flow control on the current connection to one member. Counters are in bytes. */
+struct pubsub_stream {
+    uint64_t sent, acked;               /* Outgoing small messages. */
+    uint64_t received, received_acked;  /* Incoming small messages. */
+    uint64_t chunks_sent, chunks_acked; /* Outgoing chunks. */
+    uint64_t chunks_received;
+    uint64_t large_number; /* The large message that is being sent to the member, or 0. */
+    size_t large_sent;
+    struct buf large_in;    /* The chunks of an incoming large message. */
+    uint64_t full_since_ns; /* Since when publishers wait for this member; 0 if none does. */
+    bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
+};
+
+/* The large message in flight. Its encoded body is `head` followed by `message`. */
+struct pubsub_large {
+    uint64_t number; /* A serial number, from 1. */
+    size_t size;     /* Of the encoded body; 0 if no message is in flight. */
+    struct buf head;
+    struct bytes message;
+    struct refbuf *buffer; /* A reference to the memory of `message`. */
+};
+
+struct pubsub_bus {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+    struct pubsub_bus_events events;
+
+    uint64_t dropped; /* Messages dropped, counted once per member. */
+    struct pubsub_large large;
+    struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];
+};
+
+/* Initialize the bus. The caller has set the first four fields and zeroed the rest. */
+void pubsub_bus_init(struct pubsub_bus *bus);
+/* Free all buffered messages. */
+void pubsub_bus_release(struct pubsub_bus *bus);
+
+/* Return whether a client may publish `size` bytes now; `last` is the result of the client's last
+ * pubsub_bus_publish. After a false result, `resume` signals when to ask again. */
+bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last);
+/* Send a message to all other members. A large message requires pubsub_bus_may_publish first, and
+ * its serial number is returned. Otherwise the result is 0. */
+uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication);
+/* Return whether a large message is in flight. */
+bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
+
+/* Handle WIRE_PUBLISH. Return false if the frame is malformed. */
+MUST_CHECK bool pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
+                                      const struct frame *frame);
+/* Handle WIRE_PUBLISH_PIECE: a chunk or its acknowledgment. Return false if it is malformed. */
+MUST_CHECK bool pubsub_bus_on_chunk(struct pubsub_bus *bus, struct connection *connection,
+                                    const struct frame *frame);
+/* Handle WIRE_PUBLISHED, which acknowledges `total` bytes of small messages. */
+void pubsub_bus_on_ack(struct pubsub_bus *bus, uint16_t member, uint64_t total);
+/* Resume sending after a connection's send queue has drained. */
+void pubsub_bus_on_unblocked(struct pubsub_bus *bus, const struct connection *connection);
+/* Discard the stream of a member that has lost its connection, and resume the publishers. */
+void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member);
+/* Stop waiting for stalled members. The `late_ns` by which this tick is late do not count. */
+void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns);

@@ -1,0 +1,77 @@
+/* node/wiring.h - struct node, which owns the modules of a node and connects them.
+ *
+ * Only the files directly in node/ see this struct. A module has pointers to the modules below it,
+ * and reaches those above it, and the other side of the node, through callbacks that wiring.c
+ * implements.
+ *
+ *     node.c       dispatches events               startup.c    loads the store
+ *     frames.c     dispatches frames from peers    shutdown.c   stops gracefully */
+#pragma once
+
+#include "node/cluster/dry_run.h"
+#include "node/cluster/membership.h"
+#include "node/cluster/view_cache.h"
+#include "node/command/clients.h"
+#include "node/frames.h"
+#include "node/peer/subscriber_count.h"
+#include "node/shutdown.h"
+#include "node/startup.h"
+
+/* The modules are listed from the bottom up. */
+struct node {
+    /* node/env */
+    struct node_env env;
+    struct member_table members;
+
+    /* node/peer */
+    struct links links;
+    struct clock_skew clock_skew;
+    struct pubsub_bus bus;
+    struct subscriber_count subscribers;
+
+    /* node/identity */
+    struct identity identity;
+    struct durability durability;
+    struct actor actor;
+    struct peer_records records;
+    struct duplicates duplicates;
+
+    /* node/cluster */
+    struct topology topology;
+    struct removed removed;
+    struct rejoin rejoin;
+    struct disk_space_monitor disk_space;
+    struct capacity capacity;
+    struct progress_tracker progress;
+    struct actor_gc actor_gc;
+    struct liveness liveness;
+    struct heartbeat heartbeat;
+    struct bootstrap bootstrap;
+    struct handshake handshake;
+    struct paxos paxos;
+    struct proposer proposer;
+    struct membership membership;
+    struct dry_run dry_run;
+    struct force_recover force_recover;
+    struct view_cache view;
+
+    /* The client side; NULL before EVENT_START. */
+    struct clients *clients;
+    uint64_t (*clock_ns)(void); /* See node_set_clock. */
+
+    /* node/ */
+    struct frames frames;
+    struct startup startup;
+    struct shutdown shutdown;
+};
+
+/* Connect and initialize the modules of a zeroed node, except the quorum layer and the client side,
+ * which need the random seed. */
+void wiring_init(struct node *node, const struct options *options);
+/* Free the memory of all modules. */
+void wiring_release(struct node *node);
+/* Create the quorum layer for the current members and placement. An existing quorum layer, which
+ * must not have done any work, is replaced. */
+void wiring_create_quorum(struct node *node, uint64_t hash_seed);
+/* Create the client side. */
+void wiring_create_clients(struct node *node, uint64_t seed);
