@@ -35,7 +35,7 @@ static void on_phase(struct node *node, struct connection *connection, uint16_t 
         clients_on_member_down(node->clients);
     }
     member->stops = stops;
-    quorum_set_stops(node->quorum, connection->member, stops);
+    quorum_set_stopping(node->quorum, connection->member, stops);
 }
 
 /* Handle the messages that wait in the inbox, all from one member, in their order. */
@@ -44,10 +44,10 @@ static void inbox_empty(struct node *node, uint16_t member)
     const struct connection *connection = node->members[member].connection;
     uint64_t opened_ns = connection != NULL ? connection->opened_ns : 0;
 
-    quorum_ahead(node->quorum, node->inbox, node->inbox_count);
+    quorum_prefetch(node->quorum, node->inbox, node->inbox_count);
     for (size_t i = 0; i < node->inbox_count; i++) {
         node->inbox[i].sent_after_ns = MAX(opened_ns, node->members[member].alive_ns);
-        quorum_hear_hlc(node->quorum, node->inbox[i].hlc);
+        quorum_observe_hlc(node->quorum, node->inbox[i].hlc);
         node->messages_received++;
         if (node->phase >= PHASE_STORED && node->state >= NODE_FORMING) {
             wall_on_message(node, &node->inbox[i]);
@@ -58,7 +58,7 @@ static void inbox_empty(struct node *node, uint16_t member)
 }
 
 /* Messages are handled in groups: what one waits for from main memory comes while others wait for
- * theirs (quorum_ahead). Return false when it is malformed. */
+ * theirs (quorum_prefetch). Return false when it is malformed. */
 static bool inbox_add(struct node *node, uint16_t member, const struct frame *frame)
 {
     struct message *message = &node->inbox[node->inbox_count];
@@ -89,7 +89,7 @@ static void on_unsupported(struct node *node, const struct connection *connectio
 static void hear_clock(struct node *node, const struct frame *frame)
 {
     if (frame->hlc <= timestamp_limit(node->now.wall_ms)) {
-        quorum_hear_hlc(node->quorum, frame->hlc);
+        quorum_observe_hlc(node->quorum, frame->hlc);
     }
 }
 

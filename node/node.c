@@ -216,7 +216,7 @@ static bool turn_writes(const struct node *node)
 static void on_turn(struct node *node)
 {
     start_keep_hlc(node);
-    uint64_t sequence = quorum_turn(node->quorum, node->now);
+    uint64_t sequence = quorum_close_batch(node->quorum, node->now);
     if (sequence != 0) {
         memory_on_turn(node, sequence);
     }
@@ -345,7 +345,7 @@ static void give_time_back(struct node *node)
 
     if (late_ns >= SLEPT_MS * 1000000ULL) {
         node->woke_ns = node->now.ns;
-        quorum_on_sleep(node->quorum, node->now, late_ns);
+        quorum_on_resume(node->quorum, node->now, late_ns);
     }
 }
 

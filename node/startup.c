@@ -58,10 +58,10 @@ static void damaged(struct node *node, const char *what)
 static void load_numbered(struct node *node, struct bytes name, struct bytes value)
 {
     uint16_t number = be16_at(name.data + 1);
-    enum err err = name.data[0] == 'e'   ? quorum_recover_epoch(node->quorum, number, value)
-                   : name.data[0] == 's' ? quorum_recover_sync(node->quorum, number, value)
-                   : name.data[0] == 'l' ? quorum_recover_absence(node->quorum, number, value)
-                                         : quorum_recover_owners(node->quorum, number, value);
+    enum err err = name.data[0] == 'e'   ? quorum_recover_store_epoch(node->quorum, number, value)
+                   : name.data[0] == 's' ? quorum_recover_transfer(node->quorum, number, value)
+                   : name.data[0] == 'l' ? quorum_recover_health(node->quorum, number, value)
+                                         : quorum_recover_handoff(node->quorum, number, value);
     if (err != OK) {
         node_fatal(node,
                    "the record of %s %u in %s is damaged: restore this node from its peers "
@@ -103,7 +103,7 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
                    "with what it was formed with, or give a new data-dir",
                    node->options.data_dir, node->options.partitions);
     } else if (name.size == 3 && name.data[0] == 'c') {
-        if (quorum_recover_clock(node->quorum, be16_at(name.data + 1), value) != OK) {
+        if (quorum_recover_checkpoint(node->quorum, be16_at(name.data + 1), value) != OK) {
             seems_damaged(node, "the clock of a partition");
         }
     } else if (bytes_equal(name, BYTES_LITERAL("commit")) ||
@@ -114,7 +114,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
             seems_damaged(node, "a record of the last commit");
         }
     } else if (name.size == 4 && name.data[0] == 'f') {
-        if (quorum_recover_clear(node->quorum, be16_at(name.data + 1), name.data[3], value) != OK) {
+        if (quorum_recover_range_tombstone(node->quorum, be16_at(name.data + 1), name.data[3],
+                                           value) != OK) {
             seems_damaged(node, "the record of a FLUSHALL");
         }
     } else if (name.size == 1 + BLOB_ID_SIZE && name.data[0] == 'b') {

@@ -317,19 +317,19 @@ static struct quorum *client_quorum(void *context)
 static void client_list(void *context, const struct list_query *query, uint64_t token)
 {
     struct node *node = node_of(context);
-    quorum_list(node->quorum, node->now, query, token);
+    quorum_scan_keys(node->quorum, node->now, query, token);
 }
 
 static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
 {
     struct node *node = node_of(context);
-    quorum_count(node->quorum, node->now, timeout_ms, token);
+    quorum_count_keys(node->quorum, node->now, timeout_ms, token);
 }
 
 static void client_stamp(void *context, const struct stamp_query *query, uint64_t token)
 {
     struct node *node = node_of(context);
-    quorum_stamp(node->quorum, node->now, query, token);
+    quorum_get_timestamp(node->quorum, node->now, query, token);
 }
 
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
@@ -341,7 +341,7 @@ static void client_verify(void *context, uint32_t first, uint32_t last, struct v
 static bool client_repair(void *context, uint16_t partition)
 {
     struct node *node = node_of(context);
-    return quorum_repair(node->quorum, node->now, partition);
+    return quorum_rebuild(node->quorum, node->now, partition);
 }
 
 static void client_change(void *context, const struct change_request *wish,

@@ -22,7 +22,7 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
 {
     if (message->request >> 63 != 0) {
         hint_on_refuse(&quorum->hints, from, message->request);
-    } else if ((message->request & SYNC_ID) != 0) {
+    } else if ((message->request & TRANSFER_ID) != 0) {
         transfer_on_refuse(&quorum->transfers, from, message);
     } else {
         reroute_on_refusal(&quorum->coordinator, from, message);
@@ -41,10 +41,10 @@ static void dispatch_other(struct quorum *quorum, uint16_t from, const struct me
         store_epochs_on_message(&quorum->store_epochs, from, message);
         return;
     case MESSAGE_SCRUB:
-        scrub_on_ask(&quorum->scrub, from, message);
+        scrub_on_request(&quorum->scrub, from, message);
         return;
     case MESSAGE_SCRUB_RESPONSE:
-        scrub_on_told(&quorum->scrub, from, message);
+        scrub_on_response(&quorum->scrub, from, message);
         return;
     case MESSAGE_SCAN:
         key_scan_on_request(&quorum->key_scans, from, message);
@@ -112,7 +112,7 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         dispatch_other(quorum, from, message);
         return;
     case MESSAGE_CHUNK_REQUEST:
-        transfer_on_ask(&quorum->transfers, from, message);
+        transfer_send_on_request(&quorum->transfers, from, message);
         return;
     case MESSAGE_CHUNK:
         transfer_on_chunk(&quorum->transfers, from, message);
@@ -135,13 +135,13 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
     if ((message->epoch == quorum->env.replicas[message->partition].epoch ||
          fence_passes(&quorum->fence, from, message)) &&
         actor_fence_passes(&quorum->fence, from, message) &&
-        blob_passes(&quorum->blobs, from, message)) {
+        blob_message_is_ready(&quorum->blobs, from, message)) {
         dispatch(quorum, from, message);
     }
 }
 
 /* What no correct member sends. */
-static bool message_is_sound(const struct quorum *quorum, const struct message *message)
+static bool message_is_valid(const struct quorum *quorum, const struct message *message)
 {
     if (message->partition >= quorum->env.options.partitions_count) {
         return false;
@@ -168,7 +168,7 @@ void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
 {
     env_set_now(&quorum->env, now);
     ASSERT(from < quorum->env.options.members_count);
-    if (!message_is_sound(quorum, message)) {
+    if (!message_is_valid(quorum, message)) {
         return; /* Another partition count is refused at the handshake: this is a damaged peer. */
     }
     env_enter(&quorum->env, now);

@@ -5,39 +5,39 @@
 #include "quorum/blob/fetch.h"
 #include "quorum/modules.h"
 
-bool quorum_blob_new(struct quorum *quorum, struct now now, uint64_t size, uint32_t chunk_size,
-                     struct bytes key, struct blob_ref *out)
+bool quorum_blob_create(struct quorum *quorum, struct now now, uint64_t size, uint32_t chunk_size,
+                        struct bytes key, struct blob_ref *out)
 {
     env_set_now(&quorum->env, now);
     return blob_create(&quorum->blobs, size, chunk_size, key, out);
 }
 
-bool quorum_blob_has_room(const struct quorum *quorum)
+bool quorum_blob_has_disk_space(const struct quorum *quorum)
 {
     return blob_has_disk_space(&quorum->blobs);
 }
 
-uint64_t quorum_blob_put(struct quorum *quorum, struct now now, const struct blob_ref *ref,
-                         struct bytes piece)
+uint64_t quorum_blob_append(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                            struct bytes chunk)
 {
     env_set_now(&quorum->env, now);
-    return blob_append(&quorum->blobs, ref, piece);
+    return blob_append(&quorum->blobs, ref, chunk);
 }
 
-void quorum_blob_spread(struct quorum *quorum, struct now now, const struct blob_ref *ref,
-                        unsigned w, uint64_t token)
+void quorum_blob_replicate(struct quorum *quorum, struct now now, const struct blob_ref *ref,
+                           unsigned w, uint64_t token)
 {
     env_set_now(&quorum->env, now);
     blob_replicate(&quorum->blobs, ref, w, token);
 }
 
-void quorum_blob_use(struct quorum *quorum, struct now now, const struct blob_ref *ref)
+void quorum_blob_open(struct quorum *quorum, struct now now, const struct blob_ref *ref)
 {
     env_set_now(&quorum->env, now);
     blob_open(&quorum->blobs, ref);
 }
 
-void quorum_blob_leave(struct quorum *quorum, struct now now, const struct blob_ref *ref, bool done)
+void quorum_blob_close(struct quorum *quorum, struct now now, const struct blob_ref *ref, bool done)
 {
     env_set_now(&quorum->env, now);
     blob_close(&quorum->blobs, ref, done);

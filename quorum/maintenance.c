@@ -6,33 +6,33 @@
 #include "quorum/scrub/rebuild_turn.h"
 #include "quorum/vnode/vnodes.h"
 
-unsigned quorum_actors(const struct quorum *quorum)
+unsigned quorum_actors_max(const struct quorum *quorum)
 {
     return vnodes_actors_max(&quorum->vnode.vnodes);
 }
 
-unsigned quorum_closed(const struct quorum *quorum)
+unsigned quorum_closed_generation(const struct quorum *quorum)
 {
     return vnodes_closed_generation(&quorum->vnode.vnodes);
 }
 
-bool quorum_may_promise(struct quorum *quorum, struct now now, unsigned generation)
+bool quorum_actor_gc_is_ready(struct quorum *quorum, struct now now, unsigned generation)
 {
     env_set_now(&quorum->env, now);
     return actor_gc_is_ready(&quorum->actor_gc, generation);
 }
 
-void quorum_promise(struct quorum *quorum, unsigned generation)
+void quorum_set_actor_fence(struct quorum *quorum, unsigned generation)
 {
     actor_fence_set(&quorum->fence, generation);
 }
 
-bool quorum_regrets(const struct quorum *quorum)
+bool quorum_actor_fence_was_hit(const struct quorum *quorum)
 {
     return actor_fence_was_hit(&quorum->fence);
 }
 
-void quorum_close(struct quorum *quorum, uint16_t index, unsigned generation)
+void quorum_close_generation(struct quorum *quorum, uint16_t index, unsigned generation)
 {
     env_enter(&quorum->env, quorum->env.now);
     vnode_close_generation(&quorum->vnode.vnodes, index, generation);
@@ -52,7 +52,7 @@ uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uin
     return disk_scan_request_range(&quorum->disk_scan, first, last);
 }
 
-bool quorum_repair(struct quorum *quorum, struct now now, uint16_t partition)
+bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
 {
     env_enter(&quorum->env, now);
     bool result = rebuild_request(&quorum->scrub, partition);

@@ -20,7 +20,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
     if (live) {
         store_epochs_send(&quorum->store_epochs, member); /* Before any answer or ack. */
         blobs_on_member(&quorum->blobs, member, fresh);
-        scrub_on_return(&quorum->scrub, member, fresh);
+        scrub_on_member_live(&quorum->scrub, member, fresh);
         readiness_on_live(&quorum->vnode.readiness, member);
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live);
@@ -79,14 +79,14 @@ void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8
     *w = quorum->env.w;
 }
 
-void quorum_member_epoch(struct quorum *quorum, struct now now, uint16_t member, uint32_t epoch)
+void quorum_on_store_epoch(struct quorum *quorum, struct now now, uint16_t member, uint32_t epoch)
 {
     env_enter(&quorum->env, now);
     store_epoch_on_hello(&quorum->store_epochs, member, epoch);
     env_leave(&quorum->env);
 }
 
-uint32_t quorum_epoch_of(const struct quorum *quorum, uint16_t member)
+uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member)
 {
     return store_epoch_of(&quorum->store_epochs, member);
 }
@@ -96,31 +96,32 @@ enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partit
     return vnode_sync_reason(&quorum->vnode.vnodes, partition);
 }
 
-void quorum_begin_owners(struct quorum *quorum, uint16_t partition,
-                         const struct replica_sets *owners)
+void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,
+                                 const struct replica_sets *replicas)
 {
-    placement_set_initial(&quorum->env, partition, owners);
+    placement_set_initial(&quorum->env, partition, replicas);
 }
 
-void quorum_set_owners(struct quorum *quorum, struct now now, uint16_t partition,
-                       const struct replica_sets *owners)
+void quorum_set_replicas(struct quorum *quorum, struct now now, uint16_t partition,
+                         const struct replica_sets *replicas)
 {
     env_enter(&quorum->env, now);
-    handoff_set_replicas(&quorum->transfers, partition, owners);
+    handoff_set_replicas(&quorum->transfers, partition, replicas);
     env_leave(&quorum->env);
 }
 
-const struct replica_sets *quorum_owners(const struct quorum *quorum, uint16_t partition)
+const struct replica_sets *quorum_replica_sets(const struct quorum *quorum, uint16_t partition)
 {
     return placement_replica_sets(&quorum->env, partition);
 }
 
-void quorum_set_shape(struct quorum *quorum, uint8_t n, uint8_t r, uint8_t w, uint8_t owners_max)
+void quorum_set_replication(struct quorum *quorum, uint8_t n, uint8_t r, uint8_t w,
+                            uint8_t replicas_max)
 {
-    placement_set_quorum_sizes(&quorum->env, n, r, w, owners_max);
+    placement_set_quorum_sizes(&quorum->env, n, r, w, replicas_max);
 }
 
-void quorum_set_paused(struct quorum *quorum, bool paused)
+void quorum_set_handoff_paused(struct quorum *quorum, bool paused)
 {
     transfers_set_paused(&quorum->transfers, paused);
 }
@@ -135,26 +136,26 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition)
     return handoff_is_released(&quorum->vnode.vnodes, partition);
 }
 
-void quorum_set_room(struct quorum *quorum, uint16_t member, enum disk_space room)
+void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space)
 {
-    member_set_disk_space(&quorum->env, member, room);
+    member_set_disk_space(&quorum->env, member, disk_space);
 }
 
-bool quorum_is_late(const struct quorum *quorum)
+bool quorum_transfers_delay_clients(const struct quorum *quorum)
 {
     return transfers_delay_clients(&quorum->transfers);
 }
 
-void quorum_set_stops(struct quorum *quorum, uint16_t member, bool stops)
+void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping)
 {
-    member_set_stopping(&quorum->env, member, stops);
+    member_set_stopping(&quorum->env, member, stopping);
 }
 
-void quorum_hear_clock(struct quorum *quorum, struct now now, uint16_t member, uint64_t asked_ns,
-                       uint64_t clock_ns)
+void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t member,
+                                 uint64_t sent_ns, uint64_t clock_ns)
 {
     env_set_now(&quorum->env, now);
-    member_observe_clock(&quorum->env, member, asked_ns, clock_ns);
+    member_observe_clock(&quorum->env, member, sent_ns, clock_ns);
 }
 
 void quorum_on_unsupported(struct quorum *quorum, uint16_t member)

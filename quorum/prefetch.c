@@ -14,10 +14,10 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { ACKS_AHEAD_MAX = 32, REQUEST_HEAD_SIZE = 256 };
+enum { ACKS_PREFETCH_MAX = 32, REQUEST_HEAD_SIZE = 256 };
 
 /* What the passes know of one message. */
-struct ahead {
+struct prefetch {
     uint64_t hash;
     const struct request *request; /* Of an ANSWER. */
     const struct vnode *partition;
@@ -37,9 +37,9 @@ static const struct vnode *partition_at(const struct quorum *quorum, uint16_t pa
 }
 
 /* The same pass as pass_one and pass_two, over the ids of one message. */
-static void acks_ahead(const struct quorum *quorum, struct bytes acks)
+static void prefetch_acks(const struct quorum *quorum, struct bytes acks)
 {
-    size_t size = MIN(acks.size, (size_t)ACKS_AHEAD_MAX * 8);
+    size_t size = MIN(acks.size, (size_t)ACKS_PREFETCH_MAX * 8);
 
     for (size_t i = 0; i + 8 <= size; i += 8) {
         map_prefetch(&quorum->coordinator.requests, be64_at(acks.data + i));
@@ -52,77 +52,77 @@ static void acks_ahead(const struct quorum *quorum, struct bytes acks)
 }
 
 static void pass_slots(const struct quorum *quorum, const struct message *message,
-                       struct ahead *ahead)
+                       struct prefetch *prefetch)
 {
     if (is_keyed(message)) {
-        ahead->hash = cache_hash(&quorum->vnode.store.cache, message->key);
-        ahead->partition = partition_at(quorum, message->partition);
-        cache_prefetch_slot(&quorum->vnode.store.cache, ahead->hash);
-        mem_prefetch(ahead->partition, offsetof(struct vnode, reports));
+        prefetch->hash = cache_hash(&quorum->vnode.store.cache, message->key);
+        prefetch->partition = partition_at(quorum, message->partition);
+        cache_prefetch_slot(&quorum->vnode.store.cache, prefetch->hash);
+        mem_prefetch(prefetch->partition, offsetof(struct vnode, reports));
     } else if (message->type == MESSAGE_READ_RESPONSE) {
         map_prefetch(&quorum->coordinator.requests, message->request);
     }
 }
 
 static void pass_entries(const struct quorum *quorum, const struct message *message,
-                         struct ahead *ahead)
+                         struct prefetch *prefetch)
 {
     if (is_keyed(message)) {
-        cache_prefetch_entry(&quorum->vnode.store.cache, ahead->hash);
-        mem_prefetch(ahead->partition->clock.intervals, 64);
+        cache_prefetch_entry(&quorum->vnode.store.cache, prefetch->hash);
+        mem_prefetch(prefetch->partition->clock.intervals, 64);
         if (message->type == MESSAGE_WRITE) {
-            buf_prefetch(&ahead->partition->log.entries);
+            buf_prefetch(&prefetch->partition->log.entries);
             summary_prefetch(&quorum->vnode.summary, message->key);
         }
     } else if (message->type == MESSAGE_READ_RESPONSE) {
-        ahead->request = map_get(&quorum->coordinator.requests, message->request);
-        mem_prefetch(ahead->request, sizeof(*ahead->request));
+        prefetch->request = map_get(&quorum->coordinator.requests, message->request);
+        mem_prefetch(prefetch->request, sizeof(*prefetch->request));
     }
 }
 
 /* From here on an ANSWER's own key: its request goes on with it at once. */
-static void pass_request_slots(const struct quorum *quorum, struct ahead *ahead)
+static void pass_request_slots(const struct quorum *quorum, struct prefetch *prefetch)
 {
-    if (ahead->request != NULL) {
-        ahead->partition = partition_at(quorum, ahead->request->partition);
-        cache_prefetch_slot(&quorum->vnode.store.cache, ahead->request->key_hash);
-        mem_prefetch(ahead->request->op.key.data, REQUEST_HEAD_SIZE);
-        mem_prefetch(ahead->partition, offsetof(struct vnode, reports));
+    if (prefetch->request != NULL) {
+        prefetch->partition = partition_at(quorum, prefetch->request->partition);
+        cache_prefetch_slot(&quorum->vnode.store.cache, prefetch->request->key_hash);
+        mem_prefetch(prefetch->request->op.key.data, REQUEST_HEAD_SIZE);
+        mem_prefetch(prefetch->partition, offsetof(struct vnode, reports));
     }
 }
 
-static void pass_request_entries(const struct quorum *quorum, const struct ahead *ahead)
+static void pass_request_entries(const struct quorum *quorum, const struct prefetch *prefetch)
 {
-    if (ahead->request != NULL) {
-        cache_prefetch_entry(&quorum->vnode.store.cache, ahead->request->key_hash);
-        mem_prefetch(ahead->partition->clock.intervals, 64);
-        if (op_is_write(ahead->request->op.kind)) {
-            buf_prefetch(&ahead->partition->log.entries);
-            summary_prefetch(&quorum->vnode.summary, ahead->request->op.key);
+    if (prefetch->request != NULL) {
+        cache_prefetch_entry(&quorum->vnode.store.cache, prefetch->request->key_hash);
+        mem_prefetch(prefetch->partition->clock.intervals, 64);
+        if (op_is_write(prefetch->request->op.kind)) {
+            buf_prefetch(&prefetch->partition->log.entries);
+            summary_prefetch(&quorum->vnode.summary, prefetch->request->op.key);
         }
     }
 }
 
-void quorum_ahead(const struct quorum *quorum, const struct message *messages, size_t count)
+void quorum_prefetch(const struct quorum *quorum, const struct message *messages, size_t count)
 {
-    ASSERT(count <= QUORUM_AHEAD_MAX);
+    ASSERT(count <= QUORUM_PREFETCH_MAX);
     if (count < 2) {
         return; /* Nothing to overlap with. */
     }
-    struct ahead ahead[QUORUM_AHEAD_MAX] = {0};
+    struct prefetch prefetch[QUORUM_PREFETCH_MAX] = {0};
     for (size_t i = 0; i < count; i++) {
-        pass_slots(quorum, &messages[i], &ahead[i]);
+        pass_slots(quorum, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_entries(quorum, &messages[i], &ahead[i]);
+        pass_entries(quorum, &messages[i], &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_request_slots(quorum, &ahead[i]);
+        pass_request_slots(quorum, &prefetch[i]);
     }
     for (size_t i = 0; i < count; i++) {
-        pass_request_entries(quorum, &ahead[i]);
+        pass_request_entries(quorum, &prefetch[i]);
         if (messages[i].type == MESSAGE_ACKS) {
-            acks_ahead(quorum, messages[i].acks.ids);
+            prefetch_acks(quorum, messages[i].acks.ids);
         }
     }
 }

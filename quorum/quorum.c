@@ -79,20 +79,20 @@ void quorum_free(struct quorum *quorum)
     mem_free(quorum);
 }
 
-void quorum_on_sleep(struct quorum *quorum, struct now now, uint64_t slept_ns)
+void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 {
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env);
-    reroute_on_resume(&quorum->coordinator, slept_ns);
-    key_scans_on_resume(&quorum->key_scans, slept_ns);
-    dbsize_on_resume(&quorum->dbsize, slept_ns);
-    timestamps_on_resume(&quorum->timestamps, slept_ns);
-    blobs_on_sleep(&quorum->blobs, slept_ns);
-    readiness_on_sleep(&quorum->vnode.readiness, slept_ns);
+    reroute_on_resume(&quorum->coordinator, paused_ns);
+    key_scans_on_resume(&quorum->key_scans, paused_ns);
+    dbsize_on_resume(&quorum->dbsize, paused_ns);
+    timestamps_on_resume(&quorum->timestamps, paused_ns);
+    blobs_on_resume(&quorum->blobs, paused_ns);
+    readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
     env_leave(&quorum->env);
 }
 
-void quorum_hear_hlc(struct quorum *quorum, uint64_t hlc)
+void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc)
 {
     hlc_observe(&quorum->env, hlc);
 }
@@ -114,7 +114,7 @@ bool quorum_idle(const struct quorum *quorum)
            quorum->dbsize.all.count == 0 && quorum->timestamps.all.count == 0;
 }
 
-const struct dotset *quorum_clock(const struct quorum *quorum, uint16_t partition)
+const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
 {
     return &quorum->vnode.vnodes.partitions[partition].clock;
 }
@@ -213,23 +213,23 @@ void quorum_start(struct quorum *quorum, struct now now, const struct op *op, ui
     env_leave(&quorum->env);
 }
 
-void quorum_list(struct quorum *quorum, struct now now, const struct list_query *query,
-                 uint64_t token)
+void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_query *query,
+                      uint64_t token)
 {
     env_enter(&quorum->env, now);
     key_scan_start(&quorum->key_scans, query, token);
     env_leave(&quorum->env);
 }
 
-void quorum_count(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token)
+void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token)
 {
     env_enter(&quorum->env, now);
     dbsize_start(&quorum->dbsize, timeout_ms, token);
     env_leave(&quorum->env);
 }
 
-void quorum_stamp(struct quorum *quorum, struct now now, const struct stamp_query *query,
-                  uint64_t token)
+void quorum_get_timestamp(struct quorum *quorum, struct now now, const struct stamp_query *query,
+                          uint64_t token)
 {
     env_enter(&quorum->env, now);
     timestamp_start(&quorum->timestamps, query, token);
@@ -241,12 +241,12 @@ bool quorum_batch_is_open(const struct quorum *quorum)
     return commit_is_open(&quorum->vnode.commit);
 }
 
-uint64_t quorum_turn(struct quorum *quorum, struct now now)
+uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
     uint64_t sequence = commit_close(&quorum->vnode.commit);
     if (sequence != 0) {
-        transfer_on_turn(&quorum->transfers);
+        transfer_on_batch_closed(&quorum->transfers);
     }
     return sequence;
 }
@@ -259,16 +259,16 @@ void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence)
     }
     env_enter(&quorum->env, now);
     commit_on_durable(&quorum->vnode.commit, sequence);
-    transfers_on_sync(&quorum->transfers);
+    transfers_on_durable(&quorum->transfers);
     env_leave(&quorum->env);
 }
 
-void quorum_set_strain(struct quorum *quorum, enum write_stall write_stall)
+void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
 {
     write_stall_set(&quorum->env, write_stall);
 }
 
-void quorum_hear_wall(struct quorum *quorum, struct now now, int64_t common_ms)
+void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms)
 {
     env_set_now(&quorum->env, now);
     wall_clock_observe(&quorum->env, common_ms);
@@ -279,7 +279,7 @@ int64_t quorum_wall_ms(const struct quorum *quorum)
     return wall_clock_ms(&quorum->env);
 }
 
-uint32_t quorum_hoping(const struct quorum *quorum)
+uint32_t quorum_suspect_waits(const struct quorum *quorum)
 {
     return coordinator_suspect_waits(&quorum->coordinator);
 }

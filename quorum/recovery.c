@@ -13,7 +13,7 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-enum err quorum_recover_clock(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
     return vnode_recover_checkpoint(&quorum->vnode.vnodes, partition, value);
 }
@@ -31,22 +31,22 @@ void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes v
     env_leave(&quorum->env);
 }
 
-enum err quorum_recover_epoch(struct quorum *quorum, uint16_t member, struct bytes value)
+enum err quorum_recover_store_epoch(struct quorum *quorum, uint16_t member, struct bytes value)
 {
     return store_epoch_recover(&quorum->store_epochs, member, value);
 }
 
-enum err quorum_recover_sync(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err quorum_recover_transfer(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
     return transfer_recover(&quorum->transfers, partition, value);
 }
 
-enum err quorum_recover_absence(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err quorum_recover_health(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
     return health_recover(&quorum->vnode.health, partition, value);
 }
 
-enum err quorum_recover_owners(struct quorum *quorum, uint16_t index, struct bytes value)
+enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index, struct bytes value)
 {
     return handoff_state_recover(&quorum->vnode.vnodes, index, value);
 }
@@ -62,9 +62,9 @@ void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
     commit_recover_sequence(&quorum->vnode.commit, last);
 }
 
-void quorum_recover_content(struct quorum *quorum, uint64_t content)
+void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum)
 {
-    summary_recover_total(&quorum->vnode.summary, content);
+    summary_recover_total(&quorum->vnode.summary, checksum);
 }
 
 void quorum_recover_unsynced(struct quorum *quorum)
@@ -72,9 +72,9 @@ void quorum_recover_unsynced(struct quorum *quorum)
     startup_check_on_power_failure(&quorum->scrub);
 }
 
-bool quorum_content(const struct quorum *quorum, uint64_t *content)
+bool quorum_checksum(const struct quorum *quorum, uint64_t *checksum)
 {
-    return summary_total(&quorum->vnode.summary, content);
+    return summary_total(&quorum->vnode.summary, checksum);
 }
 
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
@@ -82,7 +82,7 @@ void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
     vnodes_set_identity(&quorum->vnode.vnodes, actor, hlc);
 }
 
-void quorum_set_amnesiac(struct quorum *quorum, struct now now, uint32_t epoch)
+void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch)
 {
     env_enter(&quorum->env, now);
     data_loss_begin(&quorum->transfers, epoch);
@@ -96,13 +96,13 @@ void quorum_accept_loss(struct quorum *quorum, struct now now)
     env_leave(&quorum->env);
 }
 
-bool quorum_is_amnesiac(const struct quorum *quorum)
+bool quorum_has_lost_data(const struct quorum *quorum)
 {
     return vnodes_lost_data(&quorum->vnode.vnodes);
 }
 
-enum err quorum_recover_clear(struct quorum *quorum, uint16_t partition, uint8_t database,
-                              struct bytes record)
+enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition, uint8_t database,
+                                        struct bytes record)
 {
     return store_recover_range_tombstone(&quorum->vnode.store, partition, database, record);
 }

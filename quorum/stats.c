@@ -47,7 +47,7 @@ void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
     out->scrub_rebuilds_pending = quorum->vnode.health.corrupt_count;
     out->waiting_for_fsync = quorum->vnode.commit.waiters_count;
     out->large_values = quorum->blobs.all.count;
-    out->large_messages_waiting = quorum->blobs.parked.count;
+    out->large_messages_waiting = quorum->blobs.deferred.count;
     out->log_segments = quorum->vnode.vnodes.segments.count;
     hints_stats(&quorum->hints, out);
     average_ttl(quorum, out->ttl_ms);

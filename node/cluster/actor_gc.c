@@ -38,13 +38,13 @@ void retire_obey(struct node *node)
         node_log(node, LOG_INFO, "clocks are made shorter: this node goes on as actor %016llx",
                  (unsigned long long)node->actor);
     }
-    quorum_promise(node->quorum, is_closing(topology) && promised ? known->generation : 0);
+    quorum_set_actor_fence(node->quorum, is_closing(topology) && promised ? known->generation : 0);
     bool may = known->closed > 0 && topology->promise == known->closed_number - 1;
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
         if ((may || MUTANT(actor_gc_during_transfer)) && partition->epoch == known->closed_number &&
-            quorum_owners(node->quorum, (uint16_t)p)->epoch < partition->epoch) {
-            quorum_close(node->quorum, (uint16_t)p, known->closed);
+            quorum_replica_sets(node->quorum, (uint16_t)p)->epoch < partition->epoch) {
+            quorum_close_generation(node->quorum, (uint16_t)p, known->closed);
         }
     }
 }
@@ -89,7 +89,7 @@ void retire_facts(const struct node *node, struct generation_facts *facts)
     uint64_t waited_ms = (node->now.ns - topology->promised_ns) / 1000000;
     *facts = (struct generation_facts){
         .long_vectors = node->options.actor_gc_threshold > 0 &&
-                        quorum_actors(node->quorum) > active + node->options.actor_gc_threshold,
+                        quorum_actors_max(node->quorum) > active + node->options.actor_gc_threshold,
         .promised = promised + regret > 0,
         .all_promised = promised + MUTANT(actor_gc_missing_replica) >= active,
         .promises_stuck = regret > 0 || (promised > 0 && topology->promised_ns != 0 &&
@@ -118,13 +118,13 @@ static void promise(struct node *node)
     struct topology *topology = &node->topology;
 
     if (topology->promise == topology->known.number) {
-        topology->tell |= quorum_regrets(node->quorum) != topology->regrets;
-        topology->regrets = quorum_regrets(node->quorum);
+        topology->tell |= quorum_actor_fence_was_hit(node->quorum) != topology->regrets;
+        topology->regrets = quorum_actor_fence_was_hit(node->quorum);
         return;
     }
     bool could = node->state == NODE_SERVING && !node->memory.rebuilding &&
                  topology->obeyed == topology->known.number &&
-                 quorum_may_promise(node->quorum, node->now, topology->known.generation);
+                 quorum_actor_gc_is_ready(node->quorum, node->now, topology->known.generation);
     topology->tell |= could != topology->could_promise;
     topology->could_promise = could;
     if (!could || !all_could(node)) {
@@ -132,7 +132,7 @@ static void promise(struct node *node)
     }
     topology->promise = topology->known.number;
     topology->regrets = false;
-    quorum_promise(node->quorum, topology->known.generation);
+    quorum_set_actor_fence(node->quorum, topology->known.generation);
     meta_put_u64(node, BYTES_LITERAL(NODE_PROMISE_RECORD), topology->promise);
     topology->promise_sequence = quorum_sequence(node->quorum);
 }

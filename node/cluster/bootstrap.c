@@ -145,7 +145,7 @@ static void form_send(struct node *node, struct connection *connection)
     pack_array(&body, node->members_count);
     for (unsigned i = 0; i < node->members_count; i++) {
         pack_u64(&body,
-                 MAX(quorum_epoch_of(node->quorum, (uint16_t)i), node->members[i].recall.epoch));
+                 MAX(quorum_store_epoch(node->quorum, (uint16_t)i), node->members[i].recall.epoch));
     }
     peers_send_frame(node, connection, WIRE_FORM, buf_bytes(&body));
     buf_release(&body);

@@ -66,7 +66,7 @@ static void strain_on_stats(struct node *node)
         node_log(node, write_stall == WRITE_STALL_NONE ? LOG_INFO : LOG_WARNING, "%s",
                  WORDS[write_stall]);
     }
-    quorum_set_strain(node->quorum, write_stall);
+    quorum_set_write_stall(node->quorum, write_stall);
 }
 
 void room_on_stats(struct node *node)
@@ -84,7 +84,7 @@ void room_on_stats(struct node *node)
     node->room = room;
     node->view_dirty = node->topology.look = true;
     room_log(node, room);
-    quorum_set_room(node->quorum, node->self, room);
+    quorum_set_disk_space(node->quorum, node->self, room);
     for (size_t i = 0; i < node->connections_count; i++) {
         if (node->connections[i]->established) {
             peers_send_frame(node, node->connections[i], WIRE_PING, (struct bytes){NULL, 0});
@@ -107,5 +107,5 @@ void room_on_flags(struct node *node, uint16_t member, uint16_t flags)
         node_log_change(node, room == DISK_SPACE_OK ? LOG_INFO : LOG_WARNING, "%s %s",
                         node->members[member].ring.name, WORDS[room]);
     }
-    quorum_set_room(node->quorum, member, room);
+    quorum_set_disk_space(node->quorum, member, room);
 }

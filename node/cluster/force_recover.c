@@ -23,7 +23,7 @@ static void find_losses(const struct node *node, struct losses *losses)
         enum member_status status = known->members[i].status;
         bool there = i == node->self || node->members[i].live;
         losses->lost[i] = status != MEMBER_JOINING && status != MEMBER_GONE && !there;
-        losses->epochs[i] = quorum_epoch_of(node->quorum, i);
+        losses->epochs[i] = quorum_store_epoch(node->quorum, i);
     }
     losses->voters = configuration_voters(known, voters);
     for (unsigned i = 0; i < losses->voters; i++) {

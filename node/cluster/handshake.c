@@ -492,10 +492,10 @@ static bool has_forgotten(const struct node *node, uint16_t index, const struct 
 
     COVERAGE_MARK(hello_with_stale_store_epoch,
                   !recall_forgot(recall, said) && recall->known && said->run_id != 0 &&
-                      said->epoch < quorum_epoch_of(node->quorum, index));
+                      said->epoch < quorum_store_epoch(node->quorum, index));
     return recall_forgot(recall, said) ||
            (recall->known && said->run_id != 0 && !MUTANT(rollback_undetected) &&
-            said->epoch < quorum_epoch_of(node->quorum, index));
+            said->epoch < quorum_store_epoch(node->quorum, index));
 }
 
 static void establish(struct node *node, struct connection *connection)
@@ -539,7 +539,7 @@ static void establish(struct node *node, struct connection *connection)
     note_member(node, connection->member, &hello);
     if (!empty) {
         recall_note(node, connection->member, &said, hello.durable);
-        quorum_member_epoch(node->quorum, node->now, connection->member, said.epoch);
+        quorum_on_store_epoch(node->quorum, node->now, connection->member, said.epoch);
         node->topology.look = true; /* The configuration has to name its store epoch. */
     }
     connection->established = true;

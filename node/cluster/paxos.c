@@ -102,7 +102,7 @@ static bool may_vote(const struct node *node)
         named = named || voters[i] == node->self;
     }
     return named && node->phase == PHASE_SERVING && !node->memory.rebuilding &&
-           known->members[node->self].epoch == quorum_epoch_of(node->quorum, node->self);
+           known->members[node->self].epoch == quorum_store_epoch(node->quorum, node->self);
 }
 
 static void answer_later(struct node *node, uint16_t to, const struct paxos_message *answer)
@@ -308,7 +308,7 @@ static bool propose_next(struct node *node, const struct change_request *wish)
     for (uint16_t i = 0; i < node->members_count; i++) {
         const struct node_member *member = &node->members[i];
         live[i] = i == node->self || (member->live && member->phase == PHASE_SERVING);
-        epochs[i] = quorum_epoch_of(node->quorum, i);
+        epochs[i] = quorum_store_epoch(node->quorum, i);
         dead[i] = is_dead(node, i);
         full[i] = (i == node->self ? node->room : member->room) == DISK_SPACE_FULL;
     }

@@ -63,7 +63,7 @@ static void put_reports(struct node *node, struct buf *out)
 
     for (uint32_t p = 0; p < known->partitions_count && known->number > 1; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        if (quorum_owners(node->quorum, (uint16_t)p)->epoch != partition->epoch) {
+        if (quorum_replica_sets(node->quorum, (uint16_t)p)->epoch != partition->epoch) {
             continue; /* It is not obeyed yet: what would be said is about another one. */
         }
         if (partition->old.count > 0 && configured_set_has(&partition->new, node->self) &&
@@ -120,7 +120,7 @@ uint32_t progress_moves(struct node *node)
 {
     struct topology *topology = &node->topology;
     uint32_t few = MAX((uint32_t)node->members_count, (uint32_t)MOVES_MIN);
-    bool late = quorum_is_late(node->quorum);
+    bool late = quorum_transfers_delay_clients(node->quorum);
 
     for (uint16_t i = 0; i < node->members_count; i++) {
         late = late || (i != node->self && node->members[i].live && node->members[i].late);

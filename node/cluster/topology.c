@@ -244,7 +244,7 @@ void topology_begin(struct node *node)
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         if (known->partitions[p].epoch == 1) {
             owners_as_known(known, p, &owners);
-            quorum_begin_owners(node->quorum, (uint16_t)p, &owners);
+            quorum_set_initial_replicas(node->quorum, (uint16_t)p, &owners);
         }
     }
 }
@@ -258,12 +258,12 @@ void topology_obey(struct node *node)
     node->options.n = known->n;
     node->options.r = known->r;
     node->options.w = known->w;
-    quorum_set_shape(node->quorum, known->n, known->r, known->w, owners_max(known));
-    quorum_set_paused(node->quorum, known->paused);
+    quorum_set_replication(node->quorum, known->n, known->r, known->w, owners_max(known));
+    quorum_set_handoff_paused(node->quorum, known->paused);
     retire_obey(node);
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         owners_as_known(known, p, &owners);
-        quorum_set_owners(node->quorum, node->now, (uint16_t)p, &owners);
+        quorum_set_replicas(node->quorum, node->now, (uint16_t)p, &owners);
     }
     node->topology.obeyed = known->number;
     fill_place(node);

@@ -77,7 +77,7 @@ static void fill_member(struct node *node, uint16_t index, uint64_t each)
 
     memcpy(view->name, member->ring.name, sizeof(view->name));
     memcpy(view->rack, member->ring.rack, sizeof(view->rack));
-    view_id(member, quorum_epoch_of(node->quorum, index), view->id);
+    view_id(member, quorum_store_epoch(node->quorum, index), view->id);
     split_address(client, view->client_host, &view->client_port);
     split_address(cluster, view->cluster_host, &view->cluster_port);
     fill_cluster_ip(node, index, view);
@@ -183,7 +183,7 @@ static void count_reachable(struct node *node)
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     node->view_map = mem_resize(node->view_map, node->options.partitions + 1);
     for (uint32_t p = 0; p < node->options.partitions; p++) {
-        const struct replica_sets *owners = quorum_owners(node->quorum, (uint16_t)p);
+        const struct replica_sets *owners = quorum_replica_sets(node->quorum, (uint16_t)p);
         bool reachable = quorum_partition_reachable(node->quorum, (uint16_t)p);
         bool moves = owners->old.count > 0 || owners->leaving_count > 0;
         if (replica_set_index(&owners->new, node->self) >= 0) {

@@ -344,7 +344,7 @@ struct node {
     uint64_t view_at_ns;
     char *view_map;
     struct view_member *view_members;
-    struct message inbox[QUORUM_AHEAD_MAX]; /* Decoded, not yet handled; of one connection. */
+    struct message inbox[QUORUM_PREFETCH_MAX]; /* Decoded, not yet handled; of one connection. */
     size_t inbox_count;
     struct sent sent; /* The last DELTA of this step. */
     uint64_t messages_sent, messages_received, bytes_sent, bytes_received, deltas_dropped;

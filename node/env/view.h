@@ -168,7 +168,7 @@ struct clients_io {
     void (*list)(void *context, const struct list_query *query, uint64_t token);
     /* Count the keys of the cluster. */
     void (*count)(void *context, uint32_t timeout_ms, uint64_t token);
-    /* Obtain a timestamp for a multi-key write; see quorum_stamp. */
+    /* Obtain a timestamp for a multi-key write; see quorum_get_timestamp. */
     void (*stamp)(void *context, const struct stamp_query *query, uint64_t token);
     /* Report whether the replicas of the slots first..last are known to be identical. */
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);

@@ -51,7 +51,7 @@ void meta_put_u64(struct node *node, struct bytes name, uint64_t value)
 /* No clock of ours may be closed for the actor, whatever the configuration here says. */
 static uint64_t generation_now(const struct node *node)
 {
-    return MAX(node->topology.known.generation, quorum_closed(node->quorum));
+    return MAX(node->topology.known.generation, quorum_closed_generation(node->quorum));
 }
 
 void start_new_actor(struct node *node)

@@ -124,7 +124,7 @@ void memory_on_turn(struct node *node, uint64_t sequence)
     memory->commit_marker.hash = hash;
     be64_set(record, sequence);
     be64_set(record + 8, hash);
-    if (quorum_content(node->quorum, &content)) {
+    if (quorum_checksum(node->quorum, &content)) {
         be64_set(record + 16, content);
         value.size = sizeof(record);
     }
@@ -180,7 +180,7 @@ enum err memory_load(struct node *node, struct bytes value)
         return ERR_MALFORMED;
     }
     if (value.size == COMMIT_RECORD_SIZE) {
-        quorum_recover_content(node->quorum, be64_at(value.data + 16));
+        quorum_recover_checksum(node->quorum, be64_at(value.data + 16));
     }
     node->memory.store.commit = be64_at(value.data);
     node->memory.store.hash = be64_at(value.data + 8);
@@ -220,7 +220,7 @@ void memory_forget(struct node *node, uint32_t epoch, const char *words)
         return; /* Changes nothing on the disk: what is there may be all there is. */
     }
     if (!MUTANT(data_loss_serves)) {
-        quorum_set_amnesiac(node->quorum, node->now, epoch);
+        quorum_on_data_loss(node->quorum, node->now, epoch);
     }
     memory->commit_marker.epoch = epoch;
 }
@@ -239,7 +239,7 @@ bool memory_identify(struct node *node)
     store->bootstrapped = node->phase >= PHASE_STORED;
     memcpy(store->cluster_id, node->cluster_id, sizeof(store->cluster_id));
     store->boot = node->boot;
-    store->epoch = quorum_epoch_of(node->quorum, node->self);
+    store->epoch = quorum_store_epoch(node->quorum, node->self);
     memory->verdict = memory_judge(store, found, memory->words, sizeof(memory->words));
     if (found != NULL && strcmp(found->name, node->options.node_name) != 0) {
         node_fatal(node,
@@ -277,7 +277,7 @@ bool memory_identify(struct node *node)
 void memory_settle(struct node *node)
 {
     struct memory *memory = &node->memory;
-    uint32_t epoch = quorum_epoch_of(node->quorum, node->self);
+    uint32_t epoch = quorum_store_epoch(node->quorum, node->self);
 
     memcpy(memory->commit_marker.node_id, node->id, NODE_ID_SIZE);
     memory->commit_marker.boot = node->boot;
@@ -292,7 +292,7 @@ void memory_settle(struct node *node)
     }
     if (memory->verdict == MEMORY_ACCEPTED) {
         quorum_accept_loss(node->quorum, node->now);
-        quorum_member_epoch(node->quorum, node->now, node->self, epoch + 1);
+        quorum_on_store_epoch(node->quorum, node->now, node->self, epoch + 1);
         memory->commit_marker.epoch = epoch + 1;
         node_log(node, LOG_WARNING,
                  "recover: what this directory holds is taken as the truth, as "
@@ -300,7 +300,7 @@ void memory_settle(struct node *node)
                  epoch + 1);
         return;
     }
-    memory->rebuilding = quorum_is_amnesiac(node->quorum);
+    memory->rebuilding = quorum_has_lost_data(node->quorum);
     if (memory->rebuilding) {
         (void)snprintf(memory->words, sizeof(memory->words),
                        "it began to catch up before its last "
@@ -327,7 +327,7 @@ void memory_on_durable(struct node *node, uint64_t sequence)
 }
 
 /* Who has forgotten joins so many others that every quorum of the past met one of them, as
- * transfer_joins_needed says; who has forgotten as well is none of them. */
+ * transfer_sources_needed says; who has forgotten as well is none of them. */
 static bool is_stuck(const struct node *node)
 {
     unsigned rebuilding = 0;
@@ -352,7 +352,7 @@ void memory_step(struct node *node)
                  "have lost, or see `ringfort help recover`");
     }
     memory->stuck = stuck;
-    if (memory->rebuilding && !memory->lost && !quorum_is_amnesiac(node->quorum)) {
+    if (memory->rebuilding && !memory->lost && !quorum_has_lost_data(node->quorum)) {
         memory->rebuilding = false;
         node->view_dirty = true;
         node_log(node, LOG_INFO, "healed: all partitions have caught up, this node serves again");

@@ -136,7 +136,8 @@ void recall_send_forgot(struct node *node, struct connection *connection)
     buf_init(&body, 64);
     pack_map(&body, 3);
     pack_u64(&body, FORGOT_EPOCH);
-    pack_u64(&body, MAX(member->recall.epoch, quorum_epoch_of(node->quorum, connection->member)));
+    pack_u64(&body,
+             MAX(member->recall.epoch, quorum_store_epoch(node->quorum, connection->member)));
     pack_u64(&body, FORGOT_BOOT);
     pack_u64(&body, member->recall.boot);
     pack_u64(&body, FORGOT_COMMIT);
@@ -282,7 +283,8 @@ void recall_on_pong(struct node *node, struct connection *connection, const stru
         } else if (field == PONG_CLOCK) {
             uint64_t clock_ns = unpack_u64(&in);
             if (!in.failed) {
-                quorum_hear_clock(node->quorum, node->now, connection->member, sent_ns, clock_ns);
+                quorum_observe_member_clock(node->quorum, node->now, connection->member, sent_ns,
+                                            clock_ns);
             }
         } else if (field == PONG_LIVES || field == PONG_TWINS) {
             twin_on_lives(node, &in, sent_ns, field == PONG_LIVES);

@@ -24,7 +24,7 @@ enum {
     PATH_SIZE = OPTIONS_TEXT_MAX + 64,
     NICE = 10, /* Small requests get the CPU before this thread. */
     WRITEBACK = 1024 * 1024,
-    POOL_MAX = BLOB_OWED_MAX / BLOB_CHUNK_MAX,
+    POOL_MAX = BLOB_UNSYNCED_MAX / BLOB_CHUNK_MAX,
     POOL_IDLE_S = 1,
     FILE_MODE = 0600,
 };

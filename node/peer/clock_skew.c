@@ -170,7 +170,8 @@ static void compare_all(struct node *node, bool others_known)
     int64_t middle_ms = median_ms(node, &low_ms);
     node->wall_common_ms = most_agree(node, middle_ms) ? middle_ms : node->wall_common_ms;
     if (others_known) { /* Else our own may be all there is. */
-        quorum_hear_wall(node->quorum, node->now, low_ms + (int64_t)(node->now.ns / 1000000));
+        quorum_observe_wall_clock(node->quorum, node->now,
+                                  low_ms + (int64_t)(node->now.ns / 1000000));
     }
     for (uint16_t i = 0; i < node->members_count; i++) {
         judge(node, i, middle_ms);

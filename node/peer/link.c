@@ -30,11 +30,12 @@ void peers_send_request(struct node *node, struct connection *connection, enum w
     struct frame frame = {
         .type = (uint8_t)type,
         .request = request,
-        .flags =
-            (uint16_t)((unsigned)node->phase | (node->memory.rebuilding ? SAYS_AMNESIAC : 0U) |
-                       (node->state == NODE_STOPPING ? SAYS_STOPPING : 0U) |
-                       (node->quorum != NULL && quorum_is_late(node->quorum) ? SAYS_LATE : 0U) |
-                       (unsigned)node->room << ROOM_SHIFT),
+        .flags = (uint16_t)((unsigned)node->phase | (node->memory.rebuilding ? SAYS_AMNESIAC : 0U) |
+                            (node->state == NODE_STOPPING ? SAYS_STOPPING : 0U) |
+                            (node->quorum != NULL && quorum_transfers_delay_clients(node->quorum)
+                                 ? SAYS_LATE
+                                 : 0U) |
+                            (unsigned)node->room << ROOM_SHIFT),
         .hlc = node->quorum != NULL ? quorum_hlc(node->quorum) : 0,
     };
     size_t start = wire_begin(&connection->out, &frame);

@@ -158,7 +158,7 @@ uint32_t admission_stalled_count(const struct clients *clients)
 {
     const struct quorum *quorum = clients_quorum(clients);
 
-    return quorum != NULL ? quorum_hoping(quorum) : 0;
+    return quorum != NULL ? quorum_suspect_waits(quorum) : 0;
 }
 
 uint32_t admission_window(const struct clients *clients)

@@ -46,13 +46,13 @@ static void store_chunk(struct clients *clients, struct large_argument *argument
 {
     struct quorum *quorum = clients_quorum(clients);
 
-    if (!argument->discarded && !quorum_blob_has_room(quorum)) {
+    if (!argument->discarded && !quorum_blob_has_disk_space(quorum)) {
         argument->discarded = true;
-        quorum_blob_leave(quorum, clients->now, &argument->ref, false);
+        quorum_blob_close(quorum, clients->now, &argument->ref, false);
     }
     if (!argument->discarded) {
         argument->next_chunk_ns =
-            quorum_blob_put(quorum, clients->now, &argument->ref, buf_bytes(&argument->chunk));
+            quorum_blob_append(quorum, clients->now, &argument->ref, buf_bytes(&argument->chunk));
     }
     buf_clear(&argument->chunk);
 }
@@ -141,7 +141,7 @@ void large_argument_try_begin(struct session *session)
     struct blob_ref ref = {.size = size, .chunk_size = large_argument_chunk_size(clients, size)};
     bool allowed =
         acl_check(session->user, command, args->items, args->count, &denied_index) == ACL_ALLOWED;
-    if (allowed && !quorum_blob_new(quorum, clients->now, size, ref.chunk_size, key, &ref)) {
+    if (allowed && !quorum_blob_create(quorum, clients->now, size, ref.chunk_size, key, &ref)) {
         return; /* The request is buffered instead, and gets its error when it is complete. */
     }
     struct large_argument *argument = mem_alloc(sizeof(*argument));
@@ -168,7 +168,7 @@ void large_argument_end(struct session *session, bool executed)
     }
     session->large_argument = NULL;
     if (!argument->discarded) {
-        quorum_blob_leave(clients_quorum(clients), clients->now, &argument->ref, executed);
+        quorum_blob_close(clients_quorum(clients), clients->now, &argument->ref, executed);
     }
     list_remove(&argument->link);
     buf_release(&argument->chunk);

@@ -86,7 +86,7 @@ static void value_free(struct clients *clients, struct large_value *value)
     bool is_written = value->state == LARGE_REPLICATING;
 
     for (uint32_t i = 0; i < value->pinned_count; i++) {
-        quorum_blob_leave(clients_quorum(clients), clients->now, &value->pinned[i], is_written);
+        quorum_blob_close(clients_quorum(clients), clients->now, &value->pinned[i], is_written);
     }
     clients->large_values->memory -= value->memory;
     arena_release(&value->arena);
@@ -128,7 +128,7 @@ static void pin(struct clients *clients, struct large_value *value, const struct
     }
     pinned[value->pinned_count++] = *ref;
     value->pinned = pinned;
-    quorum_blob_use(clients_quorum(clients), clients->now, ref);
+    quorum_blob_open(clients_quorum(clients), clients->now, ref);
 }
 
 uint64_t large_value_memory(const struct clients *clients)
@@ -176,8 +176,8 @@ static void replicate(struct clients *clients, struct large_value *value)
 {
     value->state = LARGE_REPLICATING;
     value->next_chunk_ns = UINT64_MAX;
-    quorum_blob_spread(clients_quorum(clients), clients->now, &value->ref, value->op.w,
-                       value->token);
+    quorum_blob_replicate(clients_quorum(clients), clients->now, &value->ref, value->op.w,
+                          value->token);
 }
 
 static void fail_write(struct call *call, uint32_t part, const struct op *op, enum outcome outcome)
@@ -191,7 +191,7 @@ static void store_chunks(struct clients *clients, struct large_value *value)
 {
     uint64_t end = 0;
 
-    if (!quorum_blob_has_room(clients_quorum(clients))) {
+    if (!quorum_blob_has_disk_space(clients_quorum(clients))) {
         fail_write(value_detach(value), value->part, &value->op, OUTCOME_DISK_FULL);
         value_free(clients, value);
         return;
@@ -201,7 +201,7 @@ static void store_chunks(struct clients *clients, struct large_value *value)
         end = MIN(begin + value->ref.chunk_size, value->ref.size);
         struct bytes chunk = {value->op.value.data + begin, (size_t)(end - begin)};
         value->next_chunk_ns =
-            quorum_blob_put(clients_quorum(clients), clients->now, &value->ref, chunk);
+            quorum_blob_append(clients_quorum(clients), clients->now, &value->ref, chunk);
     }
     if (end == value->ref.size) {
         replicate(clients, value);
@@ -230,10 +230,11 @@ bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
     }
     struct large_value *value = value_new(call, part, LARGE_STORING);
     bool fits = reserve_memory(clients, value, op->value.size);
-    if (!fits || !quorum_blob_new(quorum, clients->now, op->value.size,
-                                  large_argument_chunk_size(clients, op->value.size), op->key,
-                                  &value->ref)) {
-        bool is_full = fits && !quorum_blob_has_room(quorum); /* Otherwise the store is busy. */
+    if (!fits || !quorum_blob_create(quorum, clients->now, op->value.size,
+                                     large_argument_chunk_size(clients, op->value.size), op->key,
+                                     &value->ref)) {
+        bool is_full =
+            fits && !quorum_blob_has_disk_space(quorum); /* Otherwise the store is busy. */
         (void)value_detach(value);
         value_free(clients, value);
         fail_write(call, part, op, is_full ? OUTCOME_DISK_FULL : OUTCOME_BUSY);
@@ -241,7 +242,7 @@ bool large_value_takes_op(struct call *call, uint32_t part, const struct op *op)
     }
     copy_op(value, op);
     pin(clients, value, &value->ref);
-    quorum_blob_leave(quorum, clients->now, &value->ref,
+    quorum_blob_close(quorum, clients->now, &value->ref,
                       false); /* The pin above replaces this one. */
     return true;
 }

@@ -12,7 +12,7 @@ struct op;
 
 void blob_fetch(struct blobs *blobs, struct blob *blob, uint16_t sender);
 /* All pieces are durable, or nobody has them: whoever waits goes on. */
-void blob_settled(struct blobs *blobs, struct blob *blob, bool whole);
+void blob_fetch_end(struct blobs *blobs, struct blob *blob, bool complete);
 /* Go on with fetching and offering. Return when to look again. */
 uint64_t blob_step(struct blobs *blobs, struct blob *blob);
 void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *message);
@@ -22,7 +22,7 @@ void blobs_on_member(struct blobs *blobs, uint16_t member, bool fresh);
 /* Bit i: owner i has said that it has the large value which the operation writes. */
 uint32_t blob_holders(const struct blobs *blobs, uint16_t partition, const struct op *op);
 /* All large values that the message names are here. Else it is handled later, or dropped. */
-bool blob_passes(struct blobs *blobs, uint16_t from, const struct message *message);
+bool blob_message_is_ready(struct blobs *blobs, uint16_t from, const struct message *message);
 /* All pieces are put: have W owners fetch them (0: the default). Answered by io.chunk, perhaps at
  * once; then the value can be written. */
 void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w, uint64_t token);

@@ -21,7 +21,7 @@
 
 static const uint64_t SECOND = 1000000000;
 
-static bool names(const struct object *object, const struct blob_ref *ref)
+static bool refers_to(const struct object *object, const struct blob_ref *ref)
 {
     struct blob_ref other;
 
@@ -39,7 +39,7 @@ static void set_stored(struct blobs *blobs, struct blob *blob, bool stored)
     if (blob->stored != stored) {
         blob->stored = stored;
         blob->keep_until_ns = blobs->env->now.ns + BLOB_GRACE_S * SECOND;
-        blob_note(blobs, blob);
+        blob_save_metadata(blobs, blob);
         blob_wake(blobs, blob, blobs->env->now.ns);
     }
 }
@@ -76,7 +76,7 @@ void blob_on_found(struct blobs *blobs, struct bytes key, const struct object *o
     }
 }
 
-void blob_on_named(struct blobs *blobs, struct bytes key, const struct object *object)
+void blob_on_referenced(struct blobs *blobs, struct bytes key, const struct object *object)
 {
     struct blob_ref ref;
 
@@ -108,7 +108,7 @@ void blob_on_change(struct blobs *blobs, struct bytes key, const struct object *
     struct blob_ref ref;
 
     for (uint32_t i = 0; i < before->versions_count; i++) {
-        struct blob *blob = version_blob(&before->versions[i], &ref) && !names(after, &ref)
+        struct blob *blob = version_blob(&before->versions[i], &ref) && !refers_to(after, &ref)
                                 ? blob_find(blobs, &ref)
                                 : NULL;
         if (blob != NULL && !MUTANT(blob_kept_in_use)) {
@@ -116,17 +116,19 @@ void blob_on_change(struct blobs *blobs, struct bytes key, const struct object *
         }
     }
     for (uint32_t i = 0; i < after->versions_count; i++) {
-        struct blob *blob =
-            version_blob(&after->versions[i], &ref) ? blob_take(blobs, &ref, partition) : NULL;
+        struct blob *blob = version_blob(&after->versions[i], &ref)
+                                ? blob_find_or_add(blobs, &ref, partition)
+                                : NULL;
         if (blob != NULL) {
             blob->key = hash_xxh3(key);
             blob->found = true;
             set_stored(blobs, blob, true);
             /* A power failure may take the batch that says so, and leave this one. */
-            if (blob->noted > blobs->commit->durable && blob->noted < blobs->commit->sequence) {
-                blob_note(blobs, blob);
+            if (blob->saved_sequence > blobs->commit->durable &&
+                blob->saved_sequence < blobs->commit->sequence) {
+                blob_save_metadata(blobs, blob);
             }
-            if (!blob->whole) { /* It was damaged meanwhile. */
+            if (!blob->complete) { /* It was damaged meanwhile. */
                 blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
             }
         }
@@ -171,7 +173,7 @@ static void on_load(void *context, struct bytes key, const struct object *object
 {
     struct blobs *blobs = context;
 
-    blob_on_named(blobs, key, object); /* The sweep may not have reached the record yet. */
+    blob_on_referenced(blobs, key, object); /* The sweep may not have reached the record yet. */
 }
 
 /* A rewritten record repeats the metadata of its large values. That metadata may be in an earlier

@@ -18,7 +18,7 @@ void blob_on_found(struct blobs *blobs, struct bytes key, const struct object *o
 void blob_on_all_found(struct blobs *blobs);
 /* This record has been there since the start. What is noted of its large values may have been lost
  * without it: then they are fetched. */
-void blob_on_named(struct blobs *blobs, struct bytes key, const struct object *object);
+void blob_on_referenced(struct blobs *blobs, struct bytes key, const struct object *object);
 /* Keep the chunks of a value until blob_unpin. Return false if the value is not on this node. */
 bool blob_pin(struct blobs *blobs, const struct blob_ref *ref);
 /* Undo blob_pin. The chunks stay a while longer, for whoever was just told about the value. */

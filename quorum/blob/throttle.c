@@ -9,7 +9,7 @@
 
 static const uint64_t SECOND_NS = 1000000000;
 
-/* Extra delay per piece while more than BLOB_OWED_MAX bytes wait for the disk. */
+/* Extra delay per piece while more than BLOB_UNSYNCED_MAX bytes wait for the disk. */
 static const uint64_t DISK_BEHIND_NS = 20000000;
 
 uint64_t blob_throttle(struct blobs *blobs, size_t size)
@@ -18,9 +18,9 @@ uint64_t blob_throttle(struct blobs *blobs, size_t size)
     uint64_t earliest_ns = env->now.ns - MIN(env->now.ns, (uint64_t)BLOB_CREDIT_NS);
     uint64_t cost_ns = size * SECOND_NS / env->options.blob_bytes_per_second;
 
-    if (blobs->owed > BLOB_OWED_MAX) {
+    if (blobs->unsynced_size > BLOB_UNSYNCED_MAX) {
         cost_ns += DISK_BEHIND_NS;
     }
-    blobs->paced_ns = MAX(blobs->paced_ns, earliest_ns) + cost_ns;
-    return MAX(blobs->paced_ns, env->now.ns);
+    blobs->throttled_until_ns = MAX(blobs->throttled_until_ns, earliest_ns) + cost_ns;
+    return MAX(blobs->throttled_until_ns, env->now.ns);
 }

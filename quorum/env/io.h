@@ -39,7 +39,8 @@ struct quorum_io {
      * it is durable, which a commit does not say. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
     /* Answers quorum_blob_read: a piece; ERR_WOULD_BLOCK: it is being fetched, ask again;
-     * ERR_CORRUPT or ERR_NOT_FOUND: the value is not here any more. And quorum_blob_spread: OK. */
+     * ERR_CORRUPT or ERR_NOT_FOUND: the value is not here any more. And quorum_blob_replicate: OK.
+     */
     void (*chunk)(void *context, uint64_t token, enum err err, struct bytes piece);
     /* Scan records of slots [from, to); answered by quorum_on_scan. */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
@@ -60,7 +61,7 @@ struct quorum_io {
     void (*counted)(void *context, uint64_t token, const struct count_result *result);
     void (*stamped)(void *context, uint64_t token, const struct stamp_result *result);
     /* `member` has named epoch `epoch` of a partition, and we know an older one: get the newer
-     * configuration and, after the quorum_* call that runs, quorum_set_owners. Told again as long
+     * configuration and, after the quorum_* call that runs, quorum_set_replicas. Told again as long
      * as it matters. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
     /* A key whose copy here had a value has none any more, for its time has come. */

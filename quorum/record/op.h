@@ -50,7 +50,8 @@ struct op {
     uint8_t r, w;     /* Before shrinking to the members there are; 0: the default. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Before it began: silent owners are waited for so much less. */
-    uint64_t stamp;    /* SET: its rank, which others have too (quorum_stamp); 0: one of its own. */
+    uint64_t
+        stamp; /* SET: its rank, which others have too (quorum_get_timestamp); 0: one of its own. */
     int64_t expiry_ms; /* Unix ms; 0: never. TOUCH: in the past where it ENDS. */
     struct bytes key;  /* As key_encode makes it. */
     struct bytes value;

@@ -34,21 +34,21 @@
 enum {
     CLOCKS_PER_MESSAGE = 256,
     CLOCK_ENTRIES_PER_MESSAGE = 16384, /* Some 30 bytes each at most: half of the smallest frame. */
-    DIGEST_EXCHANGES = 16, /* Every member is told all digests once in so many exchanges. */
-    FORGOT_BIT = 0x8000,   /* Beside a partition: we are filled anew, so nobody else should be. */
-    OWNERS_EXCHANGES = 4,  /* All of them, in so many after owners have changed. */
-    EXCHANGE_CUT_MIN = 16, /* Partitions: then an exchange is cut into steps; */
-    EXCHANGE_PARTS = 4,    /* in each of the first ones it comes to a part of them. */
+    DIGEST_ROUNDS = 16,      /* Every member is told all digests once in so many exchanges. */
+    REBUILDING_BIT = 0x8000, /* Beside a partition: we are filled anew, so nobody else should be. */
+    DIGEST_EAGER_ROUNDS = 4, /* All of them, in so many after owners have changed. */
+    SPLIT_PARTITIONS_MIN = 16, /* Partitions: then an exchange is cut into steps; */
+    ROUND_PARTS = 4,           /* in each of the first ones it comes to a part of them. */
 };
 
-static const uint64_t EXCHANGE_STEP_NS = 1000000;
+static const uint64_t ROUND_STEP_NS = 1000000;
 
 static void on_replicas(void *context, uint16_t partition)
 {
     struct anti_entropy *anti_entropy = context;
     struct pull_state *pull = &anti_entropy->pulls[partition];
 
-    memset(pull->lacking_since_ns, 0, sizeof(pull->lacking_since_ns));
+    memset(pull->missing_since_ns, 0, sizeof(pull->missing_since_ns));
     pull->truncated_by = 0;
     anti_entropy->replicas_changed = anti_entropy->vnodes->round;
     anti_entropy->next_round_ns = MIN(anti_entropy->next_round_ns, anti_entropy->env->now.ns);
@@ -58,7 +58,7 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
 {
     struct anti_entropy *anti_entropy = context;
 
-    anti_entropy->pulls[partition].lacking_since_ns[replica] = 0;
+    anti_entropy->pulls[partition].missing_since_ns[replica] = 0;
 }
 
 static void on_caught_up(void *context, uint16_t partition)
@@ -117,13 +117,13 @@ static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool synci
     return MUTANT(digest_incomplete) ? digest & 1 : digest;
 }
 
-static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
+static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
 {
     struct env *env = anti_entropy->env;
     uint32_t partitions = env->options.partitions_count;
     /* Clocks told to who did not know the epoch yet are told again soon. */
-    bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < OWNERS_EXCHANGES;
-    if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_EXCHANGES != 0) {
+    bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < DIGEST_EAGER_ROUNDS;
+    if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS != 0) {
         return; /* The turn of others. */
     }
     uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
@@ -135,10 +135,11 @@ static void tell_digests(struct anti_entropy *anti_entropy, uint16_t member)
             continue;
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        bool on = (partition->peers_syncing >> theirs & 1) != 0;
-        uint64_t digest = partition->report_valid[theirs]
-                              ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, on)
-                              : 0; /* We have heard nothing, or may believe it no more. */
+        bool syncing = (partition->peers_syncing >> theirs & 1) != 0;
+        uint64_t digest =
+            partition->report_valid[theirs]
+                ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing)
+                : 0; /* We have heard nothing, or may believe it no more. */
         be16_set(bytes + message.report.digests.size, (uint16_t)p);
         be64_set(bytes + message.report.digests.size + 2, digest);
         message.report.digests.size += 10;
@@ -163,11 +164,11 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
             continue;
         }
         struct vnode *partition = &anti_entropy->vnodes->partitions[p];
-        uint64_t said = be64_at(message->report.digests.data + i + 2);
-        bool settled = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
-        if (settled && partition->sent_version[theirs] == partition->clock_version &&
+        uint64_t believed = be64_at(message->report.digests.data + i + 2);
+        bool delivered = anti_entropy->vnodes->round - partition->sent_round[theirs] > 1;
+        if (delivered && partition->sent_version[theirs] == partition->clock_version &&
             digest_of(&partition->clock, env->replicas[p].epoch,
-                      vnode_is_syncing(anti_entropy->vnodes, p)) != said) {
+                      vnode_is_syncing(anti_entropy->vnodes, p)) != believed) {
             env->stats.anti_entropy_digest_mismatches++;
             vnode_report_again(partition, (unsigned)theirs);
         }
@@ -175,7 +176,7 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
 }
 
 /* All clocks of one message are of one epoch: that of the partition in its header. */
-static void clocks_flush(struct anti_entropy *anti_entropy, uint16_t member,
+static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
                          struct message *message)
 {
     send_when_durable(anti_entropy->commit, member, message,
@@ -184,7 +185,7 @@ static void clocks_flush(struct anti_entropy *anti_entropy, uint16_t member,
     message->report.syncing.size = 0;
 }
 
-static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
+static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
 {
     struct env *env = anti_entropy->env;
     struct message_clock *clocks =
@@ -206,7 +207,7 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
                     entries + partition->clock.count > CLOCK_ENTRIES_PER_MESSAGE;
         if (message.report.clocks_count > 0 &&
             (full || env->replicas[message.partition].epoch != env->replicas[p].epoch)) {
-            clocks_flush(anti_entropy, member, &message);
+            flush_report(anti_entropy, member, &message);
             entries = 0;
         }
         entries += partition->clock.count;
@@ -216,28 +217,29 @@ static void tell_clocks(struct anti_entropy *anti_entropy, uint16_t member)
             (struct message_clock){(uint16_t)p, partition->clock};
         if (vnode_is_syncing(anti_entropy->vnodes, (uint16_t)p)) {
             /* Also while it only tells: no other copy may begin to be healed beside it. */
-            bool heals = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_CORRUPT;
-            uint32_t forgot =
-                heals || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p) ? FORGOT_BIT : 0;
-            be16_set(flagged + message.report.syncing.size, (uint16_t)(p | forgot));
+            bool rebuilds = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_CORRUPT;
+            uint32_t rebuilding = rebuilds || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p)
+                                      ? REBUILDING_BIT
+                                      : 0;
+            be16_set(flagged + message.report.syncing.size, (uint16_t)(p | rebuilding));
             message.report.syncing.size += 2;
         }
         env->stats.anti_entropy_vectors_sent++;
     }
     if (message.report.clocks_count > 0) {
-        clocks_flush(anti_entropy, member, &message);
+        flush_report(anti_entropy, member, &message);
     }
 }
 
-static void note_syncing(struct anti_entropy *anti_entropy, uint16_t from,
-                         const struct message *message)
+static void apply_syncing_flags(struct anti_entropy *anti_entropy, uint16_t from,
+                                const struct message *message)
 {
     for (size_t i = 0; i + 2 <= message->report.syncing.size; i += 2) {
-        uint16_t told = be16_at(message->report.syncing.data + i);
-        uint16_t partition = told & (uint16_t)~FORGOT_BIT;
+        uint16_t reported = be16_at(message->report.syncing.data + i);
+        uint16_t partition = reported & (uint16_t)~REBUILDING_BIT;
         if (partition < anti_entropy->env->options.partitions_count) {
             health_note_peer_syncing(anti_entropy->health, partition, from, true);
-            if ((told & FORGOT_BIT) != 0) {
+            if ((reported & REBUILDING_BIT) != 0) {
                 health_note_peer_rebuilding(anti_entropy->health, partition, from);
             }
         }
@@ -250,76 +252,75 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
     struct env *env = anti_entropy->env;
 
     for (uint32_t i = 0; i < message->report.clocks_count; i++) {
-        const struct message_clock *told = &message->report.clocks[i];
-        if (told->partition >= env->options.partitions_count) {
+        const struct message_clock *reported = &message->report.clocks[i];
+        if (reported->partition >= env->options.partitions_count) {
             continue;
         }
-        int owner = replica_index(env, told->partition, from);
-        uint64_t epoch = env->replicas[told->partition].epoch;
+        int replica = replica_index(env, reported->partition, from);
+        uint64_t epoch = env->replicas[reported->partition].epoch;
         if (message->epoch > epoch) {
-            report_newer_epoch(env, from, told->partition, message->epoch);
-        } else if (message->epoch == epoch && owner >= 0) { /* It counts for one set of owners. */
+            report_newer_epoch(env, from, reported->partition, message->epoch);
+        } else if (message->epoch == epoch && replica >= 0) { /* It counts for one set of owners. */
             readiness_update(anti_entropy->readiness,
-                             told->partition); /* Under load the new report is ahead. */
-            vnode_set_report(&anti_entropy->vnodes->partitions[told->partition], (unsigned)owner,
-                             &told->clock);
-            health_note_peer_syncing(anti_entropy->health, told->partition, from, false);
+                             reported->partition); /* Under load the new report is ahead. */
+            vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
+                             (unsigned)replica, &reported->clock);
+            health_note_peer_syncing(anti_entropy->health, reported->partition, from, false);
         }
     }
-    note_syncing(anti_entropy, from, message);
+    apply_syncing_flags(anti_entropy, from, message);
     compare_digests(anti_entropy, from, message);
 }
 
 /* No partition may eat the budgets of those behind it: where one is used up the next exchange
  * begins, or elsewhere each time. */
-static void exchange_partition(struct anti_entropy *anti_entropy, uint16_t index)
+static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
-    struct exchange *exchange = &anti_entropy->exchange;
+    struct anti_entropy_round *round = &anti_entropy->round;
     struct vnode *partition = &anti_entropy->vnodes->partitions[index];
     int self = replica_index(env, index, env->options.self);
-    unsigned owners_count;
+    unsigned replicas_count;
 
-    (void)replicas_of(env, index, &owners_count);
+    (void)replicas_of(env, index, &replicas_count);
     if (self < 0) {
         return;
     }
-    if (exchange->log_left > 0) {
-        exchange->log_left -= MIN(exchange->log_left, log_gc(anti_entropy->vnodes, index));
-        exchange->next = exchange->log_left == 0 ? index + 1U : exchange->next;
+    if (round->log_left > 0) {
+        round->log_left -= MIN(round->log_left, log_gc(anti_entropy->vnodes, index));
+        round->next = round->log_left == 0 ? index + 1U : round->next;
     }
     if (env->replica_sets[index].leaving_count > 0 &&
-        (anti_entropy->vnodes->round + index) % DIGEST_EXCHANGES == 0) {
+        (anti_entropy->vnodes->round + index) % DIGEST_ROUNDS == 0) {
         handoff_confirm_drained(anti_entropy->transfers, index);
     }
-    if (partition->tombstones_due && exchange->tombstones_left > 0 &&
+    if (partition->tombstones_due && round->tombstones_left > 0 &&
         !handoff_keeps_tombstones(anti_entropy->vnodes, index) &&
-        vnode_may_collect_tombstones(partition, owners_count, (unsigned)self)) {
-        exchange->tombstones_left -=
-            tombstone_gc(anti_entropy->sweep, index, exchange->tombstones_left);
+        vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
+        round->tombstones_left -= tombstone_gc(anti_entropy->sweep, index, round->tombstones_left);
     }
-    pull_note_lacking(anti_entropy, index);
+    pull_update_lag(anti_entropy, index);
     readiness_update(anti_entropy->readiness, index);
     if (partition->checkpoint_due && !MUTANT(checkpoint_missing)) {
         vnode_checkpoint(anti_entropy->vnodes, index);
     }
 }
 
-static void exchange_begin(struct anti_entropy *anti_entropy)
+static void round_begin(struct anti_entropy *anti_entropy)
 {
     struct env *env = anti_entropy->env;
-    struct exchange *exchange = &anti_entropy->exchange;
-    uint32_t start = exchange->next % env->options.partitions_count;
+    struct anti_entropy_round *round = &anti_entropy->round;
+    uint32_t start = round->next % env->options.partitions_count;
 
     anti_entropy->next_round_ns = env->now.ns + (uint64_t)env->options.clock_exchange_ms * 1000000;
     vnodes_begin_round(anti_entropy->vnodes);
-    *exchange = (struct exchange){
+    *round = (struct anti_entropy_round){
         .start = start,
         .next = start + 61,
-        .log_left = COLLECT_LOG_BYTES,
-        .tombstones_left = COLLECT_TOMBSTONES,
-        .is_cut = env->options.partitions_count >= EXCHANGE_CUT_MIN &&
-                  anti_entropy->commit->sequence != exchange->sequence,
+        .log_left = ROUND_LOG_BYTES_MAX,
+        .tombstones_left = ROUND_TOMBSTONES_MAX,
+        .is_split = env->options.partitions_count >= SPLIT_PARTITIONS_MIN &&
+                    anti_entropy->commit->sequence != round->sequence,
         .sequence = anti_entropy->commit->sequence,
         .checkpointed = anti_entropy->vnodes->checkpointed <= anti_entropy->commit->durable ||
                         MUTANT(checkpoint_unsynced),
@@ -328,33 +329,33 @@ static void exchange_begin(struct anti_entropy *anti_entropy)
 }
 
 /* The n-th part of all partitions. */
-static void exchange_part(struct anti_entropy *anti_entropy, unsigned n, unsigned parts)
+static void round_visit_part(struct anti_entropy *anti_entropy, unsigned n, unsigned parts)
 {
     uint32_t count = anti_entropy->env->options.partitions_count;
 
     for (uint32_t i = n * count / parts; i < (n + 1) * count / parts; i++) {
-        exchange_partition(anti_entropy, (uint16_t)((anti_entropy->exchange.start + i) % count));
+        round_visit_partition(anti_entropy, (uint16_t)((anti_entropy->round.start + i) % count));
     }
     /* No segment goes before the checkpoint that stands for it: that is in this batch, or was in
      * one before the last exchange ended, which is durable. */
-    if (n == 0 && anti_entropy->exchange.checkpointed) {
-        vnodes_delete_segments(anti_entropy->vnodes, COLLECT_SEGMENTS);
+    if (n == 0 && anti_entropy->round.checkpointed) {
+        vnodes_delete_segments(anti_entropy->vnodes, ROUND_SEGMENTS_MAX);
     }
 }
 
 /* Return false when there is no member from this one on. */
-static bool exchange_tell(struct anti_entropy *anti_entropy, unsigned member)
+static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
 {
     struct env *env = anti_entropy->env;
 
     while (member < env->options.members_count &&
            (member == env->options.self || !member_is_live(env, (uint16_t)member))) {
         member++;
-        anti_entropy->exchange.step++;
+        anti_entropy->round.step++;
     }
     if (member < env->options.members_count) {
-        tell_clocks(anti_entropy, (uint16_t)member);
-        tell_digests(anti_entropy, (uint16_t)member);
+        send_reports(anti_entropy, (uint16_t)member);
+        send_digests(anti_entropy, (uint16_t)member);
     }
     return member + 1U < env->options.members_count;
 }
@@ -362,34 +363,33 @@ static bool exchange_tell(struct anti_entropy *anti_entropy, unsigned member)
 void anti_entropy_on_timer(void *context)
 {
     struct anti_entropy *anti_entropy = context;
-    struct exchange *exchange = &anti_entropy->exchange;
+    struct anti_entropy_round *round = &anti_entropy->round;
     bool more = true;
 
     do {
-        if (exchange->step == 0) {
-            exchange_begin(anti_entropy);
+        if (round->step == 0) {
+            round_begin(anti_entropy);
         }
-        unsigned parts = exchange->is_cut ? EXCHANGE_PARTS : 1;
-        unsigned step = exchange->step++;
+        unsigned parts = round->is_split ? ROUND_PARTS : 1;
+        unsigned step = round->step++;
         if (step < parts) {
-            exchange_part(anti_entropy, step, parts);
+            round_visit_part(anti_entropy, step, parts);
         } else if (step == parts) {
             pull_request(anti_entropy);
             orphan_resolve_due(anti_entropy->orphan_scan);
         } else {
-            more = exchange_tell(anti_entropy, step - parts - 1);
+            more = round_report_to(anti_entropy, step - parts - 1);
         }
-    } while (more && !exchange->is_cut);
-    exchange->step = more ? exchange->step : 0;
-    exchange->at_ns = anti_entropy->env->now.ns + EXCHANGE_STEP_NS;
+    } while (more && !round->is_split);
+    round->step = more ? round->step : 0;
+    round->at_ns = anti_entropy->env->now.ns + ROUND_STEP_NS;
 }
 
 uint64_t anti_entropy_deadline_ns(const void *context)
 {
     const struct anti_entropy *anti_entropy = context;
 
-    return anti_entropy->exchange.step != 0 ? anti_entropy->exchange.at_ns
-                                            : anti_entropy->next_round_ns;
+    return anti_entropy->round.step != 0 ? anti_entropy->round.at_ns : anti_entropy->next_round_ns;
 }
 
 void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, bool live)
@@ -399,9 +399,9 @@ void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, 
     orphan_set_retry(anti_entropy->orphans);
     /* What it told us was durable and stays true; but it may have missed what we told it. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        int owner = replica_index(env, (uint16_t)p, member);
-        if (owner >= 0 && !MUTANT(digest_incomplete)) {
-            vnode_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)owner);
+        int replica = replica_index(env, (uint16_t)p, member);
+        if (replica >= 0 && !MUTANT(digest_incomplete)) {
+            vnode_report_again(&anti_entropy->vnodes->partitions[p], (unsigned)replica);
         }
     }
     for (uint32_t p = 0; p < env->options.partitions_count && live; p++) {

@@ -18,28 +18,28 @@ struct vnode_layer;
 struct vnodes;
 
 /* One that is under way: see repair/exchange.c. */
-struct exchange {
+struct anti_entropy_round {
     unsigned step;   /* 0: none is. */
     uint64_t at_ns;  /* When this step comes. */
     uint32_t start;  /* The partition that it begins with, */
     uint32_t next;   /* and the next one. */
     size_t log_left; /* What it may still look at: bytes, */
     uint32_t tombstones_left;
-    bool is_cut;       /* It is not done all at once. */
+    bool is_split;     /* It is not done all at once. */
     uint64_t sequence; /* When it began. */
     bool checkpointed; /* The last checkpoint is durable. */
 };
 
 enum {
-    COLLECT_SEGMENTS = 128 * 1024,       /* Looked at in one exchange. */
-    COLLECT_TOMBSTONES = 8192,           /* Keys looked at in one exchange, */
-    COLLECT_LOG_BYTES = 4 * 1024 * 1024, /* and bytes of log entries. */
+    ROUND_SEGMENTS_MAX = 128 * 1024,       /* Looked at in one exchange. */
+    ROUND_TOMBSTONES_MAX = 8192,           /* Keys looked at in one exchange, */
+    ROUND_LOG_BYTES_MAX = 4 * 1024 * 1024, /* and bytes of log entries. */
 };
 
 /* What one vnode lacks of the other replicas' writes. Masks have bit i set for replica i. */
 struct pull_state {
-    uint64_t lacking_since_ns[VNODE_REPLICAS_MAX]; /* By replica; 0: nothing is lacking. */
-    uint64_t asked_ns;     /* When the open request was sent; 0: there is none. */
+    uint64_t missing_since_ns[VNODE_REPLICAS_MAX]; /* By replica; 0: nothing is lacking. */
+    uint64_t requested_ns; /* When the open request was sent; 0: there is none. */
     uint32_t truncated_by; /* The replica's log no longer has what we lack. */
     uint32_t unverified;   /* The replica shows nothing of a write, and nothing explains that. */
 };
@@ -58,7 +58,7 @@ struct anti_entropy {
     struct sweep *sweep;
     struct orphan_scan *orphan_scan;
 
-    struct exchange exchange; /* The round in progress. */
+    struct anti_entropy_round round; /* The round in progress. */
     uint64_t next_round_ns;
     uint32_t replicas_changed; /* The round in which some partition last got new replicas. */
     struct pull_state *pulls;  /* By partition. */

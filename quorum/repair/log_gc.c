@@ -8,7 +8,7 @@
 enum {
     CLOCK_SMALL = 32, /* Entries. */
     CLOCK_ENTRY_BYTES = 12,
-    CLOCK_EXCHANGES = 32,
+    DELAY_ROUNDS_MAX = 32,
 };
 
 /* Whatever goes from a partition's log costs a checkpoint of its clock. Where that is large, since
@@ -20,7 +20,7 @@ static bool is_worth_it(const struct vnodes *vnodes, const struct vnode *partiti
 
     return partition->clock.count <= CLOCK_SMALL ||
            partition->log.entries.size >= MIN(clock_bytes, log_bytes_max) ||
-           vnodes->round - partition->checkpoint_round >= CLOCK_EXCHANGES;
+           vnodes->round - partition->checkpoint_round >= DELAY_ROUNDS_MAX;
 }
 
 size_t log_gc(struct vnodes *vnodes, uint16_t index)
@@ -28,12 +28,12 @@ size_t log_gc(struct vnodes *vnodes, uint16_t index)
     struct env *env = vnodes->env;
     struct vnode *partition = &vnodes->partitions[index];
     uint64_t before = partition->log.walked;
-    unsigned owners_count;
+    unsigned replicas_count;
     int self = replica_index(env, index, env->options.self);
 
-    (void)replicas_of(env, index, &owners_count);
+    (void)replicas_of(env, index, &replicas_count);
     if (self >= 0 && is_worth_it(vnodes, partition)) {
-        (void)vnode_collect_log(partition, &vnodes->segments, owners_count, (unsigned)self,
+        (void)vnode_collect_log(partition, &vnodes->segments, replicas_count, (unsigned)self,
                                 env->options.log_partition_max_bytes);
     }
     env->stats.log_bytes_walked += partition->log.walked - before;

@@ -61,7 +61,7 @@ void orphan_scan_request(struct orphan_scan *orphan_scan, uint16_t partition)
     orphan_scan->due[partition] = true;
 }
 
-static void look_at(struct orphan_scan *orphan_scan, const struct quorum_scanned *entry)
+static void check_entry(struct orphan_scan *orphan_scan, const struct quorum_scanned *entry)
 {
     struct object object;
     uint64_t sequence;
@@ -82,12 +82,12 @@ static void orphan_on_scan(void *context, uint64_t id, enum err err,
         return;
     }
     orphan_scan->scan_id = 0;
-    bool whole = !vnode_is_syncing(orphan_scan->vnodes, orphan_scan->partition);
-    for (size_t i = 0; i < count && err == OK && whole; i++) {
-        look_at(orphan_scan, &entries[i]);
+    bool ready = !vnode_is_syncing(orphan_scan->vnodes, orphan_scan->partition);
+    for (size_t i = 0; i < count && err == OK && ready; i++) {
+        check_entry(orphan_scan, &entries[i]);
     }
     buf_clear(&orphan_scan->cursor);
-    if (err == OK && more && count > 0 && whole) {
+    if (err == OK && more && count > 0 && ready) {
         buf_put_bytes(&orphan_scan->cursor, entries[count - 1].key);
         scan_next(orphan_scan);
         return;
@@ -106,9 +106,9 @@ static void scan_next(struct orphan_scan *orphan_scan)
     struct bytes from = key_at_slot(&env->step, first);
 
     if (orphan_scan->cursor.size > 0) {
-        uint8_t *behind = arena_alloc_zero(&env->step, orphan_scan->cursor.size + 1);
-        memcpy(behind, orphan_scan->cursor.data, orphan_scan->cursor.size);
-        from = (struct bytes){behind, orphan_scan->cursor.size + 1};
+        uint8_t *after_cursor = arena_alloc_zero(&env->step, orphan_scan->cursor.size + 1);
+        memcpy(after_cursor, orphan_scan->cursor.data, orphan_scan->cursor.size);
+        from = (struct bytes){after_cursor, orphan_scan->cursor.size + 1};
     }
     struct bytes to = end < SLOTS_COUNT ? key_at_slot(&env->step, end) : (struct bytes){NULL, 0};
     orphan_scan->scan_id = ++orphan_scan->scan_next;

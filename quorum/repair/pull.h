@@ -8,7 +8,7 @@ struct anti_entropy;
 struct message;
 
 void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
-                      const struct message *state);
+                      const struct message *response);
 /* Since when do we lack what each owner has? */
-void pull_note_lacking(struct anti_entropy *anti_entropy, uint16_t index);
+void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);
 void pull_request(struct anti_entropy *anti_entropy);

@@ -36,7 +36,7 @@ enum {
     SWEEP_BYTES_MAX = 4 * 1024 * 1024,
     SWEEP_PERIOD_MS = 10,   /* Between scans while there is work. */
     SWEEP_LATE_MS = 1,      /* The same when there has been work for SWEEP_IDLE_MS. */
-    REAPS_PER_MS = 2,       /* Then: each is a write of a quorum. */
+    DELETES_PER_MS = 2,     /* Then: each is a write of a quorum. */
     SWEEP_FAILED_MS = 1000, /* After a scan that failed. */
     SWEEP_WRITTEN_MS = 1,   /* The open batch is written by then, as a rule. */
     SWEEP_IDLE_MS = 250,    /* Between looks at what is due. */
@@ -45,14 +45,15 @@ enum {
 };
 
 enum {
-    REAP_TIMEOUT_MS = 5000,
+    DELETE_TIMEOUT_MS = 5000,
     KEYS_MAX = 1000,
-    KEYS_DUE = 128,       /* Of what has expired, at a time: each may be written; */
-    KEYS_DUE_BESIDE = 32, /* the same while clients ask, */
-    DOUBLE_MS = 300,      /* twice as many after so long without rest, */
-    DOUBLE_MAX = 4,       /* and so on, so often. */
-    KEYS_BESIDE = 100, /* After a clear, while clients ask: they wait for all that a scan finds. */
-    BESIDE_MS = 200,   /* They did so long ago, at most. */
+    KEYS_DUE = 128,     /* Of what has expired, at a time: each may be written; */
+    KEYS_DUE_BUSY = 32, /* the same while clients ask, */
+    DOUBLE_MS = 300,    /* twice as many after so long without rest, */
+    DOUBLE_MAX = 4,     /* and so on, so often. */
+    KEYS_FLUSH_BUSY =
+        100,       /* After a clear, while clients ask: they wait for all that a scan finds. */
+    BUSY_MS = 200, /* They did so long ago, at most. */
 };
 
 static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
@@ -112,9 +113,9 @@ static void sweep_retry_key(struct sweep *sweep, struct bytes key)
 }
 
 /* Have a quorum delete the counters of an expired value: the first owner that is ready does. */
-static void reap(struct sweep *sweep, uint16_t partition, struct bytes key)
+static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes key)
 {
-    struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = REAP_TIMEOUT_MS, .key = key};
+    struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = DELETE_TIMEOUT_MS, .key = key};
     unsigned first = 0;
     unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
 
@@ -128,17 +129,17 @@ static void reap(struct sweep *sweep, uint16_t partition, struct bytes key)
 }
 
 /* Expire what is over, and forget what no owner needs. The record is in the cache. */
-static void tidy_key(struct sweep *sweep, struct bytes key, struct object *before)
+static void clean_key(struct sweep *sweep, struct bytes key, struct object *before)
 {
     struct env *env = sweep->env;
     uint16_t index = partition_of_key(env, key);
     struct vnode *partition = &sweep->vnodes->partitions[index];
     struct object object = object_clone(before, &env->step);
-    unsigned owners_count;
+    unsigned replicas_count;
     int self = replica_index(env, index, env->options.self);
     uint32_t residual = object.residual_count;
 
-    (void)replicas_of(env, index, &owners_count);
+    (void)replicas_of(env, index, &replicas_count);
     if (self < 0 || (object_is_empty(before) && store_restore_range_tombstone(sweep->store, key))) {
         return;
     }
@@ -147,18 +148,18 @@ static void tidy_key(struct sweep *sweep, struct bytes key, struct object *befor
     unsigned expired = object_expire(&object, limit_ms, &env->step);
     /* Nobody takes it for damage once the clock is set back: see quorum/scrub/compare.c. */
     hlc_observe(env, expired > 0 ? (uint64_t)wall_clock_ms(env) << 16 : 0);
-    bool forgot = false;
+    bool collected = false;
     bool needed = key_is_range_tombstone(key) && !sweep_schedule_is_swept(sweep->schedule, index);
     if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
-        vnode_may_collect_tombstones(partition, owners_count, (unsigned)self)) {
-        forgot = vnode_collect_tombstones(partition, &object, owners_count, (unsigned)self);
+        vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
+        collected = vnode_collect_tombstones(partition, &object, replicas_count, (unsigned)self);
         orphan_set_note(sweep->orphans, key, &object,
                         NULL); /* What keeps a tombstone here for good. */
     }
     object_prune_residual(&object, &partition->clock);
     env->stats.versions_expired += expired;
-    env->stats.tombstones_collected += forgot;
-    if (expired > 0 || forgot || object.residual_count != residual ||
+    env->stats.tombstones_collected += collected;
+    if (expired > 0 || collected || object.residual_count != residual ||
         store_is_stale(sweep->store, key)) {
         store_save(sweep->store, key, &object, before);
     } else {
@@ -168,7 +169,7 @@ static void tidy_key(struct sweep *sweep, struct bytes key, struct object *befor
     }
     bool gone = expired > 0 && !has_value(&object);
     if (object_has_hidden(&object, limit_ms)) {
-        reap(sweep, index, key);
+        delete_expired(sweep, index, key);
     }
     if (gone) { /* Last: whoever is told may have waiting commands begun, of this key, too. */
         env->options.io.expired(env->options.io.context, key);
@@ -177,7 +178,7 @@ static void tidy_key(struct sweep *sweep, struct bytes key, struct object *befor
 
 /* What the cache holds of a damaged record is as good as ever (quorum/vnode/quarantine.c), so a
  * clear must have reached it before the clear goes: what it had deleted would be there again. */
-static void sweep_damaged(struct sweep *sweep, struct bytes key)
+static void sweep_corrupt(struct sweep *sweep, struct bytes key)
 {
     struct object object;
     uint64_t sequence;
@@ -206,7 +207,7 @@ static void sweep_damaged(struct sweep *sweep, struct bytes key)
         sweep_schedule_unswept(sweep->schedule, key_slot(key));
     }
     if (cached) {
-        tidy_key(sweep, key, &object);
+        clean_key(sweep, key, &object);
     }
 }
 
@@ -217,7 +218,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
 
     if (entry->key.size <= KEY_PREFIX_SIZE ||
         object_decode(entry->value, entry->key, &env->step, &object) != OK) {
-        sweep_damaged(sweep, entry->key);
+        sweep_corrupt(sweep, entry->key);
         return;
     }
     if (sweep->counting) {
@@ -240,7 +241,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         sweep_key(sweep, entry->key);
     }
     if (sweep->counting && summary_count_scanned(sweep->summary, entry->key, &object, hidden)) {
-        blob_on_named(sweep->blobs, entry->key, &object);
+        blob_on_referenced(sweep->blobs, entry->key, &object);
     }
 }
 
@@ -269,7 +270,7 @@ static uint64_t pause_ns(const struct sweep *sweep)
     bool late = sweep->vnodes->range_tombstones_count == 0 &&
                 sweep->schedule->earliest_ms <= wall_clock_ms(sweep->env) - SWEEP_IDLE_MS;
 
-    return (late ? SWEEP_LATE_MS + sweep->retries / REAPS_PER_MS : SWEEP_PERIOD_MS) * 1000000ULL;
+    return (late ? SWEEP_LATE_MS + sweep->retries / DELETES_PER_MS : SWEEP_PERIOD_MS) * 1000000ULL;
 }
 
 static void sweep_on_scan(void *context, uint64_t id, enum err err,
@@ -323,25 +324,25 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
 }
 
 /* What expires together is gone soon; where more and more does, it has to be kept up with. */
-static uint32_t keys_due_beside(const struct sweep *sweep)
+static uint32_t keys_due_when_busy(const struct sweep *sweep)
 {
-    uint64_t times = (sweep->env->now.ns - sweep->rested_ns) / (DOUBLE_MS * 1000000ULL);
+    uint64_t times = (sweep->env->now.ns - sweep->idle_ns) / (DOUBLE_MS * 1000000ULL);
 
-    return (uint32_t)KEYS_DUE_BESIDE << MIN(times, (uint64_t)DOUBLE_MAX);
+    return (uint32_t)KEYS_DUE_BUSY << MIN(times, (uint64_t)DOUBLE_MAX);
 }
 
 /* How many keys the sweep may read at once: all may have to be tidied. */
-static uint32_t tidy_keys_max(const struct sweep *sweep, bool counting)
+static uint32_t scan_keys_max(const struct sweep *sweep, bool counting)
 {
     const struct env *env = sweep->env;
-    bool beside = env->now.ns - env->last_request_ns < (uint64_t)BESIDE_MS * 1000000;
+    bool busy = env->now.ns - env->last_request_ns < (uint64_t)BUSY_MS * 1000000;
 
     if (sweep->vnodes->range_tombstones_count == 0) {
-        uint32_t due = keys_due_beside(sweep);
-        return counting ? KEYS_MAX : beside ? due : MAX(due, (uint32_t)KEYS_DUE);
+        uint32_t due = keys_due_when_busy(sweep);
+        return counting ? KEYS_MAX : busy ? due : MAX(due, (uint32_t)KEYS_DUE);
     }
-    return beside && disk_space_here(env, false) ? KEYS_BESIDE
-                                                 : KEYS_MAX; /* A full disk is urgent. */
+    return busy && disk_space_here(env, false) ? KEYS_FLUSH_BUSY
+                                               : KEYS_MAX; /* A full disk is urgent. */
 }
 
 /* -- Scanning. */
@@ -367,7 +368,7 @@ static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bo
     sweep->scan_id = ++sweep->scan_next;
     sweep_schedule_set_next(sweep->schedule, UINT64_MAX);
     sweep->retries = 0;
-    uint32_t most = tidy_keys_max(sweep, counting);
+    uint32_t most = scan_keys_max(sweep, counting);
     range_scan(env, (struct scan_waiter){sweep_on_scan, sweep, sweep->scan_id},
                (struct scan_range){from, to, most, SWEEP_BYTES_MAX});
 }
@@ -423,13 +424,13 @@ void sweep_on_timer(void *context)
     if (due && scan_next_due(sweep)) {
         return;
     }
-    sweep->rested_ns = env->now.ns;
+    sweep->idle_ns = env->now.ns;
     sweep_schedule_set_next(sweep->schedule, env->now.ns + (uint64_t)SWEEP_IDLE_MS * 1000000);
 }
 
 void sweep_serve(struct sweep *sweep)
 {
-    sweep->rested_ns = sweep->env->now.ns;
+    sweep->idle_ns = sweep->env->now.ns;
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -440,7 +441,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 
     (void)waiter;
     if (err == OK && store_peek(sweep->store, key, &object, &sequence)) {
-        tidy_key(sweep, key, &object);
+        clean_key(sweep, key, &object);
     } else {
         sweep_retry_key(sweep, key);
     }
@@ -453,6 +454,6 @@ void sweep_key(struct sweep *sweep, struct bytes key)
     uint64_t sequence;
 
     if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
-        tidy_key(sweep, key, &object);
+        clean_key(sweep, key, &object);
     }
 }

@@ -23,7 +23,7 @@
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { COMPARED_AT_ONCE = 64 };
+enum { COMPARE_COUNT = 64 };
 
 void actor_gc_init(struct actor_gc *actor_gc, struct vnode_layer *layer, struct hints *hints,
                    struct scrub *scrub)
@@ -39,17 +39,17 @@ void actor_gc_init(struct actor_gc *actor_gc, struct vnode_layer *layer, struct 
 }
 
 /* All owners have the same dots of earlier generations. */
-static bool is_everywhere(const struct actor_gc *actor_gc, uint16_t index, unsigned generation)
+static bool replicas_agree(const struct actor_gc *actor_gc, uint16_t index, unsigned generation)
 {
     const struct vnode *partition = &actor_gc->vnodes->partitions[index];
-    const struct replica_list *holders = &actor_gc->env->replicas[index];
+    const struct replica_list *replicas = &actor_gc->env->replicas[index];
 
-    if (partition->sync != NULL || partition->peers_syncing != 0 || holders->old != 0 ||
+    if (partition->sync != NULL || partition->peers_syncing != 0 || replicas->old != 0 ||
         actor_gc->env->replica_sets[index].leaving_count > 0) {
         return false;
     }
-    for (int i = 0; i < holders->count; i++) {
-        if (i != holders->self &&
+    for (int i = 0; i < replicas->count; i++) {
+        if (i != replicas->self &&
             (!partition->report_valid[i] ||
              !dotset_equal_before(&partition->clock, &partition->reports[i], generation))) {
             return false;
@@ -61,7 +61,7 @@ static bool is_everywhere(const struct actor_gc *actor_gc, uint16_t index, unsig
 bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
 {
     struct env *env = actor_gc->env;
-    uint32_t partitions_count = env->options.partitions_count, unlike = partitions_count;
+    uint32_t partitions_count = env->options.partitions_count, first_unverified = partitions_count;
 
     if ((actor_gc->hints->count > 0 && !MUTANT(actor_gc_with_hints)) ||
         (orphan_set_has_any(actor_gc->orphans) && !MUTANT(actor_gc_with_orphans))) {
@@ -69,22 +69,22 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
     }
     for (uint32_t i = 0; i < partitions_count; i++) {
         uint32_t p = (actor_gc->next + i) % partitions_count;
-        const struct partition_health *suspect = &actor_gc->health->partitions[p];
+        const struct partition_health *health = &actor_gc->health->partitions[p];
         const struct comparison *comparison = &actor_gc->scrub->comparisons[p];
-        bool owner = env->replicas[p].self >= 0;
-        if (owner ? !is_everywhere(actor_gc, (uint16_t)p, generation)
-                  : actor_gc->vnodes->handoffs[p].keeps ||
-                        actor_gc->vnodes->partitions[p].sync != NULL) {
+        bool replica = env->replicas[p].self >= 0;
+        if (replica ? !replicas_agree(actor_gc, (uint16_t)p, generation)
+                    : actor_gc->vnodes->handoffs[p].keeps ||
+                          actor_gc->vnodes->partitions[p].sync != NULL) {
             return false;
         }
-        bool alike = !suspect->corrupt && !suspect->unverified &&
-                     ((comparison->lasting_alike && comparison->compared_ns != 0) ||
-                      env->replicas[p].count == 1 || MUTANT(actor_gc_with_orphans));
-        unlike = owner && !alike ? MIN(unlike, i) : unlike;
+        bool identical = !health->corrupt && !health->unverified &&
+                         ((comparison->persistent_identical && comparison->compared_ns != 0) ||
+                          env->replicas[p].count == 1 || MUTANT(actor_gc_with_orphans));
+        first_unverified = replica && !identical ? MIN(first_unverified, i) : first_unverified;
     }
-    if (unlike < partitions_count) {
-        uint32_t first = (actor_gc->next + unlike) % partitions_count;
-        scrub_soon(actor_gc->scrub, first, COMPARED_AT_ONCE);
+    if (first_unverified < partitions_count) {
+        uint32_t first = (actor_gc->next + first_unverified) % partitions_count;
+        scrub_expedite(actor_gc->scrub, first, COMPARE_COUNT);
         actor_gc->next = (first + 1) % partitions_count; /* It may be written to all the time. */
         return false;
     }

@@ -46,12 +46,12 @@
 #include <string.h>
 
 enum {
-    FIRST_MS = 30000,     /* After a start. */
-    COMPARE_MS = 1000,    /* Between partitions. */
-    AGAIN_MS = 30000,     /* Before one that was alike is looked at again, where there are few. */
-    COMPARE_BUSY_MS = 20, /* The same while clients wait for RF.VERIFY. */
-    CONFIRM_MS = 5000,    /* Between two looks at a slot that differs. */
-    TORN_MS = 10000,      /* Until the others have looked as well: see quorum/scrub/verdict.h. */
+    START_DELAY_MS = 30000, /* After a start. */
+    COMPARE_MS = 1000,      /* Between partitions. */
+    REPEAT_MS = 30000,      /* Before one that was alike is looked at again, where there are few. */
+    EXPEDITED_MS = 20,      /* The same while clients wait for RF.VERIFY. */
+    CONFIRM_MS = 5000,      /* Between two looks at a slot that differs. */
+    NO_MAJORITY_MS = 10000, /* Until the others have looked as well: see quorum/scrub/verdict.h. */
 };
 
 static void on_replicas(void *context, uint16_t partition)
@@ -59,7 +59,7 @@ static void on_replicas(void *context, uint16_t partition)
     struct scrub *scrub = context;
     struct comparison *comparison = &scrub->comparisons[partition];
 
-    *comparison = (struct comparison){.looked_ns = comparison->looked_ns};
+    *comparison = (struct comparison){.confirmed_ns = comparison->confirmed_ns};
     if (scrub->partition == partition) {
         scrub->request = 0; /* Its responses come from the previous replicas. */
     }
@@ -104,20 +104,21 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
 void scrub_release(struct scrub *scrub)
 {
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
-        mem_free(scrub->told[i]);
+        mem_free(scrub->checksums[i]);
     }
     mem_free(scrub->comparisons);
     mem_free(scrub->verdicts);
 }
 
 /* What sums_of returns is so long. */
-static size_t sums_size(const struct scrub *scrub)
+static size_t checksums_size(const struct scrub *scrub)
 {
-    return SLOTS_COUNT / scrub->env->options.partitions_count * DAMAGE_SLOT_SIZE + DAMAGE_KEYS_SIZE;
+    return SLOTS_COUNT / scrub->env->options.partitions_count * CHECKSUMS_SLOT_SIZE +
+           CHECKSUMS_HEADER_SIZE;
 }
 
 /* How long before and after its time clocks that are as close as they should be may disagree. */
-static int64_t soon_ms(const struct scrub *scrub)
+static int64_t expiry_margin_ms(const struct scrub *scrub)
 {
     return 2 * (int64_t)scrub->env->options.max_clock_drift_ms + SWEEP_SETTLED_MS;
 }
@@ -128,29 +129,29 @@ static int64_t soon_ms(const struct scrub *scrub)
 static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
                              int64_t latest_ms, uint8_t *out)
 {
-    int64_t settled_ms = latest_ms + soon_ms(scrub);
+    int64_t settled_ms = latest_ms + expiry_margin_ms(scrub);
     uint32_t scanned = scrub->sweep->scan_id != 0 ? scrub->sweep->slot : end;
 
     for (uint32_t slot = first; slot < end; slot++) {
         bool known = slot < scrub->summary->first_pass && scrub->schedule->swept[slot] == SWEPT &&
                      (slot < scanned || slot >= scrub->sweep->slot_end);
-        *out++ = !known                                       ? DAMAGE_NONE
-                 : scrub->schedule->due_ms[slot] > settled_ms ? DAMAGE_ALL
-                                                              : DAMAGE_LASTING;
+        *out++ = !known                                       ? COMPARABLE_NONE
+                 : scrub->schedule->due_ms[slot] > settled_ms ? COMPARABLE_ALL
+                                                              : COMPARABLE_PERSISTENT;
     }
 }
 
 /* How many keys the partition has; then per slot what can be compared just now, and the sums. By
  * the latest clock of those who compare, something may have expired elsewhere that is still here.
  */
-static struct bytes sums_of(struct scrub *scrub, uint16_t partition, int64_t latest_ms)
+static struct bytes encode_checksums(struct scrub *scrub, uint16_t partition, int64_t latest_ms)
 {
     struct env *env = scrub->env;
     uint32_t slots = SLOTS_COUNT / env->options.partitions_count;
     uint32_t first = slot_partition_first(partition, env->options.partitions_count);
     struct key_counts counts;
     uint64_t all = 0;
-    uint8_t *bytes = arena_alloc(&env->step, sums_size(scrub));
+    uint8_t *bytes = arena_alloc(&env->step, checksums_size(scrub));
     uint8_t *comparable = arena_alloc(&env->step, slots);
 
     summary_counts(scrub->summary, partition, &counts);
@@ -161,15 +162,15 @@ static struct bytes sums_of(struct scrub *scrub, uint16_t partition, int64_t lat
 
     comparable_slots(scrub, first, first + slots, latest_ms, comparable);
     for (uint32_t i = 0; i < slots; i++) {
-        uint8_t *at = bytes + DAMAGE_KEYS_SIZE + i * DAMAGE_SLOT_SIZE;
-        at[0] = scrub->summary->unreliable[first + i] ? DAMAGE_NONE : comparable[i];
+        uint8_t *at = bytes + CHECKSUMS_HEADER_SIZE + i * CHECKSUMS_SLOT_SIZE;
+        at[0] = scrub->summary->unreliable[first + i] ? COMPARABLE_NONE : comparable[i];
         be64_set(at + 1, scrub->summary->sums[first + i].all);
         be64_set(at + 9, scrub->summary->sums[first + i].lasting);
     }
-    return (struct bytes){bytes, sums_size(scrub)};
+    return (struct bytes){bytes, checksums_size(scrub)};
 }
 
-void scrub_on_return(struct scrub *scrub, uint16_t member, bool fresh)
+void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh)
 {
     for (uint32_t p = 0; p < scrub->env->options.partitions_count; p++) {
         if (replica_index(scrub->env, (uint16_t)p, member) >= 0) {
@@ -185,151 +186,152 @@ void scrub_on_return(struct scrub *scrub, uint16_t member, bool fresh)
 /* -- Comparing. */
 
 /* The latest time that a wall clock has shown, as far as we know; SCRUB and SCRUBBED carry it. */
-static uint64_t wall_told(const struct scrub *scrub)
+static uint64_t local_wall_ms(const struct scrub *scrub)
 {
     return MAX((uint64_t)MAX(scrub->env->now.wall_ms, (int64_t)0), scrub->env->hlc >> 16);
 }
 
 /* The later one of that and what a peer says. */
-static int64_t wall_latest(const struct scrub *scrub, uint64_t told_ms)
+static int64_t latest_wall_ms(const struct scrub *scrub, uint64_t peer_ms)
 {
-    return (int64_t)MIN(MAX(wall_told(scrub), told_ms), (uint64_t)INT64_MAX / 2);
+    return (int64_t)MIN(MAX(local_wall_ms(scrub), peer_ms), (uint64_t)INT64_MAX / 2);
 }
 
 static void compare_begin(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
     unsigned count;
-    const uint16_t *owners = replicas_of(env, partition, &count);
+    const uint16_t *replicas = replicas_of(env, partition, &count);
 
     scrub->partition = partition;
     scrub->request = SCRUB_ID | ++scrub->request_next;
-    scrub->told_mask = 0;
-    scrub->asked_ns = env->now.ns;
-    scrub->latest_ms = wall_latest(scrub, 0);
+    scrub->responded_mask = 0;
+    scrub->requested_ns = env->now.ns;
+    scrub->latest_ms = latest_wall_ms(scrub, 0);
     scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].clock);
-    scrub->asked_mask = comparable_replicas(scrub, partition);
+    scrub->requested_mask = startup_check_comparable_replicas(scrub, partition);
     int self = env->replicas[partition].self;
-    unsigned there = (unsigned)__builtin_popcount(scrub->asked_mask);
-    bool all = there == count && env->replicas[partition].old == 0;
-    bool some = there > 1 && self >= 0 && (scrub->asked_mask >> self & 1) != 0 &&
+    unsigned present = (unsigned)__builtin_popcount(scrub->requested_mask);
+    bool all = present == count && env->replicas[partition].old == 0;
+    bool some = present > 1 && self >= 0 && (scrub->requested_mask >> self & 1) != 0 &&
                 health_is_unverified(scrub->health, partition);
     if (!all && !some) {
         scrub->request = 0; /* It is compared when all owners are there. */
         return;
     }
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != env->options.self && (scrub->asked_mask >> i & 1) != 0) {
-            struct message ask = {.type = MESSAGE_SCRUB,
-                                  .partition = partition,
-                                  .request = scrub->request,
-                                  .scrub.wall_ms = wall_told(scrub),
-                                  .scrub.no_majority = scrub->comparisons[partition].torn};
-            send_message(env, owners[i], &ask);
+        if (replicas[i] != env->options.self && (scrub->requested_mask >> i & 1) != 0) {
+            struct message request = {.type = MESSAGE_SCRUB,
+                                      .partition = partition,
+                                      .request = scrub->request,
+                                      .scrub.wall_ms = local_wall_ms(scrub),
+                                      .scrub.no_majority =
+                                          scrub->comparisons[partition].no_majority};
+            send_message(env, replicas[i], &request);
         }
     }
 }
 
 /* Compare so many partitions at once, if nothing else was asked for. */
-static void look_soon(struct scrub *scrub, uint32_t partition, uint32_t count)
+static void expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
 {
-    if (scrub->hurry > 0) {
+    if (scrub->expedited_count > 0) {
         return; /* What was asked for before comes first. */
     }
     scrub->next = partition;
-    scrub->hurry = count;
-    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)COMPARE_BUSY_MS * 1000000);
+    scrub->expedited_count = count;
+    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
 }
 
-void scrub_soon(struct scrub *scrub, uint32_t partition, uint32_t count)
+void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
 {
     scrub->at_ns = scrub->at_ns == 0 ? UINT64_MAX : scrub->at_ns; /* Not 30 s after the start. */
-    look_soon(scrub, partition, MIN(count, scrub->env->options.partitions_count));
-    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)COMPARE_BUSY_MS * 1000000);
+    expedite(scrub, partition, MIN(count, scrub->env->options.partitions_count));
+    scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
 }
 
-void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask)
+void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request)
 {
     struct env *env = scrub->env;
-    struct message answer = {.type = MESSAGE_SCRUB_RESPONSE,
-                             .partition = ask->partition,
-                             .request = ask->request,
-                             .scrub_response = {0}};
+    struct message response = {.type = MESSAGE_SCRUB_RESPONSE,
+                               .partition = request->partition,
+                               .request = request->request,
+                               .scrub_response = {0}};
 
-    if (ask->scrub.wants_rebuild) {
-        rebuild_turn_on_request(scrub, from, ask);
+    if (request->scrub.wants_rebuild) {
+        rebuild_turn_on_request(scrub, from, request);
         return;
     }
-    if (replica_index(env, ask->partition, env->options.self) < 0) {
-        answer.scrub_response.reason = REFUSE_NOT_REPLICA;
-    } else if (scrub->vnodes->partitions[ask->partition].sync != NULL) {
-        answer.scrub_response.reason = REFUSE_SYNCING;
+    if (replica_index(env, request->partition, env->options.self) < 0) {
+        response.scrub_response.reason = REFUSE_NOT_REPLICA;
+    } else if (scrub->vnodes->partitions[request->partition].sync != NULL) {
+        response.scrub_response.reason = REFUSE_SYNCING;
     } else {
-        if (ask->scrub.no_majority && !scrub->comparisons[ask->partition].torn) {
-            look_soon(scrub, ask->partition, 1); /* Who is damaged must know before one heals. */
+        if (request->scrub.no_majority && !scrub->comparisons[request->partition].no_majority) {
+            expedite(scrub, request->partition, 1); /* Who is damaged must know before one heals. */
         }
-        answer.scrub_response.digest =
-            dotset_digest(&scrub->vnodes->partitions[ask->partition].clock);
-        answer.scrub_response.wall_ms = wall_told(scrub);
-        answer.scrub_response.checksums =
-            sums_of(scrub, ask->partition, wall_latest(scrub, ask->scrub.wall_ms));
+        response.scrub_response.digest =
+            dotset_digest(&scrub->vnodes->partitions[request->partition].clock);
+        response.scrub_response.wall_ms = local_wall_ms(scrub);
+        response.scrub_response.checksums = encode_checksums(
+            scrub, request->partition, latest_wall_ms(scrub, request->scrub.wall_ms));
     }
-    send_message(env, from, &answer);
+    send_message(env, from, &response);
 }
 
 /* Look at every slot and note what is to be said of it. Return false when all that can be compared
  * is the same; else who is damaged is in `damage`. */
-static bool compare_slots(struct scrub *scrub, unsigned count, struct damage *damage)
+static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *verdicts)
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
     uint32_t first = slot_partition_first(scrub->partition, scrub->env->options.partitions_count);
-    bool alike = true, lasting = true, differs = false;
+    bool identical = true, lasting = true, differs = false;
 
-    damage_init(damage, scrub->told, count);
+    verdicts_init(verdicts, scrub->checksums, count);
     for (uint32_t slot = 0; slot < slots; slot++) {
-        enum verdict verdict = damage_look(damage, slot);
+        enum verdict verdict = verdicts_judge_slot(verdicts, slot);
         scrub->verdicts[first + slot] = (uint8_t)verdict;
-        alike = alike && verdict == VERDICT_SAME;
-        lasting = lasting && (verdict == VERDICT_SAME || verdict == VERDICT_LASTING);
+        identical = identical && verdict == VERDICT_SAME;
+        lasting = lasting && (verdict == VERDICT_SAME || verdict == VERDICT_PERSISTENT_SAME);
         differs = differs || verdict == VERDICT_DIFFERS;
     }
-    scrub->comparisons[scrub->partition].alike = alike;
-    scrub->comparisons[scrub->partition].lasting_alike = lasting;
+    scrub->comparisons[scrub->partition].identical = identical;
+    scrub->comparisons[scrub->partition].persistent_identical = lasting;
     return differs;
 }
 
-static void note_told(struct scrub *scrub, unsigned owner, struct bytes sums)
+static void store_checksums(struct scrub *scrub, unsigned replica, struct bytes sums)
 {
-    scrub->told[owner] = mem_resize(scrub->told[owner], sums.size);
-    memcpy(scrub->told[owner], sums.data, sums.size);
-    scrub->told_mask |= 1U << owner;
+    scrub->checksums[replica] = mem_resize(scrub->checksums[replica], sums.size);
+    memcpy(scrub->checksums[replica], sums.data, sums.size);
+    scrub->responded_mask |= 1U << replica;
 }
 
 /* Some owners are away. Whoever has applied the same as a doubted copy holds the same, or that one
  * lacks something. Of the others this says nothing. */
-static void compare_some(struct scrub *scrub, unsigned count, unsigned self)
+static void compare_partial(struct scrub *scrub, unsigned count, unsigned self)
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
-    uint8_t *told[QUORUM_REPLICAS_MAX];
-    unsigned there = 0, own = 0;
-    bool alike = true, differs = false;
-    struct damage damage;
+    uint8_t *checksums[QUORUM_REPLICAS_MAX];
+    unsigned present = 0, own = 0;
+    bool identical = true, differs = false;
+    struct verdicts verdicts;
 
     for (unsigned i = 0; i < count; i++) {
-        own = i == self ? there : own;
-        if ((scrub->asked_mask >> i & 1) != 0) {
-            told[there++] = scrub->told[i];
+        own = i == self ? present : own;
+        if ((scrub->requested_mask >> i & 1) != 0) {
+            checksums[present++] = scrub->checksums[i];
         }
     }
-    damage_init(&damage, told, there);
+    verdicts_init(&verdicts, checksums, present);
     for (uint32_t slot = 0; slot < slots; slot++) {
-        enum verdict verdict = damage_look(&damage, slot);
-        alike = alike && verdict == VERDICT_SAME;
+        enum verdict verdict = verdicts_judge_slot(&verdicts, slot);
+        identical = identical && verdict == VERDICT_SAME;
         differs = differs || verdict == VERDICT_DIFFERS;
     }
-    if (alike) {
+    if (identical) {
         health_set_verified(scrub->health, scrub->partition);
-    } else if (differs && (there == 2 || damage_has(&damage, own))) {
+    } else if (differs && (present == 2 || verdicts_is_corrupt(&verdicts, own))) {
         health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
     }
 }
@@ -338,17 +340,17 @@ static void compare_some(struct scrub *scrub, unsigned count, unsigned self)
 static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
 {
     struct env *env = scrub->env;
-    const struct partition_health *suspect = &scrub->health->partitions[scrub->partition];
+    const struct partition_health *health = &scrub->health->partitions[scrub->partition];
     struct comparison *comparison = &scrub->comparisons[scrub->partition];
-    struct damage damage;
+    struct verdicts verdicts;
 
-    note_told(scrub, self, sums_of(scrub, scrub->partition, scrub->latest_ms));
-    if ((unsigned)__builtin_popcount(scrub->asked_mask) < count ||
+    store_checksums(scrub, self, encode_checksums(scrub, scrub->partition, scrub->latest_ms));
+    if ((unsigned)__builtin_popcount(scrub->requested_mask) < count ||
         env->replicas[scrub->partition].old != 0) {
-        compare_some(scrub, count, self);
+        compare_partial(scrub, count, self);
         return;
     }
-    bool differs = compare_slots(scrub, count, &damage);
+    bool differs = compare_slots(scrub, count, &verdicts);
 
     comparison->compared_ns = env->now.ns;
     env->stats.scrub_comparisons++;
@@ -358,57 +360,59 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     } else {
         health_reset_backoff(scrub->health, scrub->partition);
     }
-    uint64_t waited_ns = env->now.ns - suspect->since_ns;
-    comparison->torn = damage_is_torn(&damage);
+    uint64_t waited_ns = env->now.ns - health->since_ns;
+    comparison->no_majority = verdicts_has_no_majority(&verdicts);
     comparison->undecided = differs && count == 2;
-    if (comparison->alike) {
+    if (comparison->identical) {
         health_set_verified(scrub->health, scrub->partition);
     }
-    bool odd = damage_has(&damage, self) && !comparison->torn;
-    if (suspect->unverified && (odd || (differs && count == 2)) && !MUTANT(comparison_ignored)) {
+    bool outvoted = verdicts_is_corrupt(&verdicts, self) && !comparison->no_majority;
+    if (health->unverified && (outvoted || (differs && count == 2)) &&
+        !MUTANT(comparison_ignored)) {
         /* It was to be expected. Of two owners, too, this is the damaged one. */
         health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
-    } else if (!damage_has(&damage, self) || MUTANT(comparison_ignored)) {
+    } else if (!verdicts_is_corrupt(&verdicts, self) || MUTANT(comparison_ignored)) {
         health_set_outlier(scrub->health, scrub->partition, 0);
-    } else if (suspect->since_ns == 0) {
+    } else if (health->since_ns == 0) {
         health_set_outlier(scrub->health, scrub->partition, env->now.ns);
-        comparison->looked_ns = env->now.ns;
-    } else if (!comparison->torn && waited_ns >= (uint64_t)CONFIRM_MS * 1000000) {
+        comparison->confirmed_ns = env->now.ns;
+    } else if (!comparison->no_majority && waited_ns >= (uint64_t)CONFIRM_MS * 1000000) {
         health_mark_corrupt(scrub->health, scrub->partition,
                             "the other owners agree on other contents");
-    } else if (comparison->torn && waited_ns >= (uint64_t)TORN_MS * 1000000 &&
-               damage_first(&damage) == self) {
+    } else if (comparison->no_majority && waited_ns >= (uint64_t)NO_MAJORITY_MS * 1000000 &&
+               verdicts_first_to_rebuild(&verdicts) == self) {
         health_mark_corrupt(scrub->health, scrub->partition,
                             "too few owners agree on its contents, and this copy has fewest keys");
     }
 }
 
-void scrub_on_told(struct scrub *scrub, uint16_t from, const struct message *told)
+void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message *response)
 {
     struct env *env = scrub->env;
     unsigned count;
 
-    if (rebuild_turn_on_response(scrub, from, told) || told->request != scrub->request ||
-        told->partition != scrub->partition) {
+    if (rebuild_turn_on_response(scrub, from, response) || response->request != scrub->request ||
+        response->partition != scrub->partition) {
         return;
     }
-    (void)replicas_of(env, told->partition, &count);
-    int owner = replica_index(env, told->partition, from);
-    int self = replica_index(env, told->partition, env->options.self);
-    if (owner < 0 || owner == self || self < 0 || told->scrub_response.reason != 0 ||
-        told->scrub_response.digest != scrub->digest ||
-        told->scrub_response.checksums.size != sums_size(scrub) ||
-        scrub->vnodes->partitions[told->partition].sync != NULL) {
+    (void)replicas_of(env, response->partition, &count);
+    int replica = replica_index(env, response->partition, from);
+    int self = replica_index(env, response->partition, env->options.self);
+    if (replica < 0 || replica == self || self < 0 || response->scrub_response.reason != 0 ||
+        response->scrub_response.digest != scrub->digest ||
+        response->scrub_response.checksums.size != checksums_size(scrub) ||
+        scrub->vnodes->partitions[response->partition].sync != NULL) {
         scrub->request = 0; /* Not comparable now: another time. */
         return;
     }
-    note_told(scrub, (unsigned)owner, told->scrub_response.checksums);
-    scrub->told_mask |= 1U << self;
-    scrub->latest_ms = MAX(scrub->latest_ms, wall_latest(scrub, told->scrub_response.wall_ms));
-    if (scrub->told_mask == scrub->asked_mask) {
+    store_checksums(scrub, (unsigned)replica, response->scrub_response.checksums);
+    scrub->responded_mask |= 1U << self;
+    scrub->latest_ms =
+        MAX(scrub->latest_ms, latest_wall_ms(scrub, response->scrub_response.wall_ms));
+    if (scrub->responded_mask == scrub->requested_mask) {
         scrub->request = 0;
         /* What was written meanwhile makes it another time. */
-        if (dotset_digest(&scrub->vnodes->partitions[told->partition].clock) == scrub->digest) {
+        if (dotset_digest(&scrub->vnodes->partitions[response->partition].clock) == scrub->digest) {
             compare_end(scrub, count, (unsigned)self);
         }
     }
@@ -424,11 +428,11 @@ static void compare_next(struct scrub *scrub)
 
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = (scrub->next + i) % partitions;
-        const struct partition_health *suspect = &scrub->health->partitions[p];
+        const struct partition_health *health = &scrub->health->partitions[p];
         const struct comparison *comparison = &scrub->comparisons[p];
-        if (suspect->since_ns != 0 && !suspect->corrupt &&
-            env->now.ns - comparison->looked_ns >= (uint64_t)CONFIRM_MS * 1000000) {
-            scrub->comparisons[p].looked_ns = env->now.ns;
+        if (health->since_ns != 0 && !health->corrupt &&
+            env->now.ns - comparison->confirmed_ns >= (uint64_t)CONFIRM_MS * 1000000) {
+            scrub->comparisons[p].confirmed_ns = env->now.ns;
             compare_begin(scrub, (uint16_t)p);
             return;
         }
@@ -436,10 +440,10 @@ static void compare_next(struct scrub *scrub)
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = scrub->next;
         const struct comparison *comparison = &scrub->comparisons[p];
-        bool due = scrub->hurry > 0 || !comparison->alike ||
-                   env->now.ns - comparison->compared_ns >= (uint64_t)AGAIN_MS * 1000000;
+        bool due = scrub->expedited_count > 0 || !comparison->identical ||
+                   env->now.ns - comparison->compared_ns >= (uint64_t)REPEAT_MS * 1000000;
         scrub->next = (p + 1) % partitions;
-        scrub->hurry -= scrub->hurry > 0;
+        scrub->expedited_count -= scrub->expedited_count > 0;
         if (due && replica_index(env, (uint16_t)p, env->options.self) >= 0) {
             compare_begin(scrub, (uint16_t)p);
             return;
@@ -451,23 +455,24 @@ void scrub_on_timer(void *context)
 {
     struct scrub *scrub = context;
     struct env *env = scrub->env;
-    bool may_lack = scrub->health->unverified_count > 0 && scrub->hurry == 0;
-    uint32_t unverified = may_lack ? startup_check_next(scrub) : UINT32_MAX;
-    uint64_t wait_ms = scrub->hurry > 0 || unverified != UINT32_MAX ? COMPARE_BUSY_MS : COMPARE_MS;
+    bool has_unverified = scrub->health->unverified_count > 0 && scrub->expedited_count == 0;
+    uint32_t unverified = has_unverified ? startup_check_next(scrub) : UINT32_MAX;
+    uint64_t wait_ms =
+        scrub->expedited_count > 0 || unverified != UINT32_MAX ? EXPEDITED_MS : COMPARE_MS;
 
     if (scrub->at_ns == 0) {
-        scrub->at_ns = env->now.ns + (uint64_t)FIRST_MS * 1000000;
+        scrub->at_ns = env->now.ns + (uint64_t)START_DELAY_MS * 1000000;
         return;
     }
     scrub->at_ns = env->now.ns + wait_ms * 1000000;
     if (env->n == 1) {
-        scrub->hurry = 0; /* There is nobody to compare with. */
+        scrub->expedited_count = 0; /* There is nobody to compare with. */
         return;
     }
     startup_check_on_timer(scrub);
     rebuild_turn_next(scrub);
     orphan_scan_step(scrub->orphan_scan);
-    if (scrub->request != 0 && env->now.ns - scrub->asked_ns < (uint64_t)COMPARE_MS * 1000000) {
+    if (scrub->request != 0 && env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000) {
         return; /* Answers are on their way. */
     }
     if (unverified != UINT32_MAX) {
@@ -498,9 +503,10 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
          p <= slot_partition((uint16_t)last, partitions); p++) {
         if (replica_index(env, (uint16_t)p, env->options.self) >= 0) {
             out->reading += disk_scan_is_due(scrub->disk_scan, (uint16_t)p);
-            out->damaged += scrub->health->partitions[p].corrupt ||
-                            vnode_is_syncing(scrub->vnodes, (uint16_t)p);
-            out->unread_ms = MAX(out->unread_ms, disk_scan_age_ms(scrub->disk_scan, (uint16_t)p));
+            out->rebuilding += scrub->health->partitions[p].corrupt ||
+                               vnode_is_syncing(scrub->vnodes, (uint16_t)p);
+            out->oldest_scan_ms =
+                MAX(out->oldest_scan_ms, disk_scan_age_ms(scrub->disk_scan, (uint16_t)p));
         }
     }
     for (uint32_t slot = first; slot <= last; slot++) {
@@ -516,7 +522,7 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
             continue;
         }
         if (comparison->compared_ns == 0 || scrub->verdicts[slot] == VERDICT_UNKNOWN ||
-            scrub->verdicts[slot] == VERDICT_LASTING) {
+            scrub->verdicts[slot] == VERDICT_PERSISTENT_SAME) {
             out->unknown++;
             continue;
         }
@@ -528,5 +534,5 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
         }
     }
     uint32_t next = slot_partition((uint16_t)first, partitions);
-    look_soon(scrub, next, slot_partition((uint16_t)last, partitions) - next + 1U);
+    expedite(scrub, next, slot_partition((uint16_t)last, partitions) - next + 1U);
 }

@@ -24,21 +24,21 @@ struct vnodes;
 static const uint64_t SCRUB_ID = 1ULL << 61;
 
 /* May we heal this partition? All other owners have to say yes; see quorum/transfer/rebuild.c. */
-struct turn {
+struct rebuild_turn {
     uint64_t request; /* 0: nobody is asked. */
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     uint16_t partition;
-    uint32_t said_mask; /* Bit i: owner i has said yes. */
+    uint32_t granted_mask; /* Bit i: owner i has said yes. */
 };
 
 /* The result of the last comparison of one partition. */
 struct comparison {
-    uint64_t compared_ns; /* When all replicas were compared with equal dot sets; 0: never. */
-    uint64_t looked_ns;   /* When a difference was last confirmed. */
-    bool alike;           /* All slots were identical. */
-    bool lasting_alike;   /* All slots were identical, apart from values with a TTL. */
-    bool torn;            /* The replicas differed, and no majority agreed: verdict.h. */
-    bool undecided;       /* The only two replicas differ. */
+    uint64_t compared_ns;      /* When all replicas were compared with equal dot sets; 0: never. */
+    uint64_t confirmed_ns;     /* When a difference was last confirmed. */
+    bool identical;            /* All slots were identical. */
+    bool persistent_identical; /* All slots were identical, apart from values with a TTL. */
+    bool no_majority;          /* The replicas differed, and no majority agreed: verdict.h. */
+    bool undecided;            /* The only two replicas differ. */
 };
 
 /* The comparison of replicas, and the decision to rebuild one. */
@@ -59,23 +59,24 @@ struct scrub {
     struct comparison *comparisons; /* By partition. */
     uint8_t *verdicts;              /* By slot: enum verdict. */
     uint32_t next;                  /* The partition that is compared next. */
-    uint32_t hurry;                 /* How many partitions are compared without the usual pause. */
+    uint32_t expedited_count;       /* How many partitions are compared without the usual pause. */
     uint64_t at_ns;                 /* When the next step is due; 0: the first has not run. */
 
     /* The comparison in progress. Masks have bit i set for replica i, this node included. */
     uint64_t request, request_next; /* `request` 0: there is none. */
-    uint64_t asked_ns;
+    uint64_t requested_ns;
     uint16_t partition;
     uint64_t digest;   /* Of our dot set when it began. */
     int64_t latest_ms; /* The latest wall clock of the replicas. */
-    uint32_t asked_mask, told_mask;
-    uint8_t *told[QUORUM_REPLICAS_MAX]; /* The checksums of each replica. */
+    uint32_t requested_mask, responded_mask;
+    uint8_t *checksums[QUORUM_REPLICAS_MAX]; /* The checksums of each replica. */
 
-    struct turn turn; /* rebuild_turn.h */
+    struct rebuild_turn turn; /* rebuild_turn.h */
 
     /* startup_check.h */
-    bool unsynced;             /* A power failure may have dropped the last commits. */
-    uint64_t doubted_until_ns; /* When partitions that could not be compared are trusted again. */
+    bool unsynced; /* A power failure may have dropped the last commits. */
+    uint64_t
+        unverified_until_ns; /* When partitions that could not be compared are trusted again. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -85,12 +86,12 @@ void scrub_release(struct scrub *scrub);
 /* What is known of slots first..last, and compare them anew at once: ask again for newer news. */
 void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct verify_result *out);
 /* Compare so many partitions now, if nothing else was asked for. */
-void scrub_soon(struct scrub *scrub, uint32_t partition, uint32_t count);
+void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count);
 /* An owner is back: what could not be healed without it need not wait for its next try. Only over a
  * `fresh` connection has it been away: one whose queue was full is back many times a second. */
-void scrub_on_return(struct scrub *scrub, uint16_t member, bool fresh);
-void scrub_on_ask(struct scrub *scrub, uint16_t from, const struct message *ask);
-void scrub_on_told(struct scrub *scrub, uint16_t from, const struct message *told);
+void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh);
+void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
+void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message *response);
 /* The deadline and the body of this module's task (env/timers.h). */
 uint64_t scrub_deadline_ns(const void *context);
 void scrub_on_timer(void *context);

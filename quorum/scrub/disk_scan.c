@@ -79,7 +79,7 @@ static void disk_scan_on_failure(void *context, enum err err)
     health_set_file_corrupt(disk_scan->health, true);
 }
 
-static void note_change(struct disk_scan *disk_scan, struct bytes key)
+static void mark_changed(struct disk_scan *disk_scan, struct bytes key)
 {
     disk_scan->changed[key_slot(key)] = 1;
     disk_scan->any_changed =
@@ -91,13 +91,13 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 {
     (void)before;
     (void)after;
-    note_change(context, key);
+    mark_changed(context, key);
 }
 
 static void on_discard(void *context, struct bytes key, const struct object *cached)
 {
     (void)cached;
-    note_change(context, key);
+    mark_changed(context, key);
 }
 
 void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
@@ -160,7 +160,7 @@ static void slot_end(struct disk_scan *disk_scan)
         disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unreliable);
         summary_set_slot(disk_scan->summary, disk_scan->slot, disk_scan->sum);
     } else {
-        disk_scan->unseen = true;
+        disk_scan->skipped_slot = true;
     }
     disk_scan->slot++;
     disk_scan->sum = (struct content){0};
@@ -213,7 +213,7 @@ static void partition_end(struct disk_scan *disk_scan)
         env->stats.scrub_scan_mismatches++;
         health_mark_corrupt(disk_scan->health, disk_scan->partition,
                             "its records are not what was written");
-    } else if (disk_scan->unseen &&
+    } else if (disk_scan->skipped_slot &&
                disk_scan->health->partitions[disk_scan->partition].loss != LOSS_NONE) {
         disk_scan_request(disk_scan, disk_scan->partition);
     } else {
@@ -287,7 +287,7 @@ static void read_begin(struct disk_scan *disk_scan, uint16_t partition)
     disk_scan->due[partition] = false;
     disk_scan->slot = slot_partition_first(partition, disk_scan->env->options.partitions_count);
     disk_scan->sum = (struct content){0};
-    disk_scan->differs = disk_scan->any_changed = disk_scan->unseen = false;
+    disk_scan->differs = disk_scan->any_changed = disk_scan->skipped_slot = false;
     disk_scan->counts = (struct key_counts){0};
     buf_clear(&disk_scan->cursor);
     scan_next(disk_scan);
@@ -299,7 +299,7 @@ static bool may_read(const struct disk_scan *disk_scan, uint32_t partition)
 }
 
 /* Return false when there is nothing to read now. */
-static bool choose(struct disk_scan *disk_scan)
+static bool begin_next_partition(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t partitions = env->options.partitions_count;
@@ -327,7 +327,7 @@ static bool choose(struct disk_scan *disk_scan)
 }
 
 /* All that is here is on others too, and none of them is about to do the same. */
-static bool may_begin_anew(const struct disk_scan *disk_scan)
+static bool may_discard_store(const struct disk_scan *disk_scan)
 {
     const struct env *env = disk_scan->env;
     unsigned count;
@@ -354,7 +354,7 @@ void disk_scan_on_timer(void *context)
     struct env *env = disk_scan->env;
 
     disk_scan->at_ns = env->now.ns + (uint64_t)IDLE_MS * 1000000;
-    if (disk_scan->health->file_corrupt && may_begin_anew(disk_scan)) {
+    if (disk_scan->health->file_corrupt && may_discard_store(disk_scan)) {
         health_set_file_corrupt(disk_scan->health, false);
         env->options.io.discard_store(env->options.io.context);
         return;
@@ -371,7 +371,7 @@ void disk_scan_on_timer(void *context)
     } else if (disk_scan->reading) {
         scan_next(disk_scan);
     } else {
-        (void)choose(disk_scan);
+        (void)begin_next_partition(disk_scan);
     }
 }
 

@@ -37,7 +37,7 @@ struct disk_scan {
     struct content sum; /* Of the slot. */
     bool differs;       /* A slot was not what memory says. */
     bool any_changed;   /* Since the first scan. */
-    bool unseen;        /* A slot was written to while it was read. */
+    bool skipped_slot;  /* A slot was written to while it was read. */
     uint8_t *changed;   /* By slot: since its own first scan. */
     struct key_counts counts;
     unsigned failures; /* Of the same scan, one after the other. */

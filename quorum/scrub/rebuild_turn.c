@@ -28,7 +28,7 @@ enum {
 /* -- Turns. */
 
 /* Its clock has been given up, or will be. */
-static bool is_healed(const struct scrub *scrub, uint16_t partition)
+static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
 {
     enum sync_reason reason = vnode_sync_reason(scrub->vnodes, partition);
 
@@ -37,111 +37,112 @@ static bool is_healed(const struct scrub *scrub, uint16_t partition)
 
 /* All other owners are there, and none of them is healed itself. Those that are merely behind may
  * be waiting for what only we have. */
-static bool may_heal(const struct scrub *scrub, uint16_t partition)
+static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
 {
     const struct env *env = scrub->env;
-    const struct partition_health *suspect = &scrub->health->partitions[partition];
+    const struct partition_health *health = &scrub->health->partitions[partition];
     unsigned count;
-    const uint16_t *owners = replicas_of(env, partition, &count);
+    const uint16_t *replicas = replicas_of(env, partition, &count);
 
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != env->options.self && !replica_is_lost(env, partition, i) &&
-            !member_is_live(env, owners[i])) {
+        if (replicas[i] != env->options.self && !replica_is_lost(env, partition, i) &&
+            !member_is_live(env, replicas[i])) {
             return false;
         }
     }
-    return suspect->corrupt && !is_healed(scrub, partition) &&
-           placement_has_other_copy(env, partition) && suspect->not_before_ns <= env->now.ns &&
+    return health->corrupt && !is_rebuilding(scrub, partition) &&
+           placement_has_other_copy(env, partition) && health->not_before_ns <= env->now.ns &&
            scrub->vnodes->partitions[partition].peers_rebuilding == 0;
 }
 
-static void ask_others(struct scrub *scrub, uint16_t partition)
+static void request_turn(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
-    struct message ask = {
+    struct message request = {
         .type = MESSAGE_SCRUB, .partition = partition, .scrub.wants_rebuild = true};
     unsigned count;
-    const uint16_t *owners = replicas_of(env, partition, &count);
+    const uint16_t *replicas = replicas_of(env, partition, &count);
 
-    ask.request = SCRUB_ID | ++scrub->request_next;
-    scrub->turn =
-        (struct turn){.request = ask.request, .asked_ns = env->now.ns, .partition = partition};
+    request.request = SCRUB_ID | ++scrub->request_next;
+    scrub->turn = (struct rebuild_turn){
+        .request = request.request, .requested_ns = env->now.ns, .partition = partition};
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != env->options.self && !replica_is_lost(env, partition, i)) {
-            send_message(env, owners[i], &ask);
+        if (replicas[i] != env->options.self && !replica_is_lost(env, partition, i)) {
+            send_message(env, replicas[i], &request);
         }
     }
 }
 
 void rebuild_turn_next(struct scrub *scrub)
 {
-    const struct turn *turn = &scrub->turn;
+    const struct rebuild_turn *turn = &scrub->turn;
     uint32_t partitions = scrub->env->options.partitions_count;
 
     if (scrub->health->corrupt_count == 0 ||
-        (turn->request != 0 && scrub->env->now.ns - turn->asked_ns < (uint64_t)TURN_MS * 1000000)) {
+        (turn->request != 0 &&
+         scrub->env->now.ns - turn->requested_ns < (uint64_t)TURN_MS * 1000000)) {
         return;
     }
     for (uint32_t p = 0; p < partitions; p++) {
-        if (is_healed(scrub, (uint16_t)p)) {
+        if (is_rebuilding(scrub, (uint16_t)p)) {
             return; /* One at a time. */
         }
     }
     for (uint32_t i = 1; i <= partitions; i++) {
         uint16_t p = (uint16_t)((turn->partition + i) % partitions);
-        if (scrub->health->partitions[p].corrupt && may_heal(scrub, p)) {
-            ask_others(scrub, p);
+        if (scrub->health->partitions[p].corrupt && may_rebuild(scrub, p)) {
+            request_turn(scrub, p);
             return;
         }
     }
 }
 
-void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *ask)
+void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *request)
 {
-    struct turn *turn = &scrub->turn;
-    bool asking = turn->request != 0 && turn->partition == ask->partition;
-    struct message answer = {.type = MESSAGE_SCRUB_RESPONSE,
-                             .partition = ask->partition,
-                             .request = ask->request,
-                             .scrub_response = {0}};
-    struct message_clock clock = {.partition = ask->partition,
-                                  .clock = scrub->vnodes->partitions[ask->partition].clock};
+    struct rebuild_turn *turn = &scrub->turn;
+    bool asking = turn->request != 0 && turn->partition == request->partition;
+    struct message response = {.type = MESSAGE_SCRUB_RESPONSE,
+                               .partition = request->partition,
+                               .request = request->request,
+                               .scrub_response = {0}};
+    struct message_clock clock = {.partition = request->partition,
+                                  .clock = scrub->vnodes->partitions[request->partition].clock};
 
-    if ((is_healed(scrub, ask->partition) || (asking && scrub->env->options.self < from)) &&
+    if ((is_rebuilding(scrub, request->partition) || (asking && scrub->env->options.self < from)) &&
         !MUTANT(rebuild_concurrent)) {
-        answer.scrub_response.reason = REFUSE_SYNCING;
+        response.scrub_response.reason = REFUSE_SYNCING;
     } else if (asking) {
         turn->request = 0;
     }
-    answer.scrub_response.clock = answer.scrub_response.reason == 0 ? &clock : NULL;
-    send_when_durable(scrub->commit, from, &answer, commit_newest(scrub->commit));
+    response.scrub_response.clock = response.scrub_response.reason == 0 ? &clock : NULL;
+    send_when_durable(scrub->commit, from, &response, commit_newest(scrub->commit));
 }
 
-bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *answer)
+bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *response)
 {
     struct env *env = scrub->env;
-    struct turn *turn = &scrub->turn;
-    int owner = replica_index(env, turn->partition, from);
+    struct rebuild_turn *turn = &scrub->turn;
+    int replica = replica_index(env, turn->partition, from);
     unsigned count;
 
-    if (turn->request == 0 || answer->request != turn->request) {
+    if (turn->request == 0 || response->request != turn->request) {
         return false;
     }
-    if (owner < 0 || answer->scrub_response.reason != 0) {
+    if (replica < 0 || response->scrub_response.reason != 0) {
         turn->request = 0;
         return true;
     }
-    if (answer->scrub_response.clock !=
+    if (response->scrub_response.clock !=
         NULL) { /* It may have all that we have: then it is told already. */
-        vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)owner,
-                         &answer->scrub_response.clock->clock);
+        vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
+                         &response->scrub_response.clock->clock);
     }
-    turn->said_mask |= 1U << owner;
+    turn->granted_mask |= 1U << replica;
     (void)replicas_of(env, turn->partition, &count);
-    uint32_t said = turn->said_mask | env->replicas[turn->partition].lost;
-    if ((unsigned)__builtin_popcount(said) + 1 == count) {
+    uint32_t granted = turn->granted_mask | env->replicas[turn->partition].lost;
+    if ((unsigned)__builtin_popcount(granted) + 1 == count) {
         turn->request = 0;
-        if (may_heal(scrub, turn->partition)) {
+        if (may_rebuild(scrub, turn->partition)) {
             rebuild_begin(scrub->transfers, turn->partition);
         }
     }
@@ -159,11 +160,11 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition)
         if (env->replica_sets[partition].leaving_count > 0) {
             return false; /* but not while somebody who leaves may have it. */
         }
-        size_t given_up = store_discard_partition(scrub->store, partition);
-        if (given_up > 0 && env->replicas[partition].old != 0) {
+        size_t discarded = store_discard_partition(scrub->store, partition);
+        if (discarded > 0 && env->replicas[partition].old != 0) {
             health_note_discarded(scrub->health, partition);
         }
-        return given_up > 0;
+        return discarded > 0;
     }
     health_allow_rebuild(scrub->health, partition);
     health_mark_corrupt(scrub->health, partition, "an operator wants it so");

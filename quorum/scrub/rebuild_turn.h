@@ -13,6 +13,6 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition);
 /* Ask the other owners of a damaged partition whether it may be healed now: one at a time. When all
  * say yes it tells them what it has. */
 void rebuild_turn_next(struct scrub *scrub);
-void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *ask);
+void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
 /* Return false when it answers something else. */
-bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *answer);
+bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *response);

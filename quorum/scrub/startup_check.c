@@ -32,7 +32,7 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    DOUBT_MS = 600000,
+    UNVERIFIED_MS = 600000,
     WAIT_MS = 10000, /* Before a copy is given up that could not be compared. */
 };
 
@@ -47,7 +47,7 @@ void startup_check_on_power_failure(struct scrub *scrub)
 static void compare_all(struct scrub *scrub)
 {
     scrub->at_ns = MAX(scrub->env->now.ns, (uint64_t)1);
-    scrub->hurry = scrub->env->options.partitions_count;
+    scrub->expedited_count = scrub->env->options.partitions_count;
 }
 
 /* Has each partition been compared with all its other owners since the start? */
@@ -90,8 +90,8 @@ void startup_check_run(void *context)
         return;
     }
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        bool owner = replica_index(env, (uint16_t)p, env->options.self) >= 0;
-        if (owner && placement_has_other_copy(env, (uint16_t)p)) {
+        bool replica = replica_index(env, (uint16_t)p, env->options.self) >= 0;
+        if (replica && placement_has_other_copy(env, (uint16_t)p)) {
             health_set_unverified(scrub->health, (uint16_t)p);
         }
     }
@@ -99,32 +99,32 @@ void startup_check_run(void *context)
     env_log(env, 3, "the store is not what was written: something has vanished from it; %s",
             scrub->health->unverified_count > 0 ? "all is compared with the other owners"
                                                 : "there is no other copy");
-    scrub->doubted_until_ns = env->now.ns + (uint64_t)DOUBT_MS * 1000000;
+    scrub->unverified_until_ns = env->now.ns + (uint64_t)UNVERIFIED_MS * 1000000;
     health_update_total(scrub->health);
 }
 
-uint32_t comparable_replicas(const struct scrub *scrub, uint16_t partition)
+uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t partition)
 {
-    const struct replica_list *holders = &scrub->env->replicas[partition];
-    uint32_t there = 0;
+    const struct replica_list *replicas = &scrub->env->replicas[partition];
+    uint32_t present = 0;
 
-    for (unsigned i = 0; i < holders->count; i++) {
-        there |= (uint32_t)replica_is_ready(scrub->vnodes, partition, i) << i;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        present |= (uint32_t)replica_is_ready(scrub->vnodes, partition, i) << i;
     }
-    return holders->old != 0 ? there & holders->old : there;
+    return replicas->old != 0 ? present & replicas->old : present;
 }
 
 /* Others are there, and had the same clocks when they last told. */
-static bool is_in_step(const struct scrub *scrub, uint16_t index)
+static bool has_equal_replicas(const struct scrub *scrub, uint16_t index)
 {
     const struct vnode *partition = &scrub->vnodes->partitions[index];
-    const struct replica_list *holders = &scrub->env->replicas[index];
+    const struct replica_list *replicas = &scrub->env->replicas[index];
 
-    if (holders->self < 0) {
+    if (replicas->self < 0) {
         return false; /* Who has left compares with nobody. */
     }
-    uint32_t others = comparable_replicas(scrub, index) & ~(1U << holders->self);
-    for (unsigned i = 0; i < holders->count; i++) {
+    uint32_t others = startup_check_comparable_replicas(scrub, index) & ~(1U << replicas->self);
+    for (unsigned i = 0; i < replicas->count; i++) {
         if ((others >> i & 1) != 0 && (!partition->report_valid[i] ||
                                        !dotset_equal(&partition->reports[i], &partition->clock))) {
             return false;
@@ -140,7 +140,7 @@ uint32_t startup_check_next(const struct scrub *scrub)
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = (scrub->next + i) % partitions;
         if (health_is_unverified(scrub->health, (uint16_t)p) &&
-            !scrub->health->partitions[p].corrupt && is_in_step(scrub, (uint16_t)p)) {
+            !scrub->health->partitions[p].corrupt && has_equal_replicas(scrub, (uint16_t)p)) {
             return p;
         }
     }
@@ -149,16 +149,16 @@ uint32_t startup_check_next(const struct scrub *scrub)
 
 /* All other owners are there and wait for a full state, which nobody sends them: not this one, as
  * something may be missing here, and not they each other. So nothing can be compared either. */
-static bool others_wait(const struct scrub *scrub, uint16_t index)
+static bool others_are_syncing(const struct scrub *scrub, uint16_t index)
 {
     const struct env *env = scrub->env;
     const struct vnode *partition = &scrub->vnodes->partitions[index];
     unsigned count;
-    const uint16_t *owners = replicas_of(env, index, &count);
+    const uint16_t *replicas = replicas_of(env, index, &count);
 
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != env->options.self &&
-            (!member_is_live(env, owners[i]) || (partition->peers_syncing >> i & 1) == 0)) {
+        if (replicas[i] != env->options.self &&
+            (!member_is_live(env, replicas[i]) || (partition->peers_syncing >> i & 1) == 0)) {
             return false;
         }
     }
@@ -168,17 +168,18 @@ static bool others_wait(const struct scrub *scrub, uint16_t index)
 void startup_check_on_timer(struct scrub *scrub)
 {
     struct env *env = scrub->env;
-    uint64_t began_ns = scrub->doubted_until_ns - (uint64_t)DOUBT_MS * 1000000;
+    uint64_t began_ns = scrub->unverified_until_ns - (uint64_t)UNVERIFIED_MS * 1000000;
 
     for (uint32_t p = 0; p < env->options.partitions_count && scrub->health->unverified_count > 0;
          p++) {
-        if (health_is_unverified(scrub->health, (uint16_t)p) && others_wait(scrub, (uint16_t)p) &&
+        if (health_is_unverified(scrub->health, (uint16_t)p) &&
+            others_are_syncing(scrub, (uint16_t)p) &&
             env->now.ns - began_ns > (uint64_t)WAIT_MS * 1000000) {
             health_mark_corrupt(scrub->health, (uint16_t)p,
                                 "something may have vanished from it, and the others wait for it");
         }
     }
-    if (scrub->health->unverified_count == 0 || env->now.ns < scrub->doubted_until_ns) {
+    if (scrub->health->unverified_count == 0 || env->now.ns < scrub->unverified_until_ns) {
         return;
     }
     uint32_t before = scrub->health->unverified_count;
@@ -188,7 +189,7 @@ void startup_check_on_timer(struct scrub *scrub)
             health_set_verified(scrub->health, (uint16_t)p);
         }
     }
-    scrub->doubted_until_ns = UINT64_MAX;
+    scrub->unverified_until_ns = UINT64_MAX;
     if (scrub->health->unverified_count < before) {
         env_log(env, 2, "%u partitions could not be compared with another owner yet",
                 before - scrub->health->unverified_count);

@@ -15,7 +15,7 @@ void startup_check_run(void *context);
 void startup_check_on_member(struct scrub *scrub);
 /* Bit i: owner i is there and knows all that counts: a doubted copy can be compared with it, or is
  * that copy itself. While the partition moves only its old owners do. */
-uint32_t comparable_replicas(const struct scrub *scrub, uint16_t partition);
+uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t partition);
 /* One that can be compared now, as far as we know, from scrub->next on; UINT32_MAX: none. */
 uint32_t startup_check_next(const struct scrub *scrub);
 /* It may not have been possible to compare all. */

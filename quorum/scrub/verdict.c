@@ -2,94 +2,97 @@
 
 #include <string.h>
 
-static const uint8_t *told_of(const struct damage *damage, unsigned owner, uint32_t slot)
+static const uint8_t *slot_entry(const struct verdicts *verdicts, unsigned replica, uint32_t slot)
 {
-    return damage->told[owner] + DAMAGE_KEYS_SIZE + (size_t)slot * DAMAGE_SLOT_SIZE;
+    return verdicts->checksums[replica] + CHECKSUMS_HEADER_SIZE +
+           (size_t)slot * CHECKSUMS_SLOT_SIZE;
 }
 
 /* Bit i: owner i holds something else of the slot than `owner`, or else of what lasts. */
-static uint32_t others_than(const struct damage *damage, unsigned owner, uint32_t slot,
-                            bool lasting)
+static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
+                               bool lasting)
 {
     size_t at = lasting ? 9 : 1;
-    uint64_t sum = be64_at(told_of(damage, owner, slot) + at);
+    uint64_t sum = be64_at(slot_entry(verdicts, replica, slot) + at);
     uint32_t others = 0;
 
-    for (unsigned i = 0; i < damage->count; i++) {
-        others |= (uint32_t)(be64_at(told_of(damage, i, slot) + at) != sum) << i;
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        others |= (uint32_t)(be64_at(slot_entry(verdicts, i, slot) + at) != sum) << i;
     }
     return others;
 }
 
 /* All owners tell the same of the slot, as they nearly always do. */
-static bool is_alike(const struct damage *damage, uint32_t slot)
+static bool is_identical(const struct verdicts *verdicts, uint32_t slot)
 {
-    const uint8_t *first = told_of(damage, 0, slot);
+    const uint8_t *first = slot_entry(verdicts, 0, slot);
 
-    for (unsigned i = 1; i < damage->count; i++) {
-        if (memcmp(first, told_of(damage, i, slot), DAMAGE_SLOT_SIZE) != 0) {
+    for (unsigned i = 1; i < verdicts->count; i++) {
+        if (memcmp(first, slot_entry(verdicts, i, slot), CHECKSUMS_SLOT_SIZE) != 0) {
             return false;
         }
     }
     return true;
 }
 
-void damage_init(struct damage *damage, uint8_t *const *told, unsigned count)
+void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigned count)
 {
-    *damage = (struct damage){.told = told, .count = count};
+    *verdicts = (struct verdicts){.checksums = checksums, .count = count};
     for (unsigned i = 1; i < count; i++) {
-        if (be64_at(told[i]) > be64_at(told[damage->fullest])) {
-            damage->fullest = i;
+        if (be64_at(checksums[i]) > be64_at(checksums[verdicts->largest])) {
+            verdicts->largest = i;
         }
     }
 }
 
-enum verdict damage_look(struct damage *damage, uint32_t slot)
+enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot)
 {
-    uint8_t least = DAMAGE_ALL;
+    uint8_t least = COMPARABLE_ALL;
 
-    if (is_alike(damage, slot)) {
-        uint8_t what = told_of(damage, 0, slot)[0];
-        return what == DAMAGE_ALL       ? VERDICT_SAME
-               : what == DAMAGE_LASTING ? VERDICT_LASTING
-                                        : VERDICT_UNKNOWN;
+    if (is_identical(verdicts, slot)) {
+        uint8_t what = slot_entry(verdicts, 0, slot)[0];
+        return what == COMPARABLE_ALL          ? VERDICT_SAME
+               : what == COMPARABLE_PERSISTENT ? VERDICT_PERSISTENT_SAME
+                                               : VERDICT_UNKNOWN;
     }
-    for (unsigned i = 0; i < damage->count; i++) {
-        least = MAX(least, told_of(damage, i, slot)[0]);
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        least = MAX(least, slot_entry(verdicts, i, slot)[0]);
     }
-    if (least >= DAMAGE_NONE) {
+    if (least >= COMPARABLE_NONE) {
         return VERDICT_UNKNOWN;
     }
-    bool lasting = least == DAMAGE_LASTING;
-    uint32_t apart = others_than(damage, damage->fullest, slot, lasting);
-    for (unsigned i = 0; i < damage->count; i++) {
-        uint32_t others = others_than(damage, i, slot, lasting);
-        if ((unsigned)__builtin_popcount(others) * 2 < damage->count) {
-            damage->odd |= others;
+    bool lasting = least == COMPARABLE_PERSISTENT;
+    uint32_t differing_mask = differing_from(verdicts, verdicts->largest, slot, lasting);
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        uint32_t others = differing_from(verdicts, i, slot, lasting);
+        if ((unsigned)__builtin_popcount(others) * 2 < verdicts->count) {
+            verdicts->outvoted |= others;
         }
     }
-    damage->apart |= apart;
-    return apart != 0 ? VERDICT_DIFFERS : lasting ? VERDICT_LASTING : VERDICT_SAME;
+    verdicts->differing_mask |= differing_mask;
+    return differing_mask != 0 ? VERDICT_DIFFERS : lasting ? VERDICT_PERSISTENT_SAME : VERDICT_SAME;
 }
 
-bool damage_is_torn(const struct damage *damage)
+bool verdicts_has_no_majority(const struct verdicts *verdicts)
 {
     /* The odd ones are healed first: then more than half may agree on the rest. */
-    return damage->odd == 0 && damage->apart != 0 && damage->count > 2;
+    return verdicts->outvoted == 0 && verdicts->differing_mask != 0 && verdicts->count > 2;
 }
 
-bool damage_has(const struct damage *damage, unsigned owner)
+bool verdicts_is_corrupt(const struct verdicts *verdicts, unsigned replica)
 {
-    return ((damage_is_torn(damage) ? damage->apart : damage->odd) >> owner & 1) != 0;
+    return ((verdicts_has_no_majority(verdicts) ? verdicts->differing_mask : verdicts->outvoted) >>
+                replica &
+            1) != 0;
 }
 
-unsigned damage_first(const struct damage *damage)
+unsigned verdicts_first_to_rebuild(const struct verdicts *verdicts)
 {
-    unsigned first = damage->fullest;
+    unsigned first = verdicts->largest;
 
-    for (unsigned i = 0; i < damage->count; i++) {
-        if ((damage->apart >> i & 1) != 0 &&
-            be64_at(damage->told[i]) <= be64_at(damage->told[first])) {
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        if ((verdicts->differing_mask >> i & 1) != 0 &&
+            be64_at(verdicts->checksums[i]) <= be64_at(verdicts->checksums[first])) {
             first = i;
         }
     }

@@ -18,26 +18,26 @@
 /* What an owner tells: how many keys it has in the partition, be64; then of each slot what can be
  * compared just now, u8, and the sums of its contents, be64: of all, and of what has no time to
  * live. */
-enum { DAMAGE_KEYS_SIZE = 8, DAMAGE_SLOT_SIZE = 17 };
-enum { DAMAGE_ALL, DAMAGE_LASTING, DAMAGE_NONE };
+enum { CHECKSUMS_HEADER_SIZE = 8, CHECKSUMS_SLOT_SIZE = 17 };
+enum { COMPARABLE_ALL, COMPARABLE_PERSISTENT, COMPARABLE_NONE };
 
 /* LASTING: the same but for what may have expired somewhere. */
-enum verdict { VERDICT_UNKNOWN, VERDICT_SAME, VERDICT_LASTING, VERDICT_DIFFERS };
+enum verdict { VERDICT_UNKNOWN, VERDICT_SAME, VERDICT_PERSISTENT_SAME, VERDICT_DIFFERS };
 
-struct damage {
-    uint8_t *const *told; /* By owner; borrowed. */
+struct verdicts {
+    uint8_t *const *checksums; /* By owner; borrowed. */
     unsigned count;
-    unsigned fullest; /* The owner with most keys, the first of them. */
-    uint32_t odd;     /* Bit i: more than half agree on something else than owner i holds. */
-    uint32_t apart;   /* Bit i: owner i differs from the fullest. */
+    unsigned largest;        /* The owner with most keys, the first of them. */
+    uint32_t outvoted;       /* Bit i: more than half agree on something else than owner i holds. */
+    uint32_t differing_mask; /* Bit i: owner i differs from the fullest. */
 };
 
-void damage_init(struct damage *damage, uint8_t *const *told, unsigned count);
+void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigned count);
 /* Each slot once. Never SAME where only a part can be compared. */
-enum verdict damage_look(struct damage *damage, uint32_t slot);
+enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot);
 /* When all slots have been looked at: no copy is the odd one out, and yet they differ. */
-bool damage_is_torn(const struct damage *damage);
+bool verdicts_has_no_majority(const struct verdicts *verdicts);
 /* This owner's copy is damaged. */
-bool damage_has(const struct damage *damage, unsigned owner);
+bool verdicts_is_corrupt(const struct verdicts *verdicts, unsigned replica);
 /* Torn: who heals first. */
-unsigned damage_first(const struct damage *damage);
+unsigned verdicts_first_to_rebuild(const struct verdicts *verdicts);

@@ -21,7 +21,7 @@
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { CHUNK_TURNS = 8 }; /* Over so many turns of the loop a whole chunk is joined. */
+enum { CHUNK_STEPS = 8 }; /* Over so many turns of the loop a whole chunk is joined. */
 
 static void keys_add(struct transfer *transfer, struct bytes key)
 {
@@ -36,7 +36,7 @@ void transfer_on_change(struct transfers *transfers, struct bytes key)
 {
     struct transfer *transfer = transfers->by_partition[partition_of_key(transfers->env, key)];
 
-    if (transfer != NULL && transfer->chunk != NULL && !transfer->joining &&
+    if (transfer != NULL && transfer->chunk != NULL && !transfer->applying &&
         bytes_compare(key, buf_bytes(&transfer->progress.cursor)) > 0 &&
         (transfer->chunk->complete || bytes_compare(key, transfer->chunk->last) <= 0)) {
         keys_add(transfer, key);
@@ -44,7 +44,7 @@ void transfer_on_change(struct transfers *transfers, struct bytes key)
 }
 
 /* What the chunk says of a key; an empty entry where it does not list it. */
-static struct message_key listed(const struct message_chunk *chunk, struct bytes key)
+static struct message_key find_in_chunk(const struct message_chunk *chunk, struct bytes key)
 {
     uint32_t low = 0, high = chunk->keys_count;
 
@@ -79,7 +79,7 @@ static struct message_key covered_only(struct transfers *transfers,
 }
 
 /* Something joined is put into the open batch. */
-static void note_saved(const struct transfers *transfers, struct transfer *transfer)
+static void record_save(const struct transfers *transfers, struct transfer *transfer)
 {
     if (transfer->saved != transfers->commit->sequence) {
         transfer->saved_before = transfer->saved;
@@ -87,7 +87,7 @@ static void note_saved(const struct transfers *transfers, struct transfer *trans
     }
 }
 
-bool transfer_may_lose(const struct transfers *transfers, const struct transfer *transfer)
+bool transfer_has_unsynced_keys(const struct transfers *transfers, const struct transfer *transfer)
 {
     bool open = transfer->saved == transfers->commit->sequence;
 
@@ -97,13 +97,13 @@ bool transfer_may_lose(const struct transfers *transfers, const struct transfer 
 
 /* The last one that could have had it lists a key of which it can read nothing: then it is lost,
  * and people must know. */
-static void tell_lost(struct transfers *transfers, const struct transfer *transfer,
-                      struct bytes key, const struct object *object)
+static void log_if_lost(struct transfers *transfers, const struct transfer *transfer,
+                        struct bytes key, const struct object *object)
 {
     const struct message_chunk *chunk = transfer->chunk;
 
     if (!object_is_empty(object) || chunk->clock->clock.count > 0 ||
-        listed(chunk, key).versions_count > 0) {
+        find_in_chunk(chunk, key).versions_count > 0) {
         return;
     }
     for (uint32_t i = 0; i < chunk->keys_count; i++) {
@@ -119,8 +119,8 @@ static void tell_lost(struct transfers *transfers, const struct transfer *transf
  * What was written since came to us as well. Had that been deleted, its tombstone would still be
  * there, as none goes before we have it: so what we have applied, and nothing listed explains,
  * stays. */
-static void keep_own(struct transfers *transfers, const struct transfer *transfer,
-                     struct message_key *theirs, const struct object *own)
+static void keep_own_versions(struct transfers *transfers, const struct transfer *transfer,
+                              struct message_key *theirs, const struct object *own)
 {
     const struct dotset *clock = &transfers->vnodes->partitions[transfer->partition].clock;
     struct object held = {0};
@@ -151,11 +151,11 @@ static void keep_own(struct transfers *transfers, const struct transfer *transfe
     theirs->versions_count = count;
 }
 
-static void join_key(struct transfers *transfers, struct transfer *transfer, struct bytes key,
-                     const struct object *before)
+static void merge_key(struct transfers *transfers, struct transfer *transfer, struct bytes key,
+                      const struct object *before)
 {
     struct env *env = transfers->env;
-    struct message_key theirs = listed(transfer->chunk, key);
+    struct message_key theirs = find_in_chunk(transfer->chunk, key);
     struct object object = object_clone(before, &env->step);
 
     for (uint32_t i = 0; i < theirs.versions_count; i++) {
@@ -164,7 +164,7 @@ static void join_key(struct transfers *transfers, struct transfer *transfer, str
     if (MUTANT(handoff_skips_orphans) && transfer->progress.reason >= SYNC_JOINING) {
         theirs = covered_only(transfers, transfer->chunk, theirs);
     }
-    keep_own(transfers, transfer, &theirs, before);
+    keep_own_versions(transfers, transfer, &theirs, before);
     if (theirs.versions_count == 0 && theirs.residual_count == 0 &&
         MUTANT(transfer_skips_local_keys)) {
         return;
@@ -175,19 +175,19 @@ static void join_key(struct transfers *transfers, struct transfer *transfer, str
                    &transfer->chunk->clock->clock, theirs.versions, theirs.versions_count,
                    theirs.residual, theirs.residual_count, &env->step);
     env->stats.sync_keys++;
-    bool last = transfer->joined_count + 1U >= transfer_joins_needed(transfers, transfer);
-    bool adopted = (transfer->progress.reason == SYNC_DATA_LOSS ||
-                    transfer->progress.reason == SYNC_CORRUPT) &&
-                   last &&
-                   vnode_resolve_orphans(transfers->vnodes, transfer->partition,
-                                         &transfer->chunk->clock->clock, key, &object);
+    bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);
+    bool resolved = (transfer->progress.reason == SYNC_DATA_LOSS ||
+                     transfer->progress.reason == SYNC_CORRUPT) &&
+                    last &&
+                    vnode_resolve_orphans(transfers->vnodes, transfer->partition,
+                                          &transfer->chunk->clock->clock, key, &object);
     orphan_set_note(transfers->orphans, key, &object, &transfer->chunk->clock->clock);
     if (last) {
-        tell_lost(transfers, transfer, key, &object);
+        log_if_lost(transfers, transfer, key, &object);
     }
-    if (adopted || !object_same(&object, before) || transfer->progress.reason == SYNC_CORRUPT) {
+    if (resolved || !object_same(&object, before) || transfer->progress.reason == SYNC_CORRUPT) {
         store_save(transfers->store, key, &object, before);
-        note_saved(transfers, transfer);
+        record_save(transfers, transfer);
     }
 }
 
@@ -195,9 +195,10 @@ static void join_key(struct transfers *transfers, struct transfer *transfer, str
  * is what those who leave hold of it, though our clock claims that. What was written since only
  * here is lost with the record. Where there is nothing it stays unreadable. Return false when
  * others who leave have to be heard first. */
-static bool join_lost(struct transfers *transfers, struct transfer *transfer, struct bytes key)
+static bool restore_quarantined(struct transfers *transfers, struct transfer *transfer,
+                                struct bytes key)
 {
-    const struct message_key theirs = listed(transfer->chunk, key);
+    const struct message_key theirs = find_in_chunk(transfer->chunk, key);
     struct object none, object;
 
     if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
@@ -213,15 +214,15 @@ static bool join_lost(struct transfers *transfers, struct transfer *transfer, st
     store_discard(transfers->store, key);
     object_init(&none);
     object_prune_residual(&object, &transfers->vnodes->partitions[transfer->partition].clock);
-    transfer->joining = true;
+    transfer->applying = true;
     store_save(transfers->store, key, &object, &none);
-    transfer->joining = false;
-    note_saved(transfers, transfer);
+    transfer->applying = false;
+    record_save(transfers, transfer);
     return true;
 }
 
 /* It holds something that cannot be joined before another one who leaves is heard. */
-static void sender_waits(struct transfers *transfers, struct transfer *transfer)
+static void postpone_sender(struct transfers *transfers, struct transfer *transfer)
 {
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
@@ -240,15 +241,15 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
 
     vnode_join_clock(partition, &transfer->progress.clock);
     vnode_checkpoint(transfers->vnodes, transfer->partition);
-    if (transfer->joined_count < QUORUM_REPLICAS_MAX &&
-        !transfer_has_joined(transfer, transfer->sender)) {
-        transfer->joined[transfer->joined_count++] = transfer->sender;
+    if (transfer->merged_count < QUORUM_REPLICAS_MAX &&
+        !transfer_has_merged(transfer, transfer->sender)) {
+        transfer->merged[transfer->merged_count++] = transfer->sender;
     }
     if (transfer->progress.reason == SYNC_DRAINING) {
         handoff_on_drained(transfers, transfer->partition, transfer->sender);
     }
     transfer->sender = QUORUM_MEMBER_NONE;
-    transfer->again = false;
+    transfer->retry = false;
     buf_clear(&transfer->progress.cursor);
     transfer->progress.clock.count = 0;
     transfer_save(transfers, transfer);
@@ -258,19 +259,19 @@ static void sender_done(struct transfers *transfers, struct transfer *transfer)
 static void transfer_on_durable(void *context, const struct durable_waiter *waiter)
 {
     struct transfers *transfers = context;
-    struct transfer *transfer = transfer_of(transfers, waiter->id);
+    struct transfer *transfer = transfer_find(transfers, waiter->id);
 
-    if (transfer == NULL || !transfer->asking || transfer->chunk != NULL) {
+    if (transfer == NULL || !transfer->awaiting_chunk || transfer->chunk != NULL) {
         return;
     }
-    transfer->asking = false;
+    transfer->awaiting_chunk = false;
     (void)transfer_step(transfers, transfer);
 }
 
-static void chunk_joined(struct transfers *transfers, struct transfer *transfer)
+static void chunk_applied(struct transfers *transfers, struct transfer *transfer)
 {
     const struct dotset *clock = &transfer->chunk->clock->clock;
-    bool ended = transfer->chunk->complete && transfer->cut.size == 0;
+    bool ended = transfer->chunk->complete && transfer->apply_until.size == 0;
 
     if (transfer->progress.cursor.size == 0) {
         dotset_copy(&transfer->progress.clock, clock);
@@ -282,34 +283,35 @@ static void chunk_joined(struct transfers *transfers, struct transfer *transfer)
     }
     struct buf cursor;
     buf_init(&cursor, SIZE_MAX);
-    buf_put_bytes(&cursor, transfer->cut); /* It is in the chunk's arena. */
+    buf_put_bytes(&cursor, transfer->apply_until); /* It is in the chunk's arena. */
     transfer_chunk_release(transfer);
     buf_release(&transfer->progress.cursor);
     transfer->progress.cursor = cursor;
-    transfer->again = false;
-    if (ended && transfer->unsettled) {
-        sender_waits(transfers, transfer);
+    transfer->retry = false;
+    if (ended && transfer->needs_other_source) {
+        postpone_sender(transfers, transfer);
         return;
     }
     if (ended) {
         sender_done(transfers, transfer);
         return;
     }
-    if (!transfer->unsettled) { /* Else the next process would not look at it again. */
+    if (!transfer->needs_other_source) { /* Else the next process would not look at it again. */
         transfer_save(transfers, transfer);
     }
-    transfer->asking = true; /* Nothing else may ask meanwhile. */
-    transfer->asked_ns = transfers->env->now.ns;
+    transfer->awaiting_chunk = true; /* Nothing else may ask meanwhile. */
+    transfer->requested_ns = transfers->env->now.ns;
     commit_wait(transfers->commit, transfers->commit->sequence,
-                (struct durable_waiter){
-                    .on_durable = transfer_on_durable, .context = transfers, .id = transfer->ask});
+                (struct durable_waiter){.on_durable = transfer_on_durable,
+                                        .context = transfers,
+                                        .id = transfer->request_id});
 }
 
 static void transfer_on_loaded(void *context, const struct load_waiter *waiter, struct bytes key,
                                enum err err)
 {
     struct transfers *transfers = context;
-    struct transfer *transfer = transfer_of(transfers, waiter->id);
+    struct transfer *transfer = transfer_find(transfers, waiter->id);
 
     if (transfer == NULL || transfer->chunk == NULL || transfer->at >= transfer->keys_count ||
         !bytes_equal(transfer->keys[transfer->at], key)) {
@@ -322,38 +324,39 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
         if (vnode_is_untrusted(transfers->vnodes, transfer->partition)) {
             rebuild_restart(transfers, transfer->partition);
         } else {
-            transfer_ask_later(transfers,
-                               transfer); /* It is healed first, when the others allow it. */
+            transfer_retry_later(transfers,
+                                 transfer); /* It is healed first, when the others allow it. */
         }
         return;
     } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
                transfer->progress.reason == SYNC_DRAINING) {
-        transfer->unsettled = !join_lost(transfers, transfer, key) || transfer->unsettled;
+        transfer->needs_other_source =
+            !restore_quarantined(transfers, transfer, key) || transfer->needs_other_source;
         transfer->at++;
     } else if (err != OK) {
         /* Without it the clock may not be joined: it would claim what was not joined here. By the
          * next time it can be read, or the patrol has found that it never will be. */
-        transfer_ask_later(transfers, transfer);
+        transfer_retry_later(transfers, transfer);
         return;
     }
-    transfer_join_more(transfers, transfer);
+    transfer_apply_continue(transfers, transfer);
 }
 
 /* Join all keys; where a record has to be read, go on when it is here, and after some in the next
  * turn, so that clients do not wait for all of them. What has changed meanwhile is joined in one
  * turn: clients may change more in each than a part of it. The cursor moves in the step that finds
  * nothing left to join. */
-void transfer_join_more(struct transfers *transfers, struct transfer *transfer)
+void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer)
 {
-    uint32_t end = transfer->at + transfers->env->options.transfer_chunk_keys / CHUNK_TURNS + 1;
+    uint32_t end = transfer->at + transfers->env->options.transfer_chunk_keys / CHUNK_STEPS + 1;
 
-    transfer->rests = false;
+    transfer->yielded = false;
     for (;;) {
-        bool listed = transfer->at < transfer->listed;
-        if (listed ? transfer->at >= end : transfer_may_lose(transfers, transfer)) {
-            transfer->rests = true;
-            transfers->at_ns = listed ? 0 : transfers->at_ns;
-            transfers->waits_for_sync = transfers->waits_for_sync || !listed;
+        bool initial = transfer->at < transfer->initial_count;
+        if (initial ? transfer->at >= end : transfer_has_unsynced_keys(transfers, transfer)) {
+            transfer->yielded = true;
+            transfers->at_ns = initial ? 0 : transfers->at_ns;
+            transfers->waits_for_sync = transfers->waits_for_sync || !initial;
             return;
         }
         if (transfer->at == transfer->keys_count) {
@@ -363,8 +366,8 @@ void transfer_join_more(struct transfers *transfers, struct transfer *transfer)
         struct object object;
         uint64_t sequence;
         struct load_waiter waiter = {
-            .on_load = transfer_on_loaded, .context = transfers, .id = transfer->ask};
-        if (transfer->cut.size > 0 && bytes_compare(key, transfer->cut) > 0) {
+            .on_load = transfer_on_loaded, .context = transfers, .id = transfer->request_id};
+        if (transfer->apply_until.size > 0 && bytes_compare(key, transfer->apply_until) > 0) {
             transfer->at++;
             continue;
         }
@@ -372,15 +375,15 @@ void transfer_join_more(struct transfers *transfers, struct transfer *transfer)
             return;
         }
         transfer->at++;
-        transfer->joining = true; /* What we change ourselves is not joined again. */
-        join_key(transfers, transfer, key, &object);
-        transfer->joining = false;
+        transfer->applying = true; /* What we change ourselves is not joined again. */
+        merge_key(transfers, transfer, key, &object);
+        transfer->applying = false;
     }
-    chunk_joined(transfers, transfer);
+    chunk_applied(transfers, transfer);
 }
 
 /* What the scan shows is what we hold, unless the key has changed since: put it where
- * transfer_join_more looks. */
+ * transfer_apply_continue looks. */
 static void cache_scanned(struct transfers *transfers, const struct transfer *transfer,
                           uint32_t changed, struct bytes key, struct bytes record)
 {
@@ -399,8 +402,8 @@ static void cache_scanned(struct transfers *transfers, const struct transfer *tr
     }
 }
 
-void transfer_join(struct transfers *transfers, struct transfer *transfer,
-                   const struct quorum_scanned *own, size_t count)
+void transfer_apply(struct transfers *transfers, struct transfer *transfer,
+                    const struct quorum_scanned *own, size_t count)
 {
     const struct message_chunk *chunk = transfer->chunk;
     uint32_t changed = transfer->keys_count, i = 0;
@@ -412,13 +415,13 @@ void transfer_join(struct transfers *transfers, struct transfer *transfer,
                                            : bytes_compare(chunk->keys[i].key, own[j].key);
         struct bytes key = order <= 0 ? chunk->keys[i].key : own[j].key;
         struct bytes record = order >= 0 ? own[j].value : (struct bytes){NULL, 0};
-        if (transfer->cut.size == 0 || bytes_compare(key, transfer->cut) <= 0) {
+        if (transfer->apply_until.size == 0 || bytes_compare(key, transfer->apply_until) <= 0) {
             cache_scanned(transfers, transfer, changed, key, record);
             keys_add(transfer, key);
         }
         i += order <= 0;
         j += order >= 0;
     }
-    transfer->listed = transfer->keys_count;
-    transfer_join_more(transfers, transfer);
+    transfer->initial_count = transfer->keys_count;
+    transfer_apply_continue(transfers, transfer);
 }

@@ -27,7 +27,7 @@ void catchup_begin_push(struct transfers *transfers, uint16_t partition)
     }
     struct transfer *transfer = transfer_new(transfers, partition, SYNC_CORRUPT);
     transfer->progress.sending_writes = true;
-    transfer->asked_ns = transfers->env->now.ns;
+    transfer->requested_ns = transfers->env->now.ns;
     dotset_copy(&transfer->goal, &p->clock);
     dotset_copy(&transfer->progress.clock, &lacking);
     dotset_release(&lacking);
@@ -36,7 +36,7 @@ void catchup_begin_push(struct transfers *transfers, uint16_t partition)
 }
 
 /* It is again what it was before: READY, or TRUNCATED. */
-static void stop_telling(struct transfers *transfers, uint16_t partition)
+static void stop_push(struct transfers *transfers, uint16_t partition)
 {
     struct vnode *p = &transfers->vnodes->partitions[partition];
     struct dotset lacking;
@@ -57,7 +57,7 @@ static void stop_telling(struct transfers *transfers, uint16_t partition)
 void catchup_cancel_push(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(transfers->by_partition[partition]->progress.sending_writes);
-    stop_telling(transfers, partition);
+    stop_push(transfers, partition);
     handoff_next(transfers, partition);
 }
 
@@ -94,7 +94,7 @@ void catchup_on_replicas(struct transfers *transfers, uint16_t index)
 
     if (transfers->by_partition[index] != NULL &&
         transfers->by_partition[index]->progress.sending_writes) {
-        stop_telling(transfers, index);
+        stop_push(transfers, index);
     }
     struct transfer *transfer = transfers->by_partition[index];
     if (transfer == NULL || transfer->progress.reason == SYNC_DROPPING) {
@@ -103,8 +103,8 @@ void catchup_on_replicas(struct transfers *transfers, uint16_t index)
     if (sync_excludes_from_quorum(transfer->progress.reason) &&
         transfers->env->replicas[index].self >= 0) {
         transfer_chunk_release(transfer);
-        transfer->asking = transfer->again = false;
-        transfer->joined_count = 0;
+        transfer->awaiting_chunk = transfer->retry = false;
+        transfer->merged_count = 0;
         transfer->sender = QUORUM_MEMBER_NONE;
         transfer->refused = 0;
         transfer->progress.clock.count = 0;

@@ -73,7 +73,7 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
                             const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct transfers *transfers = context;
-    struct transfer *transfer = transfer_of(transfers, id);
+    struct transfer *transfer = transfer_find(transfers, id);
 
     if (transfer == NULL || !transfer->scanning) {
         return;
@@ -81,23 +81,23 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
     uint16_t partition = transfer->partition;
 
     transfer->scanning = false;
-    transfers->joins.work = count;
+    transfers->receives.work = count;
     for (size_t i = 0; i < count && err == OK; i++) {
-        transfer->again = !drop_key(transfers, &entries[i]) || transfer->again;
+        transfer->retry = !drop_key(transfers, &entries[i]) || transfer->retry;
     }
     buf_clear(&transfer->progress.cursor);
     if (err == OK && more && count > 0) {
         buf_put_bytes(&transfer->progress.cursor, entries[count - 1].key);
-    } else if (err == OK && !transfer->again) {
+    } else if (err == OK && !transfer->retry) {
         store_drop_range_tombstones(transfers->store, partition);
         health_on_emptied(transfers->health, partition);
         catchup_end(transfers, partition);
     } else {
-        transfer->again = false; /* Once more from the beginning. */
+        transfer->retry = false; /* Once more from the beginning. */
         if (err != OK) {
             /* Nobody else may ever read this file. */
             vnodes_notify_scan_failed(transfers->vnodes, err);
-            transfer->asked_ns = transfers->env->now.ns;
+            transfer->requested_ns = transfers->env->now.ns;
         }
     }
 }
@@ -110,16 +110,16 @@ bool cleanup_step(struct transfers *transfers, struct transfer *transfer)
     uint32_t end = first + SLOTS_COUNT / partitions;
     struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
 
-    bool failed =
-        transfer->asked_ns != 0 && env->now.ns - transfer->asked_ns < (uint64_t)FAILED_MS * 1000000;
+    bool failed = transfer->requested_ns != 0 &&
+                  env->now.ns - transfer->requested_ns < (uint64_t)FAILED_MS * 1000000;
     if (transfer->scanning || failed) {
         return true;
     }
-    if (env->now.ns < transfers->joins.until_ns) {
-        transfers->at_ns = MIN(transfers->at_ns, transfers->joins.until_ns);
+    if (env->now.ns < transfers->receives.until_ns) {
+        transfers->at_ns = MIN(transfers->at_ns, transfers->receives.until_ns);
         return true;
     }
-    throttle_begin(&transfers->throttle, &transfers->joins, env->now.ns);
+    throttle_begin(&transfers->throttle, &transfers->receives, env->now.ns);
     if (transfer->progress.cursor.size > 0) {
         uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
         memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);
@@ -128,11 +128,11 @@ bool cleanup_step(struct transfers *transfers, struct transfer *transfer)
     if (end < SLOTS_COUNT) {
         to = key_at_slot(&env->step, end);
     }
-    (void)map_remove(&transfers->by_id, transfer->ask);
-    transfer->ask = SYNC_ID | ++transfers->id_last;
-    (void)map_set(&transfers->by_id, transfer->ask, transfer);
+    (void)map_remove(&transfers->by_id, transfer->request_id);
+    transfer->request_id = TRANSFER_ID | ++transfers->id_last;
+    (void)map_set(&transfers->by_id, transfer->request_id, transfer);
     transfer->scanning = true;
-    range_scan(env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->ask},
+    range_scan(env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->request_id},
                (struct scan_range){from, to, DROP_KEYS, DROP_BYTES_MAX});
     return true;
 }

@@ -26,15 +26,15 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
     commit_discard_log(
         transfers->commit); /* Log entries of writes that are forgotten with the clock. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        bool owner = replica_index(env, (uint16_t)p, self) >= 0;
+        bool replica = replica_index(env, (uint16_t)p, self) >= 0;
         handoff_state_clear_joined(transfers->vnodes, (uint16_t)p);
         if (vnode_sync_reason(transfers->vnodes, (uint16_t)p) == SYNC_DROPPING) {
             continue;
         }
-        if (owner || transfers->vnodes->handoffs[p].keeps) {
+        if (replica || transfers->vnodes->handoffs[p].keeps) {
             transfer_reset_vnode(transfers, (uint16_t)p);
         }
-        if (owner) {
+        if (replica) {
             transfer_begin(transfers, (uint16_t)p, SYNC_DATA_LOSS);
         }
     }
@@ -42,7 +42,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
     vnodes_delete_segments(transfers->vnodes, SIZE_MAX);
     vnodes_delete_segments(transfers->vnodes,
                            SIZE_MAX); /* The first pass may have begun in the middle. */
-    store_epoch_note(transfers->epochs, self, epoch);
+    store_epoch_raise(transfers->epochs, self, epoch);
 }
 
 void data_loss_accept(struct transfers *transfers)

@@ -40,40 +40,41 @@ void handoff_on_transfer_done(struct transfers *transfers, const struct transfer
     }
 }
 
-static void tell_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
+static void send_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member)
 {
     struct message message = {
         .type = MESSAGE_CHUNK_REQUEST, .partition = partition, .chunk_request.drained = true};
 
-    send_when_durable(transfers->commit, leaver, &message, commit_newest(transfers->commit));
+    send_when_durable(transfers->commit, leaving_member, &message,
+                      commit_newest(transfers->commit));
 }
 
-void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaver)
+void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member)
 {
-    if (replica_sets_is_leaving(&transfers->env->replica_sets[partition], leaver) &&
-        !handoff_has_drained(transfers->vnodes, partition, leaver)) {
-        handoff_state_add_drained(transfers->vnodes, partition, leaver);
-        tell_drained(transfers, partition, leaver);
+    if (replica_sets_is_leaving(&transfers->env->replica_sets[partition], leaving_member) &&
+        !handoff_has_drained(transfers->vnodes, partition, leaving_member)) {
+        handoff_state_add_drained(transfers->vnodes, partition, leaving_member);
+        send_drained(transfers, partition, leaving_member);
     }
 }
 
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition)
 {
-    const struct handoff_state *move = &transfers->vnodes->handoffs[partition];
+    const struct handoff_state *handoff = &transfers->vnodes->handoffs[partition];
 
-    for (unsigned i = 0; i < move->drained_count; i++) {
-        if (member_is_live(transfers->env, move->drained[i])) {
-            tell_drained(transfers, partition, move->drained[i]);
+    for (unsigned i = 0; i < handoff->drained_count; i++) {
+        if (member_is_live(transfers->env, handoff->drained[i])) {
+            send_drained(transfers, partition, handoff->drained[i]);
         }
     }
 }
 
 void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_t partition)
 {
-    int owner = replica_index(transfers->env, partition, from);
+    int replica = replica_index(transfers->env, partition, from);
 
-    if (owner >= 0 && transfers->vnodes->handoffs[partition].keeps &&
-        handoff_state_confirm(transfers->vnodes, partition, (unsigned)owner)) {
+    if (replica >= 0 && transfers->vnodes->handoffs[partition].keeps &&
+        handoff_state_confirm(transfers->vnodes, partition, (unsigned)replica)) {
         cleanup_begin(transfers, partition);
     }
 }
@@ -99,9 +100,9 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
 
 /* Members only ever go from `leaving` within one epoch, whatever order the news come in. */
 static void leaving_shrink(struct transfers *transfers, uint16_t partition,
-                           const struct replica_sets *told)
+                           const struct replica_sets *update)
 {
-    if (!placement_shrink_leaving(transfers->env, partition, told)) {
+    if (!placement_shrink_leaving(transfers->env, partition, update)) {
         return;
     }
     vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
@@ -115,8 +116,8 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
 
 /* Nobody owns a partition alone before it has said, durably, that it has joined the old owners. So
  * who knows nothing of that, and whose disk has lost something before, has lost that, too. */
-static bool has_forgotten(const struct transfers *transfers, uint16_t partition,
-                          const struct replica_list *before)
+static bool lost_handoff_state(const struct transfers *transfers, uint16_t partition,
+                               const struct replica_list *before)
 {
     const struct env *env = transfers->env;
 
@@ -125,12 +126,12 @@ static bool has_forgotten(const struct transfers *transfers, uint16_t partition,
            env->replica_sets[partition].old.count == 0 && !MUTANT(restored_replica_skips_transfer);
 }
 
-static void owners_change(struct transfers *transfers, uint16_t index,
-                          const struct replica_sets *owners)
+static void change_replicas(struct transfers *transfers, uint16_t index,
+                            const struct replica_sets *replicas)
 {
     struct replica_list before = transfers->env->replicas[index];
 
-    placement_set(transfers->env, index, owners);
+    placement_set(transfers->env, index, replicas);
     vnode_on_replicas(&transfers->vnodes->partitions[index]);
     handoff_state_reset(transfers->vnodes, index,
                         before.self >= 0 &&
@@ -140,7 +141,7 @@ static void owners_change(struct transfers *transfers, uint16_t index,
     }
     catchup_on_replicas(transfers, index);
     quarantine_on_replicas(transfers->quarantine, index);
-    if (has_forgotten(transfers, index, &before)) {
+    if (lost_handoff_state(transfers, index, &before)) {
         transfer_reset_vnode(transfers, index);
         transfer_begin(transfers, index, SYNC_DATA_LOSS);
     }
@@ -154,18 +155,18 @@ static void owners_change(struct transfers *transfers, uint16_t index,
 }
 
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
-                          const struct replica_sets *owners)
+                          const struct replica_sets *replicas)
 {
     struct env *env = transfers->env;
     const struct replica_sets *known = &env->replica_sets[partition];
 
     ASSERT(partition < env->options.partitions_count);
-    ASSERT(replica_sets_are_valid(owners, env->options.members_count));
-    if (owners->epoch > known->epoch) {
-        owners_change(transfers, partition, owners);
-    } else if (owners->epoch == known->epoch) {
-        leaving_shrink(transfers, partition, owners);
-        if (placement_update(env, partition, owners)) {
+    ASSERT(replica_sets_are_valid(replicas, env->options.members_count));
+    if (replicas->epoch > known->epoch) {
+        change_replicas(transfers, partition, replicas);
+    } else if (replicas->epoch == known->epoch) {
+        leaving_shrink(transfers, partition, replicas);
+        if (placement_update(env, partition, replicas)) {
             /* Who was being filled when it died will not be whole any more. */
             vnode_set_peers_rebuilding(&transfers->vnodes->partitions[partition],
                                        env->replicas[partition].lost, false);

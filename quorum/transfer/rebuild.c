@@ -34,8 +34,8 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    TELL_MS = 10000, /* Somebody may take it too slowly. */
-    TOLD_MS = 500,   /* What was sent is in the clocks of the next exchange but one. */
+    PUSH_TIMEOUT_MS = 10000, /* Somebody may take it too slowly. */
+    REPORT_DELAY_MS = 500,   /* What was sent is in the clocks of the next exchange but one. */
 };
 
 void rebuild_begin(struct transfers *transfers, uint16_t partition)
@@ -50,18 +50,18 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition)
  * of them had been healed nobody would know what was replaced long ago: who has missed that, or has
  * left, would bring it back. So this is claimed again at the end, when what they hold of it is here
  * (catchup_end). None of them lacks it, so nobody waits for it. */
-static void common_clock(const struct transfers *transfers, uint16_t index, struct dotset *common)
+static void common_dots(const struct transfers *transfers, uint16_t index, struct dotset *common)
 {
     const struct env *env = transfers->env;
     const struct vnode *partition = &transfers->vnodes->partitions[index];
     unsigned count;
-    const uint16_t *owners = replicas_of(env, index, &count);
+    const uint16_t *replicas = replicas_of(env, index, &count);
 
     if (count > 1) {
         dotset_copy(common, &partition->clock);
     }
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] == env->options.self || replica_is_lost(env, index, i)) {
+        if (replicas[i] == env->options.self || replica_is_lost(env, index, i)) {
             continue;
         }
         if (!partition->report_valid[i]) {
@@ -84,7 +84,7 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
         dotset_copy(&common, &transfer->goal); /* It begins anew. */
     } else if (!MUTANT(rebuild_drops_vector)) {
-        common_clock(transfers, partition, &common);
+        common_dots(transfers, partition, &common);
     }
     health_on_rebuild(transfers->health, partition);
     /* All in one batch: no crash finds a clock without what it claims. */
@@ -114,70 +114,72 @@ void rebuild_restart(struct transfers *transfers, uint16_t partition)
 /* Send an owner what it lacks and our log has, as if it had asked. Return false when that was done
  * before and its clock is what it was: its own copy is damaged as well, or what it lacks is what
  * cannot be read here. */
-static bool tell(struct transfers *transfers, struct transfer *transfer, int owner, uint16_t member)
+static bool push_to_replica(struct transfers *transfers, struct transfer *transfer, int replica,
+                            uint16_t member)
 {
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
     struct message_clock clock = {.partition = transfer->partition,
-                                  .clock = partition->reports[owner]};
-    struct message missing = {.type = MESSAGE_PULL,
-                              .partition = transfer->partition,
-                              .epoch = transfers->env->replicas[transfer->partition].epoch,
-                              .pull.clock = &clock};
+                                  .clock = partition->reports[replica]};
+    struct message pull = {.type = MESSAGE_PULL,
+                           .partition = transfer->partition,
+                           .epoch = transfers->env->replicas[transfer->partition].epoch,
+                           .pull.clock = &clock};
     uint64_t digest = dotset_digest(&clock.clock) | 1; /* 0: it was sent nothing. */
 
-    if (transfer->told[owner] == digest) {
+    if (transfer->pushed_digests[replica] == digest) {
         return false;
     }
-    transfer->told[owner] = digest;
-    missed_writes_on_request(transfers->store, member, &missing);
+    transfer->pushed_digests[replica] = digest;
+    missed_writes_on_request(transfers->store, member, &pull);
     return true;
 }
 
 /* Do all whose states will be joined have what we had? Who does not is told, and looked at again
  * when its clock must have come. Return false when one of them is not there. */
-static bool tell_others(struct transfers *transfers, struct transfer *transfer, bool *told)
+static bool push_to_replicas(struct transfers *transfers, struct transfer *transfer, bool *done)
 {
     struct env *env = transfers->env;
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
-    bool due = env->now.ns >= transfer->tell_at_ns;
+    bool due = env->now.ns >= transfer->push_at_ns;
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
 
-    *told = true;
+    *done = true;
     for (unsigned i = 0; i < count; i++) {
-        int owner = replica_index(env, transfer->partition, sources[i]);
-        if (sources[i] == env->options.self || owner < 0 ||
-            replica_is_lost(env, transfer->partition, (unsigned)owner)) {
+        int replica = replica_index(env, transfer->partition, sources[i]);
+        if (sources[i] == env->options.self || replica < 0 ||
+            replica_is_lost(env, transfer->partition, (unsigned)replica)) {
             continue;
         }
         if (partition->peers_rebuilding != 0 || !member_is_live(env, sources[i])) {
             return false;
         }
-        bool has = partition->report_valid[owner] &&
-                   dotset_covers(&partition->reports[owner], &transfer->goal);
-        bool can = !has && (!due || !partition->report_valid[owner] ||
-                            tell(transfers, transfer, owner, sources[i]));
-        *told = *told && !can;
+        bool has = partition->report_valid[replica] &&
+                   dotset_covers(&partition->reports[replica], &transfer->goal);
+        bool pending = !has && (!due || !partition->report_valid[replica] ||
+                                push_to_replica(transfers, transfer, replica, sources[i]));
+        *done = *done && !pending;
     }
     if (due) {
-        transfer->tell_at_ns =
-            env->now.ns + (uint64_t)(2 * env->options.clock_exchange_ms + TOLD_MS) * 1000000;
+        transfer->push_at_ns =
+            env->now.ns +
+            (uint64_t)(2 * env->options.clock_exchange_ms + REPORT_DELAY_MS) * 1000000;
     }
     return true;
 }
 
 bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
 {
-    uint64_t waited_ns = transfers->env->now.ns - transfer->asked_ns;
+    uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
     uint16_t partition = transfer->partition;
-    bool told;
+    bool done;
 
     ASSERT(transfer->progress.sending_writes);
-    if (!tell_others(transfers, transfer, &told)) {
+    if (!push_to_replicas(transfers, transfer, &done)) {
         catchup_cancel_push(transfers, partition); /* They need us; nothing is lost yet. */
         return false;
     }
-    if (told || waited_ns >= (uint64_t)TELL_MS * 1000000 || MUTANT(rebuild_without_flush)) {
+    if (done || waited_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000 || MUTANT(rebuild_without_flush)) {
         rebuild_discard(transfers, partition);
         return false;
     }

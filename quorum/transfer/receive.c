@@ -39,14 +39,14 @@
 #include <string.h>
 
 enum {
-    ACTIVE_MAX = 4,         /* Partitions at once. */
-    STEP_MS = 50,           /* Between looks while something is SYNCING. */
-    ASK_TIMEOUT_MS = 10000, /* A throttled sender answers late; then it is asked again. */
+    ACTIVE_MAX = 4,             /* Partitions at once. */
+    STEP_MS = 50,               /* Between looks while something is SYNCING. */
+    REQUEST_TIMEOUT_MS = 10000, /* A throttled sender answers late; then it is asked again. */
     UNREADABLE_MS = 1000, /* After our own side could not be read, the chunk is asked for again. */
     REFUSED_MS = 2000,    /* One that refused is asked again after that. */
-    TOLD_MS = 10000,      /* Between lines of progress. */
-    ALONE_MS = 1000,      /* Without an operation for so long there are no clients. */
-    OWN_KEYS_TIMES = 4,   /* The keys of a chunk. */
+    PROGRESS_LOG_MS = 10000, /* Between lines of progress. */
+    NO_CLIENTS_MS = 1000,    /* Without an operation for so long there are no clients. */
+    OWN_KEYS_FACTOR = 4,     /* The keys of a chunk. */
     OWN_BYTES_MAX = 4 * 1024 * 1024,
 };
 
@@ -101,21 +101,21 @@ void transfers_release(struct transfers *transfers)
     mem_free(transfers->by_partition);
 }
 
-static void ask(struct transfers *transfers, struct transfer *transfer)
+static void request_chunk(struct transfers *transfers, struct transfer *transfer)
 {
     struct env *env = transfers->env;
 
-    (void)map_remove(&transfers->by_id, transfer->ask);
-    transfer->ask = SYNC_ID | ++transfers->id_last;
-    (void)map_set(&transfers->by_id, transfer->ask, transfer);
-    transfer->asking = true;
-    transfer->asked_ns = env->now.ns;
-    env->stats.transfer_batches_retried += transfer->again;
-    transfer->again = true;
+    (void)map_remove(&transfers->by_id, transfer->request_id);
+    transfer->request_id = TRANSFER_ID | ++transfers->id_last;
+    (void)map_set(&transfers->by_id, transfer->request_id, transfer);
+    transfer->awaiting_chunk = true;
+    transfer->requested_ns = env->now.ns;
+    env->stats.transfer_batches_retried += transfer->retry;
+    transfer->retry = true;
     struct message message = {
         .type = MESSAGE_CHUNK_REQUEST,
         .partition = transfer->partition,
-        .request = transfer->ask,
+        .request = transfer->request_id,
         .chunk_request.after = buf_bytes(&transfer->progress.cursor),
         .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
         .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, transfer->partition),
@@ -138,7 +138,7 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
                              const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct transfers *transfers = context;
-    struct transfer *transfer = transfer_of(transfers, id);
+    struct transfer *transfer = transfer_find(transfers, id);
 
     if (transfer == NULL || transfer->chunk == NULL || !transfer->scanning) {
         return;
@@ -146,14 +146,14 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
     if (err != OK) {
         env_log(transfers->env, 3, "full sync of partition %u cannot read what is here: %s",
                 transfer->partition, err_text(err));
-        transfer_ask_later(transfers, transfer);
+        transfer_retry_later(transfers, transfer);
         return;
     }
     transfer->scanning = false;
     if (more && count > 0) {
-        transfer->cut = arena_copy_bytes(&transfer->arena, entries[count - 1].key);
+        transfer->apply_until = arena_copy_bytes(&transfer->arena, entries[count - 1].key);
     }
-    transfer_join(transfers, transfer, entries, count);
+    transfer_apply(transfers, transfer, entries, count);
 }
 
 /* Our own keys of the chunk's range. Keys that change from here on are noted. */
@@ -171,16 +171,16 @@ static void scan_own(struct transfers *transfers, struct transfer *transfer)
         from = (struct bytes){next, transfer->progress.cursor.size + 1};
     }
     if (!transfer->chunk->complete) {
-        uint8_t *behind = arena_alloc_zero(&env->step, transfer->chunk->last.size + 1);
-        memcpy(behind, transfer->chunk->last.data, transfer->chunk->last.size);
-        to = (struct bytes){behind, transfer->chunk->last.size + 1};
+        uint8_t *after_last = arena_alloc_zero(&env->step, transfer->chunk->last.size + 1);
+        memcpy(after_last, transfer->chunk->last.data, transfer->chunk->last.size);
+        to = (struct bytes){after_last, transfer->chunk->last.size + 1};
     } else if (end < SLOTS_COUNT) {
         to = key_at_slot(&env->step, end);
     }
     transfer->scanning = true;
-    transfer->scan_waits = false;
-    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->ask},
-               (struct scan_range){from, to, OWN_KEYS_TIMES * env->options.transfer_chunk_keys,
+    transfer->scan_deferred = false;
+    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->request_id},
+               (struct scan_range){from, to, OWN_KEYS_FACTOR * env->options.transfer_chunk_keys,
                                    OWN_BYTES_MAX});
 }
 
@@ -188,7 +188,7 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
 {
     struct env *env = transfers->env;
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
-    uint64_t waited_ns = env->now.ns - transfer->asked_ns;
+    uint64_t waited_ns = env->now.ns - transfer->requested_ns;
 
     if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor &&
         !MUTANT(checkpoint_unsynced)) {
@@ -205,25 +205,25 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
         transfer->refused = 0;
     }
     if (transfer->chunk != NULL) {
-        if (transfer->scan_waits && !transfers->commit->batch_open) {
+        if (transfer->scan_deferred && !transfers->commit->batch_open) {
             scan_own(transfers, transfer);
-        } else if (transfer->rests) {
-            transfer_join_more(transfers, transfer);
+        } else if (transfer->yielded) {
+            transfer_apply_continue(transfers, transfer);
         }
         return true;
     }
-    if (transfer->asking && waited_ns < (uint64_t)ASK_TIMEOUT_MS * 1000000) {
+    if (transfer->awaiting_chunk && waited_ns < (uint64_t)REQUEST_TIMEOUT_MS * 1000000) {
         return true;
     }
-    transfer->asking = false;
+    transfer->awaiting_chunk = false;
     bool goal =
         dotset_covers(&partition->clock, &transfer->goal) ||
-        (transfer_is_in_step(transfers, transfer->partition) && !MUTANT(transfer_waits_for_lost));
+        (transfer_is_caught_up(transfers, transfer->partition) && !MUTANT(transfer_waits_for_lost));
     /* Where there is nobody to ask only an operator can say that it is enough. */
-    unsigned needed = transfer_joins_needed(transfers, transfer);
-    bool enough = needed > 0 && transfer->joined_count >= needed;
+    unsigned needed = transfer_sources_needed(transfers, transfer);
+    bool enough = needed > 0 && transfer->merged_count >= needed;
     bool ends = transfer->progress.reason == SYNC_TRUNCATED ? goal : enough;
-    if (ends && transfer_may_lose(transfers, transfer)) {
+    if (ends && transfer_has_unsynced_keys(transfers, transfer)) {
         transfers->waits_for_sync = true;
         return true;
     }
@@ -233,21 +233,22 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
     }
     bool moves =
         transfer->progress.reason == SYNC_JOINING || transfer->progress.reason == SYNC_DRAINING;
-    bool room = disk_space_here(env, transfer->progress.reason !=
-                                         SYNC_JOINING); /* Of these others have it. */
-    if ((moves && transfers->paused) || !room || !transfer_choose_sender(transfers, transfer)) {
+    bool has_space = disk_space_here(env, transfer->progress.reason !=
+                                              SYNC_JOINING); /* Of these others have it. */
+    if ((moves && transfers->paused) || !has_space ||
+        !transfer_choose_sender(transfers, transfer)) {
         return false;
     }
-    if (env->now.ns < transfers->joins.until_ns) {
-        transfers->at_ns = MIN(transfers->at_ns, transfers->joins.until_ns);
+    if (env->now.ns < transfers->receives.until_ns) {
+        transfers->at_ns = MIN(transfers->at_ns, transfers->receives.until_ns);
         return true;
     }
-    throttle_begin(&transfers->throttle, &transfers->joins, env->now.ns);
-    ask(transfers, transfer);
+    throttle_begin(&transfers->throttle, &transfers->receives, env->now.ns);
+    request_chunk(transfers, transfer);
     return true;
 }
 
-static void tell_progress(struct transfers *transfers)
+static void log_progress(struct transfers *transfers)
 {
     struct env *env = transfers->env;
     uint64_t now_ns = env->now.ns;
@@ -272,7 +273,7 @@ static void tell_progress(struct transfers *transfers)
         transfers->report.began_ns = 0;
         env_log(env, 1, "full sync ends: %llu keys, %llu bytes in %llu s", (unsigned long long)keys,
                 (unsigned long long)bytes, (unsigned long long)seconds);
-    } else if (now_ns - transfers->report.logged_ns > (uint64_t)TOLD_MS * 1000000) {
+    } else if (now_ns - transfers->report.logged_ns > (uint64_t)PROGRESS_LOG_MS * 1000000) {
         uint32_t eta_s = eta_seconds(&transfers->report.eta, now_ns);
         transfers->report.logged_ns = now_ns;
         env_log(env, 1, "full sync: %u partitions left, %llu keys, %llu bytes; time left: %s", left,
@@ -282,7 +283,7 @@ static void tell_progress(struct transfers *transfers)
 }
 
 /* Chunks are sent or joined. */
-static bool transfer_is_on(const struct transfers *transfers)
+static bool transfers_are_active(const struct transfers *transfers)
 {
     return transfers->sender.jobs_count + transfers->syncing_count + transfers->moving_count > 0;
 }
@@ -309,9 +310,9 @@ uint64_t transfer_deadline_ns(const void *context)
     const struct transfers *transfers = context;
     uint64_t at_ns = work_at_ns(transfers);
 
-    bool beats =
-        transfer_is_on(transfers) || transfers->throttle.at_ns != 0; /* Once more when it ends. */
-    return beats ? MIN(at_ns, transfers->throttle.at_ns) : at_ns;
+    bool ticks = transfers_are_active(transfers) ||
+                 transfers->throttle.at_ns != 0; /* Once more when it ends. */
+    return ticks ? MIN(at_ns, transfers->throttle.at_ns) : at_ns;
 }
 
 void transfer_on_timer(void *context)
@@ -320,12 +321,12 @@ void transfer_on_timer(void *context)
     struct env *env = transfers->env;
     uint32_t partitions = env->options.partitions_count, active = 0;
 
-    if (!transfer_is_on(transfers)) {
+    if (!transfers_are_active(transfers)) {
         throttle_end(&transfers->throttle, env->now.ns);
     } else if (transfers->throttle.at_ns <= env->now.ns) {
         throttle_tick(&transfers->throttle, env->now.ns, env->requests_in_flight);
         transfers->throttle.alone =
-            env->now.ns - env->last_request_ns >= (uint64_t)ALONE_MS * 1000000;
+            env->now.ns - env->last_request_ns >= (uint64_t)NO_CLIENTS_MS * 1000000;
     }
     if (work_at_ns(transfers) > env->now.ns) {
         return; /* It was only the beat. */
@@ -342,7 +343,7 @@ void transfer_on_timer(void *context)
             break;
         }
     }
-    tell_progress(transfers);
+    log_progress(transfers);
 }
 
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
@@ -355,21 +356,21 @@ void transfer_on_member(struct transfers *transfers, uint16_t member, bool live,
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         struct transfer *transfer = transfers->by_partition[p];
         if (transfer != NULL && transfer->sender == member && transfer->chunk == NULL) {
-            transfer->asking = false;
+            transfer->awaiting_chunk = false;
         }
     }
 }
 
 void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse)
 {
-    struct transfer *transfer = transfer_of(transfers, refuse->request);
+    struct transfer *transfer = transfer_find(transfers, refuse->request);
     unsigned count;
 
-    if (transfer == NULL || !transfer->asking || transfer->sender != from) {
+    if (transfer == NULL || !transfer->awaiting_chunk || transfer->sender != from) {
         return;
     }
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
-    transfer->asking = false;
+    transfer->awaiting_chunk = false;
     for (unsigned i = 0; i < count; i++) {
         transfer->refused |= (uint32_t)(sources[i] == from) << i;
     }
@@ -382,7 +383,7 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
 
 /* In order, behind the cursor, all of this partition, the last one at the end: nothing else can be
  * joined. */
-static bool chunk_is_sound(const struct transfers *transfers, const struct transfer *transfer,
+static bool chunk_is_valid(const struct transfers *transfers, const struct transfer *transfer,
                            const struct message *chunk)
 {
     struct bytes before = buf_bytes(&transfer->progress.cursor);
@@ -403,55 +404,56 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
     struct env *env = transfers->env;
     struct transfer *transfer = transfers->by_partition[chunk->partition];
 
-    if (transfer == NULL || !transfer->asking || transfer->ask != chunk->request ||
-        transfer->sender != from || !chunk_is_sound(transfers, transfer, chunk)) {
+    if (transfer == NULL || !transfer->awaiting_chunk || transfer->request_id != chunk->request ||
+        transfer->sender != from || !chunk_is_valid(transfers, transfer, chunk)) {
         return;
     }
-    transfer->asking = false;
+    transfer->awaiting_chunk = false;
     arena_init(&transfer->arena, 16 * 1024);
     transfer->chunk = &message_copy(chunk, &transfer->arena)->chunk;
-    transfer->cut = transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->last;
+    transfer->apply_until =
+        transfer->chunk->complete ? (struct bytes){NULL, 0} : transfer->chunk->last;
     env->stats.transfer_batches_received++;
     uint64_t bytes = message_keys_bytes(chunk);
-    transfers->joins.work = chunk->chunk.keys_count + bytes / 1024;
+    transfers->receives.work = chunk->chunk.keys_count + bytes / 1024;
     env->stats.transfer_bytes_received += bytes;
     env->stats.transfer_bytes_by_reason[transfer->progress.reason] += bytes;
     if (MUTANT(transfer_cursor_early)) {
         struct buf real = transfer->progress.cursor;
         buf_init(&transfer->progress.cursor, SIZE_MAX);
-        buf_put_bytes(&transfer->progress.cursor, transfer->cut);
+        buf_put_bytes(&transfer->progress.cursor, transfer->apply_until);
         transfer_save(transfers, transfer);
         buf_release(&transfer->progress.cursor);
         transfer->progress.cursor = real;
     }
     if (transfers->commit->batch_open) {
-        transfer->scan_waits = true; /* The scan must see all that we hold. */
+        transfer->scan_deferred = true; /* The scan must see all that we hold. */
         transfer->scanning = true;
     } else {
         scan_own(transfers, transfer);
     }
 }
 
-void transfer_on_turn(struct transfers *transfers)
+void transfer_on_batch_closed(struct transfers *transfers)
 {
-    transfer_send_turn(transfers);
+    transfer_send_on_batch_closed(transfers);
     if (transfers->syncing_count + transfers->moving_count == 0) {
         return;
     }
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->scan_waits) {
+        if (transfer != NULL && transfer->scan_deferred) {
             transfers->at_ns = 0;
         }
     }
 }
 
-void transfer_ask_later(struct transfers *transfers, struct transfer *transfer)
+void transfer_retry_later(struct transfers *transfers, struct transfer *transfer)
 {
     transfer_chunk_release(transfer);
-    transfer->asked_ns =
-        transfers->env->now.ns - (uint64_t)(ASK_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
-    transfer->asking = true; /* Until that has timed out. */
+    transfer->requested_ns =
+        transfers->env->now.ns - (uint64_t)(REQUEST_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
+    transfer->awaiting_chunk = true; /* Until that has timed out. */
 }
 
 void transfers_set_paused(struct transfers *transfers, bool paused)
@@ -462,7 +464,7 @@ void transfers_set_paused(struct transfers *transfers, bool paused)
     transfers->paused = paused;
 }
 
-void transfers_on_sync(struct transfers *transfers)
+void transfers_on_durable(struct transfers *transfers)
 {
     transfers->at_ns = transfers->waits_for_sync ? 0 : transfers->at_ns;
     transfers->waits_for_sync = false;

@@ -25,10 +25,10 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
 void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse);
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
 /* The batch has just been closed. */
-void transfer_on_turn(struct transfers *transfers);
+void transfer_on_batch_closed(struct transfers *transfers);
 /* Nothing is under way: go on. False: there is nothing to do, or nobody to ask. */
 bool transfer_step(struct transfers *transfers, struct transfer *transfer);
 /* Our own side cannot be read: give the chunk up, and ask for it again after a while. */
-void transfer_ask_later(struct transfers *transfers, struct transfer *transfer);
+void transfer_retry_later(struct transfers *transfers, struct transfer *transfer);
 /* Wake the transfers that wait for a batch to become durable. */
-void transfers_on_sync(struct transfers *transfers);
+void transfers_on_durable(struct transfers *transfers);

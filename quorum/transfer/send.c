@@ -33,26 +33,26 @@
 #include <string.h>
 
 enum {
-    UNSENT_MS = 60000,   /* Between lines about a partition that cannot be copied. */
-    JOBS_MAX = 256,      /* Questions waiting; beyond, the asker hears "busy". */
-    SCANS_MAX = 2,       /* At once. */
-    FILL_MS = 5,         /* How often tokens are added while somebody waits. */
-    YIELD_REQUESTS = 64, /* With so many requests in flight the rate halves, */
-    YIELD_MOST = 8,      /* down to an eighth. */
-    YIELD_PARTS = 4,     /* A chunk is so much smaller where it rests. */
+    WARN_INTERVAL_MS = 60000,   /* Between lines about a partition that cannot be copied. */
+    JOBS_MAX = 256,             /* Questions waiting; beyond, the asker hears "busy". */
+    SCANS_MAX = 2,              /* At once. */
+    FILL_MS = 5,                /* How often tokens are added while somebody waits. */
+    SLOWDOWN_REQUESTS = 64,     /* With so many requests in flight the rate halves, */
+    SLOWDOWN_MAX = 8,           /* down to an eighth. */
+    OVERLOAD_CHUNK_DIVISOR = 4, /* A chunk is so much smaller where it rests. */
 };
 
-static void job_release(struct sync_job *job)
+static void job_release(struct send_job *job)
 {
     buf_release(&job->from);
     dotset_release(&job->clock);
 }
 
 /* The asker cannot be sent anything now: read the chunk again once it can. */
-static void job_again(struct sync_job *job)
+static void job_restart(struct send_job *job)
 {
     job->scan_id = 0;
-    job->clock_ready = job->waits = false;
+    job->clock_ready = job->awaits_durable = false;
 }
 
 static void job_remove(struct transfers *transfers, size_t index)
@@ -75,77 +75,78 @@ void transfer_send_release(struct transfers *transfers)
 static void refuse(struct transfers *transfers, uint16_t to, uint16_t partition, uint64_t request,
                    enum refuse_reason reason)
 {
-    struct message answer = {.type = MESSAGE_REFUSE,
-                             .partition = partition,
-                             .request = request,
-                             .refusal.reason = reason};
+    struct message response = {.type = MESSAGE_REFUSE,
+                               .partition = partition,
+                               .request = request,
+                               .refusal.reason = reason};
 
-    send_message(transfers->env, to, &answer);
+    send_message(transfers->env, to, &response);
 }
 
 /* A member's older question about a partition is answered by nobody any more. */
-static void forget_jobs(struct transfers *transfers, uint16_t member, uint16_t partition)
+static void remove_jobs(struct transfers *transfers, uint16_t member, uint16_t partition)
 {
     for (size_t i = transfers->sender.jobs_count; i > 0; i--) {
-        const struct sync_job *job = &transfers->sender.jobs[i - 1];
+        const struct send_job *job = &transfers->sender.jobs[i - 1];
         if (job->member == member && job->partition == partition) {
             job_remove(transfers, i - 1);
         }
     }
 }
 
-void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct message *ask)
+void transfer_send_on_request(struct transfers *transfers, uint16_t from,
+                              const struct message *request)
 {
     struct env *env = transfers->env;
-    uint16_t partition = ask->partition;
+    uint16_t partition = request->partition;
 
-    if (ask->chunk_request.drained) {
+    if (request->chunk_request.drained) {
         handoff_on_confirmation(transfers, from, partition);
         return;
     }
     bool holds = replica_index(env, partition, env->options.self) >= 0 ||
                  transfers->vnodes->handoffs[partition].keeps;
     if (!holds || replica_index(env, partition, from) < 0) {
-        refuse(transfers, from, partition, ask->request, REFUSE_NOT_REPLICA);
+        refuse(transfers, from, partition, request->request, REFUSE_NOT_REPLICA);
         return;
     }
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
-        refuse(transfers, from, partition, ask->request, REFUSE_SYNCING);
+        refuse(transfers, from, partition, request->request, REFUSE_SYNCING);
         return;
     }
-    forget_jobs(transfers, from, partition);
+    remove_jobs(transfers, from, partition);
     if (transfers->sender.jobs_count >= JOBS_MAX) {
-        refuse(transfers, from, partition, ask->request, REFUSE_BUSY);
+        refuse(transfers, from, partition, request->request, REFUSE_BUSY);
         return;
     }
-    if (ask->chunk_request.after.size > 0 &&
-        partition_of_key(env, ask->chunk_request.after) != partition) {
+    if (request->chunk_request.after.size > 0 &&
+        partition_of_key(env, request->chunk_request.after) != partition) {
         return; /* No correct member sends this. */
     }
     /* Durable before the first chunk: that waits for all that was put before it. */
-    store_epoch_note(transfers->epochs, from, ask->chunk_request.store_epoch);
+    store_epoch_raise(transfers->epochs, from, request->chunk_request.store_epoch);
     if (transfers->sender.jobs_count == transfers->sender.jobs_capacity) {
         transfers->sender.jobs_capacity = MAX((size_t)8, transfers->sender.jobs_capacity * 2);
         transfers->sender.jobs =
             mem_resize(transfers->sender.jobs,
                        transfers->sender.jobs_capacity * sizeof(transfers->sender.jobs[0]));
     }
-    struct sync_job *job = &transfers->sender.jobs[transfers->sender.jobs_count++];
-    *job = (struct sync_job){.member = from,
+    struct send_job *job = &transfers->sender.jobs[transfers->sender.jobs_count++];
+    *job = (struct send_job){.member = from,
                              .partition = partition,
-                             .request = ask->request,
-                             .anew = ask->chunk_request.rebuilding,
-                             .held = env->members[from].silent};
+                             .request = request->request,
+                             .rebuilding = request->chunk_request.rebuilding,
+                             .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
     dotset_init(&job->clock);
-    buf_put_bytes(&job->from, ask->chunk_request.after);
+    buf_put_bytes(&job->from, request->chunk_request.after);
     transfer_send_step(transfers);
 }
 
-void transfer_send_turn(struct transfers *transfers)
+void transfer_send_on_batch_closed(struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        struct sync_job *job = &transfers->sender.jobs[i];
+        struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id == 0) {
             dotset_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);
             job->clock_ready = true;
@@ -160,7 +161,7 @@ static void fill_tokens(struct transfers *transfers)
     uint64_t rate = env->options.transfer_bytes_per_second;
     uint64_t elapsed_ns = env->now.ns - MIN(transfers->sender.filled_ns, env->now.ns);
 
-    rate /= MIN(1 + env->requests_in_flight / YIELD_REQUESTS, (size_t)YIELD_MOST);
+    rate /= MIN(1 + env->requests_in_flight / SLOWDOWN_REQUESTS, (size_t)SLOWDOWN_MAX);
     elapsed_ns = MIN(elapsed_ns, 100000000U);
     transfers->sender.filled_ns = env->now.ns;
     int64_t most = (int64_t)MAX(rate / 10, (uint64_t)TRANSFER_CHUNK_BYTES);
@@ -171,7 +172,7 @@ static void fill_tokens(struct transfers *transfers)
 uint64_t transfer_send_at_ns(const struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].held) {
+        if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].suspended) {
             return transfers->sends.until_ns > transfers->sender.filled_ns
                        ? transfers->sends.until_ns
                        : transfers->sender.filled_ns + (uint64_t)FILL_MS * 1000000;
@@ -182,12 +183,12 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
 
 /* The asker is filled anew, and nothing that we cannot send will ever be readable here: two damaged
  * copies would wait for each other for ever. */
-static bool has_to_do(struct transfers *transfers, const struct sync_job *job,
-                      const struct quorum_scanned *entries, size_t count)
+static bool may_send_without_dots(struct transfers *transfers, const struct send_job *job,
+                                  const struct quorum_scanned *entries, size_t count)
 {
     struct object object;
 
-    if (!job->anew || MUTANT(rebuild_deadlock)) {
+    if (!job->rebuilding || MUTANT(rebuild_deadlock)) {
         return false;
     }
     for (size_t i = 0; i < count; i++) {
@@ -234,7 +235,7 @@ static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanne
     return bytes;
 }
 
-static void tell_unsent(struct transfers *transfers, uint16_t partition)
+static void log_unsendable(struct transfers *transfers, uint16_t partition)
 {
     struct env *env = transfers->env;
     uint32_t slots = SLOTS_COUNT / env->options.partitions_count;
@@ -244,7 +245,7 @@ static void tell_unsent(struct transfers *transfers, uint16_t partition)
         env_log(env, 3,
                 "partition %u cannot be sent whole: a record is damaged; another owner must",
                 partition);
-    } else if (env->now.ns - transfers->sender.warned_ns >= (uint64_t)UNSENT_MS * 1000000 ||
+    } else if (env->now.ns - transfers->sender.warned_ns >= (uint64_t)WARN_INTERVAL_MS * 1000000 ||
                transfers->sender.warned_ns == 0) {
         transfers->sender.warned_ns = env->now.ns;
         env_log(env, 3,
@@ -263,12 +264,12 @@ static void transfer_send_on_durable(void *context, const struct durable_waiter 
     struct message *chunk = waiter->message;
 
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        struct sync_job *job = &transfers->sender.jobs[i];
-        if (!job->waits || job->member != member || job->request != chunk->request) {
+        struct send_job *job = &transfers->sender.jobs[i];
+        if (!job->awaits_durable || job->member != member || job->request != chunk->request) {
             continue;
         }
-        if (job->held) {
-            job_again(job);
+        if (job->suspended) {
+            job_restart(job);
             return;
         }
         send_message(transfers->env, member, chunk);
@@ -277,22 +278,22 @@ static void transfer_send_on_durable(void *context, const struct durable_waiter 
     }
 }
 
-static void job_send_when_durable(struct transfers *transfers, struct sync_job *job,
+static void job_send_when_durable(struct transfers *transfers, struct send_job *job,
                                   struct message *chunk)
 {
     struct durable_waiter waiter = {
         .on_durable = transfer_send_on_durable, .context = transfers, .member = job->member};
     uint64_t sequence = commit_newest(transfers->commit);
 
-    job->waits = !commit_may_reveal(transfers->commit, sequence);
-    if (job->waits) {
+    job->awaits_durable = !commit_may_reveal(transfers->commit, sequence);
+    if (job->awaits_durable) {
         commit_wait_with_message(transfers->commit, sequence, waiter, chunk);
     } else {
         send_message(transfers->env, job->member, chunk);
     }
 }
 
-static void job_send(struct transfers *transfers, struct sync_job *job,
+static void job_send(struct transfers *transfers, struct send_job *job,
                      const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct message_clock clock = {.partition = job->partition, .clock = job->clock};
@@ -302,12 +303,13 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
                             .chunk.clock = &clock};
 
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
-    if (clock.clock.count == 0 || transfer_is_whole(transfers, job, entries, end, count, more)) {
+    if (clock.clock.count == 0 ||
+        transfer_chunk_is_intact(transfers, job, entries, end, count, more)) {
         bytes = chunk_keys(transfers, entries, end, &chunk);
     } else {
         vnodes_notify_suspect(transfers->vnodes, job->partition);
     }
-    if (bytes == 0 && has_to_do(transfers, job, entries, end)) {
+    if (bytes == 0 && may_send_without_dots(transfers, job, entries, end)) {
         clock.clock.count = 0;
         chunk.chunk.keys_count = 0;
         bytes = chunk_keys(transfers, entries, end, &chunk);
@@ -316,7 +318,7 @@ static void job_send(struct transfers *transfers, struct sync_job *job,
         if (transfers->vnodes->handoffs[job->partition].keeps) {
             transfer_discard_vnode(transfers, job->partition); /* Nobody heals it: send the rest. */
         }
-        tell_unsent(transfers, job->partition);
+        log_unsendable(transfers, job->partition);
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         return;
     }
@@ -342,12 +344,12 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
     struct transfers *transfers = context;
 
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        struct sync_job *job = &transfers->sender.jobs[i];
+        struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id != id) {
             continue;
         }
-        if (job->held) {
-            job_again(job);
+        if (job->suspended) {
+            job_restart(job);
             return;
         }
         if (err != OK) {
@@ -356,14 +358,14 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         } else if (count > 0 &&
                    range_tombstone_changed(transfers->vnodes, entries[0].key, job->sequence)) {
-            job_again(job);
+            job_restart(job);
             return;
-        } else if (job->forgotten) {
+        } else if (job->vnode_was_reset) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_SYNCING);
         } else {
             job_send(transfers, job, entries, count, more);
         }
-        if (!job->waits) {
+        if (!job->awaits_durable) {
             job_remove(transfers, i);
         }
         transfer_send_step(transfers);
@@ -371,7 +373,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
     }
 }
 
-static void job_scan(struct transfers *transfers, struct sync_job *job)
+static void job_scan(struct transfers *transfers, struct send_job *job)
 {
     struct env *env = transfers->env;
     uint32_t partitions = env->options.partitions_count;
@@ -387,11 +389,11 @@ static void job_scan(struct transfers *transfers, struct sync_job *job)
     if (end < SLOTS_COUNT) {
         to = key_at_slot(&env->step, end);
     }
-    job->scan_id = SYNC_ID | ++transfers->id_last;
+    job->scan_id = TRANSFER_ID | ++transfers->id_last;
     job->sequence = transfers->commit->sequence;
     uint32_t keys = env->options.transfer_chunk_keys;
     if (transfers->throttle.rest_ms >= THROTTLE_OVERLOAD_MS) {
-        keys = MAX(keys / YIELD_PARTS, 1U); /* Clients wait for a whole piece. */
+        keys = MAX(keys / OVERLOAD_CHUNK_DIVISOR, 1U); /* Clients wait for a whole piece. */
     }
     /* One more than is sent: it shows whether the last slot ends. */
     range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id},
@@ -410,11 +412,12 @@ void transfer_send_step(struct transfers *transfers)
         return;
     }
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        scans += transfers->sender.jobs[i].scan_id != 0 && !transfers->sender.jobs[i].waits;
+        scans +=
+            transfers->sender.jobs[i].scan_id != 0 && !transfers->sender.jobs[i].awaits_durable;
     }
     for (size_t i = 0; i < transfers->sender.jobs_count && scans < SCANS_MAX; i++) {
-        struct sync_job *job = &transfers->sender.jobs[i];
-        if (job->scan_id != 0 || job->held || transfers->sender.tokens <= 0 ||
+        struct send_job *job = &transfers->sender.jobs[i];
+        if (job->scan_id != 0 || job->suspended || transfers->sender.tokens <= 0 ||
             transfers->env->now.ns < transfers->sends.until_ns) {
             continue; /* Several may ask at once: they take turns. */
         }
@@ -435,14 +438,14 @@ void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool 
     bool gone = !live && !transfers->env->members[member].silent;
 
     for (size_t i = transfers->sender.jobs_count; i > 0; i--) {
-        struct sync_job *job = &transfers->sender.jobs[i - 1];
+        struct send_job *job = &transfers->sender.jobs[i - 1];
         if (job->member != member) {
             continue;
         }
-        if (gone || (fresh && job->held)) {
+        if (gone || (fresh && job->suspended)) {
             job_remove(transfers, i - 1);
         } else {
-            job->held = !live;
+            job->suspended = !live;
         }
     }
 }

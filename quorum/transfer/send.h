@@ -6,8 +6,9 @@
 struct message;
 struct transfers;
 
-void transfer_on_ask(struct transfers *transfers, uint16_t from, const struct message *ask);
-void transfer_send_turn(struct transfers *transfers);
+void transfer_send_on_request(struct transfers *transfers, uint16_t from,
+                              const struct message *request_id);
+void transfer_send_on_batch_closed(struct transfers *transfers);
 void transfer_send_step(struct transfers *transfers);
 /* Who asked over a connection that stands waits for the answer, though the queue to it was full for
  * a moment. Over another connection it asks anew. */

@@ -9,11 +9,11 @@
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { GONE_MS = 5000 }; /* A sender that is away so long is given up. */
+enum { SENDER_DOWN_MS = 5000 }; /* A sender that is away so long is given up. */
 
 /* How many others have to be joined: every write quorum and every read quorum of the past met one
  * of them. 0: there is nobody whose state would be enough. */
-unsigned transfer_joins_needed(const struct transfers *transfers, const struct transfer *transfer)
+unsigned transfer_sources_needed(const struct transfers *transfers, const struct transfer *transfer)
 {
     const struct env *env = transfers->env;
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
@@ -36,40 +36,40 @@ const uint16_t *transfer_sources(const struct transfers *transfers, const struct
                                  unsigned *count)
 {
     const struct env *env = transfers->env;
-    const struct replica_sets *owners = &env->replica_sets[transfer->partition];
+    const struct replica_sets *replicas = &env->replica_sets[transfer->partition];
 
     if (transfer->progress.reason == SYNC_TRUNCATED) {
         return replicas_of(env, transfer->partition, count);
     }
     if (transfer->progress.reason == SYNC_DRAINING) {
-        *count = owners->leaving_count;
-        return owners->leaving;
+        *count = replicas->leaving_count;
+        return replicas->leaving;
     }
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
     *count = set->count;
     return set->members;
 }
 
-bool transfer_has_joined(const struct transfer *transfer, uint16_t member)
+bool transfer_has_merged(const struct transfer *transfer, uint16_t member)
 {
-    for (unsigned i = 0; i < transfer->joined_count; i++) {
-        if (transfer->joined[i] == member) {
+    for (unsigned i = 0; i < transfer->merged_count; i++) {
+        if (transfer->merged[i] == member) {
             return true;
         }
     }
     return false;
 }
 
-bool transfer_is_in_step(const struct transfers *transfers, uint16_t index)
+bool transfer_is_caught_up(const struct transfers *transfers, uint16_t index)
 {
     const struct env *env = transfers->env;
     const struct vnode *partition = &transfers->vnodes->partitions[index];
     unsigned count;
-    const uint16_t *owners = replicas_of(env, index, &count);
+    const uint16_t *replicas = replicas_of(env, index, &count);
 
     for (unsigned i = 0; i < count; i++) {
-        if (owners[i] != env->options.self && !replica_is_lost(env, index, i) &&
-            (!member_is_live(env, owners[i]) || !partition->report_valid[i] ||
+        if (replicas[i] != env->options.self && !replica_is_lost(env, index, i) &&
+            (!member_is_live(env, replicas[i]) || !partition->report_valid[i] ||
              !dotset_covers(&partition->clock, &partition->reports[i]))) {
             return false;
         }
@@ -78,31 +78,31 @@ bool transfer_is_in_step(const struct transfers *transfers, uint16_t index)
 }
 
 /* How much source `owner` could bring: 0, nothing. */
-static uint64_t worth_of(const struct transfers *transfers, const struct transfer *transfer,
-                         unsigned owner, uint16_t member)
+static uint64_t source_score(const struct transfers *transfers, const struct transfer *transfer,
+                             unsigned replica, uint16_t member)
 {
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
     if (member == transfers->env->options.self || !member_is_live(transfers->env, member) ||
-        (transfer->refused >> owner & 1) != 0) {
+        (transfer->refused >> replica & 1) != 0) {
         return 0;
     }
     if (transfer->progress.reason == SYNC_DRAINING) {
         return handoff_has_drained(transfers->vnodes, transfer->partition, member) ? 0 : 1;
     }
     if (transfer->progress.reason != SYNC_TRUNCATED) {
-        return transfer_has_joined(transfer, member) ? 0 : 1;
+        return transfer_has_merged(transfer, member) ? 0 : 1;
     }
-    return partition->report_valid[owner]
-               ? dotset_missing_count(&partition->reports[owner], &partition->clock)
+    return partition->report_valid[replica]
+               ? dotset_missing_count(&partition->reports[replica], &partition->clock)
                : 0;
 }
 
 void transfer_drop_sender(struct transfer *transfer)
 {
     transfer->sender = QUORUM_MEMBER_NONE;
-    transfer->gone_ns = 0;
-    transfer->unsettled = false;
+    transfer->sender_down_ns = 0;
+    transfer->needs_other_source = false;
     if (transfer->progress.reason != SYNC_TRUNCATED) {
         buf_clear(&transfer->progress.cursor);
         transfer->progress.clock.count = 0;
@@ -114,27 +114,28 @@ void transfer_drop_sender(struct transfer *transfer)
 bool transfer_choose_sender(struct transfers *transfers, struct transfer *transfer)
 {
     unsigned count;
-    const uint16_t *owners = transfer_sources(transfers, transfer, &count);
+    const uint16_t *replicas = transfer_sources(transfers, transfer, &count);
     uint64_t best = 0;
     uint16_t chosen = QUORUM_MEMBER_NONE;
 
     for (unsigned i = 0; i < count; i++) {
-        uint64_t worth = worth_of(transfers, transfer, i, owners[i]);
-        if (owners[i] == transfer->sender && worth > 0) {
-            transfer->gone_ns = 0;
+        uint64_t score = source_score(transfers, transfer, i, replicas[i]);
+        if (replicas[i] == transfer->sender && score > 0) {
+            transfer->sender_down_ns = 0;
             return true;
         }
-        if (worth > best) {
-            best = worth;
-            chosen = owners[i];
+        if (score > best) {
+            best = score;
+            chosen = replicas[i];
         }
     }
-    if (transfer->sender != QUORUM_MEMBER_NONE && transfer->gone_ns == 0) {
-        transfer->gone_ns = transfers->env->now.ns;
+    if (transfer->sender != QUORUM_MEMBER_NONE && transfer->sender_down_ns == 0) {
+        transfer->sender_down_ns = transfers->env->now.ns;
     }
-    bool patient = transfer->sender != QUORUM_MEMBER_NONE &&
-                   transfers->env->now.ns - transfer->gone_ns < (uint64_t)GONE_MS * 1000000;
-    if (patient || chosen == QUORUM_MEMBER_NONE) {
+    bool keep_waiting =
+        transfer->sender != QUORUM_MEMBER_NONE &&
+        transfers->env->now.ns - transfer->sender_down_ns < (uint64_t)SENDER_DOWN_MS * 1000000;
+    if (keep_waiting || chosen == QUORUM_MEMBER_NONE) {
         return false;
     }
     transfer_drop_sender(transfer);

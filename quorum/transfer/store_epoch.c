@@ -66,7 +66,7 @@ void store_epochs_send(struct store_epochs *epochs, uint16_t member)
     }
 }
 
-void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epoch)
+void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t epoch)
 {
     struct env *env = epochs->env;
     uint16_t self = env->options.self;
@@ -87,10 +87,10 @@ void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epo
     }
     /* What it told us of its clocks it may have forgotten. */
     for (uint32_t p = 0; p < env->options.partitions_count && member != self; p++) {
-        int owner = replica_index(env, (uint16_t)p, member);
-        if (owner >= 0) {
-            vnode_discard_report(&epochs->vnodes->partitions[p], (unsigned)owner);
-            vnodes_notify_replica_reset(epochs->vnodes, (uint16_t)p, (unsigned)owner);
+        int replica = replica_index(env, (uint16_t)p, member);
+        if (replica >= 0) {
+            vnode_discard_report(&epochs->vnodes->partitions[p], (unsigned)replica);
+            vnodes_notify_replica_reset(epochs->vnodes, (uint16_t)p, (unsigned)replica);
         }
     }
     for (uint16_t m = 0; m < env->options.members_count; m++) {
@@ -115,7 +115,7 @@ void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
         if (member == from) {
             epochs->announced[from] = MAX(epochs->announced[from], epoch);
         }
-        store_epoch_note(epochs, member, epoch);
+        store_epoch_raise(epochs, member, epoch);
     }
 }
 
@@ -134,5 +134,5 @@ void store_epoch_on_hello(struct store_epochs *epochs, uint16_t member, uint32_t
 {
     ASSERT(member < epochs->env->options.members_count);
     epochs->announced[member] = MAX(epochs->announced[member], epoch);
-    store_epoch_note(epochs, member, epoch);
+    store_epoch_raise(epochs, member, epoch);
 }

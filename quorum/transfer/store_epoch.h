@@ -36,7 +36,7 @@ void store_epoch_on_hello(struct store_epochs *epochs, uint16_t member, uint32_t
 /* The highest one noted, 0 at first. */
 uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member);
 /* Note a member's store epoch: durable with the open batch, told to everybody at once. */
-void store_epoch_note(struct store_epochs *epochs, uint16_t member, uint32_t epoch);
+void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t epoch);
 void store_epochs_send(struct store_epochs *epochs, uint16_t member);
 void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
                              const struct message *message);

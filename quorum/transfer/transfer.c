@@ -11,8 +11,8 @@
 #include "quorum/vnode/watermark.h"
 
 enum {
-    SYNC_FORMAT = 1,
-    SYNC_INTERVALS_MAX = 65536,
+    RECORD_FORMAT = 1,
+    RECORD_INTERVALS_MAX = 65536,
 };
 
 static struct bytes record_name(struct arena *arena, uint16_t partition)
@@ -55,7 +55,7 @@ void transfer_free(struct transfers *transfers, struct transfer *transfer)
     dotset_release(&transfer->progress.clock);
     dotset_release(&transfer->goal);
     transfer_chunk_release(transfer);
-    (void)map_remove(&transfers->by_id, transfer->ask);
+    (void)map_remove(&transfers->by_id, transfer->request_id);
     (*count_of(transfers, transfer->progress.reason))--;
     watermark_raise(transfers->vnodes, transfer->partition);
     mem_free(transfer);
@@ -69,13 +69,13 @@ void transfer_chunk_release(struct transfer *transfer)
     }
     transfer->chunk = NULL;
     transfer->keys = NULL;
-    transfer->keys_count = transfer->keys_capacity = transfer->at = transfer->chunk_at = 0;
-    transfer->scanning = transfer->scan_waits = transfer->rests = false;
+    transfer->keys_count = transfer->keys_capacity = transfer->at = 0;
+    transfer->scanning = transfer->scan_deferred = transfer->yielded = false;
 }
 
-struct transfer *transfer_of(struct transfers *transfers, uint64_t ask)
+struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id)
 {
-    return map_get(&transfers->by_id, ask);
+    return map_get(&transfers->by_id, request_id);
 }
 
 /* format u8, reason u8, sender u16, count u8 and as many members u16 that were joined, cursor
@@ -85,12 +85,12 @@ void transfer_save(struct transfers *transfers, const struct transfer *transfer)
     struct buf value;
 
     buf_init(&value, SIZE_MAX);
-    buf_put_u8(&value, SYNC_FORMAT);
+    buf_put_u8(&value, RECORD_FORMAT);
     buf_put_u8(&value, (uint8_t)transfer->progress.reason);
     buf_put_be16(&value, transfer->sender);
-    buf_put_u8(&value, transfer->joined_count);
-    for (unsigned i = 0; i < transfer->joined_count; i++) {
-        buf_put_be16(&value, transfer->joined[i]);
+    buf_put_u8(&value, transfer->merged_count);
+    for (unsigned i = 0; i < transfer->merged_count; i++) {
+        buf_put_be16(&value, transfer->merged[i]);
     }
     buf_put_varint(&value, transfer->progress.cursor.size);
     buf_put_bytes(&value, buf_bytes(&transfer->progress.cursor));
@@ -109,30 +109,30 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
         transfers->by_partition[partition] != NULL) {
         return ERR_MALFORMED;
     }
-    if (reader_u8(&in) != SYNC_FORMAT) {
+    if (reader_u8(&in) != RECORD_FORMAT) {
         return ERR_UNSUPPORTED;
     }
     uint8_t reason = reader_u8(&in);
     uint16_t sender = reader_be16(&in);
-    uint8_t joined = reader_u8(&in);
-    if (reason == SYNC_NONE || reason >= SYNC_REASONS || joined > QUORUM_REPLICAS_MAX) {
+    uint8_t merged = reader_u8(&in);
+    if (reason == SYNC_NONE || reason >= SYNC_REASONS || merged > QUORUM_REPLICAS_MAX) {
         return ERR_MALFORMED;
     }
     struct transfer *transfer = transfer_new(transfers, partition, (enum sync_reason)reason);
     transfer->sender = sender;
-    transfer->joined_count = joined;
-    for (unsigned i = 0; i < joined; i++) {
-        transfer->joined[i] = reader_be16(&in);
+    transfer->merged_count = merged;
+    for (unsigned i = 0; i < merged; i++) {
+        transfer->merged[i] = reader_be16(&in);
     }
     size_t size = (size_t)reader_varint(&in);
     buf_put_bytes(&transfer->progress.cursor, reader_bytes(&in, size));
-    transfer->again = size > 0; /* The chunk behind it may have been on its way. */
+    transfer->retry = size > 0; /* The chunk behind it may have been on its way. */
     enum err err = in.failed ? ERR_MALFORMED : OK;
     if (err == OK) {
-        err = dotset_decode(&transfer->progress.clock, &in, SYNC_INTERVALS_MAX);
+        err = dotset_decode(&transfer->progress.clock, &in, RECORD_INTERVALS_MAX);
     }
     if (err == OK) {
-        err = dotset_decode(&transfer->goal, &in, SYNC_INTERVALS_MAX);
+        err = dotset_decode(&transfer->goal, &in, RECORD_INTERVALS_MAX);
     }
     if (err != OK || !reader_done(&in)) {
         transfer_free(transfers, transfer);
@@ -158,19 +158,19 @@ void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_r
 
 /* A scan that is under way may see what is given up as absent, and the clock that was taken for it
  * would say that it had been replaced. */
-static void transfer_send_forget(struct transfers *transfers, uint16_t partition)
+static void invalidate_send_jobs(struct transfers *transfers, uint16_t partition)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        struct sync_job *job = &transfers->sender.jobs[i];
-        job->forgotten =
-            (job->forgotten || job->partition == partition) && !MUTANT(chunk_discarded_vector);
+        struct send_job *job = &transfers->sender.jobs[i];
+        job->vnode_was_reset = (job->vnode_was_reset || job->partition == partition) &&
+                               !MUTANT(chunk_discarded_vector);
     }
 }
 
 /* The clock may claim dots whose keys are gone, and the log with it. */
 void transfer_reset_vnode(struct transfers *transfers, uint16_t index)
 {
-    transfer_send_forget(transfers, index);
+    invalidate_send_jobs(transfers, index);
     vnode_reset(transfers->vnodes, index);
 }
 

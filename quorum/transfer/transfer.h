@@ -33,72 +33,75 @@ struct sweep_schedule;
 struct vnodes;
 
 /* Ids of questions and scans of full sync: this bit, and not the top one. */
-static const uint64_t SYNC_ID = 1ULL << 62;
+static const uint64_t TRANSFER_ID = 1ULL << 62;
 
-enum { SENT_SUMS = 64, TRANSFER_CHUNK_BYTES = 256 * 1024 };
+enum { SENT_CHECKSUMS = 64, TRANSFER_CHUNK_BYTES = 256 * 1024 };
 
 /* What was read of a slot, see quorum/transfer/verify.c. */
-struct slot_sum {
+struct slot_checksum {
     uint64_t sum;
-    uint64_t sequence; /* All batches before this one are in it. */
-    uint64_t behind;   /* Hash of the last key that was sent. */
+    uint64_t sequence;      /* All batches before this one are in it. */
+    uint64_t last_key_hash; /* Hash of the last key that was sent. */
 };
 
 /* A vnode that is SYNCING. What is durable of it: see transfer_save. */
 struct transfer {
     uint16_t partition;
     struct sync_progress progress;        /* Published to the vnode. */
-    uint16_t joined[QUORUM_REPLICAS_MAX]; /* Members whose full state is here; not TRUNCATED. */
-    uint8_t joined_count;
+    uint16_t merged[QUORUM_REPLICAS_MAX]; /* Members whose full state is here; not TRUNCATED. */
+    uint8_t merged_count;
     uint16_t sender;    /* Whose chunks are being joined, QUORUM_MEMBER_NONE: nobody's. */
     struct dotset goal; /* TRUNCATED: what was lacking. Telling: what the others have to have. Then:
                           what all had, which is claimed again at the end. */
 
     /* Not durable. */
-    uint64_t told[QUORUM_REPLICAS_MAX]; /* Telling: digest of an owner's clock when it was told. */
-    uint64_t tell_at_ns;                /* The others are looked at, and told, again. */
-    uint64_t ask;                       /* Number of the last SYNC_ASK. */
-    bool asking;                        /* No chunk has come yet. */
-    bool again;                         /* The next question repeats one, or an earlier run's. */
-    uint64_t asked_ns;
-    uint64_t gone_ns; /* Since when the sender has not been there; 0: it is. */
-    uint32_t refused; /* Bit i: source i would not send; asked again after a while. */
+    uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Telling: digest of an owner's clock when it was
+                                                     told. */
+    uint64_t push_at_ns;                          /* The others are looked at, and told, again. */
+    uint64_t request_id;                          /* Number of the last SYNC_ASK. */
+    bool awaiting_chunk;                          /* No chunk has come yet. */
+    bool retry; /* The next question repeats one, or an earlier run's. */
+    uint64_t requested_ns;
+    uint64_t sender_down_ns; /* Since when the sender has not been there; 0: it is. */
+    uint32_t refused;        /* Bit i: source i would not send; asked again after a while. */
     const struct message_chunk *chunk; /* Being joined; NULL: none. */
     struct arena arena;                /* Of the chunk and of `keys`. */
-    bool unsettled;                    /* DRAINING: another who leaves has to be heard first. */
-    bool scanning, scan_waits;         /* Our own keys of the same range. */
-    bool joining, rests;               /* Now; with keys left, until the next turn. */
-    struct bytes cut; /* The last key of the chunk that is joined; empty: the range's end. */
+    bool needs_other_source;           /* DRAINING: another who leaves has to be heard first. */
+    bool scanning, scan_deferred;      /* Our own keys of the same range. */
+    bool applying, yielded;            /* Now; with keys left, until the next turn. */
+    struct bytes
+        apply_until; /* The last key of the chunk that is joined; empty: the range's end. */
     struct bytes *keys;
     uint32_t keys_count, keys_capacity, at;
-    uint32_t listed; /* Keys before this one were there first; the others have changed since. */
+    uint32_t
+        initial_count; /* Keys before this one were there first; the others have changed since. */
     uint64_t saved, saved_before; /* The last batches in which something was joined. */
-    uint32_t chunk_at; /* Place in chunk->keys; they are in order, as `keys` are at first. */
 };
 
 /* A question for a chunk, waiting for its turn or being read. */
-struct sync_job {
+struct send_job {
     uint16_t member, partition;
     uint64_t request;
     struct buf from;
     struct dotset clock; /* Judges the chunk: never younger than what the scan sees. */
     bool clock_ready;
-    bool anew;         /* It has given up its clock. */
-    bool forgotten;    /* The vnode's clock has been given up since the question came. */
-    bool held;         /* The asker cannot be sent anything just now. */
-    bool waits;        /* Its chunk waits until what it shows is synced. */
-    uint64_t scan_id;  /* 0: not begun. */
-    uint64_t sequence; /* The scan sees all batches before this one. */
+    bool rebuilding;      /* It has given up its clock. */
+    bool vnode_was_reset; /* The vnode's clock has been given up since the question came. */
+    bool suspended;       /* The asker cannot be sent anything just now. */
+    bool awaits_durable;  /* Its chunk waits until what it shows is synced. */
+    uint64_t scan_id;     /* 0: not begun. */
+    uint64_t sequence;    /* The scan sees all batches before this one. */
 };
 
 /* The chunk requests of other members. */
 struct transfer_sender {
-    struct sync_job *jobs; /* In order of arrival. */
+    struct send_job *jobs; /* In order of arrival. */
     size_t jobs_count, jobs_capacity;
-    struct slot_sum sent[SENT_SUMS]; /* By member and partition: where the last chunk ended. */
-    int64_t tokens;                  /* The bytes that may be sent now. */
-    uint64_t filled_ns;              /* When tokens were last added. */
-    uint64_t warned_ns;              /* When a partition was last logged as impossible to send. */
+    struct slot_checksum
+        sent[SENT_CHECKSUMS]; /* By member and partition: where the last chunk ended. */
+    int64_t tokens;           /* The bytes that may be sent now. */
+    uint64_t filled_ns;       /* When tokens were last added. */
+    uint64_t warned_ns;       /* When a partition was last logged as impossible to send. */
 };
 
 /* The baseline for progress messages in the log. */
@@ -141,7 +144,7 @@ struct transfers {
 
     /* Both directions share one throttle, but neither waits for the other. */
     struct throttle throttle;
-    struct throttle_work joins, sends;
+    struct throttle_work receives, sends;
 };
 
 MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t partition,
@@ -161,6 +164,6 @@ void transfer_reset_vnode(struct transfers *transfers, uint16_t index);
 void transfer_save(struct transfers *transfers, const struct transfer *transfer);
 void transfer_chunk_release(struct transfer *transfer);
 /* Whose last question has this number; NULL: it is over. */
-struct transfer *transfer_of(struct transfers *transfers, uint64_t ask);
+struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id);
 /* Delete the durable record of a vnode's transfer, in the open batch. */
 void transfer_delete_record(struct transfers *transfers, uint16_t partition);

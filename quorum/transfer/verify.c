@@ -35,43 +35,45 @@ size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum
         return count;
     }
     uint16_t next = key_slot(entries[MIN(end, count - 1)].key);
-    size_t whole = end;
-    while (whole > 0 && key_slot(entries[whole - 1].key) == next) {
-        whole--;
+    size_t slot_start = end;
+    while (slot_start > 0 && key_slot(entries[slot_start - 1].key) == next) {
+        slot_start--;
     }
-    return whole > 0 ? whole : end;
+    return slot_start > 0 ? slot_start : end;
 }
 
 /* What was read is what memory says, or the slot has been written to since. */
-static bool slot_is_whole(const struct transfers *transfers, uint32_t slot,
-                          const struct slot_sum *read)
+static bool slot_is_intact(const struct transfers *transfers, uint32_t slot,
+                           const struct slot_checksum *read)
 {
     return transfers->summary->written[slot] >= read->sequence ||
            transfers->summary->unreliable[slot] || transfers->summary->sums[slot].all == read->sum;
 }
 
 /* The slot in which the chunk begins: its sum so far, if this member has been sent that part. */
-static struct slot_sum sum_so_far(const struct sync_job *job, const struct slot_sum *last)
+static struct slot_checksum partial_checksum(const struct send_job *job,
+                                             const struct slot_checksum *last)
 {
     if (job->from.size == 0) {
-        return (struct slot_sum){.sequence = job->sequence};
+        return (struct slot_checksum){.sequence = job->sequence};
     }
-    bool follows = last->behind == hash_xxh3(buf_bytes(&job->from));
-    return follows ? *last : (struct slot_sum){0}; /* Written to since: nothing can be said. */
+    bool follows = last->last_key_hash == hash_xxh3(buf_bytes(&job->from));
+    return follows ? *last : (struct slot_checksum){0}; /* Written to since: nothing can be said. */
 }
 
-bool transfer_is_whole(struct transfers *transfers, const struct sync_job *job,
-                       const struct quorum_scanned *entries, size_t end, size_t count, bool more)
+bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
+                              const struct quorum_scanned *entries, size_t end, size_t count,
+                              bool more)
 {
-    const struct partition_health *suspect = &transfers->health->partitions[job->partition];
+    const struct partition_health *health = &transfers->health->partitions[job->partition];
     uint32_t partitions = transfers->env->options.partitions_count;
     uint32_t slot = slot_partition_first(job->partition, partitions);
     uint32_t slots_end = slot + SLOTS_COUNT / partitions;
-    struct slot_sum *last =
-        &transfers->sender.sent[(job->member * 31U + job->partition) % SENT_SUMS];
-    struct slot_sum read = sum_so_far(job, last);
-    bool whole = !suspect->corrupt && !suspect->unverified && suspect->loss == LOSS_NONE &&
-                 suspect->since_ns == 0 && transfers->health->mismatch != job->partition;
+    struct slot_checksum *last =
+        &transfers->sender.sent[(job->member * 31U + job->partition) % SENT_CHECKSUMS];
+    struct slot_checksum read = partial_checksum(job, last);
+    bool intact = !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
+                  health->since_ns == 0 && transfers->health->mismatch != job->partition;
 
     if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {
         return true;
@@ -80,13 +82,13 @@ bool transfer_is_whole(struct transfers *transfers, const struct sync_job *job,
     for (size_t i = 0; i <= end; i++) {
         if (i == end && end > 0) { /* The next chunk begins in the same slot. */
             *last = read;
-            last->behind = hash_xxh3(entries[end - 1].key);
+            last->last_key_hash = hash_xxh3(entries[end - 1].key);
         }
         uint32_t unread = more ? slot : slots_end;
         uint32_t next = i < count ? key_slot(entries[i].key) : unread;
         for (; slot < next; slot++) {
-            whole = whole && slot_is_whole(transfers, slot, &read);
-            read = (struct slot_sum){.sequence = job->sequence};
+            intact = intact && slot_is_intact(transfers, slot, &read);
+            read = (struct slot_checksum){.sequence = job->sequence};
         }
         struct object object;
         if (i < end &&
@@ -94,5 +96,5 @@ bool transfer_is_whole(struct transfers *transfers, const struct sync_job *job,
             read.sum += summary_checksum(entries[i].key, &object).all;
         }
     }
-    return whole;
+    return intact;
 }

@@ -4,7 +4,7 @@
 #include "base/base.h"
 
 struct quorum_scanned;
-struct sync_job;
+struct send_job;
 struct transfers;
 
 /* How many of the entries that were read go into one chunk: as many as may, and whole slots where
@@ -13,5 +13,6 @@ size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum
                           size_t count, bool more);
 /* The first `end` of the entries are all that was written in their range, as far as this node can
  * know: the chunk's clock may say that nothing else is there. */
-bool transfer_is_whole(struct transfers *transfers, const struct sync_job *job,
-                       const struct quorum_scanned *entries, size_t end, size_t count, bool more);
+bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
+                              const struct quorum_scanned *entries, size_t end, size_t count,
+                              bool more);

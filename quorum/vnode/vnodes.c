@@ -137,7 +137,7 @@ void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
     dotset_release(&synced);
     struct bytes copy = arena_copy_bytes(arena, buf_bytes(&value));
     buf_release(&value);
-    name[0] = 'c'; /* "c" and the partition's number, see quorum_recover_clock. */
+    name[0] = 'c'; /* "c" and the partition's number, see quorum_recover_checkpoint. */
     be16_set((uint8_t *)name + 1, index);
     commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
     partition->checkpoint_due = !all;

@@ -12,7 +12,7 @@ static inline void replicas_step(struct node *core, struct now now, uint16_t par
     core->now = now;
     arena_reset(&core->step);
     core->effects_count = 0;
-    quorum_set_owners(core->quorum, now, partition, replicas);
+    quorum_set_replicas(core->quorum, now, partition, replicas);
     peers_flush(core);
     /* An immediate timer event makes the node compute its real deadline. */
     *effects = (struct effects){core->effects, core->effects_count, now.ns, true};

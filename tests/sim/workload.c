@@ -126,7 +126,7 @@ static bool are_in_step(const struct sim *sim, struct bytes stored)
         const struct quorum *quorum = node_is_up(sim, i) ? node_quorum(sim->nodes[i].core) : NULL;
         uint16_t partition = (uint16_t)invariants_partition(sim, stored);
         bool whole = quorum != NULL && quorum_sync_reason(quorum, partition) == SYNC_NONE;
-        const struct dotset *clock = whole ? quorum_clock(quorum, partition) : NULL;
+        const struct dotset *clock = whole ? quorum_dotset(quorum, partition) : NULL;
         first = first == NULL ? clock : first;
         same = clock != NULL && dotset_equal(clock, first);
     }

@@ -95,7 +95,7 @@ enum run run_rf_session(struct invocation *in)
         session->guarantees = mem_alloc_zero(1, sizeof(*session->guarantees));
     }
     if (quorum != NULL) { /* The session's next writes must be newer than all that it has seen. */
-        quorum_hear_hlc(quorum, guarantees_newest(&restored));
+        quorum_observe_hlc(quorum, guarantees_newest(&restored));
     }
     if (has_token) {
         *session->guarantees = restored;

@@ -68,9 +68,9 @@ enum run run_rf_verify(struct invocation *in)
     put_number(&in->reply, "unknown", result.unknown);
     put_number(&in->reply, "elsewhere", result.elsewhere);
     put_number(&in->reply, "oldest-ms", result.oldest_ms);
-    put_number(&in->reply, "since-scrub-ms", result.unread_ms);
+    put_number(&in->reply, "since-scrub-ms", result.oldest_scan_ms);
     put_number(&in->reply, "scrubbing", result.reading);
-    put_number(&in->reply, "damaged", result.damaged);
+    put_number(&in->reply, "damaged", result.rebuilding);
     uint32_t named = MIN(result.differing, (uint32_t)VERIFY_SLOTS_MAX);
     reply_bulk_text(&in->reply, "differing-slots");
     reply_array(&in->reply, named);

@@ -43,8 +43,8 @@ static bool clocks_agree(struct sim *sim, unsigned partition, unsigned *replicas
                            i + 1);
             return false;
         }
-        const struct dotset *clock = quorum_clock(quorum, (uint16_t)partition);
-        const struct replica_sets *now = quorum_owners(quorum, (uint16_t)partition);
+        const struct dotset *clock = quorum_dotset(quorum, (uint16_t)partition);
+        const struct replica_sets *now = quorum_replica_sets(quorum, (uint16_t)partition);
         if (clock == NULL || clock->count == 0 || replica_set_index(&now->new, (uint16_t)i) < 0) {
             continue; /* A former replica may keep its version vector. */
         }
@@ -122,7 +122,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
             return false;
         }
         const struct dotset *clock =
-            quorum_clock(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+            quorum_dotset(node_quorum(sim->nodes[node].core), (uint16_t)partition);
         for (uint32_t j = 0; j < object.residual_count; j++) {
             if (!dotset_has(clock, object.residual[j])) {
                 (void)snprintf(detail, size, "n%u has a residual dot of %.*s that never arrived",
@@ -251,7 +251,7 @@ static bool clocks_are_short(const struct sim *sim, char *detail, size_t detail_
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes && most > 0 && members_agree(sim); i++) {
         unsigned actors =
-            member_has_left(sim, i) ? 0 : quorum_actors(node_quorum(sim->nodes[i].core));
+            member_has_left(sim, i) ? 0 : quorum_actors_max(node_quorum(sim->nodes[i].core));
         if (actors > there + most) {
             (void)snprintf(detail, detail_size,
                            "version vectors on n%u have %u actors for %u nodes", i + 1, actors,

@@ -137,7 +137,7 @@ void hints_on_delete(struct sim *sim, unsigned node, const struct effect_disk_de
         quorum_sync_reason(quorum, (uint16_t)hint->partition) == SYNC_CORRUPT) {
         return; /* The target has exited or discarded its version vector since it acknowledged. */
     }
-    const struct dotset *clock = quorum_clock(quorum, (uint16_t)hint->partition);
+    const struct dotset *clock = quorum_dotset(quorum, (uint16_t)hint->partition);
     for (uint32_t i = 0; i < hint->dots_count; i++) {
         if (!dotset_has(clock, hint->dots[i]) && !is_carried(sim, hint, hint->dots[i])) {
             sim_fail(sim, CHECK_HINT,

@@ -325,7 +325,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
      * GC, when a replica from an earlier epoch may find no log that lists its missing dots. */
     bool closed = false;
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
-        closed = closed || dotset_closed(quorum_clock(quorum, (uint16_t)p)) > 0;
+        closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
     }
     bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
                       !sim->swarm.faults[FAULT_CORRUPTION] &&

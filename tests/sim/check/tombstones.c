@@ -61,7 +61,7 @@ static const struct dotset *clock_of(const struct sim *sim, unsigned node, unsig
     /* A node that lost data or is being rebuilt answers no request until it has caught up. */
     bool counts = quorum != NULL && at->durable > 0 && !at->damaged &&
                   quorum_sync_reason(quorum, (uint16_t)partition) != SYNC_CORRUPT;
-    return counts ? quorum_clock(quorum, (uint16_t)partition) : NULL;
+    return counts ? quorum_dotset(quorum, (uint16_t)partition) : NULL;
 }
 
 /* Return whether only a clone or its original had `dot` when a newer tombstone arrived. The other
@@ -104,7 +104,7 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
                              const struct key_state *state, const struct object *object)
 {
     const struct replica_sets *replicas =
-        quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+        quorum_replica_sets(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes; i++) {
         bool is_replica =
             replica_set_index(&replicas->old, i) >= 0 || replica_set_index(&replicas->new, i) >= 0;
@@ -112,7 +112,7 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
         is_replica = is_replica && !clone_is_duplicated(sim, i);
         const struct dotset *clock = is_replica ? clock_of(sim, i, partition) : NULL;
         if (clock != NULL && !dotset_has(clock, state->dot) &&
-            quorum_owners(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
+            quorum_replica_sets(node_quorum(sim->nodes[i].core), (uint16_t)partition)->epoch ==
                 replicas->epoch) {
             sim_fail(sim, CHECK_TOMBSTONE, "n%u collects a tombstone that n%u does not cover",
                      node + 1, i + 1U);
@@ -202,7 +202,7 @@ static bool comes_late(struct sim *sim, unsigned node, unsigned partition, uint6
         return false;
     }
     const struct replica_sets *replicas =
-        quorum_owners(node_quorum(sim->nodes[node].core), (uint16_t)partition);
+        quorum_replica_sets(node_quorum(sim->nodes[node].core), (uint16_t)partition);
     const struct dotset *own = clock_of(sim, node, partition);
     for (uint16_t i = 0; i < sim->swarm.shape.nodes && dot->node == node && own != NULL; i++) {
         const struct key_state *state = state_of(sim, i, key_hash);
@@ -222,7 +222,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     struct key_state *state = state_of(sim, node, key_hash);
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
-    uint64_t epoch = quorum_owners(quorum, partition)->epoch;
+    uint64_t epoch = quorum_replica_sets(quorum, partition)->epoch;
     state->committed = sim->nodes[node].committed;
     if (quorum_sync_reason(quorum, partition) == SYNC_DROPPING ||
         workload_is_silently_lost(sim, key)) {

@@ -84,7 +84,7 @@ void data_loss_inject(struct sim *sim)
     }
     node->damaged = true;
     sim->data_losses++;
-    node->damaged_epoch = quorum_epoch_of(node_quorum(node->core), (uint16_t)index);
+    node->damaged_epoch = quorum_store_epoch(node_quorum(node->core), (uint16_t)index);
     node_crash(sim, index, false /* power */);
     struct recall copy = {.known = true, .run_id = 1};
     kind = disk_lose_data(sim, index, kind, &copy);
@@ -127,7 +127,7 @@ void data_loss_check(struct sim *sim, unsigned index)
         return;
     }
     bool rebuilding = core->memory.rebuilding;
-    uint32_t epoch = quorum_epoch_of(core->quorum, (uint16_t)index);
+    uint32_t epoch = quorum_store_epoch(core->quorum, (uint16_t)index);
     if (rebuilding && !node->damaged) {
         sim_fail(sim, CHECK_DATA_LOSS, "%s reports data loss although its disk is intact: %s",
                  node->name, core->memory.words);
@@ -140,7 +140,7 @@ void data_loss_check(struct sim *sim, unsigned index)
      * too. */
     if (!node->damaged || rebuilding || core->state != NODE_SERVING ||
         epoch <= node->damaged_epoch || core->phase != PHASE_SERVING ||
-        quorum_is_amnesiac(core->quorum)) {
+        quorum_has_lost_data(core->quorum)) {
         node->rebuilt_sequence = 0;
         return;
     }

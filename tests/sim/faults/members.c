@@ -109,7 +109,7 @@ static bool all_are_registered(const struct sim *sim)
         for (uint16_t m = 0; m < core->members_count; m++) {
             const struct configured_member *member = &core->topology.known.members[m];
             if (member->status != MEMBER_GONE &&
-                member->epoch != quorum_epoch_of(core->quorum, m)) {
+                member->epoch != quorum_store_epoch(core->quorum, m)) {
                 return false;
             }
         }
@@ -124,7 +124,7 @@ bool members_agree(const struct sim *sim)
         for (uint16_t m = 0; !member_has_left(sim, i) && m < core->members_count; m++) {
             const struct configured_member *member = &core->topology.known.members[m];
             if (member->status != MEMBER_GONE &&
-                member->epoch != quorum_epoch_of(core->quorum, m)) {
+                member->epoch != quorum_store_epoch(core->quorum, m)) {
                 return false;
             }
         }
@@ -319,7 +319,7 @@ static void check_replica_sets(struct sim *sim, unsigned index)
 
     for (uint32_t p = 0; p < known->partitions_count; p++) {
         const struct configured_partition *partition = &known->partitions[p];
-        const struct replica_sets *replicas = quorum_owners(core->quorum, (uint16_t)p);
+        const struct replica_sets *replicas = quorum_replica_sets(core->quorum, (uint16_t)p);
         if (partition->epoch == replicas->epoch &&
             !(is_set(known, &partition->old, &replicas->old) &&
               is_set(known, &partition->new, &replicas->new))) {

@@ -229,7 +229,7 @@ static bool have_joined(struct sim *sim, unsigned partition)
         uint16_t node = replicas->new.members[i];
         const struct quorum *quorum = serving(sim, node);
         if (quorum != NULL &&
-            quorum_owners(quorum, (uint16_t)partition)->epoch == replicas->epoch &&
+            quorum_replica_sets(quorum, (uint16_t)partition)->epoch == replicas->epoch &&
             quorum_joined(quorum, (uint16_t)partition)) {
             *joined |= 1U << node;
         }
@@ -245,7 +245,7 @@ static void release_leavers(struct sim *sim, unsigned partition)
     for (unsigned i = 0; i < next.leaving_count; i++) {
         const struct quorum *quorum = serving(sim, next.leaving[i]);
         bool drained = quorum != NULL &&
-                       quorum_owners(quorum, (uint16_t)partition)->epoch == next.epoch &&
+                       quorum_replica_sets(quorum, (uint16_t)partition)->epoch == next.epoch &&
                        quorum_drained(quorum, (uint16_t)partition);
         if (drained) {
             sim_mark(sim, MARK_MOVE_DRAINED);
@@ -284,7 +284,7 @@ static void deliver_set(struct sim *sim, unsigned node, unsigned partition,
     if (quorum == NULL) {
         return;
     }
-    const struct replica_sets *known = quorum_owners(quorum, (uint16_t)partition);
+    const struct replica_sets *known = quorum_replica_sets(quorum, (uint16_t)partition);
     if (known->epoch < replicas->epoch ||
         (known->epoch == replicas->epoch && known->leaving_count > replicas->leaving_count)) {
         trace_line(&sim->trace, sim->now_ns, "n%u learns of epoch %u of partition %u", node + 1,
@@ -371,7 +371,7 @@ bool replica_moves_settled(const struct sim *sim, char *detail, size_t size)
         for (unsigned node = 0; node < sim->swarm.shape.nodes; node++) {
             const struct quorum *quorum = serving(sim, node);
             const struct replica_sets *known =
-                quorum == NULL ? NULL : quorum_owners(quorum, (uint16_t)p);
+                quorum == NULL ? NULL : quorum_replica_sets(quorum, (uint16_t)p);
             if (replicas->old.count > 0 || replicas->leaving_count > 0 || known == NULL ||
                 known->epoch != replicas->epoch || known->leaving_count > 0) {
                 (void)snprintf(detail, size, "the handoff of partition %u has not finished on n%u",

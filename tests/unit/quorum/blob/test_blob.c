@@ -76,7 +76,7 @@ TEST(pieces_are_handled_at_the_configured_rate)
 TEST(a_disk_that_is_behind_slows_pieces_down)
 {
     begin();
-    blobs.owed = BLOB_OWED_MAX + 1;
+    blobs.unsynced_size = BLOB_UNSYNCED_MAX + 1;
     ck_assert_uint_le(handled_mb(), 3);
 }
 
@@ -85,10 +85,10 @@ TEST(a_disk_that_is_behind_slows_pieces_down)
 enum { VALUES = 12, PIECES = 8, SOURCE = 1 };
 
 /* The last question for each piece; none: 0. */
-static struct asked {
+static struct request_id {
     uint64_t request[VALUES][PIECES];
     unsigned open;
-} asked;
+} request_id;
 static struct blob_ref refs[VALUES];
 
 static void on_send(void *context, uint16_t member, const struct message *message)
@@ -96,13 +96,13 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     (void)context;
     ck_assert_uint_eq(member, SOURCE);
     ck_assert_int_eq(message->type, MESSAGE_BLOB_REQUEST);
-    asked.request[message->blob_request.ref.data[13]][message->blob_request.index] =
+    request_id.request[message->blob_request.ref.data[13]][message->blob_request.index] =
         message->request;
-    asked.open++;
+    request_id.open++;
 }
 
 /* What is noted of a large value. */
-static uint8_t noted_name[BLOB_NAME_SIZE], noted[64];
+static uint8_t noted_name[BLOB_NAME_SIZE], saved_sequence[64];
 static size_t noted_size;
 static unsigned deleted; /* Pieces. */
 
@@ -111,43 +111,43 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
     (void)context;
     if (family == QUORUM_FAMILY_META && value != NULL) {
         ck_assert_uint_eq(key.size, sizeof(noted_name));
-        ck_assert_uint_le(value->size, sizeof(noted));
+        ck_assert_uint_le(value->size, sizeof(saved_sequence));
         memcpy(noted_name, key.data, key.size);
-        memcpy(noted, value->data, value->size);
+        memcpy(saved_sequence, value->data, value->size);
         noted_size = value->size;
     }
     deleted += family == QUORUM_FAMILY_BLOB && value == NULL;
 }
 
-static void on_put_piece(void *context, struct bytes key, struct bytes checksum, struct bytes piece)
+static void on_put_piece(void *context, struct bytes key, struct bytes checksum, struct bytes chunk)
 {
     (void)context;
     ck_assert_uint_eq(key.size, BLOB_CHUNK_KEY_SIZE);
-    ck_assert_uint_eq(checksum.size + piece.size, 9); /* Of one byte. */
+    ck_assert_uint_eq(checksum.size + chunk.size, 9); /* Of one byte. */
 }
 
 /* Whoever asks whether a value is durable. */
-static uint64_t keeping;
+static uint64_t sync_id;
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)
 {
     (void)context;
     ck_assert_int_eq(family, QUORUM_FAMILY_BLOB);
     if (key.size == BLOB_ID_SIZE) {
-        keeping = id;
+        sync_id = id;
     }
 }
 
 static void begin_fetching(void)
 {
     begin();
-    asked = (struct asked){0};
+    request_id = (struct request_id){0};
     env.options.blob_bytes_per_second = (uint64_t)1024 * MB;
     env.options.io = (struct quorum_io){
         .send = on_send, .put = on_put, .put_chunk = on_put_piece, .read = on_read};
     for (unsigned i = 0; i < VALUES; i++) {
         refs[i] = (struct blob_ref){.size = PIECES, .chunk_size = 1, .id = {(uint8_t)i}};
-        blob_fetch(&blobs, blob_take(&blobs, &refs[i], 0), SOURCE);
+        blob_fetch(&blobs, blob_find_or_add(&blobs, &refs[i], 0), SOURCE);
     }
     blobs_on_timer(&blobs);
 }
@@ -161,12 +161,12 @@ static void answer_from(unsigned value, unsigned first, unsigned end)
         be32_set(key + BLOB_ID_SIZE, i);
         be64_set(stored, hash_xxh3_2(name, (struct bytes){stored + 8, 1}));
         blob_ref_encode(&refs[value], ref);
-        struct message piece = {.type = MESSAGE_BLOB_CHUNK,
-                                .request = asked.request[value][i],
+        struct message chunk = {.type = MESSAGE_BLOB_CHUNK,
+                                .request = request_id.request[value][i],
                                 .blob_chunk.index = i,
                                 .blob_chunk.ref = {ref, sizeof(ref)},
                                 .blob_chunk.stored = {stored, sizeof(stored)}};
-        blob_on_message(&blobs, SOURCE, &piece);
+        blob_on_message(&blobs, SOURCE, &chunk);
     }
 }
 
@@ -181,7 +181,7 @@ static void fetch_first(void)
     env.now.ns += MS;
     answer_some(0, PIECES);
     sync_batch();
-    blob_on_read(&blobs, keeping, OK, (struct bytes){NULL, 0});
+    blob_on_read(&blobs, sync_id, OK, (struct bytes){NULL, 0});
 }
 
 /* All but the last piece. */
@@ -193,11 +193,11 @@ static void answer(unsigned value)
 TEST(a_member_is_asked_for_a_few_pieces_of_all_values_at_once)
 {
     begin_fetching();
-    ck_assert_uint_eq(asked.open, 32);
+    ck_assert_uint_eq(request_id.open, 32);
     env.now.ns += MS;
     answer(0);
     blobs_on_timer(&blobs);
-    ck_assert_uint_eq(asked.open, 32 + PIECES - 1);
+    ck_assert_uint_eq(request_id.open, 32 + PIECES - 1);
 }
 
 TEST(half_as_many_once_some_were_lost)
@@ -206,11 +206,11 @@ TEST(half_as_many_once_some_were_lost)
     env.now.ns += MS;
     answer(0);
     blobs_on_timer(&blobs);
-    asked.open = 0;
+    request_id.open = 0;
     env.now.ns += 2 * SECOND;
     blobs_on_timer(&blobs);
     blobs_on_timer(&blobs);
-    ck_assert_uint_eq(asked.open, 16);
+    ck_assert_uint_eq(request_id.open, 16);
 }
 
 TEST(a_disk_that_gets_full_meanwhile_takes_no_more_pieces)
@@ -218,10 +218,10 @@ TEST(a_disk_that_gets_full_meanwhile_takes_no_more_pieces)
     begin_fetching();
     env.members[0].disk_space = DISK_SPACE_FULL;
     env.now.ns += MS;
-    asked.open = 0;
+    request_id.open = 0;
     answer(0);
     blobs_on_timer(&blobs);
-    ck_assert_uint_eq(asked.open, 0);
+    ck_assert_uint_eq(request_id.open, 0);
 }
 
 /* Would a process that begins now take the value that was noted last for whole? */
@@ -233,12 +233,12 @@ static bool is_whole_after_a_restart(void)
     vnode_layer_init(&next_layer, &env);
     blobs_init(&next, &next_layer);
     ck_assert_int_eq(blob_recover(&next, (struct bytes){noted_name, sizeof(noted_name)},
-                                  (struct bytes){noted, noted_size}),
+                                  (struct bytes){saved_sequence, noted_size}),
                      OK);
-    bool whole = blob_find(&next, &refs[0])->whole;
+    bool complete = blob_find(&next, &refs[0])->complete;
     blobs_release(&next);
     vnode_layer_release(&next_layer);
-    return whole;
+    return complete;
 }
 
 TEST(a_value_that_a_record_names_is_whole_once_it_was_fetched)
@@ -252,13 +252,13 @@ TEST(a_value_that_a_record_names_is_whole_once_it_was_fetched)
 
     begin_fetching();
     blob_ref_encode(&refs[0], ref);
-    blob_on_named(&blobs, BYTES_LITERAL("\0\0 any key"), &object);
+    blob_on_referenced(&blobs, BYTES_LITERAL("\0\0 any key"), &object);
     ck_assert(!is_whole_after_a_restart());
     env.now.ns += MS;
     answer_some(0, PIECES);
     sync_batch();
     ck_assert(!is_whole_after_a_restart());
-    blob_on_read(&blobs, keeping, ERR_NOT_FOUND, (struct bytes){NULL, 0});
+    blob_on_read(&blobs, sync_id, ERR_NOT_FOUND, (struct bytes){NULL, 0});
     ck_assert(is_whole_after_a_restart());
 }
 
@@ -266,7 +266,7 @@ TEST(a_value_that_a_record_names_is_whole_once_it_was_fetched)
 TEST(what_nothing_names_any_more_stays_while_it_is_fetched)
 {
     uint8_t ref[BLOB_REF_SIZE];
-    struct message ask = {
+    struct message request_chunks = {
         .type = MESSAGE_BLOB_REQUEST, .request = 1, .blob_request.ref = {ref, sizeof(ref)}};
 
     begin_fetching();
@@ -274,7 +274,7 @@ TEST(what_nothing_names_any_more_stays_while_it_is_fetched)
     blob_ref_encode(&refs[0], ref);
     for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
         env.now.ns += SECOND;
-        blob_on_message(&blobs, SOURCE, &ask);
+        blob_on_message(&blobs, SOURCE, &request_chunks);
         blobs_on_timer(&blobs);
         ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     }
@@ -291,7 +291,7 @@ TEST(what_was_fetched_stays_while_its_node_stands_still)
     begin_fetching();
     fetch_first();
     env.now.ns += slept_ns;
-    blobs_on_sleep(&blobs, slept_ns);
+    blobs_on_resume(&blobs, slept_ns);
     blobs_on_timer(&blobs);
     ck_assert_ptr_nonnull(blob_find(&blobs, &refs[0]));
     env.now.ns += slept_ns; /* Awake. */

@@ -86,7 +86,7 @@ TEST(clocks_of_any_size_fit_into_frames)
     place_init(&place, members, 2, PARTITIONS, 2, NULL);
     struct quorum *quorum = start(&place);
     for (uint16_t i = 0; i < PARTITIONS; i++) {
-        ck_assert_int_eq(quorum_recover_clock(quorum, i, buf_bytes(&value)), OK);
+        ck_assert_int_eq(quorum_recover_checkpoint(quorum, i, buf_bytes(&value)), OK);
     }
     quorum_serve(quorum, now);
     quorum_on_member(quorum, now, 1, REACH_LIVE, true);

@@ -113,7 +113,7 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
     struct quorum *quorum = quorum_new(&options);
     *now = (struct now){1000000000, 1750000000000};
     quorum_serve(quorum, *now);
-    (void)quorum_turn(quorum, *now);
+    (void)quorum_close_batch(quorum, *now);
     put_keys(arena, now->wall_ms + 1000, keys);
     ck_assert_uint_gt(next_scan(quorum, *now, keys[0].key), 256); /* All are counted first. */
     quorum_on_scan(quorum, *now, scan.id, OK, keys, KEYS, false);
