@@ -23,7 +23,7 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
 
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],
                   transfer->progress.sending_writes ? " (sending its writes)" : "");
-    print_members(out, "copied from", transfer->joined, transfer->joined_count);
+    print_members(out, "copied from", transfer->merged, transfer->merged_count);
     if (transfer->sender != QUORUM_MEMBER_NONE) {
         print_members(out, "asks", &transfer->sender, 1);
     }
