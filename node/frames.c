@@ -15,12 +15,12 @@ static void inbox_flush(struct node *node, uint16_t member)
     struct node_env *env = &node->env;
 
     ASSERT(member_table_is_peer(&node->members, member));
-    quorum_ahead(env->quorum, frames->inbox, frames->inbox_count);
+    quorum_prefetch(env->quorum, frames->inbox, frames->inbox_count);
     link_count_messages(&node->links, frames->inbox_count);
     for (size_t i = 0; i < frames->inbox_count; i++) {
         struct message *message = &frames->inbox[i];
         message->sent_after_ns = MAX(opened_ns, peer->acked_ns);
-        quorum_hear_hlc(env->quorum, message->hlc);
+        quorum_observe_hlc(env->quorum, message->hlc);
         if (node->identity.phase >= PHASE_STORED && env->state >= NODE_BOOTSTRAPPING) {
             clock_skew_on_message(&node->clock_skew, message);
             quorum_on_message(env->quorum, env->now, member, message);
@@ -78,7 +78,7 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
     if (status.stopping && !before.stopping) {
         clients_on_member_down(node->clients);
     }
-    quorum_set_stops(env->quorum, member, status.stopping);
+    quorum_set_stopping(env->quorum, member, status.stopping);
 }
 
 static void on_ping(struct node *node, struct connection *connection, const struct frame *frame)
@@ -168,7 +168,7 @@ static bool on_member_frame(struct node *node, struct connection *connection,
     inbox_flush(node, connection->member);
     /* A timestamp far in the future is ignored here, so that PING and PONG still report clocks. */
     if (frame->hlc <= timestamp_limit(node->env.now.wall_ms)) {
-        quorum_hear_hlc(node->env.quorum, frame->hlc);
+        quorum_observe_hlc(node->env.quorum, frame->hlc);
     }
     if (frame->type == WIRE_GONE) {
         removed_on_notice(&node->removed, frame->body);

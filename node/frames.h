@@ -10,7 +10,7 @@
 struct node;
 
 struct frames {
-    struct message inbox[QUORUM_AHEAD_MAX]; /* Decoded but unhandled messages of one member. */
+    struct message inbox[QUORUM_PREFETCH_MAX]; /* Decoded but unhandled messages of one member. */
     size_t inbox_count;
 };
 

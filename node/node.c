@@ -106,7 +106,7 @@ static bool batch_is_pending(const struct node *node)
 static void on_batch_end(struct node *node)
 {
     actor_extend_hlc(&node->actor);
-    uint64_t sequence = quorum_turn(node->env.quorum, node->env.now);
+    uint64_t sequence = quorum_close_batch(node->env.quorum, node->env.now);
     if (sequence != 0) {
         durability_commit(&node->durability, sequence);
     }
@@ -293,7 +293,7 @@ static void handle(struct node *node, const struct event *event)
 
     if (paused_ns > 0) {
         /* The peers' responses may be waiting in the sockets, so requests get the time back. */
-        quorum_on_sleep(env->quorum, env->now, paused_ns);
+        quorum_on_resume(env->quorum, env->now, paused_ns);
     }
     /* Nothing may be written after the mark of a graceful shutdown. */
     if (!shutdown_is_final(node) || event->type == EVENT_BATCH_END ||

@@ -128,22 +128,22 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
                        "original value, or a new data-dir",
                        options->data_dir, options->partitions);
     } else if (kind == 'c') {
-        suspect_corruption(node, quorum_recover_clock(quorum, number, value),
+        suspect_corruption(node, quorum_recover_checkpoint(quorum, number, value),
                            "the version vector of a partition");
     } else if (kind == 'm') {
         suspect_corruption(node, peer_record_load(&node->records, number, value),
                            "a record of the last commit");
     } else if (kind == 'e') {
-        require_record(node, quorum_recover_epoch(quorum, number, value),
+        require_record(node, quorum_recover_store_epoch(quorum, number, value),
                        "the store epoch of member", number);
     } else if (kind == 's') {
-        require_record(node, quorum_recover_sync(quorum, number, value),
+        require_record(node, quorum_recover_transfer(quorum, number, value),
                        "the transfer of partition", number);
     } else if (kind == 'l') {
-        require_record(node, quorum_recover_absence(quorum, number, value),
+        require_record(node, quorum_recover_health(quorum, number, value),
                        "the integrity check of partition", number);
     } else if (kind == 'o') {
-        require_record(node, quorum_recover_owners(quorum, number, value),
+        require_record(node, quorum_recover_handoff(quorum, number, value),
                        "the replicas of partition", number);
     }
 }
@@ -203,7 +203,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         load_numbered(node, name.data[0], be16_at(name.data + 1), value);
     } else if (name.size == 4 && name.data[0] == 'f') {
         suspect_corruption(
-            node, quorum_recover_clear(quorum, be16_at(name.data + 1), name.data[3], value),
+            node,
+            quorum_recover_range_tombstone(quorum, be16_at(name.data + 1), name.data[3], value),
             "the record of a FLUSHALL");
     } else if (name.size == 1 + BLOB_ID_SIZE && name.data[0] == 'b') {
         suspect_corruption(node, quorum_recover_blob(quorum, name, value),

@@ -50,7 +50,7 @@ static struct peer_status own_status(void *context)
         .phase = node->identity.phase,
         .rebuilding = node->durability.rebuilding,
         .stopping = node->env.state == NODE_STOPPING,
-        .busy = quorum_is_late(node->env.quorum),
+        .busy = quorum_transfers_delay_clients(node->env.quorum),
         .disk = node->disk_space.level,
     };
 }
@@ -453,17 +453,17 @@ static void client_start(void *context, const struct op *op, uint64_t token)
 
 static void client_list(void *context, const struct list_query *query, uint64_t token)
 {
-    quorum_list(client_quorum(context), env_of(context)->now, query, token);
+    quorum_scan_keys(client_quorum(context), env_of(context)->now, query, token);
 }
 
 static void client_count(void *context, uint32_t timeout_ms, uint64_t token)
 {
-    quorum_count(client_quorum(context), env_of(context)->now, timeout_ms, token);
+    quorum_count_keys(client_quorum(context), env_of(context)->now, timeout_ms, token);
 }
 
 static void client_stamp(void *context, const struct stamp_query *query, uint64_t token)
 {
-    quorum_stamp(client_quorum(context), env_of(context)->now, query, token);
+    quorum_get_timestamp(client_quorum(context), env_of(context)->now, query, token);
 }
 
 static void client_verify(void *context, uint32_t first, uint32_t last, struct verify_result *out)
@@ -478,7 +478,7 @@ static uint32_t client_scrub(void *context, uint16_t first, uint16_t last)
 
 static bool client_repair(void *context, uint16_t partition)
 {
-    return quorum_repair(client_quorum(context), env_of(context)->now, partition);
+    return quorum_rebuild(client_quorum(context), env_of(context)->now, partition);
 }
 
 static void client_quorum_stats(void *context, struct quorum_stats *out)

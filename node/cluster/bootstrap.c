@@ -51,7 +51,7 @@ static void send_form(struct bootstrap *bootstrap, struct connection *connection
     pack_u64(&body, FORM_EPOCHS);
     pack_array(&body, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
-        pack_u64(&body, MAX(quorum_epoch_of(bootstrap->env->quorum, i),
+        pack_u64(&body, MAX(quorum_store_epoch(bootstrap->env->quorum, i),
                             bootstrap->records->items[i].epoch));
     }
     link_send_frame(bootstrap->links, connection, WIRE_FORM, buf_bytes(&body));

@@ -60,7 +60,7 @@ static void update_stall(struct disk_space_monitor *disk)
         node_env_log(disk->env, stall == WRITE_STALL_NONE ? LOG_INFO : LOG_WARNING, "%s",
                      MESSAGES[stall]);
     }
-    quorum_set_strain(disk->env->quorum, stall);
+    quorum_set_write_stall(disk->env->quorum, stall);
 }
 
 void disk_space_on_stats(struct disk_space_monitor *disk)
@@ -81,7 +81,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk)
     disk->level = level;
     node_env_mark(env, DIRTY_VIEW | DIRTY_PROPOSAL);
     log_level_change(disk);
-    quorum_set_room(env->quorum, disk->members->self, level);
+    quorum_set_disk_space(env->quorum, disk->members->self, level);
     for (size_t i = 0; i < links->connections_count; i++) {
         if (links->connections[i]->state >= CONNECTION_ESTABLISHED) {
             link_send_frame(links, links->connections[i], WIRE_PING, (struct bytes){NULL, 0});
@@ -106,7 +106,7 @@ void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum d
         node_env_log_change(disk->env, level == DISK_SPACE_OK ? LOG_INFO : LOG_WARNING, "%s %s",
                             member_table_name(disk->members, member), MESSAGES[level]);
     }
-    quorum_set_room(disk->env->quorum, member, level);
+    quorum_set_disk_space(disk->env->quorum, member, level);
 }
 
 enum disk_space disk_space_of(const struct disk_space_monitor *disk, uint16_t member)

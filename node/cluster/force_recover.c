@@ -18,7 +18,7 @@ static void find_losses(const struct force_recover *recover, struct losses *out)
         enum member_status status = latest->members[i].status;
         out->lost[i] =
             status != MEMBER_JOINING && status != MEMBER_GONE && !link_is_up(recover->links, i);
-        out->epochs[i] = quorum_epoch_of(recover->env->quorum, i);
+        out->epochs[i] = quorum_store_epoch(recover->env->quorum, i);
     }
     ASSERT(!out->lost[recover->members->self]);
     out->voters = configuration_voters(latest, voters);

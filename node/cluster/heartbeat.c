@@ -178,7 +178,7 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
         } else if (field == PONG_MONOTONIC_NS) {
             uint64_t clock_ns = unpack_u64(&in);
             if (!in.failed) {
-                quorum_hear_clock(env->quorum, env->now, member, sent_ns, clock_ns);
+                quorum_observe_member_clock(env->quorum, env->now, member, sent_ns, clock_ns);
             }
         } else if (field == PONG_ESTABLISHED_RUNS) {
             duplicate_on_runs(heartbeat->duplicates, CONNECTION_ESTABLISHED, sent_ns, &in);

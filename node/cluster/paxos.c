@@ -142,7 +142,7 @@ static bool may_vote(const struct paxos *paxos)
         is_voter = is_voter || voters[i] == self;
     }
     return is_voter && paxos->identity->phase == PHASE_SERVING && !paxos->durability->rebuilding &&
-           latest->members[self].epoch == quorum_epoch_of(paxos->env->quorum, self);
+           latest->members[self].epoch == quorum_store_epoch(paxos->env->quorum, self);
 }
 
 static void store_acceptor(struct paxos *paxos)

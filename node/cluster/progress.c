@@ -97,7 +97,7 @@ static void put_own_reports(const struct progress_tracker *progress, struct buf 
 
     for (uint32_t p = 0; p < latest->partitions_count && latest->number > 1; p++) {
         const struct configured_partition *partition = &latest->partitions[p];
-        if (quorum_owners(quorum, (uint16_t)p)->epoch != partition->epoch) {
+        if (quorum_replica_sets(quorum, (uint16_t)p)->epoch != partition->epoch) {
             continue; /* The quorum layer's state still refers to an older epoch. */
         }
         if (partition->old.count > 0 && configured_set_has(&partition->new, self) &&
@@ -174,7 +174,7 @@ uint32_t progress_concurrency(struct progress_tracker *progress)
 {
     struct node_env *env = progress->env;
     uint32_t initial = MAX((uint32_t)progress->members->count, (uint32_t)CONCURRENCY_MIN);
-    bool any_busy = quorum_is_late(env->quorum);
+    bool any_busy = quorum_transfers_delay_clients(env->quorum);
 
     for (uint16_t i = 0; i < progress->members->count; i++) {
         const struct link_peer *peer = &progress->links->peers[i];

@@ -101,7 +101,7 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         const struct link_peer *peer = &proposer->links->peers[i];
         live[i] =
             i == proposer->members->self || (peer->live && peer->status.phase == PHASE_SERVING);
-        epochs[i] = quorum_epoch_of(proposer->env->quorum, i);
+        epochs[i] = quorum_store_epoch(proposer->env->quorum, i);
         dead[i] = is_dead(proposer, i);
         full[i] = disk_space_of(proposer->disk_space, i) == DISK_SPACE_FULL;
         is_pristine = is_pristine && epochs[i] == 0;

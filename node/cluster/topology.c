@@ -183,7 +183,7 @@ void topology_seed_quorum(struct topology *topology)
     for (uint32_t p = 0; p < topology->latest.partitions_count; p++) {
         if (topology->latest.partitions[p].epoch == 1) {
             get_replicas(topology, p, &replicas);
-            quorum_begin_owners(topology->env->quorum, (uint16_t)p, &replicas);
+            quorum_set_initial_replicas(topology->env->quorum, (uint16_t)p, &replicas);
         }
     }
 }
@@ -205,12 +205,12 @@ void topology_apply(struct topology *topology)
 
     ASSERT(topology->applied < latest->number);
     set_quorum_options(topology);
-    quorum_set_shape(env->quorum, latest->n, latest->r, latest->w, largest_set_size(latest));
-    quorum_set_paused(env->quorum, latest->paused);
+    quorum_set_replication(env->quorum, latest->n, latest->r, latest->w, largest_set_size(latest));
+    quorum_set_handoff_paused(env->quorum, latest->paused);
     topology->events.applying(topology->events.context);
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         get_replicas(topology, p, &replicas);
-        quorum_set_owners(env->quorum, env->now, (uint16_t)p, &replicas);
+        quorum_set_replicas(env->quorum, env->now, (uint16_t)p, &replicas);
     }
     topology->applied = latest->number;
     update_place(topology);

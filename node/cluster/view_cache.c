@@ -113,7 +113,7 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     ASSERT(partition_bytes > 0);
     memcpy(out->name, entry->ring.name, sizeof(out->name));
     memcpy(out->rack, entry->ring.rack, sizeof(out->rack));
-    format_id(entry, quorum_epoch_of(cache->env->quorum, member), out->id);
+    format_id(entry, quorum_store_epoch(cache->env->quorum, member), out->id);
     out->weight = entry->ring.weight;
     out->status = entry->status;
     out->self = member == cache->members->self;
@@ -222,7 +222,7 @@ static void fill_partitions(struct view_cache *cache)
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
     cache->map = mem_resize(cache->map, count + 1);
     for (uint32_t p = 0; p < count; p++) {
-        const struct replica_sets *replicas = quorum_owners(quorum, (uint16_t)p);
+        const struct replica_sets *replicas = quorum_replica_sets(quorum, (uint16_t)p);
         bool reachable = quorum_partition_reachable(quorum, (uint16_t)p);
         bool in_handoff = replicas->old.count > 0 || replicas->leaving_count > 0;
         if (replica_set_index(&replicas->new, cache->members->self) >= 0) {

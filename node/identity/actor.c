@@ -53,7 +53,7 @@ void actor_set_generation(struct actor *actor, uint64_t generation)
  * node's configuration is older than that. */
 static uint64_t current_generation(const struct actor *actor)
 {
-    return MAX(actor->generation, quorum_closed(actor->env->quorum));
+    return MAX(actor->generation, quorum_closed_generation(actor->env->quorum));
 }
 
 void actor_choose(struct actor *actor)

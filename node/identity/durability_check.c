@@ -140,7 +140,7 @@ void durability_commit(struct durability *durability, uint64_t sequence)
     durability->marker.hash = hash;
     be64_set(record, sequence);
     be64_set(record + 8, hash);
-    if (quorum_content(env->quorum, &content)) {
+    if (quorum_checksum(env->quorum, &content)) {
         be64_set(record + 16, content);
         value.size = sizeof(record);
     }
@@ -203,7 +203,7 @@ void durability_begin_rebuild(struct durability *durability, uint32_t epoch, con
         return; /* The remaining files may be the only copy, so they stay unchanged. */
     }
     if (!MUTANT(data_loss_serves)) {
-        quorum_set_amnesiac(env->quorum, env->now, epoch);
+        quorum_on_data_loss(env->quorum, env->now, epoch);
     }
     durability->marker.epoch = epoch;
 }
@@ -239,7 +239,7 @@ void durability_on_tick(struct durability *durability)
                      "or see `ringfort help recover`");
     }
     durability->deadlocked = deadlocked;
-    if (can_rebuild && !quorum_is_amnesiac(env->quorum)) {
+    if (can_rebuild && !quorum_has_lost_data(env->quorum)) {
         durability->rebuilding = false;
         node_env_mark(env, DIRTY_VIEW);
         node_env_log(env, LOG_INFO,
@@ -274,7 +274,7 @@ enum err durability_load(struct durability *durability, struct bytes record)
         return ERR_MALFORMED;
     }
     if (record.size == COMMIT_RECORD_SIZE) {
-        quorum_recover_content(durability->env->quorum, be64_at(record.data + 16));
+        quorum_recover_checksum(durability->env->quorum, be64_at(record.data + 16));
     }
     durability->store.commit = be64_at(record.data);
     durability->store.hash = be64_at(record.data + 8);
@@ -303,7 +303,7 @@ static void describe_store(struct durability *durability)
     store->bootstrapped = identity->phase >= PHASE_STORED;
     memcpy(store->cluster_id, identity->cluster_id, sizeof(store->cluster_id));
     store->boot = identity->boot;
-    store->epoch = quorum_epoch_of(durability->env->quorum, durability->members->self);
+    store->epoch = quorum_store_epoch(durability->env->quorum, durability->members->self);
 }
 
 bool durability_check(struct durability *durability)
@@ -352,7 +352,7 @@ void durability_apply_result(struct durability *durability)
 {
     struct node_env *env = durability->env;
     uint16_t self = durability->members->self;
-    uint32_t epoch = quorum_epoch_of(env->quorum, self);
+    uint32_t epoch = quorum_store_epoch(env->quorum, self);
 
     ASSERT(env->state == NODE_IDENTIFYING);
     ASSERT(durability->result != DURABILITY_MISMATCH);
@@ -365,13 +365,13 @@ void durability_apply_result(struct durability *durability)
         durability_begin_rebuild(durability, epoch + 1, durability->reason);
     } else if (durability->result == DURABILITY_ACCEPTED) {
         quorum_accept_loss(env->quorum, env->now);
-        quorum_member_epoch(env->quorum, env->now, self, epoch + 1);
+        quorum_on_store_epoch(env->quorum, env->now, self, epoch + 1);
         durability->marker.epoch = epoch + 1;
         node_env_log(env, LOG_WARNING,
                      "recover: an operator has accepted the data loss, so this data directory is "
                      "treated as complete (store epoch %u)",
                      epoch + 1);
-    } else if (quorum_is_amnesiac(env->quorum)) {
+    } else if (quorum_has_lost_data(env->quorum)) {
         durability->rebuilding = true;
         (void)snprintf(durability->reason, sizeof(durability->reason),
                        "a rebuild was in progress when the node stopped");

@@ -173,7 +173,7 @@ static void compare_clocks(struct clock_skew *skew, bool knows_peer)
         skew->median_offset_ms = median_ms;
     }
     if (knows_peer) {
-        quorum_hear_wall(env->quorum, env->now, low_ms + monotonic_ms(skew));
+        quorum_observe_wall_clock(env->quorum, env->now, low_ms + monotonic_ms(skew));
     }
     for (uint16_t i = 0; i < skew->members->count; i++) {
         classify(skew, i, median_ms);
