@@ -134,6 +134,12 @@ struct options {
     uint32_t admitted_requests_max;
     uint64_t peer_queue_max_bytes;
 
+    /* Transactions. */
+    struct {
+        uint32_t keys_max, time_max_ms, token_ttl_s;
+        uint64_t bytes_max;
+    } txn;
+
     /* Background work and failure detection. */
     uint64_t log_partition_max_bytes;
     uint32_t transfer_chunk_keys;

@@ -223,6 +223,15 @@ static const struct option OPTIONS[] = {
     {"admitted-requests-max", KIND_NUMBER, FIELD(admitted_requests_max), 1, 10000000, "1024", NULL,
      "Admission control: maximum number of client operations that run at once. Further operations "
      "wait, and connections are served round-robin."},
+    {"txn-max-keys", KIND_NUMBER, FIELD(txn.keys_max), 1, 100000000, "1000000", NULL,
+     "Maximum number of keys that one transaction reads or writes."},
+    {"txn-max-bytes", KIND_SIZE, FIELD(txn.bytes_max), KB, 16 * GB, "256mb", NULL,
+     "Maximum size of one transaction's commands, and of the data that it reads and writes."},
+    {"txn-max-time-ms", KIND_NUMBER, FIELD(txn.time_max_ms), 10, 3600000, "10000", NULL,
+     "Time in which a transaction must reach its commit, including queueing and retries. Every "
+     "five declared keys add 1 ms."},
+    {"txn-token-ttl-s", KIND_NUMBER, FIELD(txn.token_ttl_s), 1, 2592000, "600", NULL,
+     "Time for which RF.WITH TOKEN remembers a token and its reply."},
     {"peer-queue-max-bytes", KIND_SIZE, FIELD(peer_queue_max_bytes), MB, 16 * GB, "64mb", NULL,
      "Maximum size of the send queue of a peer. Above it, replicated writes are dropped and later "
      "repaired by anti-entropy."},

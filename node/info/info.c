@@ -25,6 +25,7 @@ static const struct {
     {"repair", "Repair", ringfort_sections_put_repair},
     {"hints", "Hints", ringfort_sections_put_hints},
     {"gossip", "Gossip", ringfort_sections_put_gossip},
+    {"transactions", "Transactions", ringfort_sections_put_transactions},
 };
 
 enum {

@@ -249,6 +249,30 @@ void ringfort_sections_put_hints(struct clients *clients, struct buf *out)
     put_fields(fields, ARRAY_COUNT(fields), out);
 }
 
+void ringfort_sections_put_transactions(struct clients *clients, struct buf *out)
+{
+    struct quorum_stats s;
+
+    clients->io.quorum_stats(clients->io.context, &s);
+    const struct field fields[] = {
+        {"txn_commits", s.scheduler.commits},
+        {"txn_token_replays", s.scheduler.token_replays},
+        {"txn_uncertain", s.scheduler.uncertain},
+        {"txn_limit_exceeded", s.scheduler.limit_exceeded},
+        {"txn_refused", s.scheduler.refused},
+        {"txn_in_flight", s.scheduler.in_flight},
+        {"txn_forwarded", s.scheduler.forwarded},
+        {"txn_batches", s.scheduler.batches},
+        {"txn_batched", s.scheduler.batched},
+        {"txn_batch_size_max", s.scheduler.batch_size_max},
+        {"txn_retries", s.scheduler.retries},
+        {"txn_reservations", s.scheduler.reservations},
+        {"txn_writes_delayed", s.scheduler.writes_delayed},
+    };
+
+    put_fields(fields, ARRAY_COUNT(fields), out);
+}
+
 void ringfort_sections_put_gossip(struct clients *clients, struct buf *out)
 {
     const struct view *view = clients_view(clients);

@@ -12,5 +12,7 @@ void ringfort_sections_put_node(struct clients *clients, struct buf *out);
 void ringfort_sections_put_repair(struct clients *clients, struct buf *out);
 /* Append the section "hints": sloppy quorums and hinted handoff. */
 void ringfort_sections_put_hints(struct clients *clients, struct buf *out);
+/* Append the section "transactions": results, batches, retries and intents. */
+void ringfort_sections_put_transactions(struct clients *clients, struct buf *out);
 /* Append the section "gossip": the failure detector's counters and its state for each member. */
 void ringfort_sections_put_gossip(struct clients *clients, struct buf *out);

@@ -5,7 +5,19 @@
 #include "quorum/record/op.h"
 #include "quorum/record/sync_reason.h"
 
+/* The counters of the transaction scheduler. */
+struct scheduler_stats {
+    /* The results of the transactions that this node's clients have started. */
+    uint64_t commits, token_replays, uncertain, limit_exceeded, refused;
+    /* The batches that this node has committed, and the transactions in them. */
+    uint64_t batches, batched, batch_size_max;
+    uint64_t retries; /* Attempts that ended in a conflict. */
+    uint64_t forwarded, in_flight;
+    uint64_t reservations, writes_delayed;
+};
+
 struct quorum_stats {
+    struct scheduler_stats scheduler;
     uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */
 
     /* Coordinator. */

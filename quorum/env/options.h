@@ -22,6 +22,8 @@ struct quorum_options {
     uint64_t scrub_bytes_per_second; /* Read again, slowly. */
     uint32_t scrub_period_s;         /* Between the begins of two such passes. */
     uint32_t max_clock_drift_ms, hedge_ms, requests_max, siblings_max, clock_exchange_ms;
+    uint64_t txn_bytes_max; /* The limits of one transaction, and the TTL of a token. */
+    uint32_t txn_keys_max, txn_time_max_ms, txn_token_ttl_s;
     const struct place *place; /* The owners at first; read by quorum_new only. */
     struct quorum_io io;
 };

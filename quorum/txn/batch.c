@@ -4,7 +4,7 @@
 #include "base/hash.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/txn/attempt.h"
+#include "quorum/txn/executor.h"
 #include "quorum/txn/reservation.h"
 #include "quorum/txn/route.h"
 
@@ -29,7 +29,7 @@ struct txn_batch {
     struct list jobs;
     size_t weight;
     struct timer backoff;
-    struct txn_attempt attempt; /* Valid if `attempting`. */
+    struct txn_executor attempt; /* Valid if `attempting`. */
     bool attempting;
     uint64_t attempt_began_ns;
     int64_t started_ms; /* Of the oldest job. */
@@ -82,7 +82,7 @@ static struct txn_batch *batch_new(struct txn_batches *batches)
 static void end_attempt(struct txn_batch *batch)
 {
     if (batch->attempting) {
-        txn_attempt_release(&batch->attempt);
+        txn_executor_release(&batch->attempt);
         batch->attempting = false;
     }
 }
@@ -178,7 +178,7 @@ static void announce(struct txn_batch *batch, uint32_t hold_ms)
 /* Reserve the keys of the attempt that has just failed, for long enough to cover the next one. */
 static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
 {
-    const struct txn_attempt *attempt = &batch->attempt;
+    const struct txn_executor *attempt = &batch->attempt;
     struct env *env = batch->batches->env;
     uint32_t all_max = batch->conflicts >= RESERVE_ALL_AFTER_CONFLICTS ? TXN_RESERVATION_KEYS_MAX
                                                                        : RESERVE_ALL_KEYS_MAX;
@@ -232,7 +232,7 @@ static void prepare_retry(struct txn_batch *batch)
 
 static void on_conflict(struct txn_batch *batch)
 {
-    const struct txn_attempt *attempt = &batch->attempt;
+    const struct txn_executor *attempt = &batch->attempt;
     struct txn_batches *batches = batch->batches;
     struct env *env = batches->env;
     uint64_t backoff_ns = 0;
@@ -269,7 +269,7 @@ static bool declares_partition(const struct env *env, const struct txn_job *job,
 }
 
 /* Set the results of a job whose attempt did not commit. */
-static void fail_job(struct txn_job *job, const struct txn_attempt *attempt)
+static void fail_job(struct txn_job *job, const struct txn_executor *attempt)
 {
     txn_job_fail(job, txn_status_of(attempt->outcome), attempt->partition);
     for (uint32_t i = 0; attempt->outcome == TXN_UNCERTAIN && i < job->programs_count; i++) {
@@ -282,7 +282,7 @@ static void fail_job(struct txn_job *job, const struct txn_attempt *attempt)
 /* Return true if the attempt's failure is certain and can be attributed to particular jobs. */
 static bool can_isolate_failure(struct txn_batch *batch)
 {
-    const struct txn_attempt *attempt = &batch->attempt;
+    const struct txn_executor *attempt = &batch->attempt;
 
     if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
         return false;
@@ -298,7 +298,7 @@ static bool can_isolate_failure(struct txn_batch *batch)
 /* Finish the jobs. If one partition has failed, the jobs that do not need it are tried again. */
 static void on_decision(struct txn_batch *batch)
 {
-    const struct txn_attempt *attempt = &batch->attempt;
+    const struct txn_executor *attempt = &batch->attempt;
     struct txn_batches *batches = batch->batches;
     struct scheduler_stats *stats = &batches->env->stats.scheduler;
     bool isolates = can_isolate_failure(batch);
@@ -360,8 +360,8 @@ static bool begin_attempt(struct txn_batch *batch)
         job_at(item)->state = TXN_JOB_RUNNING;
         job_at(item)->sealed = true;
     }
-    txn_attempt_init(&batch->attempt, env, batches->protocol, &batch->jobs,
-                     (struct txn_attempt_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
+    txn_executor_init(&batch->attempt, env, batches->protocol, &batch->jobs,
+                     (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
     batch->attempting = true;
     batch->attempt_began_ns = env->now.ns;
     return true;
@@ -378,14 +378,14 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
     if (batch->entry.blockers > 0 || (!batch->attempting && !begin_attempt(batch))) {
         return true;
     }
-    switch (txn_attempt_run(&batch->attempt)) {
-    case TXN_ATTEMPT_WAITING:
+    switch (txn_executor_run(&batch->attempt)) {
+    case TXN_EXECUTOR_WAITING:
         break;
-    case TXN_ATTEMPT_YIELDED:
+    case TXN_EXECUTOR_YIELDED:
         list_push_back(&batches->yielded, &batch->link);
         ++*yields;
         break;
-    case TXN_ATTEMPT_ENDED:
+    case TXN_EXECUTOR_ENDED:
         if (batch->attempt.outcome == TXN_CONFLICT) {
             on_conflict(batch);
         } else {

@@ -11,7 +11,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/txn/attempt.h"
+#include "quorum/txn/executor.h"
 
 enum {
     NS_PER_MS = 1000000,

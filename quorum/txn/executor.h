@@ -1,4 +1,4 @@
-/* quorum/txn/attempt.h - one attempt to execute a list of jobs and commit them as one transaction.
+/* quorum/txn/executor.h - one attempt to execute a list of jobs and commit them as one transaction.
  *
  *     load the declared keys -> execute each program in order -> commit -> ended
  *                                  |                    ^
@@ -6,7 +6,7 @@
  *
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
  * fails leaves the others intact. A program with a token also reads and writes the token's record.
- * The attempt makes progress only inside txn_attempt_run, and does a bounded number of loads and
+ * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and
  * executions in each call. */
 #pragma once
 
@@ -16,8 +16,8 @@
 
 struct env;
 
-struct txn_attempt_hooks {
-    /* What the attempt was waiting for has happened. The hook must not call txn_attempt_run. */
+struct txn_executor_hooks {
+    /* What the attempt was waiting for has happened. The hook must not call txn_executor_run. */
     void (*wake)(void *context);
     /* `job` has used a key that no job declared. Return false to evict the job. */
     bool (*may_use)(void *context, struct txn_job *job, struct bytes key);
@@ -26,26 +26,26 @@ struct txn_attempt_hooks {
     void *context;
 };
 
-enum txn_attempt_progress {
-    TXN_ATTEMPT_WAITING, /* hooks.wake will be called. */
-    TXN_ATTEMPT_YIELDED, /* Run the attempt again on a later turn of the event loop. */
-    TXN_ATTEMPT_ENDED,   /* The result is valid. */
+enum txn_executor_progress {
+    TXN_EXECUTOR_WAITING, /* hooks.wake will be called. */
+    TXN_EXECUTOR_YIELDED, /* Run the attempt again on a later turn of the event loop. */
+    TXN_EXECUTOR_ENDED,   /* The result is valid. */
 };
 
-enum txn_attempt_phase {
-    TXN_ATTEMPT_EXECUTING,
-    TXN_ATTEMPT_COMMITTING,
-    TXN_ATTEMPT_DECIDED,
+enum txn_executor_phase {
+    TXN_EXECUTOR_EXECUTING,
+    TXN_EXECUTOR_COMMITTING,
+    TXN_EXECUTOR_DECIDED,
 };
 
-struct txn_attempt {
+struct txn_executor {
     struct env *env;
     struct txn_protocol *protocol;
-    struct txn_attempt_hooks hooks;
+    struct txn_executor_hooks hooks;
     struct list *jobs;
     struct txn_view *view;
-    enum txn_attempt_phase phase;
-    bool running;        /* txn_attempt_run is on the stack. */
+    enum txn_executor_phase phase;
+    bool running;        /* txn_executor_run is on the stack. */
     uint64_t timeout_ns; /* For one read, and for the commit. */
     uint32_t declared;   /* The entries of the view below this index are declared keys. */
 
@@ -73,12 +73,12 @@ struct txn_attempt {
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,
  * except by eviction. The attempt must stay at its address. */
-void txn_attempt_init(struct txn_attempt *attempt, struct env *env, struct txn_protocol *protocol,
-                      struct list *jobs, struct txn_attempt_hooks hooks);
+void txn_executor_init(struct txn_executor *executor, struct env *env, struct txn_protocol *protocol,
+                      struct list *jobs, struct txn_executor_hooks hooks);
 /* Free an attempt that has ended, or whose protocol will call no more waiters. */
-void txn_attempt_release(struct txn_attempt *attempt);
+void txn_executor_release(struct txn_executor *executor);
 /* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
-enum txn_attempt_progress txn_attempt_run(struct txn_attempt *attempt);
+enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
 /* Return the status that corresponds to an outcome other than TXN_CONFLICT. */
 enum txn_status txn_status_of(enum txn_outcome outcome);
 /* Return the extra time in ns that a transaction of `keys_count` keys is given. */
