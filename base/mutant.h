@@ -245,6 +245,30 @@
     X(gossip_replay, "replayed datagrams are dropped")                                             \
     X(gossip_address_not_relayed, "a member's new address is learned from others")
 
+/* Mutants of the commit protocol, after those of model/txn_model.py (tests/unit/quorum/txn). */
+#define MUTANT_TXN_LIST(X)                                                                         \
+    X(txn_set_replaces_intent, "a plain write replaces no intent")                                 \
+    X(txn_no_pin, "a tombstone stays while its record has an intent")                              \
+    X(txn_join_drops_tombstone, "anti-entropy drops no tombstone")                                 \
+    X(txn_no_watermark, "tombstone GC raises the GC watermark")                                    \
+    X(txn_watermark_not_sent, "a partition transfer brings the GC watermark")                      \
+    X(txn_write_no_wait, "a write waits for the intents below it")                                 \
+    X(txn_read_no_wait, "a read waits for the intents that it finds")                              \
+    X(txn_no_write_back, "a transaction writes back what it has only read")                        \
+    X(txn_versions_ignored, "an intent fails if a replica has a newer version")                    \
+    X(txn_rivals_ignored, "an intent fails if a replica has another intent")                       \
+    X(txn_value_below_watermark, "a value below the GC watermark fails an intent")                 \
+    X(txn_intent_min_quorum, "an intent needs max(R, W) replicas")                                 \
+    X(txn_no_validation, "keys that were only read are validated")                                 \
+    X(txn_watch_ignored, "validation sees a key that was written and collected")                   \
+    X(txn_promise_ignored, "a replica with a higher ballot does not vote")                         \
+    X(txn_accepted_ignored, "recovery adopts the accepted proposal")                               \
+    X(txn_late_commit, "a coordinator does not propose after a recovery")                          \
+    X(txn_abort_trusted, "the empty set after a proposal means -UNCERTAIN")                        \
+    X(txn_resolve_dominated, "a resolution carries the highest version")                           \
+    X(txn_no_reread, "recovery reads a quorum before it aborts an intent")                         \
+    X(txn_delete_early, "a decision stays until its intents are resolved")
+
 enum mutant {
     MUTANT_none,
 #define X(name, guard) MUTANT_##name,
@@ -252,7 +276,7 @@ enum mutant {
 #undef X
         MUTANTS_END, /* The end of MUTANT_LIST. */
 #define X(name, guard) MUTANT_##name,
-    MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X)
+    MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X)
 #undef X
 };
 

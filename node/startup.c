@@ -113,6 +113,10 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         if (err != OK) {
             seems_damaged(node, "a record of the last commit");
         }
+    } else if (name.size == 3 && name.data[0] == 'w') {
+        if (quorum_recover_watermark(node->quorum, be16_at(name.data + 1), value) != OK) {
+            seems_damaged(node, "the GC watermark of a partition");
+        }
     } else if (name.size == 4 && name.data[0] == 'f') {
         if (quorum_recover_range_tombstone(node->quorum, be16_at(name.data + 1), name.data[3],
                                            value) != OK) {

@@ -18,6 +18,18 @@
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 
+static void on_acks(struct quorum *quorum, uint16_t from, struct bytes ids)
+{
+    for (size_t i = 0; i + 8 <= ids.size; i += 8) {
+        uint64_t id = be64_at(ids.data + i);
+        if (id >> 63 != 0) {
+            hint_on_ack(&quorum->hints, from, id);
+        } else if (!txn_ops_on_ack(&quorum->txn.ops, from, id)) {
+            replicate_on_ack(&quorum->coordinator, from, id);
+        }
+    }
+}
+
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     if (message->request >> 63 != 0) {
@@ -26,6 +38,7 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
         transfer_on_refuse(&quorum->transfers, from, message);
     } else {
         reroute_on_refusal(&quorum->coordinator, from, message);
+        (void)txn_ops_on_message(&quorum->txn.ops, from, message);
     }
 }
 
@@ -67,17 +80,12 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
         replica_on_message(&quorum->replica, from, message);
         return;
     case MESSAGE_READ_RESPONSE:
-        query_on_response(&quorum->coordinator, from, message);
+        if (!txn_ops_on_message(&quorum->txn.ops, from, message)) {
+            query_on_response(&quorum->coordinator, from, message);
+        }
         return;
     case MESSAGE_ACKS:
-        for (size_t i = 0; i + 8 <= message->acks.ids.size; i += 8) {
-            uint64_t id = be64_at(message->acks.ids.data + i);
-            if (id >> 63 != 0) {
-                hint_on_ack(&quorum->hints, from, id);
-            } else {
-                replicate_on_ack(&quorum->coordinator, from, id);
-            }
-        }
+        on_acks(quorum, from, message->acks.ids);
         return;
     case MESSAGE_REFUSE:
         on_refuse(quorum, from, message);
@@ -123,6 +131,10 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_BLOB_OFFER_RESPONSE:
         blob_on_message(&quorum->blobs, from, message);
         return;
+    case MESSAGE_TXN_CALL:
+    case MESSAGE_TXN_REPLY:
+        txn_calls_on_message(&quorum->txn.calls, from, message);
+        return;
     case MESSAGE_END:
         return;
     }
@@ -149,6 +161,7 @@ static bool message_is_valid(const struct quorum *quorum, const struct message *
     switch (message->type) {
     case MESSAGE_READ:
     case MESSAGE_REPAIR:
+    case MESSAGE_TXN_CALL:
     case MESSAGE_FORWARD:
         return partition_of_key(&quorum->env, message->key) == message->partition;
     case MESSAGE_WRITE:

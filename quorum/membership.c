@@ -26,6 +26,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
     anti_entropy_on_member(&quorum->anti_entropy, member, live);
     reroute_on_member(&quorum->coordinator, member, live, fresh);
     reroute_end_stranded(&quorum->coordinator);
+    txn_protocol_on_member(&quorum->txn, member, live);
     key_scans_on_member(&quorum->key_scans, member, live);
     dbsize_on_member(&quorum->dbsize, member, live);
     timestamps_on_member(&quorum->timestamps, member, live);

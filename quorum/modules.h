@@ -21,6 +21,7 @@
 #include "quorum/scrub/disk_scan.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
+#include "quorum/txn/protocol.h"
 #include "quorum/vnode/layer.h"
 
 struct quorum {
@@ -31,6 +32,7 @@ struct quorum {
     struct replica replica;
     struct hints hints;
     struct coordinator coordinator;
+    struct txn_protocol txn;
     struct key_scans key_scans;
     struct dbsize dbsize;
     struct timestamps timestamps;

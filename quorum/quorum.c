@@ -43,6 +43,7 @@ struct quorum *quorum_new(const struct quorum_options *options)
     replica_init(&quorum->replica, &quorum->vnode);
     hints_init(&quorum->hints, &quorum->vnode);
     coordinator_init(&quorum->coordinator, &quorum->vnode, &quorum->blobs, &quorum->fence);
+    txn_protocol_init(&quorum->txn, &quorum->vnode, &quorum->blobs, &quorum->fence);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     timestamps_init(&quorum->timestamps, &quorum->vnode, &quorum->coordinator);
@@ -70,6 +71,7 @@ void quorum_free(struct quorum *quorum)
     timestamps_release(&quorum->timestamps);
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);
+    txn_protocol_release(&quorum->txn);
     coordinator_release(&quorum->coordinator);
     hints_release(&quorum->hints);
     fence_release(&quorum->fence);
@@ -109,10 +111,10 @@ uint64_t quorum_hlc(const struct quorum *quorum)
 
 bool quorum_idle(const struct quorum *quorum)
 {
-    return quorum->env.requests_in_flight == 0 && quorum->vnode.store.loads_count == 0 &&
-           quorum->vnode.commit.waiters_count == 0 && quorum->key_scans.requests.count == 0 &&
-           quorum->key_scans.local_scans.count == 0 && quorum->dbsize.all.count == 0 &&
-           quorum->timestamps.all.count == 0;
+    return quorum->env.requests_in_flight == 0 && txn_protocol_is_idle(&quorum->txn) &&
+           quorum->vnode.store.loads_count == 0 && quorum->vnode.commit.waiters_count == 0 &&
+           quorum->key_scans.requests.count == 0 && quorum->key_scans.local_scans.count == 0 &&
+           quorum->dbsize.all.count == 0 && quorum->timestamps.all.count == 0;
 }
 
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
@@ -130,6 +132,7 @@ static void add_background_tasks(struct quorum *quorum)
         {scrub_deadline_ns, scrub_on_timer, &quorum->scrub, false},
         {disk_scan_deadline_ns, disk_scan_on_timer, &quorum->disk_scan, false},
         {blobs_deadline_ns, blobs_on_timer, &quorum->blobs, false},
+        {txn_recovery_deadline_ns, txn_recovery_on_timer, &quorum->txn.recovery, false},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(tasks); i++) {
@@ -161,6 +164,7 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
     env_enter(&quorum->env, now);
     env_drain(&quorum->env, until_ns);
     reroute_on_drain(&quorum->coordinator);
+    txn_calls_drain(&quorum->txn.calls);
     key_scans_drain(&quorum->key_scans);
     dbsize_drain(&quorum->dbsize);
     timestamps_drain(&quorum->timestamps);

@@ -6,6 +6,7 @@
 #include "quorum/scrub/startup_check.h"
 #include "quorum/transfer/data_loss.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/status.h"
@@ -49,6 +50,11 @@ enum err quorum_recover_health(struct quorum *quorum, uint16_t partition, struct
 enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index, struct bytes value)
 {
     return handoff_state_recover(&quorum->vnode.vnodes, index, value);
+}
+
+enum err quorum_recover_watermark(struct quorum *quorum, uint16_t partition, struct bytes value)
+{
+    return gc_watermark_recover(&quorum->vnode.vnodes, partition, value);
 }
 
 enum err quorum_recover_blob(struct quorum *quorum, struct bytes name, struct bytes value)

@@ -54,3 +54,7 @@ bool quorum_has_lost_data(const struct quorum *quorum);
 /* What the meta family holds under "f", a partition (be16) and a database. */
 MUST_CHECK enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition,
                                                    uint8_t database, struct bytes record);
+/* Restore the GC watermark of a partition, stored under "w". Return ERR_MALFORMED if it is invalid.
+ */
+MUST_CHECK enum err quorum_recover_watermark(struct quorum *quorum, uint16_t partition,
+                                             struct bytes value);

@@ -116,7 +116,8 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
     [MESSAGE_CHUNK] = {VALUE(FIELD_KEY, chunk.last),
                             VALUE(FIELD_CLOCKS, chunk.clock),
                             ARRAY(FIELD_KEYS, chunk.keys),
-                            VALUE(FIELD_COMPLETE, chunk.complete)},
+                            VALUE(FIELD_COMPLETE, chunk.complete),
+                       VALUE(FIELD_DIGESTS, chunk.watermark)},
     [MESSAGE_HINT] = {VALUE(FIELD_KEY, key),
                       ARRAY(FIELD_DOTS, hint.replaced),
                       ARRAY(FIELD_VERSIONS, hint.versions),
@@ -141,6 +142,10 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                            VALUE(FIELD_BLOB, blob_offer_response.ref)},
     [MESSAGE_TIMESTAMP_RESPONSE] = {VALUE(FIELD_REASON, timestamp_response.reason),
                          VALUE(FIELD_POSITION, timestamp_response.newest_epoch)},
+    [MESSAGE_TXN_CALL] = {VALUE(FIELD_KEY, key),
+                          ARRAY(FIELD_VERSIONS, txn_call.versions),
+                          VALUE(FIELD_PIECE, txn_call.body)},
+    [MESSAGE_TXN_REPLY] = {VALUE(FIELD_PIECE, txn_reply.body)},
 };
 /* clang-format on */
 

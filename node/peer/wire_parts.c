@@ -2,6 +2,7 @@
 #include "node/peer/wire_parts.h"
 
 #include "quorum/record/blob_ref.h"
+#include "quorum/record/intent.h"
 #include "quorum/record/replicas.h"
 
 enum {
@@ -97,12 +98,16 @@ const struct version *wire_get_versions(struct unpack *in, struct arena *arena, 
         if (touched) {
             version->origin = wire_get_dot(in);
             version->touches = unpack_u64(in);
-            fits = fits && version->touches > 0;
+            fits = fits && (version->touches > 0 || (flags & VERSION_TRANSACTIONAL) != 0);
         }
-        bool known = (kind <= VERSION_COUNTER_TTL || kind == VERSION_RANGE_TOMBSTONE) &&
+        bool known = (kind <= VERSION_PROMISE || kind == VERSION_RANGE_TOMBSTONE) &&
                      (flags & ~(uint64_t)VERSION_FLAGS) == 0;
         bool large = (flags & VERSION_LARGE) != 0 && kind == VERSION_STRING;
         fits = fits && (version->payload_absent || blob_ref_is_valid(large, version->payload));
+        struct intent intent;
+        if (kind == VERSION_INTENT && !version->payload_absent) {
+            fits = fits && intent_decode(version, &intent);
+        }
         in->failed = in->failed || items != (touched ? 12 : 9) || !known || !fits;
     }
     return versions;

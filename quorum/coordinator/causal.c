@@ -27,7 +27,7 @@ enum decision causal_decide_get(struct coordinator *coordinator, struct request 
     struct version *siblings = ARENA_ARRAY(&request->arena, struct version, object->versions_count);
     struct seen_dot *context =
         ARENA_ARRAY(&request->arena, struct seen_dot, object->versions_count);
-    uint32_t live = 0;
+    uint32_t live = 0, context_count = 0;
     struct version shown;
     bool has_value = object_visible_value(object, request->wall_ms, &request->arena, &shown);
 
@@ -36,7 +36,9 @@ enum decision causal_decide_get(struct coordinator *coordinator, struct request 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool winner = has_value && dot_equal(version->dot, shown.dot);
-        context[i] = (struct seen_dot){version->dot, version->timestamp};
+        if (version->kind != VERSION_INTENT) {
+            context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
+        }
         if (winner ||
             (version->kind <= VERSION_STRING && !version_is_gone(version, request->wall_ms))) {
             siblings[live] = winner ? shown : *version; /* Counters are added to the winner. */
@@ -49,7 +51,7 @@ enum decision causal_decide_get(struct coordinator *coordinator, struct request 
     request->result.siblings = siblings;
     request->result.siblings_count = live;
     request->result.context = context;
-    request->result.context_count = object->versions_count;
+    request->result.context_count = context_count;
     return DECISION_READ;
 }
 

@@ -173,6 +173,7 @@ void coordinator_init(struct coordinator *coordinator, struct vnode_layer *layer
         .orphans = &layer->orphans,
         .health = &layer->health,
         .store = &layer->store,
+        .intents = &layer->intents,
         .blobs = blobs,
         .fence = fence,
     };

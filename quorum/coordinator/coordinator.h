@@ -28,6 +28,7 @@ struct counter_compaction;
 struct env;
 struct fence;
 struct health;
+struct intent_index;
 struct orphan_set;
 struct store;
 struct summary;
@@ -43,6 +44,7 @@ struct coordinator {
     struct orphan_set *orphans;
     struct health *health;
     struct store *store;
+    struct intent_index *intents;
     struct blobs *blobs;
     struct fence *fence;
 

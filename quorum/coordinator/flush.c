@@ -6,6 +6,7 @@
 #include "quorum/coordinator/put.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
@@ -16,6 +17,7 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
 {
     const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].clock;
     bool empty =
+        !intent_index_pins(coordinator->intents, request->op.key, RANK_TOP) &&
         summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
         request_has_quorum(request, request_responders(request), request->w);
 

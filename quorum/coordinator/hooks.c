@@ -5,6 +5,7 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/expiry.h"
 #include "quorum/coordinator/forward.h"
+#include "quorum/coordinator/intent_wait.h"
 #include "quorum/coordinator/notfound.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/replicate.h"
@@ -88,7 +89,8 @@ bool hooks_before_decision(struct coordinator *coordinator, struct request *requ
         return false;
     }
     return !request_reads_key(request) || !(requery_untrusted(coordinator, request, found) ||
-                                            requery_incomplete(coordinator, request, merged));
+                                            requery_incomplete(coordinator, request, merged) ||
+                                            intent_wait_suspends(coordinator, request, found));
 }
 
 /* A full disk prevents the read repair. The read tries other replicas, or another coordinator. */

@@ -1,6 +1,7 @@
 /* quorum/coordinator/put.c - SET and DEL: creates a version and applies it to the local replica. */
 #include "quorum/coordinator/put.h"
 
+#include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/get.h"
 #include "quorum/env/env.h"
@@ -97,6 +98,9 @@ bool put_may_replace(const struct request *request, const struct object *local, 
     const struct version *version = request_find_version(request, local, dot);
     uint64_t own = request->op.stamp;
 
+    if (version != NULL && version->kind == VERSION_INTENT) { /* Rule 4 of model/txn_model.py. */
+        return MUTANT(txn_set_replaces_intent);
+    }
     return version == NULL ||
            ((version->flags & VERSION_IMPLIED) == 0 && (own == 0 || version->timestamp < own));
 }

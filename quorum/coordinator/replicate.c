@@ -11,6 +11,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/intent_index.h"
 
 static void wait_until_durable(struct coordinator *coordinator, struct request *request,
                                uint64_t sequence);
@@ -106,6 +107,27 @@ void replicate_count_acks(struct coordinator *coordinator, struct request *reque
 
 /* -- The local sync. */
 
+static void on_intents_resolved(void *context, const struct intent_waiter *waiter)
+{
+    struct request *request = request_find(context, waiter->id);
+
+    if (request != NULL && request->state == REQUEST_WRITING) {
+        count_ack(context, request, request->self);
+    }
+}
+
+/* Rule 5 of model/txn_model.py: like every replica, this node acknowledges a write only once the
+ * intents below it are resolved. */
+static void count_own_ack(struct coordinator *coordinator, struct request *request)
+{
+    const struct intent_waiter waiter = {
+        .on_resolved = on_intents_resolved, .context = coordinator, .id = request->id};
+
+    if (!intent_index_wait_below(coordinator->intents, request->write.message, waiter)) {
+        count_ack(coordinator, request, request->self);
+    }
+}
+
 /* A read that need not be linearizable replies while its repair is still in flight. */
 static void send_repair(struct coordinator *coordinator, struct request *request)
 {
@@ -115,7 +137,7 @@ static void send_repair(struct coordinator *coordinator, struct request *request
     if (request->op.one_round) {
         request_finish(coordinator, request, OUTCOME_DONE);
     } else {
-        count_ack(coordinator, request, request->self);
+        count_own_ack(coordinator, request);
     }
 }
 
@@ -128,7 +150,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
         return; /* The request has ended, or has restarted and waits for a later batch. */
     }
     if (request->state == REQUEST_WRITING) {
-        count_ack(coordinator, request, request->self);
+        count_own_ack(coordinator, request);
     } else if (request->state == REQUEST_REPLYING) {
         request_finish(coordinator, request, request->outcome);
     } else if (request->state == REQUEST_REPAIRING) {

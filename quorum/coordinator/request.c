@@ -31,6 +31,7 @@ _Static_assert((int)QUORUM_REPLICAS_MAX <= (int)REQUEST_NOT_REPLICA, "a replica 
  *                  v                                   |        write               v
  *              FORWARDED ----> AWAITING_EPOCH          +----------------------> WRITING
  *
+ * A read that meets intents goes from DECIDING to AWAITING_INTENTS, and then to LOADING.
  * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
  * AWAITING_SUSPECTS. WRITING has no way back, because the write would then be applied twice. */
 
@@ -41,14 +42,15 @@ enum { RETRY = TO(LOADING) | TO(AWAITING_SUSPECTS) };
 static const unsigned TRANSITIONS[] = {
     [REQUEST_LOADING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
     [REQUEST_QUERYING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
-    [REQUEST_DECIDING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | TO(REPLYING) |
-                         TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
+    [REQUEST_DECIDING] = TO(AWAITING_INTENTS) | TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) |
+                         TO(REPLYING) | TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
     [REQUEST_REPLYING] = RETRY | TO(DONE),
     [REQUEST_REPAIRING] = TO(WRITING) | RETRY | TO(DONE),
     [REQUEST_WRITING] = TO(DONE),
     [REQUEST_FORWARDED] = TO(FORWARDED) | TO(AWAITING_EPOCH) | RETRY | TO(DONE),
     [REQUEST_AWAITING_EPOCH] = RETRY | TO(DONE),
     [REQUEST_AWAITING_SUSPECTS] = RETRY | TO(DONE),
+    [REQUEST_AWAITING_INTENTS] = RETRY | TO(DONE),
     [REQUEST_DONE] = 0,
 };
 
@@ -187,6 +189,7 @@ void request_reset(struct coordinator *coordinator, struct request *request)
     request->read_only = request->stamped.queries_all = request->stamped.stale = false;
     request->outcome = OUTCOME_DONE;
     request->counter.counted = NULL;
+    request->intents.resolved = false;
     request->result = (struct op_result){0};
 }
 
@@ -390,6 +393,7 @@ void request_time_out(struct coordinator *coordinator, struct request *request)
         reached = request_ready(coordinator, request);
         break;
     case REQUEST_AWAITING_EPOCH:
+    case REQUEST_AWAITING_INTENTS:
     case REQUEST_DONE:
         break;
     }
@@ -475,6 +479,9 @@ const struct version *request_find_version(const struct request *request,
         for (uint32_t j = 0; j < response->versions_count && version == NULL; j++) {
             version = dot_equal(response->versions[j].dot, dot) ? &response->versions[j] : NULL;
         }
+    }
+    for (uint32_t i = 0; i < request->query.known_count && version == NULL; i++) {
+        version = dot_equal(request->query.known[i].dot, dot) ? &request->query.known[i] : NULL;
     }
     return version;
 }

@@ -32,6 +32,7 @@ enum request_state {
     REQUEST_FORWARDED,         /* The result from the replica that coordinates. */
     REQUEST_AWAITING_EPOCH,    /* A newer placement, which that replica already has. */
     REQUEST_AWAITING_SUSPECTS, /* A message from suspect replicas that the quorum needs. */
+    REQUEST_AWAITING_INTENTS,  /* The resolution of the intents that the query has found. */
     REQUEST_DONE,              /* Nothing: the request is about to be freed. */
 };
 
@@ -124,6 +125,13 @@ struct request_counter {
     bool compacts;                        /* The request is a compaction: an increment by zero. */
 };
 
+/* The state of a read that has met the intents of transactions (intent_wait.h). */
+struct request_intents {
+    uint32_t waits;  /* The number of waits so far. */
+    bool resolved;   /* The last wait has ended, so newer intents are ignored. */
+    int64_t wall_ms; /* The start of the query phase before that wait. */
+};
+
 struct request {
     struct timer timer; /* Always set, to the deadline at the latest. */
     struct list free_link;
@@ -158,6 +166,7 @@ struct request {
     struct request_forward forward;
     struct request_stamped stamped;
     struct request_counter counter;
+    struct request_intents intents;
     struct request_write write;
     struct request_query query; /* Last, because of its `responses`. */
 };

@@ -89,6 +89,7 @@ static void reroute_request(struct coordinator *coordinator, struct request *req
     case REQUEST_QUERYING:
     case REQUEST_DECIDING:
     case REQUEST_AWAITING_EPOCH:
+    case REQUEST_AWAITING_INTENTS:
     case REQUEST_AWAITING_SUSPECTS:
         coordinator_restart(coordinator, request);
         return;
@@ -202,6 +203,7 @@ static void on_store_epoch(struct coordinator *coordinator, struct request *requ
     case REQUEST_LOADING:
     case REQUEST_FORWARDED:
     case REQUEST_AWAITING_EPOCH:
+    case REQUEST_AWAITING_INTENTS:
     case REQUEST_AWAITING_SUSPECTS:
     case REQUEST_DONE:
         return;

@@ -139,7 +139,8 @@ void ttl_update_amend(struct coordinator *coordinator, struct request *request,
         increment_amend(coordinator, request, found, updated);
     }
     if (message->write.versions_count > 1 ||
-        (message->write.versions[0].flags & VERSION_TTL_UPDATE) == 0) {
+        (message->write.versions[0].flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) !=
+            VERSION_TTL_UPDATE) {
         return;
     }
     /* A replica that lacks the value replies REFUSE_VALUE, and then gets the full message. */

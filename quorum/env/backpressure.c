@@ -3,6 +3,7 @@
 #include "quorum/env/backpressure.h"
 
 #include "quorum/env/env.h"
+#include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
 enum {
@@ -29,7 +30,10 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
     if (message->type == MESSAGE_WRITE || message->type == MESSAGE_HINT) {
         uint32_t count;
         const struct version *written = message_versions(message, &count);
-        return !disk_space_here(env, written->kind != VERSION_STRING);
+        /* A transaction is admitted by the replica that issues its intent, and must then finish. */
+        bool small =
+            written->kind != VERSION_STRING || (written->flags & VERSION_TRANSACTIONAL) != 0;
+        return !disk_space_here(env, small);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
 }

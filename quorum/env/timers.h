@@ -7,7 +7,7 @@
 
 #include "base/heap.h"
 
-enum { TIMERS_TASKS_MAX = 12 };
+enum { TIMERS_TASKS_MAX = 16 };
 
 /* The owner embeds the timer, zeroes it and sets `fire` and `context`. */
 struct timer {

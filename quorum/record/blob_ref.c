@@ -35,8 +35,14 @@ bool blob_ref_is_valid(bool large, struct bytes payload)
 
 bool version_blob(const struct version *version, struct blob_ref *out)
 {
-    return (version->flags & VERSION_LARGE) != 0 && version->kind == VERSION_STRING &&
-           !version->payload_absent && blob_ref_decode(version->payload, out);
+    struct bytes payload = version->payload;
+    bool intent = version->kind == VERSION_INTENT && payload.size > BLOB_REF_SIZE;
+
+    if (intent) { /* The value is at the end of its payload. */
+        payload = (struct bytes){payload.data + payload.size - BLOB_REF_SIZE, BLOB_REF_SIZE};
+    }
+    return (version->flags & VERSION_LARGE) != 0 && (version->kind == VERSION_STRING || intent) &&
+           !version->payload_absent && blob_ref_decode(payload, out);
 }
 
 uint32_t blob_chunk_size(const struct blob_ref *ref, uint32_t index)

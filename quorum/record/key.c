@@ -50,6 +50,18 @@ bool key_is_range_tombstone(struct bytes key)
            key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_RANGE_TOMBSTONE;
 }
 
+bool key_is_decision(struct bytes key)
+{
+    return key.size == KEY_DECISION_SIZE && key.data[2] == KEY_DATABASE_DECISIONS &&
+           be32_at(key.data + 3) == 0 && key.data[KEY_PREFIX_SIZE] == 0 &&
+           key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_DECISION;
+}
+
+bool key_is_internal(struct bytes key)
+{
+    return key.size > KEY_PREFIX_SIZE && key.data[2] > KEY_DATABASE_ALL;
+}
+
 enum err key_decode(struct bytes key, struct key_parts *out)
 {
     struct reader in = reader_of(key);
@@ -68,7 +80,8 @@ enum err key_decode(struct bytes key, struct key_parts *out)
                  parts.database <= KEY_DATABASE_ALL;
     bool placed = parts.slot == slot_of(parts.user) && parts.hash == key_hash(parts.user) &&
                   parts.tag != KEY_TAG_RANGE_TOMBSTONE;
-    if (in.failed || string_with_subkey || !(clear || placed)) {
+    bool decision = key_is_decision(key) && parts.slot < SLOTS_COUNT;
+    if (in.failed || string_with_subkey || !(decision || clear || placed)) {
         return ERR_MALFORMED;
     }
     *out = parts;

@@ -17,6 +17,10 @@ enum {
     KEY_PREFIX_SIZE = 7,
     KEY_TAG_STRING = 0,
     KEY_TAG_RANGE_TOMBSTONE = 1,
+    KEY_TAG_DECISION =
+        2, /* The subkey is the coordinator u16 and an id u64; hash and key are empty. */
+    KEY_DECISION_SIZE = KEY_PREFIX_SIZE + 12,
+    KEY_DATABASE_DECISIONS = 255,
     KEY_DATABASE_ALL = 16, /* Of a clear only. */
     KEY_USER_MAX = 60 * 1024
 };
@@ -36,6 +40,11 @@ struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user
  * quorum/vnode/range_tombstone.c. */
 struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot);
 bool key_is_range_tombstone(struct bytes key);
+/* Return true for the key of a transaction's decision (quorum/record/intent.h). */
+bool key_is_decision(struct bytes key);
+/* Return true for a key of a database above KEY_DATABASE_ALL. Clients cannot see such keys: they
+ * are not scanned, counted or flushed, and they cause no keyspace events. */
+bool key_is_internal(struct bytes key);
 /* Return ERR_MALFORMED for anything they would not have written: wrong slot or hash included,
  * so that a peer cannot place a key in a partition it does not belong to. */
 MUST_CHECK enum err key_decode(struct bytes key, struct key_parts *out);

@@ -129,6 +129,14 @@ static enum denial weigh(const struct merge_own *own, const struct response *ans
 {
     /* One sibling may have replaced another, or have come when that had vanished. */
     bool unreliable = denier->may_lack && (version->flags & VERSION_CAUSAL) != 0;
+    const struct version *top = version->kind == VERSION_INTENT ? object_top(denier->held) : NULL;
+
+    /* A range tombstone covers the dots that its quorum knew, but it resolves no intent. */
+    if (top != NULL && (top->flags & VERSION_IMPLIED) != 0 &&
+        version_compare_rank(top, version) > 0 && denier->clock != NULL &&
+        !dotset_has(denier->clock, version->dot)) {
+        return DENIAL_VOID;
+    }
 
     if (denier->clock == NULL || !dotset_has(denier->clock, version->dot) ||
         (object_explains(denier->held, version) && !unreliable) || MUTANT(silent_loss_as_delete)) {
@@ -219,7 +227,7 @@ static uint32_t who_is_silent(const struct response *answers, unsigned count,
     struct dot dot = version->dot;
     uint32_t silent = 0;
 
-    if (version->kind == VERSION_COUNTER) {
+    if (version->kind == VERSION_COUNTER || version->kind == VERSION_INTENT) {
         return 0;
     }
 

@@ -19,6 +19,9 @@ const struct version *message_versions(const struct message *message, uint32_t *
     case MESSAGE_HINT:
         *count = message->hint.versions_count;
         return message->hint.versions;
+    case MESSAGE_TXN_CALL:
+        *count = message->txn_call.versions_count;
+        return message->txn_call.versions;
     default:
         *count = 0;
         return NULL;
@@ -183,6 +186,14 @@ static void copy_request_body(struct message *copy, struct arena *arena)
     case MESSAGE_RESULT:
         copy_result(&copy->result, arena);
         return;
+    case MESSAGE_TXN_CALL:
+        copy->txn_call.versions =
+            copy_versions(copy->txn_call.versions, copy->txn_call.versions_count, arena);
+        copy->txn_call.body = arena_copy_bytes(arena, copy->txn_call.body);
+        return;
+    case MESSAGE_TXN_REPLY:
+        copy->txn_reply.body = arena_copy_bytes(arena, copy->txn_reply.body);
+        return;
     case MESSAGE_HINT:
         copy->hint.replaced = copy_dots(copy->hint.replaced, copy->hint.replaced_count, arena);
         copy->hint.versions = copy_versions(copy->hint.versions, copy->hint.versions_count, arena);
@@ -219,6 +230,7 @@ static void copy_repair_body(struct message *copy, struct arena *arena)
         return;
     case MESSAGE_CHUNK:
         copy->chunk.last = arena_copy_bytes(arena, copy->chunk.last);
+        copy->chunk.watermark = arena_copy_bytes(arena, copy->chunk.watermark);
         copy->chunk.clock = copy_clock(copy->chunk.clock, arena);
         copy->chunk.keys = copy_keys(copy->chunk.keys, copy->chunk.keys_count, arena);
         return;
@@ -330,6 +342,9 @@ uint64_t message_timestamp_max(const struct message *message)
     for (uint32_t i = 0; i < keys_count; i++) {
         max = max_of_versions(max, keys[i].versions, keys[i].versions_count);
     }
+    if (message->type == MESSAGE_CHUNK && message->chunk.watermark.size >= sizeof(uint64_t)) {
+        return MAX(max, be64_at(message->chunk.watermark.data));
+    }
     if (message->type == MESSAGE_FORWARD) {
         const struct op *op = &message->forward.op;
         return max_of_context(MAX(max, op->stamp), op->context, op->context_count);
@@ -376,6 +391,7 @@ bool message_is_complete(const struct message *message)
     switch (message->type) {
     case MESSAGE_READ:
     case MESSAGE_FORWARD:
+    case MESSAGE_TXN_CALL:
     case MESSAGE_RESULT:
         return keyed;
     case MESSAGE_WRITE:

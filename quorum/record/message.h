@@ -37,6 +37,8 @@ enum message_type {
     MESSAGE_BLOB_OFFER_RESPONSE,
     MESSAGE_TIMESTAMP, /* Asks for the receiver's hybrid clock, for MSET. It has no body. */
     MESSAGE_TIMESTAMP_RESPONSE,
+    MESSAGE_TXN_CALL,
+    MESSAGE_TXN_REPLY,
     MESSAGE_END, /* One past the last type. */
 };
 
@@ -213,7 +215,8 @@ struct message_chunk_request {
 
 /* Partition transfer: all keys of a range, in order. */
 struct message_chunk {
-    struct bytes last;                 /* The end of the range, unless `complete`. */
+    struct bytes watermark; /* The sender's GC watermark (record/rank.h); empty if it has none. */
+    struct bytes last;      /* The end of the range, unless `complete`. */
     const struct message_clock *clock; /* A dot in this set that no key holds was replaced. */
     const struct message_key *keys;
     uint32_t keys_count;
@@ -279,6 +282,18 @@ struct message_timestamp_response {
     uint64_t newest_epoch;     /* The highest epoch of any partition that the sender knows. */
 };
 
+/* Asks a replica of `key` to run one step of a transaction. txn/call_codec.h has the format. */
+struct message_txn_call {
+    const struct version *versions; /* The value to write, if any. */
+    uint32_t versions_count;
+    struct bytes body;
+};
+
+/* The result of that step. */
+struct message_txn_reply {
+    struct bytes body;
+};
+
 /* Only the member of the union that belongs to `type` is valid. */
 struct message {
     enum message_type type;
@@ -316,6 +331,8 @@ struct message {
         struct message_blob_offer blob_offer;                   /* MESSAGE_BLOB_OFFER */
         struct message_blob_offer_response blob_offer_response; /* MESSAGE_BLOB_OFFER_RESPONSE */
         struct message_timestamp_response timestamp_response;   /* MESSAGE_TIMESTAMP_RESPONSE */
+        struct message_txn_call txn_call;                       /* MESSAGE_TXN_CALL */
+        struct message_txn_reply txn_reply;                     /* MESSAGE_TXN_REPLY */
     };
 };
 

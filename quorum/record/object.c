@@ -116,7 +116,8 @@ bool object_same(const struct object *a, const struct object *b)
     bool same = a->versions_count == b->versions_count && a->residual_count == b->residual_count;
 
     for (uint32_t i = 0; same && i < a->versions_count; i++) {
-        same = dot_equal(a->versions[i].dot, b->versions[i].dot);
+        same = dot_equal(a->versions[i].dot, b->versions[i].dot) &&
+               a->versions[i].kind == b->versions[i].kind;
     }
     for (uint32_t i = 0; same && i < a->residual_count; i++) {
         same = dot_equal(a->residual[i], b->residual[i]);
@@ -227,10 +228,27 @@ static bool span_is_over(const struct object *object, const struct version *span
     return over;
 }
 
+/* A promise yields to every higher promise, proposal and tombstone. */
+static bool promise_is_over(const struct object *object, const struct version *promise)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (version_compare_rank(&object->versions[i], promise) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The version has to go, beside what the object holds. */
 static bool version_is_over(const struct object *object, const struct version *version,
                             const struct version *top)
 {
+    if (version->kind == VERSION_INTENT) {
+        return false; /* Only its resolution removes it. */
+    }
+    if (version->kind == VERSION_PROMISE) {
+        return promise_is_over(object, version);
+    }
     if (version->kind == VERSION_COUNTER) {
         return counter_is_over(object, version, top);
     }
@@ -265,6 +283,10 @@ void object_rank(struct object *object, struct arena *arena)
 
 static bool explains(const struct version *held, const struct version *version)
 {
+    if (held->kind == VERSION_INTENT ||
+        (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
+        return false;
+    }
     if (held->kind == VERSION_COUNTER) { /* Only its own node replaces a counter. */
         bool compacted =
             (held->flags & VERSION_COMPACTED) != 0 || MUTANT(new_actor_hides_lost_counter);
@@ -292,7 +314,7 @@ bool object_explains(const struct object *object, const struct version *version)
             return true;
         }
     }
-    return false;
+    return version->kind == VERSION_INTENT; /* An abort leaves nothing behind. */
 }
 
 bool object_fill_payload(const struct object *object, const struct dotset *clock,
@@ -308,7 +330,8 @@ bool object_fill_payload(const struct object *object, const struct dotset *clock
     ASSERT(version->payload.size == 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *held = &object->versions[i];
-        if (held->kind == version->kind && dot_equal(version_origin(held), origin)) {
+        if (held->kind == version->kind && (held->flags & VERSION_TRANSACTIONAL) == 0 &&
+            dot_equal(version_origin(held), origin)) {
             version->payload = held->payload;
             version->payload_size = held->payload.size;
             version->payload_absent = false;
@@ -437,7 +460,8 @@ void version_decode(struct reader *in, struct version *version)
     if (version->flags & VERSION_TTL_UPDATE) {
         version->origin = dot_decode(in);
         version->touches = reader_varint(in);
-        in->failed = in->failed || version->touches == 0;
+        in->failed =
+            in->failed || (version->touches == 0 && !(version->flags & VERSION_TRANSACTIONAL));
     }
     version->payload_size = reader_varint(in);
     version->payload = reader_bytes(in, (size_t)version->payload_size);

@@ -26,8 +26,10 @@
 enum version_kind {
     VERSION_TOMBSTONE = 0, /* No value: deleted, or expired. */
     VERSION_STRING = 1,
-    VERSION_COUNTER = 2,         /* One actor's running sum; see quorum/record/counter.h. */
-    VERSION_COUNTER_TTL = 3,     /* The time to live of a key that is only counted; the same. */
+    VERSION_COUNTER = 2,     /* One actor's running sum; see quorum/record/counter.h. */
+    VERSION_COUNTER_TTL = 3, /* The time to live of a key that is only counted; the same. */
+    VERSION_INTENT = 4,      /* A write of an undecided transaction; see quorum/record/intent.h. */
+    VERSION_PROMISE = 5,     /* A Paxos promise in a decision record; see quorum/record/intent.h. */
     VERSION_RANGE_TOMBSTONE = 8, /* A delete of many keys, see quorum/vnode/range_tombstone.c. */
 };
 
@@ -38,10 +40,11 @@ enum {
     VERSION_LARGE = 4,      /* The payload is the reference of a large value: quorum/blob/blob.h. */
     VERSION_COMPACTED = 8,  /* A counter that has those of earlier starts in its sum:
                             coordinator/counter_compact.c. */
+    VERSION_TRANSACTIONAL = 0x10, /* A transaction set the rank, so the origin has another value. */
     VERSION_IMPLIED =
         0x80, /* A tombstone that a clear stands for; see quorum/vnode/range_tombstone.c. */
-    VERSION_FLAGS =
-        VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_LARGE | VERSION_COMPACTED | VERSION_IMPLIED,
+    VERSION_FLAGS = VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_LARGE | VERSION_COMPACTED |
+                    VERSION_TRANSACTIONAL | VERSION_IMPLIED,
 };
 
 struct version {

@@ -17,6 +17,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
@@ -70,6 +71,7 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *bl
         .orphans = &layer->orphans,
         .health = &layer->health,
         .store = &layer->store,
+        .intents = &layer->intents,
         .blobs = blobs,
         .coordinator = coordinator,
     };
@@ -149,10 +151,16 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     /* Nobody takes it for damage once the clock is set back: see quorum/scrub/compare.c. */
     hlc_observe(env, expired > 0 ? (uint64_t)wall_clock_ms(env) << 16 : 0);
     bool collected = false;
-    bool needed = key_is_range_tombstone(key) && !sweep_schedule_is_swept(sweep->schedule, index);
+    bool needed = key_is_range_tombstone(key) &&
+                  (!sweep_schedule_is_swept(sweep->schedule, index) ||
+                   intent_index_pins(sweep->intents, key,
+                                     rank_highest(object.versions, object.versions_count)));
+    intent_index_note(sweep->intents, key, &object);
     if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
         vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
+        const struct object held = object_clone(&object, &env->step);
         collected = vnode_collect_tombstones(partition, &object, replicas_count, (unsigned)self);
+        gc_watermark_on_collected(sweep->vnodes, key, &held, &object);
         orphan_set_note(sweep->orphans, key, &object,
                         NULL); /* What keeps a tombstone here for good. */
     }
@@ -167,7 +175,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
                               &object); /* The clock may have been set back meanwhile. */
         sweep_schedule_tombstone(sweep->schedule, key, &object, false);
     }
-    bool gone = expired > 0 && !has_value(&object);
+    bool gone = expired > 0 && !has_value(&object) && !key_is_internal(key);
     if (object_has_hidden(&object, limit_ms)) {
         delete_expired(sweep, index, key);
     }
@@ -237,6 +245,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         sweep_schedule_slot(sweep->schedule, key_slot(entry->key), due);
     }
     if (stale || over || object_has_tombstone(&object) || object.residual_count > 0 ||
+        (sweep->counting && (intent_is_present(&object) || key_is_decision(entry->key))) ||
         object_has_hidden(&object, wall_clock_ms(env))) {
         sweep_key(sweep, entry->key);
     }

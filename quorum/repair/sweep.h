@@ -9,6 +9,7 @@ struct commit;
 struct coordinator;
 struct env;
 struct health;
+struct intent_index;
 struct orphan_set;
 struct store;
 struct summary;
@@ -26,6 +27,7 @@ struct sweep {
     struct orphan_set *orphans;
     struct health *health;
     struct store *store;
+    struct intent_index *intents;
     struct blobs *blobs;
     struct coordinator *coordinator;
 

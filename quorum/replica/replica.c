@@ -30,7 +30,32 @@ void replica_init(struct replica *replica, struct vnode_layer *layer)
         .summary = &layer->summary,
         .health = &layer->health,
         .store = &layer->store,
+        .intents = &layer->intents,
     };
+}
+
+static void on_intents_resolved(void *context, const struct intent_waiter *waiter)
+{
+    struct replica *replica = context;
+    const struct message write = {.partition = waiter->partition, .request = waiter->id};
+
+    replica_ack(replica->vnodes, waiter->member, &write, commit_newest(replica->commit));
+}
+
+/* Rule 5 of model/txn_model.py: a write is ordered after the transactions whose intents rank below
+ * it, so it is acknowledged only once they are decided. */
+static void acknowledge(struct replica *replica, uint16_t to, const struct message *write,
+                        uint64_t sequence)
+{
+    const struct intent_waiter waiter = {.on_resolved = on_intents_resolved,
+                                         .context = replica,
+                                         .id = write->request,
+                                         .member = to,
+                                         .partition = write->partition};
+
+    if (write->request != 0 && !intent_index_wait_below(replica->intents, write, waiter)) {
+        replica_ack(replica->vnodes, to, write, sequence);
+    }
 }
 
 /* One status per dot asked; empty when all are held. */
@@ -92,7 +117,8 @@ static void on_ask(struct replica *replica, uint16_t from, const struct message 
             ask->key)) { /* Its coordinator wants to know what there is to delete. */
         answer.read_response.clock = &known;
         answer.read_response.nothing_to_flush =
-            summary_is_empty(replica->summary, ask->partition, key_database(ask->key));
+            summary_is_empty(replica->summary, ask->partition, key_database(ask->key)) &&
+            !intent_index_pins(replica->intents, ask->key, RANK_TOP);
         sequence = commit_newest(replica->commit);
     } else if (ask->read.want_clock || answer.read_response.may_lack ||
                answer.read_response.versions_count > 0 || answer.read_response.statuses.size > 0) {
@@ -204,7 +230,7 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
             store_save(replica->store, delta->key, &object, before);
         }
         /* It may have been applied in the batch that is still open. */
-        replica_ack(replica->vnodes, from, delta, commit_newest(replica->commit));
+        acknowledge(replica, from, delta, commit_newest(replica->commit));
         return;
     }
     env->stats.replica_writes_applied++;
@@ -213,7 +239,7 @@ static void on_delta(struct replica *replica, uint16_t from, const struct messag
         (void)apply_repair(replica, delta, &seen, &object);
     }
     store_save(replica->store, delta->key, &object, before);
-    replica_ack(replica->vnodes, from, delta, replica->commit->sequence);
+    acknowledge(replica, from, delta, replica->commit->sequence);
 }
 
 static void on_repair(struct replica *replica, uint16_t from, const struct message *repair,
@@ -245,7 +271,7 @@ static void on_repair(struct replica *replica, uint16_t from, const struct messa
         store_save(replica->store, repair->key, &object, before);
         sequence = replica->commit->sequence;
     }
-    replica_ack(replica->vnodes, from, repair, sequence);
+    acknowledge(replica, from, repair, sequence);
 }
 
 /* A message from a coordinator that this node is too busy for. */

@@ -8,6 +8,7 @@ struct commit;
 struct env;
 struct health;
 struct message;
+struct intent_index;
 struct store;
 struct summary;
 struct vnode_layer;
@@ -21,6 +22,7 @@ struct replica {
     struct summary *summary;
     struct health *health;
     struct store *store;
+    struct intent_index *intents;
 };
 
 /* Initialize the replica. There is nothing to release. */

@@ -14,6 +14,7 @@
 #include "quorum/transfer/source.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/status.h"

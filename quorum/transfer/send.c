@@ -21,6 +21,7 @@
 #include "quorum/transfer/transfer.h"
 #include "quorum/transfer/verify.h"
 #include "quorum/vnode/commit.h"
+#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/observer.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -297,10 +298,14 @@ static void job_send(struct transfers *transfers, struct send_job *job,
                      const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct message_clock clock = {.partition = job->partition, .clock = job->clock};
+    uint8_t watermark[RANK_SIZE];
     struct message chunk = {.type = MESSAGE_CHUNK,
                             .partition = job->partition,
                             .request = job->request,
-                            .chunk.clock = &clock};
+                            .chunk.clock = &clock,
+                            .chunk.watermark = {watermark, sizeof(watermark)}};
+
+    rank_encode(gc_watermark_of(transfers->vnodes, job->partition), watermark);
 
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
     if (clock.clock.count == 0 ||

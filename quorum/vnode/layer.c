@@ -15,10 +15,12 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     orphan_set_init(&layer->orphans, &layer->vnodes);
     health_init(&layer->health, &layer->quarantine, &layer->orphans);
     store_init(&layer->store, &layer->health);
+    intent_index_init(&layer->intents, &layer->vnodes);
 }
 
 void vnode_layer_release(struct vnode_layer *layer)
 {
+    intent_index_release(&layer->intents);
     store_release(&layer->store);
     health_release(&layer->health);
     orphan_set_release(&layer->orphans);

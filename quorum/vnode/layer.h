@@ -6,6 +6,7 @@
 
 #include "quorum/vnode/commit.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/readiness.h"
@@ -28,6 +29,7 @@ struct vnode_layer {
     struct orphan_set orphans;
     struct health health;
     struct store store;
+    struct intent_index intents;
 };
 
 /* Initialize all modules, empty. `env` must outlive the layer. */

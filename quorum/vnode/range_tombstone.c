@@ -22,7 +22,8 @@
 
 static bool applies(const struct range_tombstone *clear, struct bytes key)
 {
-    return clear->database == KEY_DATABASE_ALL || clear->database == key_database(key);
+    return (clear->database == KEY_DATABASE_ALL && !key_is_internal(key)) ||
+           clear->database == key_database(key);
 }
 
 /* False, in a moment, where nothing is being cleared. */
@@ -45,7 +46,7 @@ static void see_one(const struct vnode *partition, const struct range_tombstone 
 
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
-        if (dotset_has(&clear->gone, dot)) {
+        if (dotset_has(&clear->gone, dot) && object->versions[i - 1].kind != VERSION_INTENT) {
             object_drop(object, dot, arena);
         }
     }

@@ -131,6 +131,7 @@ static struct key_state state_of(struct bytes key, const struct object *object)
             state.live || version->kind == VERSION_STRING || version->kind == VERSION_COUNTER;
         state.end_ms = MAX(state.end_ms, end_counted(version->expiry_ms));
     }
+    state.live = state.live && !key_is_internal(key);
     return state;
 }
 

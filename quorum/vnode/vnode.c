@@ -1,6 +1,7 @@
 #include "quorum/vnode/vnode.h"
 
 #include "base/mutant.h"
+#include "quorum/record/intent.h"
 
 #include <string.h>
 
@@ -64,6 +65,27 @@ bool vnode_apply(struct vnode *partition, struct object *object, const struct ve
     return true;
 }
 
+/* Drop a version that another replica covers and does not hold. Rule 2 of model/txn_model.py: a
+ * tombstone goes only by a higher version, or by our own proof, which raises the GC watermark. A
+ * value with a TTL may have been collected there as a tombstone, so it becomes one here. */
+static void drop_obsolete(struct object *object, struct dot dot, struct arena *arena)
+{
+    const struct version *held = object_find(object, dot);
+    bool plain = held != NULL && (held->flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0;
+    bool stays = plain && (held->kind == VERSION_TOMBSTONE ||
+                           (held->kind == VERSION_STRING && held->expiry_ms != 0));
+
+    if (!stays || MUTANT(txn_join_drops_tombstone) || MUTANT(repair_drops_tombstone)) {
+        object_drop(object, dot, arena);
+        return;
+    }
+    struct version *version = &object->versions[held - object->versions];
+    version->kind = VERSION_TOMBSTONE;
+    version->payload = (struct bytes){NULL, 0};
+    version->payload_size = 0;
+    version->expiry_ms = 0;
+}
+
 bool vnode_repair(const struct vnode *partition, struct object *object,
                   const struct version *versions, uint32_t versions_count,
                   const struct dot *obsolete, uint32_t obsolete_count, struct arena *arena)
@@ -82,7 +104,7 @@ bool vnode_repair(const struct vnode *partition, struct object *object,
             continue;
         }
         if (held != NULL || !object_covers(object, &partition->clock, obsolete[i])) {
-            object_drop(object, obsolete[i], arena);
+            drop_obsolete(object, obsolete[i], arena);
             changed = true;
         }
     }
@@ -153,7 +175,7 @@ void vnode_join_key(const struct vnode *partition, struct object *object,
         if (covered && !versions_have(versions, versions_count, dot) &&
             !MUTANT(merge_keeps_obsolete)) {
             /* Residual until the clock is joined, so that a late repair cannot bring it back. */
-            object_drop(object, dot, arena);
+            drop_obsolete(object, dot, arena);
         }
     }
     for (uint32_t i = 0; i < versions_count; i++) {
@@ -161,7 +183,7 @@ void vnode_join_key(const struct vnode *partition, struct object *object,
     }
     for (uint32_t i = 0; i < residual_count; i++) {
         if (!dotset_has(&partition->clock, residual[i])) {
-            object_drop(object, residual[i], arena);
+            drop_obsolete(object, residual[i], arena);
         }
     }
     object_prune_residual(object, &partition->clock);
@@ -305,7 +327,8 @@ bool vnode_collect_tombstones(const struct vnode *partition, struct object *obje
     for (uint32_t i = object->versions_count; i > 0; i--) {
         const struct version *version = &object->versions[i - 1];
         bool deletes = version_deletes(version);
-        bool covered = deletes && !hides_counters(object, version) &&
+        bool pinned = intent_is_present(object) && !MUTANT(txn_no_pin);
+        bool covered = deletes && !hides_counters(object, version) && !pinned &&
                        dotset_has(&partition->clock, version->dot);
         for (unsigned j = 0; j < count && covered; j++) {
             covered = dotset_has(reports[j], version->dot);

@@ -6,6 +6,7 @@
 
 #include "quorum/record/dotset.h"
 #include "quorum/record/object.h"
+#include "quorum/record/rank.h"
 #include "quorum/record/sync_reason.h"
 #include "quorum/vnode/dotlog.h"
 
@@ -53,6 +54,8 @@ struct vnode {
     struct range_tombstone *range_tombstones; /* Owned. */
     uint32_t range_tombstones_held;
     uint64_t range_tombstones_sequence; /* They are durable with it. */
+    struct rank gc_watermark;           /* See quorum/vnode/gc_watermark.h. */
+    uint64_t gc_watermark_sequence;     /* The batch in which it was last written. */
     uint64_t watermark; /* No rank above it has gone from here: quorum/coordinator/write_at.c. */
 };
 

@@ -329,6 +329,7 @@ static inline void fill_body(struct maker *maker, struct message *message)
         return;
     case MESSAGE_CHUNK:
         message->chunk.last = some_key(maker);
+        message->chunk.watermark = some_bytes(maker, some(maker));
         message->chunk.clock = some_clocks(maker, 1);
         message->chunk.keys = some_keys(maker, &message->chunk.keys_count);
         message->chunk.complete = prng_chance(&maker->prng, 2);
@@ -375,6 +376,15 @@ static inline void fill_body(struct maker *maker, struct message *message)
     case MESSAGE_TIMESTAMP_RESPONSE:
         message->timestamp_response.reason = (enum refuse_reason)some(maker);
         message->timestamp_response.newest_epoch = number(maker);
+        return;
+    case MESSAGE_TXN_CALL:
+        message->key = some_key(maker);
+        message->txn_call.versions_count = some(maker);
+        message->txn_call.versions = some_versions(maker, message->txn_call.versions_count, false);
+        message->txn_call.body = some_bytes(maker, some(maker));
+        return;
+    case MESSAGE_TXN_REPLY:
+        message->txn_reply.body = some_bytes(maker, some(maker));
         return;
     case MESSAGE_END:
         return;

@@ -207,6 +207,7 @@ static bool body_equal(const struct message *a, const struct message *b)
                a->chunk_request.store_epoch == b->chunk_request.store_epoch;
     case MESSAGE_CHUNK:
         return bytes_equal(a->chunk.last, b->chunk.last) &&
+               bytes_equal(a->chunk.watermark, b->chunk.watermark) &&
                clocks_equal(a->chunk.clock, b->chunk.clock, a->chunk.clock != NULL,
                             b->chunk.clock != NULL) &&
                keys_equal(a->chunk.keys, b->chunk.keys, a->chunk.keys_count, b->chunk.keys_count) &&
@@ -247,6 +248,12 @@ static bool body_equal(const struct message *a, const struct message *b)
     case MESSAGE_TIMESTAMP_RESPONSE:
         return a->timestamp_response.reason == b->timestamp_response.reason &&
                a->timestamp_response.newest_epoch == b->timestamp_response.newest_epoch;
+    case MESSAGE_TXN_CALL:
+        return versions_equal(a->txn_call.versions, b->txn_call.versions,
+                              a->txn_call.versions_count, b->txn_call.versions_count) &&
+               bytes_equal(a->txn_call.body, b->txn_call.body);
+    case MESSAGE_TXN_REPLY:
+        return bytes_equal(a->txn_reply.body, b->txn_reply.body);
     case MESSAGE_END:
         break;
     }

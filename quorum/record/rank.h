@@ -1,0 +1,37 @@
+/* quorum/record/rank.h - the position of a version in the order of its key, without its dot.
+ *
+ * A transaction writes directly above the version that it read, by raising `touches` (Burke, Cheng
+ * and Lloyd, Gryff, NSDI 2020). Several versions can have one rank: they are copies of one write.
+ */
+#pragma once
+
+#include "quorum/record/object.h"
+
+enum { RANK_SIZE = 32 };
+
+struct rank {
+    uint64_t timestamp;
+    struct dot origin;
+    uint64_t touches;
+};
+
+/* The rank below that of every write. */
+#define RANK_BOTTOM ((struct rank){1, {0, 1}, 0})
+/* The rank above that of every write. */
+#define RANK_TOP ((struct rank){UINT64_MAX, {UINT64_MAX, UINT64_MAX}, UINT64_MAX})
+
+/* Return the rank of a version. */
+struct rank rank_of(const struct version *version);
+/* Compare by timestamp, origin and touches. Return <0, 0 or >0. */
+int rank_compare(struct rank a, struct rank b);
+/* Return the higher of two ranks. */
+struct rank rank_max(struct rank a, struct rank b);
+/* Return the highest rank of `count` versions, intents excepted, or RANK_BOTTOM if that is higher.
+ */
+struct rank rank_highest(const struct version *versions, uint32_t count);
+/* Give `version` an explicit rank, and mark it as written by a transaction. */
+void rank_assign(struct version *version, struct rank rank);
+/* Write the RANK_SIZE bytes of a rank. */
+void rank_encode(struct rank rank, uint8_t out[RANK_SIZE]);
+/* Return false, leaving `out` unchanged, unless `bytes` is a rank that a version can have. */
+MUST_CHECK bool rank_decode(struct bytes bytes, struct rank *out);

@@ -1,0 +1,267 @@
+/* quorum/txn/call.c - runs one step of a transaction at a replica of a key, local or remote. */
+#include "quorum/txn/call.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/message.h"
+#include "quorum/txn/call_codec.h"
+#include "quorum/vnode/status.h"
+#include "quorum/vnode/vnodes.h"
+
+#include <stdlib.h>
+
+enum { HEDGE_NS = 300000000 }; /* A call that may be repeated then goes to another replica too. */
+
+struct pending {
+    struct timer timer;
+    uint64_t id;
+    struct txn_call call; /* Its key and value follow this struct. */
+    struct txn_call_waiter waiter;
+    uint16_t target; /* The member that was called last. */
+    uint16_t tried[QUORUM_REPLICAS_MAX + 1];
+    unsigned tried_count;
+};
+
+struct txn_reply txn_reply_of(enum txn_outcome outcome)
+{
+    return (struct txn_reply){
+        .outcome = outcome, .member = QUORUM_MEMBER_NONE, .blocker = QUORUM_MEMBER_NONE};
+}
+
+static bool is_pinned(enum txn_call_kind kind)
+{
+    return kind == TXN_CALL_VALIDATE || kind == TXN_CALL_UNWATCH || kind == TXN_CALL_ABORT;
+}
+
+static bool is_repeatable(enum txn_call_kind kind)
+{
+    return !is_pinned(kind) && kind != TXN_CALL_INTEND;
+}
+
+static bool was_tried(const struct pending *pending, uint16_t member)
+{
+    for (unsigned i = 0; i < pending->tried_count; i++) {
+        if (pending->tried[i] == member) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return the best replica that has not been called yet, or QUORUM_MEMBER_NONE. */
+static uint16_t next_target(const struct txn_calls *calls, const struct pending *pending)
+{
+    const struct env *env = calls->env;
+    uint16_t partition = partition_of_key(env, pending->call.access.read.key);
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint16_t best = QUORUM_MEMBER_NONE;
+    int best_score = -1;
+
+    if (is_pinned(pending->call.kind) || pending->tried_count == ARRAY_COUNT(pending->tried)) {
+        return QUORUM_MEMBER_NONE;
+    }
+    for (unsigned i = 0; i < replicas->count; i++) {
+        uint16_t member = replicas->members[i];
+        int score = ((int)i == replicas->self) + 2 * !replica_is_joining(env, partition, i) +
+                    4 * (member == env->options.self || !env->members[member].stops);
+        if (score > best_score && replica_is_ready(calls->vnodes, partition, i) &&
+            !was_tried(pending, member)) {
+            best = member;
+            best_score = score;
+        }
+    }
+    return best;
+}
+
+static void finish(struct txn_calls *calls, struct pending *pending, const struct txn_reply *reply)
+{
+    struct txn_call_waiter waiter = pending->waiter;
+
+    timer_cancel(&calls->env->timers, &pending->timer);
+    (void)map_remove(&calls->by_id, pending->id);
+    mem_free(pending);
+    if (waiter.on_reply != NULL) {
+        waiter.on_reply(waiter.context, waiter.token, reply);
+    }
+}
+
+static void fail(struct txn_calls *calls, struct pending *pending, enum txn_outcome outcome)
+{
+    const struct txn_reply reply = txn_reply_of(outcome);
+
+    ASSERT(outcome != TXN_COMMITTED);
+    finish(calls, pending, &reply);
+}
+
+static uint64_t until_ns(const struct txn_calls *calls, const struct pending *pending)
+{
+    return MIN(pending->call.deadline_ns, calls->env->drain_ns);
+}
+
+static void send_to(struct txn_calls *calls, struct pending *pending, uint16_t member)
+{
+    struct env *env = calls->env;
+    bool hedges = is_repeatable(pending->call.kind);
+
+    ASSERT(pending->tried_count < ARRAY_COUNT(pending->tried));
+    pending->target = pending->tried[pending->tried_count++] = member;
+    timer_set(&env->timers, &pending->timer,
+              MIN(until_ns(calls, pending), hedges ? env->now.ns + HEDGE_NS : UINT64_MAX));
+    if (member == env->options.self) {
+        calls->server.serve(calls->server.context, (struct txn_caller){member, pending->id},
+                            &pending->call);
+    } else {
+        txn_call_send(env, member, pending->id, &pending->call);
+    }
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct txn_calls *calls = context;
+    struct pending *pending = CONTAINER_OF(timer, struct pending, timer);
+    uint16_t member = next_target(calls, pending);
+    bool lost = pending->target == QUORUM_MEMBER_NONE;
+
+    if (calls->env->now.ns >= until_ns(calls, pending)) {
+        fail(calls, pending, TXN_NO_QUORUM);
+    } else if (member != QUORUM_MEMBER_NONE && is_repeatable(pending->call.kind)) {
+        send_to(calls, pending, member);
+    } else if (lost) {
+        fail(calls, pending, TXN_CONFLICT);
+    } else {
+        timer_set(&calls->env->timers, timer, until_ns(calls, pending));
+    }
+}
+
+void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16_t member,
+                    struct txn_call_waiter waiter)
+{
+    struct env *env = calls->env;
+    struct bytes key = call->access.read.key, value = call->access.write.value;
+    struct pending *pending = mem_alloc(sizeof(*pending) + key.size + value.size);
+    uint8_t *copy = (uint8_t *)(pending + 1);
+
+    ASSERT(call->kind < TXN_CALL_KINDS);
+    *pending = (struct pending){.timer = {.fire = on_timer, .context = calls},
+                                .id = env_next_id(env),
+                                .call = *call,
+                                .waiter = waiter};
+    pending->call.access.read.key.data = memcpy(copy, key.data, key.size);
+    pending->call.access.read.value = pending->call.access.write.key = (struct bytes){NULL, 0};
+    if (value.size > 0) {
+        pending->call.access.write.value.data = memcpy(copy + key.size, value.data, value.size);
+    }
+    (void)map_set(&calls->by_id, pending->id, pending);
+    if (member >= env->options.members_count || !member_is_live(env, member)) {
+        member = next_target(calls, pending);
+    }
+    if (member != QUORUM_MEMBER_NONE) {
+        send_to(calls, pending, member);
+    } else {
+        fail(calls, pending, is_pinned(call->kind) ? TXN_CONFLICT : TXN_NO_QUORUM);
+    }
+}
+
+static void on_reply(struct txn_calls *calls, uint16_t from, uint64_t id, struct txn_reply reply)
+{
+    struct pending *pending = map_get(&calls->by_id, id);
+
+    if (pending == NULL || !was_tried(pending, from)) {
+        return;
+    }
+    reply.member = from;
+    if (reply.outcome != TXN_COMMITTED && reply.outcome != TXN_CONFLICT && reply.dot.counter == 0) {
+        uint16_t member = next_target(calls, pending);
+        if (from != pending->target) {
+            return;
+        }
+        if (member != QUORUM_MEMBER_NONE && calls->env->now.ns < until_ns(calls, pending)) {
+            send_to(calls, pending, member);
+            return;
+        }
+    }
+    finish(calls, pending, &reply);
+}
+
+void txn_call_reply(struct txn_calls *calls, struct txn_caller caller,
+                    const struct txn_reply *reply)
+{
+    ASSERT(reply->outcome != TXN_UNCERTAIN);
+    if (caller.member == calls->env->options.self) {
+        on_reply(calls, caller.member, caller.id, *reply);
+    } else {
+        txn_reply_send(calls->env, caller, reply);
+    }
+}
+
+void txn_calls_on_message(struct txn_calls *calls, uint16_t from, const struct message *message)
+{
+    struct txn_call call;
+    struct txn_reply reply;
+
+    if (message->type == MESSAGE_TXN_CALL && txn_call_decode(message, calls->env->now.ns, &call)) {
+        calls->server.serve(calls->server.context, (struct txn_caller){from, message->request},
+                            &call);
+    } else if (message->type == MESSAGE_TXN_REPLY && txn_reply_decode(message, &reply)) {
+        if (reply.blocker >= calls->env->options.members_count) {
+            reply.blocker = QUORUM_MEMBER_NONE;
+        }
+        on_reply(calls, from, message->request, reply);
+    }
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    uint64_t x = (*(struct pending *const *)a)->id, y = (*(struct pending *const *)b)->id;
+
+    return (x > y) - (x < y);
+}
+
+/* Return all calls, oldest first, in the step's arena. */
+static struct pending **in_order(struct txn_calls *calls)
+{
+    struct pending **all = ARENA_ARRAY(&calls->env->step, struct pending *, calls->by_id.count);
+    size_t count = 0;
+
+    MAP_FOR (i, &calls->by_id) {
+        all[count++] = calls->by_id.slots[i].value;
+    }
+    qsort(all, count, sizeof(all[0]), compare_ids);
+    return all;
+}
+
+void txn_calls_on_lost(struct txn_calls *calls, uint16_t member)
+{
+    struct pending **all = in_order(calls);
+
+    for (size_t i = 0; i < calls->by_id.count; i++) {
+        if (all[i]->target == member) {
+            all[i]->target = QUORUM_MEMBER_NONE;
+            timer_set(&calls->env->timers, &all[i]->timer, calls->env->now.ns);
+        }
+    }
+}
+
+void txn_calls_drain(struct txn_calls *calls)
+{
+    struct pending **all = in_order(calls);
+
+    for (size_t i = 0; i < calls->by_id.count; i++) {
+        timer_set(&calls->env->timers, &all[i]->timer,
+                  MIN(all[i]->timer.item.key, calls->env->drain_ns));
+    }
+}
+
+void txn_calls_init(struct txn_calls *calls, struct vnodes *vnodes, struct txn_server server)
+{
+    *calls = (struct txn_calls){.env = vnodes->env, .vnodes = vnodes, .server = server};
+    map_init(&calls->by_id);
+}
+
+void txn_calls_release(struct txn_calls *calls)
+{
+    MAP_FOR (i, &calls->by_id) {
+        mem_free(calls->by_id.slots[i].value);
+    }
+    map_release(&calls->by_id);
+}

@@ -1,0 +1,416 @@
+/* quorum/txn/commit.c - the coordinator of one attempt at a transaction.
+ *
+ *     PREPARING ---> VALIDATING ---> DECIDING ---> RESOLVING
+ *     rules 7 to 9   rule 10         rules 11-13   rules 14 and 16, after the reply
+ *         |              |                            ^
+ *         +--------------+------- any failure --------+
+ *
+ * Each phase but DECIDING makes at most one call per key. */
+#include "quorum/txn/commit.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/txn/paxos.h"
+#include "quorum/txn/protocol.h"
+#include "quorum/vnode/layer.h"
+
+static const uint64_t MS = 1000000;
+
+enum {
+    CALLS_MAX = 256,           /* In flight for one transaction. */
+    RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision. */
+    DECIDE_RETRY_MS = 50,
+};
+
+enum phase { PREPARING, VALIDATING, DECIDING, RESOLVING };
+
+struct item {
+    struct txn_access access;
+    uint16_t member; /* The replica that has issued the intent or holds the watch. */
+    struct dot dot;  /* The intent; zero if none was issued. */
+    uint64_t watch;
+};
+
+struct transaction {
+    struct txn_attempt attempt;
+    struct txn_protocol *protocol;
+    struct txn_commit_waiter waiter;
+    uint64_t deadline_ns;
+    struct item *items;
+    uint32_t count;
+    struct txn_decision *decision; /* NULL if the transaction writes nothing. */
+
+    enum phase phase;
+    uint32_t next;      /* The first item that the phase has not reached. */
+    uint32_t in_flight; /* Calls. */
+    bool advancing;     /* A reply arrived while a call was being started. */
+    bool replied;
+    bool unresolved; /* W replicas may not know that some committed intent is gone. */
+    uint32_t *stale;
+    struct txn_commit_result result;
+};
+
+static void advance(struct transaction *txn);
+
+/* Return a zeroed struct of `size` bytes that begins with a struct txn_attempt. */
+static void *attempt_new(struct txn_protocol *protocol, size_t size)
+{
+    struct arena arena;
+
+    ASSERT(size >= sizeof(struct txn_attempt));
+    arena_init(&arena, 960);
+    struct txn_attempt *attempt = arena_alloc_zero(&arena, size);
+    attempt->arena = arena;
+    list_push_back(&protocol->attempts, &attempt->link);
+    return attempt;
+}
+
+static void attempt_free(struct txn_attempt *attempt)
+{
+    struct arena arena = attempt->arena;
+
+    list_remove(&attempt->link);
+    arena_release(&arena);
+}
+
+/* -- Reads. */
+
+struct read {
+    struct txn_attempt attempt;
+    struct bytes key;
+    struct txn_read_waiter waiter;
+};
+
+static void on_read(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct read *read = context;
+    struct txn_read_result result = {
+        .outcome = reply->outcome == TXN_CONFLICT || reply->outcome == TXN_NO_ROOM ? TXN_NO_QUORUM
+                                                                                   : reply->outcome,
+        .record = reply->record,
+        .blocker = reply->blocker,
+    };
+
+    (void)token;
+    result.record.key = read->key;
+    read->waiter.on_read(read->waiter.context, read->waiter.token, &result);
+    attempt_free(&read->attempt);
+}
+
+void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
+              struct txn_read_waiter waiter)
+{
+    struct read *read = attempt_new(protocol, sizeof(*read));
+    const struct txn_call call = {
+        .kind = TXN_CALL_READ, .access.read.key = key, .deadline_ns = deadline_ns};
+
+    ASSERT(waiter.on_read != NULL);
+    read->key = arena_copy_bytes(&read->attempt.arena, key);
+    read->waiter = waiter;
+    txn_call_start(&protocol->calls, &call, QUORUM_MEMBER_NONE,
+                   (struct txn_call_waiter){on_read, read, 0});
+}
+
+/* -- The calls of a phase. */
+
+static void note_failure(struct transaction *txn, uint32_t index, const struct txn_reply *reply)
+{
+    struct txn_commit_result *result = &txn->result;
+    /* A replica that fails during the validation has lost only its watch. */
+    enum txn_outcome outcome = txn->phase == VALIDATING ? TXN_CONFLICT : reply->outcome;
+
+    ASSERT(reply->outcome != TXN_COMMITTED);
+    if (result->outcome == TXN_COMMITTED || result->outcome == TXN_CONFLICT) {
+        result->outcome = outcome;
+        result->partition = partition_of_key(txn->protocol->env, txn->items[index].access.read.key);
+    }
+    if (reply->stale) {
+        txn->stale[result->stale_count++] = index;
+    }
+    if (result->blocker == QUORUM_MEMBER_NONE) {
+        result->blocker = reply->blocker;
+    }
+}
+
+static void on_reply(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct transaction *txn = context;
+    struct item *item = &txn->items[token];
+    struct txn_reply checked = *reply;
+
+    ASSERT(txn->in_flight > 0);
+    txn->in_flight--;
+    if (txn->phase == PREPARING) {
+        item->member = reply->member;
+        item->dot = item->access.writes ? reply->dot : (struct dot){0};
+        item->watch = reply->watch;
+        if (item->access.writes && reply->outcome == TXN_COMMITTED && reply->dot.counter == 0) {
+            checked.outcome = TXN_CONFLICT; /* No correct replica sends this. */
+        }
+    }
+    if (checked.outcome != TXN_COMMITTED && txn->phase == RESOLVING) {
+        txn->unresolved |= txn->result.outcome == TXN_COMMITTED && item->access.writes;
+    } else if (checked.outcome != TXN_COMMITTED) {
+        note_failure(txn, (uint32_t)token, &checked);
+    }
+    advance(txn);
+}
+
+/* Return the call that the phase makes for `item`, or TXN_CALL_KINDS if it makes none. */
+static enum txn_call_kind call_kind(const struct transaction *txn, const struct item *item)
+{
+    if (txn->phase == PREPARING) {
+        return item->access.writes ? TXN_CALL_INTEND : TXN_CALL_CONFIRM;
+    }
+    if (txn->phase == VALIDATING) {
+        bool validates = !item->access.writes && txn->count > 1 && !MUTANT(txn_no_validation);
+        return validates ? TXN_CALL_VALIDATE : TXN_CALL_KINDS;
+    }
+    if (item->watch != 0) {
+        return TXN_CALL_UNWATCH;
+    }
+    if (item->dot.counter == 0 || txn->result.outcome == TXN_UNCERTAIN) {
+        return TXN_CALL_KINDS;
+    }
+    return txn->result.outcome == TXN_COMMITTED ? TXN_CALL_COMMIT : TXN_CALL_ABORT;
+}
+
+static void call_item(struct transaction *txn, uint32_t index)
+{
+    struct item *item = &txn->items[index];
+    struct txn_call call = {
+        .kind = call_kind(txn, item),
+        .access.read = item->access.read,
+        .sole = txn->count == 1,
+        .dot = item->dot,
+        .watch = item->watch,
+        .deadline_ns = txn->phase == RESOLVING
+                           ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS
+                           : txn->deadline_ns,
+    };
+
+    if (call.kind == TXN_CALL_KINDS) {
+        return;
+    }
+    if (call.kind == TXN_CALL_INTEND) {
+        call.access = item->access;
+        call.decision = txn->decision->name;
+    }
+    item->watch = 0;
+    txn->in_flight++;
+    txn_call_start(&txn->protocol->calls, &call, item->member,
+                   (struct txn_call_waiter){on_reply, txn, index});
+}
+
+/* -- The decision. */
+
+static void enter(struct transaction *txn, enum phase phase)
+{
+    ASSERT(phase > txn->phase);
+    ASSERT(txn->in_flight == 0);
+    txn->phase = phase;
+    txn->next = 0;
+    if (phase == RESOLVING && txn->decision != NULL && txn->result.outcome != TXN_UNCERTAIN) {
+        txn_decision_settle(txn->decision, txn->result.outcome == TXN_COMMITTED);
+    }
+}
+
+static void decided(struct transaction *txn, enum txn_outcome outcome)
+{
+    struct env *env = txn->protocol->env;
+
+    txn->result.outcome = outcome;
+    txn->result.partition = partition_of_key(env, decision_key(&txn->decision->name, &env->step));
+    enter(txn, RESOLVING);
+    advance(txn);
+}
+
+/* Rule 13: after a proposal, the empty set may mean that the transaction has committed and that its
+ * decision is deleted already. */
+static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct transaction *txn = context;
+    struct env *env = txn->protocol->env;
+    uint64_t retry_ns = env->now.ns + DECIDE_RETRY_MS * MS;
+
+    (void)token;
+    if (reply->outcome == TXN_COMMITTED) {
+        bool ours = bytes_equal(reply->record.value, buf_bytes(&txn->decision->value));
+        decided(txn, ours                        ? TXN_COMMITTED
+                     : MUTANT(txn_abort_trusted) ? TXN_CONFLICT
+                                                 : TXN_UNCERTAIN);
+    } else if (retry_ns < txn->deadline_ns && env->drain_ns == UINT64_MAX) {
+        timer_set(&env->timers, &txn->attempt.timer, retry_ns);
+    } else {
+        decided(txn, TXN_UNCERTAIN);
+    }
+}
+
+static void learn(void *context, struct timer *timer)
+{
+    struct transaction *txn = context;
+    const struct txn_call call = {
+        .kind = TXN_CALL_DECIDE,
+        .access.read.key = decision_key(&txn->decision->name, &txn->protocol->env->step),
+        .decision = txn->decision->name,
+        .deadline_ns = txn->deadline_ns,
+    };
+
+    ASSERT(timer == &txn->attempt.timer);
+    txn_call_start(&txn->protocol->calls, &call, QUORUM_MEMBER_NONE,
+                   (struct txn_call_waiter){on_learned, txn, 0});
+}
+
+static void on_proposed(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
+                        struct bytes value)
+{
+    struct transaction *txn = context;
+
+    (void)member, (void)token, (void)value;
+    if (outcome == TXN_UNCERTAIN && txn->protocol->env->now.ns < txn->deadline_ns) {
+        learn(txn, &txn->attempt.timer);
+    } else {
+        /* The next attempt may find a better partition for its decision. */
+        decided(txn,
+                outcome == TXN_NO_QUORUM || outcome == TXN_UNREADABLE ? TXN_CONFLICT : outcome);
+    }
+}
+
+static void propose(struct transaction *txn)
+{
+    struct txn_protocol *protocol = txn->protocol;
+
+    for (uint32_t i = 0; i < txn->count; i++) {
+        if (txn->items[i].access.writes) {
+            txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
+        }
+    }
+    const struct txn_proposal proposal = {
+        .name = txn->decision->name,
+        .value = buf_bytes(&txn->decision->value),
+        .watch = txn->decision->watch,
+        .deadline_ns = txn->deadline_ns,
+        .waiter = {.on_done = on_proposed, .context = txn},
+    };
+    txn_paxos_propose(&protocol->ops, &protocol->watches, &proposal);
+}
+
+/* -- The phases. */
+
+/* Start the calls that may be started. Return true if the phase has ended. */
+static bool run_phase(struct transaction *txn)
+{
+    bool failed = false;
+
+    while (txn->next < txn->count && txn->in_flight < CALLS_MAX) {
+        failed = txn->phase != RESOLVING && txn->result.outcome != TXN_COMMITTED;
+        if (failed) {
+            txn->next = txn->count;
+        } else {
+            call_item(txn, txn->next++);
+        }
+    }
+    /* The reply follows the last resolution, so that the caller's next read finds no intent. */
+    if (txn->phase == RESOLVING && txn->next == txn->count && !txn->replied) {
+        txn->replied = true;
+        txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &txn->result);
+    }
+    return txn->next == txn->count && txn->in_flight == 0;
+}
+
+static void advance(struct transaction *txn)
+{
+    if (txn->advancing) {
+        return;
+    }
+    txn->advancing = true;
+    while (txn->phase != DECIDING && run_phase(txn)) {
+        bool good = txn->result.outcome == TXN_COMMITTED;
+        if (txn->phase == RESOLVING) {
+            if (txn->decision != NULL) {
+                txn_decision_end(&txn->protocol->decisions, txn->decision,
+                                 !txn->unresolved && txn->result.outcome != TXN_UNCERTAIN);
+            }
+            attempt_free(&txn->attempt);
+            return;
+        }
+        if (good && txn->phase == PREPARING) {
+            enter(txn, VALIDATING);
+        } else if (good && txn->decision != NULL) {
+            enter(txn, DECIDING);
+            propose(txn);
+        } else {
+            enter(txn, RESOLVING);
+        }
+    }
+    txn->advancing = false;
+}
+
+static struct item item_of(const struct txn_access *access, struct arena *arena)
+{
+    struct item item = {.member = QUORUM_MEMBER_NONE};
+    const struct txn_record *write = &access->write;
+
+    ASSERT(access->writes || !access->blind);
+    item.access.read = (struct txn_record){.key = arena_copy_bytes(arena, access->read.key),
+                                           .live = access->read.live,
+                                           .stamp = access->read.stamp};
+    item.access.blind = access->blind;
+    item.access.writes = access->writes;
+    if (access->writes && write->live) {
+        item.access.write = (struct txn_record){.live = true,
+                                                .large = write->large,
+                                                .value = arena_copy_bytes(arena, write->value),
+                                                .expiry_ms = write->expiry_ms};
+    }
+    return item;
+}
+
+/* Rule 12: the decision is watched before the first intent is issued. */
+static void begin_decision(struct transaction *txn, struct bytes first_key)
+{
+    struct txn_protocol *protocol = txn->protocol;
+    uint16_t preferred = partition_of_key(protocol->env, first_key);
+    int partition = txn_decisions_partition(&protocol->decisions, preferred);
+
+    if (partition >= 0) {
+        txn->decision =
+            txn_decision_begin(&protocol->decisions, (uint16_t)partition, txn->deadline_ns);
+    } else {
+        txn->result.outcome = TXN_NO_QUORUM;
+        txn->result.partition = preferred;
+    }
+}
+
+void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
+                uint64_t deadline_ns, struct txn_commit_waiter waiter)
+{
+    struct transaction *txn = attempt_new(protocol, sizeof(*txn));
+    struct arena *arena = &txn->attempt.arena;
+
+    ASSERT(waiter.on_done != NULL);
+    txn->attempt.timer = (struct timer){.fire = learn, .context = txn};
+    txn->protocol = protocol;
+    txn->waiter = waiter;
+    txn->deadline_ns = deadline_ns;
+    txn->count = count;
+    txn->items = ARENA_ARRAY(arena, struct item, count);
+    txn->stale = ARENA_ARRAY(arena, uint32_t, count);
+    txn->result = (struct txn_commit_result){.stale = txn->stale, .blocker = QUORUM_MEMBER_NONE};
+    if (protocol->env->now.ns >= protocol->env->drain_ns) {
+        txn->result.outcome = TXN_BUSY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        txn->items[i] = item_of(&accesses[i], arena);
+        if (accesses[i].writes && txn->decision == NULL && txn->result.outcome == TXN_COMMITTED) {
+            begin_decision(txn, accesses[i].read.key);
+        }
+    }
+    advance(txn);
+}
+
+bool txn_can_coordinate(const struct txn_protocol *protocol)
+{
+    return txn_decisions_partition(&protocol->decisions, 0) >= 0;
+}

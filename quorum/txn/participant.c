@@ -1,0 +1,369 @@
+/* quorum/txn/participant.c - serves the calls of coordinators at a replica. */
+#include "quorum/txn/participant.h"
+
+#include "base/mutant.h"
+#include "quorum/blob/blob.h"
+#include "quorum/blob/fetch.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/txn/decision.h"
+#include "quorum/txn/paxos.h"
+#include "quorum/txn/resolve.h"
+#include "quorum/txn/round.h"
+#include "quorum/txn/watch.h"
+#include "quorum/vnode/gc_watermark.h"
+#include "quorum/vnode/layer.h"
+
+enum { OPS_MIN = 4096 }; /* So many operations are admitted, however few requests are. */
+
+/* One call that is being served. */
+struct service {
+    struct txn_op op;
+    struct txn_participant *participant;
+    struct txn_caller caller;
+    struct txn_call call;
+    struct txn_reply reply;
+    struct rank rank; /* Of the intent. */
+};
+
+static struct service *service_of(struct txn_op *op)
+{
+    return CONTAINER_OF(op, struct service, op);
+}
+
+static void finish(struct txn_op *op, enum txn_outcome outcome)
+{
+    struct service *service = service_of(op);
+    struct txn_participant *participant = service->participant;
+
+    txn_watch_end(participant->watches, service->call.watch);
+    if (outcome != TXN_COMMITTED) {
+        txn_watch_end(participant->watches, service->reply.watch);
+        service->reply.watch = 0;
+    }
+    service->reply.outcome = outcome;
+    txn_call_reply(participant->calls, service->caller, &service->reply);
+    txn_op_free(op);
+}
+
+static void conflict(struct txn_op *op)
+{
+    service_of(op)->reply.stale = true;
+    finish(op, TXN_CONFLICT);
+}
+
+/* Return true if `object` holds an intent other than ours, and note its coordinator. */
+static bool is_blocked(struct service *service, const struct object *object)
+{
+    const struct version *other = intent_find_other(object, service->reply.dot);
+    struct intent intent;
+
+    if (other != NULL && intent_decode(other, &intent) &&
+        intent.decision.member < service->participant->env->options.members_count) {
+        service->reply.blocker = intent.decision.member;
+    }
+    return other != NULL;
+}
+
+static bool shows_at(const struct service *service, const struct object *object, int64_t wall_ms)
+{
+    struct txn_record record =
+        txn_record_of(service->op.key, object, wall_ms, &service->participant->env->step);
+
+    return txn_record_same(&record, &service->call.access.read);
+}
+
+/* After a round: an expired value must have expired by the time that the replicas were sent, and a
+ * live value must be live by every time that they have reported. */
+static bool is_current(const struct service *service, const struct object *object)
+{
+    int64_t now_ms = service->participant->env->now.wall_ms;
+
+    return shows_at(service, object, now_ms) &&
+           (service->op.wall_ms == now_ms || shows_at(service, object, service->op.wall_ms));
+}
+
+static void serve_read(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+    struct txn_record *record = &service->reply.record;
+
+    *record = txn_record_of(op->key, object, op->ops->env->now.wall_ms, &op->arena);
+    record->value = arena_copy_bytes(&op->arena, record->value); /* The caller may write the key. */
+    (void)is_blocked(service, object);
+    finish(op, TXN_COMMITTED);
+}
+
+/* -- Written keys. */
+
+/* Rule 8. */
+static void on_intent_acked(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+    struct rank highest = rank_highest(object->versions, object->versions_count);
+    bool rivals = is_blocked(service, object) && !MUTANT(txn_rivals_ignored);
+    bool same = rank_compare(highest, service->rank) < 0 &&
+                (is_current(service, object) || MUTANT(txn_value_below_watermark));
+
+    if (rivals || !(same || MUTANT(txn_versions_ignored)) ||
+        object_find(object, service->reply.dot) == NULL) {
+        conflict(op);
+    } else {
+        finish(op, TXN_COMMITTED);
+    }
+}
+
+/* Rule 7: return the rank directly above the record, or above the GC watermark if it is empty. */
+static struct rank intent_rank(const struct txn_op *op, const struct object *object)
+{
+    struct rank rank = rank_highest(object->versions, object->versions_count);
+
+    if (rank_compare(rank, RANK_BOTTOM) == 0) {
+        rank = gc_watermark_of(&op->ops->layer->vnodes, op->partition);
+    }
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        /* Only a higher timestamp ends a counter. With the lowest origin, the intent still ranks
+         * below every plain write that has this timestamp. */
+        if (version->kind == VERSION_COUNTER && version->timestamp >= rank.timestamp) {
+            rank = (struct rank){version->timestamp + 1, RANK_BOTTOM.origin, 0};
+        }
+    }
+    rank.touches++;
+    return rank;
+}
+
+/* Causal versions do not yield to rank, so the commit must name them. */
+static struct bytes causal_dots(const struct object *object, struct arena *arena)
+{
+    uint8_t *dots = arena_alloc(arena, object->versions_count * sizeof(struct dot));
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_STRING && (version->flags & VERSION_CAUSAL) != 0) {
+            be64_set(dots + size, version->dot.actor);
+            be64_set(dots + size + 8, version->dot.counter);
+            size += sizeof(struct dot);
+        }
+    }
+    return (struct bytes){dots, size};
+}
+
+/* A version may be stored only where its large value is. Return false while it is being fetched. */
+static bool has_large_value(const struct service *service)
+{
+    struct blobs *blobs = service->participant->blobs;
+    struct blob_ref ref;
+
+    if (!service->call.access.write.large) {
+        return true;
+    }
+    struct blob *blob = blob_ref_decode(service->call.access.write.value, &ref)
+                            ? blob_find_or_add(blobs, &ref, service->op.partition)
+                            : NULL;
+    if (blob != NULL && !blob->whole) {
+        blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
+    }
+    return blob != NULL && blob->whole;
+}
+
+/* Rule 7. */
+static void serve_intend(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+    struct env *env = op->ops->env;
+    struct txn_access *access = &service->call.access;
+    const struct txn_record *write = &access->write;
+
+    if (access->blind) {
+        access->read = txn_record_of(op->key, object, env->now.wall_ms, &env->step);
+    }
+    if (is_blocked(service, object) || !shows_at(service, object, env->now.wall_ms)) {
+        conflict(op);
+        return;
+    }
+    enum txn_outcome admitted = txn_op_admit(op, !write->live || write->large);
+    if (admitted != TXN_COMMITTED || !has_large_value(service)) {
+        finish(op, admitted != TXN_COMMITTED ? admitted : TXN_CONFLICT);
+        return;
+    }
+    const struct intent intent = {
+        service->call.decision,          service->call.sole, write->live, write->expiry_ms,
+        causal_dots(object, &env->step), write->value};
+    struct version version = {.kind = VERSION_INTENT,
+                              .flags = write->large ? VERSION_LARGE : 0,
+                              .payload = intent_encode(&intent, &op->arena)};
+    service->rank = intent_rank(op, object);
+    rank_assign(&version, service->rank);
+    struct message *message = txn_op_issue(op, object, version, NULL, 0);
+    service->reply.dot = message->write.versions[0].dot;
+    txn_op_round(op, TXN_ROUND_INTENT, message, on_intent_acked);
+}
+
+/* -- Keys that are only read. */
+
+/* Rule 5. Any intent may rank below the version that was written back. */
+static void on_written_back(struct txn_op *op, const struct object *object)
+{
+    if (is_blocked(service_of(op), object)) {
+        conflict(op);
+    } else {
+        finish(op, TXN_COMMITTED);
+    }
+}
+
+/* Rules 6 and 9. */
+static void on_confirm_read(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+
+    if (is_blocked(service, object) || !is_current(service, object)) {
+        conflict(op);
+        return;
+    }
+    if (!service->call.sole) {
+        service->reply.watch = txn_watch_begin(
+            service->participant->watches, op->key,
+            rank_highest(object->versions, object->versions_count), op->deadline_ns);
+    }
+    if (txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
+        finish(op, TXN_COMMITTED);
+    } else {
+        txn_op_round(op, TXN_ROUND_WRITE_BACK, txn_op_repair(op, object), on_written_back);
+    }
+}
+
+/* Rule 10. */
+static void on_validate_read(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+    bool unchanged =
+        txn_watch_is_unchanged(service->participant->watches, service->call.watch, op->key);
+
+    if (is_blocked(service, object) || !is_current(service, object) ||
+        !(unchanged || MUTANT(txn_watch_ignored))) {
+        conflict(op);
+    } else {
+        finish(op, TXN_COMMITTED);
+    }
+}
+
+/* -- Resolution. */
+
+static void on_resolved(struct txn_op *op, const struct object *object)
+{
+    (void)object;
+    finish(op, TXN_COMMITTED);
+}
+
+/* Rules 14 and 16. */
+static void serve_commit(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+    const struct vnode_layer *layer = op->ops->layer;
+    struct dot dot = service->call.dot;
+    bool known = object_covers(object, &layer->vnodes.partitions[op->partition].clock, dot) &&
+                 object_find(object, dot) == NULL &&
+                 !health_may_lack(&layer->health, op->partition, object);
+    struct message *write = txn_resolve(op, object, dot, true);
+
+    if (write == NULL && !known) {
+        finish(op, TXN_NO_QUORUM); /* Another replica has the intent. */
+        return;
+    }
+    if (write == NULL) { /* The intent is resolved here; the others may not know that yet. */
+        write = txn_op_repair(op, object);
+        write->repair.obsolete = &service->call.dot;
+        write->repair.obsolete_count = 1;
+    }
+    txn_op_round(op, TXN_ROUND_ACKS, write, on_resolved);
+}
+
+static void serve_abort(struct txn_op *op, const struct object *object)
+{
+    struct message *write = txn_resolve(op, object, service_of(op)->call.dot, false);
+
+    if (write != NULL) {
+        txn_op_broadcast(op, write);
+    }
+    finish(op, TXN_COMMITTED);
+}
+
+/* -- Decisions. */
+
+static void on_learned(void *context, uint16_t member, uint64_t id, enum txn_outcome outcome,
+                       struct bytes value)
+{
+    struct txn_participant *participant = context;
+    struct txn_reply reply = txn_reply_of(outcome);
+
+    reply.record.value = value;
+    txn_call_reply(participant->calls, (struct txn_caller){member, id}, &reply);
+}
+
+static void serve_decision(struct txn_participant *participant, struct txn_caller caller,
+                           const struct txn_call *call)
+{
+    const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
+
+    if (ours != NULL && call->kind == TXN_CALL_INQUIRE) {
+        struct bytes value = ours->known ? buf_bytes(&ours->value) : (struct bytes){NULL, 0};
+        on_learned(participant, caller.member, caller.id,
+                   ours->known ? TXN_COMMITTED : TXN_CONFLICT, value);
+        return;
+    }
+    const struct txn_proposal proposal = {
+        .name = call->decision,
+        .deadline_ns = call->deadline_ns,
+        .waiter = {on_learned, participant, caller.member, caller.id},
+    };
+    txn_paxos_learn(participant->ops, participant->watches, &proposal);
+}
+
+/* Only calls that begin work are refused; the others end it. */
+static bool is_overloaded(const struct txn_participant *participant, enum txn_call_kind kind)
+{
+    size_t most = MAX(4 * (size_t)participant->env->options.requests_max, (size_t)OPS_MIN);
+
+    return kind <= TXN_CALL_CONFIRM && (participant->ops->by_id.count >= most ||
+                                        participant->watches->by_id.count >= TXN_WATCHES_MAX);
+}
+
+void txn_participant_serve(void *context, struct txn_caller caller, const struct txn_call *call)
+{
+    struct txn_participant *participant = context;
+
+    env_note_request(participant->env);
+    if (call->kind == TXN_CALL_INQUIRE || call->kind == TXN_CALL_DECIDE) {
+        serve_decision(participant, caller, call);
+        return;
+    }
+    struct service *service = txn_op_new(participant->ops, sizeof(*service), call->access.read.key,
+                                         call->deadline_ns, finish);
+    struct txn_op *op = &service->op;
+    service->participant = participant;
+    service->caller = caller;
+    service->call = *call;
+    service->call.access.read.key = op->key;
+    service->call.access.write.value = arena_copy_bytes(&op->arena, call->access.write.value);
+    service->reply = txn_reply_of(TXN_COMMITTED);
+    if (is_overloaded(participant, call->kind)) {
+        finish(op, TXN_BUSY);
+    } else if (call->kind == TXN_CALL_READ) {
+        txn_op_load(op, serve_read);
+    } else if (call->kind == TXN_CALL_INTEND) {
+        txn_op_load(op, serve_intend);
+    } else if (call->kind == TXN_CALL_CONFIRM) {
+        txn_op_round(op, TXN_ROUND_READ, NULL, on_confirm_read);
+    } else if (call->kind == TXN_CALL_VALIDATE) {
+        txn_op_round(op, TXN_ROUND_READ, NULL, on_validate_read);
+    } else if (call->kind == TXN_CALL_COMMIT) {
+        txn_op_load(op, serve_commit);
+    } else if (call->kind == TXN_CALL_ABORT) {
+        txn_op_load(op, serve_abort);
+    } else {
+        ASSERT(call->kind == TXN_CALL_UNWATCH);
+        finish(op, TXN_COMMITTED);
+    }
+}

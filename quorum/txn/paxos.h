@@ -1,0 +1,55 @@
+/* quorum/txn/paxos.h - agrees on a decision: the set of intents that commit.
+ *
+ * Rules 11 and 12: single-decree Paxos (Lamport, Paxos Made Simple, 2001), whose acceptors are the
+ * replicas of the decision's record (record/intent.h). A proposer is one of these replicas. It
+ * writes its promise or proposal as an ordinary version, and a replica's vote counts if the replica
+ * then holds that version and no higher one. The value is a list of intents, each as its dot, the
+ * varint size of its key, and the key. */
+#pragma once
+
+#include "quorum/record/intent.h"
+#include "quorum/txn/commit.h"
+
+struct txn_ops;
+struct txn_watches;
+
+/* One intent of a decision. */
+struct txn_chosen {
+    struct bytes key;
+    struct dot dot;
+};
+
+/* `on_done` is called once, possibly before the call that starts the operation returns. `value` is
+ * borrowed, and is valid only with TXN_COMMITTED. */
+struct txn_paxos_waiter {
+    void (*on_done)(void *context, uint16_t member, uint64_t token, enum txn_outcome outcome,
+                    struct bytes value);
+    void *context;
+    uint16_t member;
+    uint64_t token;
+};
+
+struct txn_proposal {
+    struct decision_name name;
+    struct bytes value; /* txn_paxos_propose only. It is copied. */
+    uint64_t watch;     /* txn_paxos_propose only: on the record, from before the first intent. */
+    uint64_t deadline_ns;
+    struct txn_paxos_waiter waiter;
+};
+
+/* Propose a value with ballot 0, as its coordinator. The outcome is TXN_COMMITTED if the value is
+ * chosen, and TXN_UNCERTAIN if it may be. With any other outcome nothing was proposed. */
+void txn_paxos_propose(struct txn_ops *ops, struct txn_watches *watches,
+                       const struct txn_proposal *proposal);
+/* Learn the chosen value, and choose the empty set if there is none. A deleted decision is the
+ * empty set too. The outcome is TXN_COMMITTED, TXN_NO_QUORUM or TXN_UNREADABLE. */
+void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
+                     const struct txn_proposal *proposal);
+/* Rule 16: delete a decision whose intents W replicas know to be gone. If this node is not a ready
+ * replica of the record, nothing happens, and recovery deletes the decision later. */
+void txn_paxos_delete(struct txn_ops *ops, const struct decision_name *name);
+/* Append an intent to the value of a decision. */
+void txn_chosen_encode(const struct txn_chosen *chosen, struct buf *out);
+/* Read the next intent of a decision. Return false at the end, or with `in->failed` set if the
+ * value is malformed. The key is borrowed. */
+bool txn_chosen_next(struct reader *in, struct txn_chosen *out);

@@ -1,0 +1,63 @@
+/* quorum/txn/protocol.c - constructs the modules of the commit protocol, and passes events to them.
+ */
+#include "quorum/txn/protocol.h"
+
+#include "quorum/env/env.h"
+#include "quorum/vnode/layer.h"
+
+void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
+                       struct blobs *blobs, struct fence *fence)
+{
+    protocol->env = layer->env;
+    list_init(&protocol->attempts);
+    txn_watches_init(&protocol->watches, &layer->vnodes);
+    txn_ops_init(&protocol->ops, layer, fence);
+    txn_calls_init(&protocol->calls, &layer->vnodes,
+                   (struct txn_server){txn_participant_serve, &protocol->participant});
+    txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches);
+    protocol->participant = (struct txn_participant){
+        .env = layer->env,
+        .blobs = blobs,
+        .ops = &protocol->ops,
+        .watches = &protocol->watches,
+        .calls = &protocol->calls,
+        .decisions = &protocol->decisions,
+    };
+    txn_recovery_init(&protocol->recovery, &protocol->ops, &protocol->calls);
+}
+
+void txn_protocol_release(struct txn_protocol *protocol)
+{
+    LIST_FOR_SAFE (link, after, &protocol->attempts) {
+        struct arena arena = CONTAINER_OF(link, struct txn_attempt, link)->arena;
+        arena_release(&arena);
+    }
+    txn_recovery_release(&protocol->recovery);
+    txn_decisions_release(&protocol->decisions);
+    txn_calls_release(&protocol->calls);
+    txn_ops_release(&protocol->ops);
+    txn_watches_release(&protocol->watches);
+}
+
+void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool live)
+{
+    ASSERT(member < protocol->env->options.members_count);
+    txn_ops_on_member(&protocol->ops, member);
+    if (!live) {
+        txn_calls_on_lost(&protocol->calls, member);
+    }
+}
+
+bool txn_protocol_is_idle(const struct txn_protocol *protocol)
+{
+    return list_empty(&protocol->attempts) && list_empty(&protocol->ops.all);
+}
+
+struct txn_protocol_stats txn_protocol_stats(const struct txn_protocol *protocol)
+{
+    const struct intent_index *index = protocol->recovery.index;
+
+    return (struct txn_protocol_stats){.recoveries = protocol->recovery.recovered,
+                                       .intents = index->intents_count,
+                                       .oldest_intent_ms = intent_index_oldest_ns(index) / 1000000};
+}

@@ -1,0 +1,52 @@
+/* quorum/txn/protocol.h - constructs the modules of the commit protocol, and passes events to them.
+ *
+ *     commit.h        the coordinator of a transaction      recovery.h   abandoned transactions
+ *     call.h          steps at replicas, local or remote    decision.h   the coordinator's records
+ *     participant.h   those steps                           paxos.h      agreement on a decision
+ *     round.h         quorum rounds on one key              watch.h      changes between two reads
+ */
+#pragma once
+
+#include "quorum/txn/call.h"
+#include "quorum/txn/decision.h"
+#include "quorum/txn/participant.h"
+#include "quorum/txn/recovery.h"
+#include "quorum/txn/round.h"
+#include "quorum/txn/watch.h"
+
+/* The modules point to each other, so the struct must not move after txn_protocol_init. */
+struct txn_protocol {
+    struct env *env;
+    struct txn_watches watches;
+    struct txn_ops ops;
+    struct txn_calls calls;
+    struct txn_decisions decisions;
+    struct txn_participant participant;
+    struct txn_recovery recovery;
+    struct list attempts; /* The calls of txn_commit and txn_read that have not ended. */
+};
+
+/* The head of an entry of `attempts`. Its arena holds the entry itself. */
+struct txn_attempt {
+    struct list link;
+    struct timer timer;
+    struct arena arena;
+};
+
+struct txn_protocol_stats {
+    uint64_t recoveries;       /* The intents that this node has resolved by recovery. */
+    uint64_t intents;          /* The unresolved intents that this node stores. */
+    uint64_t oldest_intent_ms; /* The age of the oldest of them; 0 if there is none. */
+};
+
+/* Initialize all modules. The arguments must outlive the protocol. */
+void txn_protocol_init(struct txn_protocol *protocol, struct vnode_layer *layer,
+                       struct blobs *blobs, struct fence *fence);
+/* Free all memory. Transactions in flight are dropped without a callback. */
+void txn_protocol_release(struct txn_protocol *protocol);
+/* Handle a change in the reachability of `member`. */
+void txn_protocol_on_member(struct txn_protocol *protocol, uint16_t member, bool live);
+/* Return true if no transaction and no step of one is in flight on this node. */
+bool txn_protocol_is_idle(const struct txn_protocol *protocol);
+/* Return the current statistics. */
+struct txn_protocol_stats txn_protocol_stats(const struct txn_protocol *protocol);

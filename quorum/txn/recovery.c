@@ -1,0 +1,332 @@
+/* quorum/txn/recovery.c - finishes transactions whose coordinators have not. */
+#include "quorum/txn/recovery.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/txn/call.h"
+#include "quorum/txn/paxos.h"
+#include "quorum/txn/resolve.h"
+#include "quorum/txn/round.h"
+#include "quorum/vnode/layer.h"
+
+#include <stdlib.h>
+
+static const uint64_t MS = 1000000;
+
+enum {
+    PERIOD_MS = 50,         /* Between looks at the index. */
+    INTENT_AGE_MS = 250,    /* An older intent is recovered, even if its coordinator is live. */
+    DECISION_AGE_MS = 3000, /* An older decision is deleted; by each further replica a second later.
+                             */
+    RETRY_MS = 200,         /* After an inquiry without an outcome. */
+    UNREADY_MS = 1000,      /* Between looks at an entry of a vnode that is not ready. */
+    TIMEOUT_MS = 2000,      /* Of each step. */
+    INQUIRIES_MAX = 1024,
+    RESOLVING_MAX = 256,
+};
+
+/* The search for one decision, and its outcome. The outcome is final, so it is kept for a while. */
+struct inquiry {
+    struct list link;
+    struct txn_recovery *recovery;
+    struct decision_name name;
+    uint64_t hash;
+    uint64_t until_ns; /* When the inquiry is forgotten; UINT64_MAX while a call is in flight. */
+    bool known;
+    struct arena arena;
+    struct txn_chosen *chosen; /* Sorted. */
+    uint32_t chosen_count;
+    /* Rule 16: the intents are committed one after the other before the decision is deleted. */
+    uint32_t finished;
+    bool calling, stepping;
+};
+
+struct resolver {
+    struct txn_op op;
+    struct txn_recovery *recovery;
+    struct dot dot;
+    bool commit;
+};
+
+static int compare_chosen(const void *left, const void *right)
+{
+    const struct txn_chosen *a = left, *b = right;
+
+    return dot_equal(a->dot, b->dot) ? bytes_compare(a->key, b->key) : dot_compare(a->dot, b->dot);
+}
+
+static void inquiry_free(struct inquiry *inquiry)
+{
+    (void)map_remove(&inquiry->recovery->inquiries, inquiry->hash);
+    list_remove(&inquiry->link);
+    arena_release(&inquiry->arena);
+    mem_free(inquiry);
+}
+
+/* Return false if `value` is malformed. */
+static bool inquiry_learn(struct inquiry *inquiry, struct bytes value)
+{
+    struct reader in = reader_of(value);
+    struct txn_chosen chosen;
+    uint32_t count = 0;
+
+    while (txn_chosen_next(&in, &chosen)) {
+        count++;
+    }
+    if (in.failed) {
+        return false;
+    }
+    in = reader_of(arena_copy_bytes(&inquiry->arena, value));
+    inquiry->chosen = ARENA_ARRAY(&inquiry->arena, struct txn_chosen, count);
+    while (txn_chosen_next(&in, &chosen)) {
+        inquiry->chosen[inquiry->chosen_count++] = chosen;
+    }
+    ASSERT(inquiry->chosen_count == count);
+    qsort(inquiry->chosen, count, sizeof(chosen), compare_chosen);
+    return true;
+}
+
+static void on_decision(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct inquiry *inquiry = context;
+    struct txn_recovery *recovery = inquiry->recovery;
+    uint64_t now_ns = recovery->env->now.ns;
+
+    (void)token;
+    inquiry->known = reply->outcome == TXN_COMMITTED && inquiry_learn(inquiry, reply->record.value);
+    inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
+    recovery->next_ns = inquiry->known ? now_ns : recovery->next_ns;
+}
+
+static uint64_t hash_of(const struct decision_name *name)
+{
+    const uint64_t parts[2] = {name->id, (uint64_t)name->member << 32 | name->sequence};
+
+    return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
+}
+
+static struct inquiry *find_inquiry(const struct txn_recovery *recovery,
+                                    const struct decision_name *name)
+{
+    struct inquiry *inquiry = map_get(&recovery->inquiries, hash_of(name));
+
+    return inquiry != NULL && decision_name_equal(&inquiry->name, name) ? inquiry : NULL;
+}
+
+static void inquire(struct txn_recovery *recovery, const struct decision_name *name)
+{
+    struct env *env = recovery->env;
+    uint64_t hash = hash_of(name);
+
+    if (recovery->inquiries.count >= INQUIRIES_MAX || map_get(&recovery->inquiries, hash) != NULL) {
+        return;
+    }
+    struct inquiry *inquiry = mem_alloc(sizeof(*inquiry));
+    *inquiry =
+        (struct inquiry){.recovery = recovery, .name = *name, .hash = hash, .until_ns = UINT64_MAX};
+    arena_init(&inquiry->arena, 256);
+    list_push_back(&recovery->all, &inquiry->link);
+    (void)map_set(&recovery->inquiries, hash, inquiry);
+    const struct txn_call call = {.kind = TXN_CALL_INQUIRE,
+                                  .access.read.key = decision_key(name, &env->step),
+                                  .decision = *name,
+                                  .deadline_ns = env->now.ns + TIMEOUT_MS * MS};
+    txn_call_start(recovery->calls, &call, name->member,
+                   (struct txn_call_waiter){on_decision, inquiry, 0});
+}
+
+/* -- Intents. */
+
+static void resolver_end(struct txn_op *op, enum txn_outcome outcome)
+{
+    struct txn_recovery *recovery = CONTAINER_OF(op, struct resolver, op)->recovery;
+
+    ASSERT(recovery->resolving > 0);
+    if (recovery->resolving-- == RESOLVING_MAX && outcome == TXN_COMMITTED) {
+        recovery->next_ns = MIN(recovery->next_ns, recovery->env->now.ns + MS);
+    }
+    txn_op_free(op);
+}
+
+static void resolve(struct txn_op *op, const struct object *object)
+{
+    struct resolver *resolver = CONTAINER_OF(op, struct resolver, op);
+
+    intent_index_note(resolver->recovery->index, op->key, object); /* The record may be lost. */
+    struct message *write = txn_resolve(op, object, resolver->dot, resolver->commit);
+    if (write != NULL) {
+        resolver->recovery->recovered++;
+        txn_op_broadcast(op, write);
+    }
+    resolver_end(op, TXN_COMMITTED);
+}
+
+/* Rule 15. A decision that does not name the intent may have been deleted after the intent was
+ * committed. Then a read quorum shows that the intent is gone. */
+static void recover_intent(struct txn_recovery *recovery, const struct inquiry *inquiry,
+                           struct txn_chosen intent)
+{
+    struct resolver *resolver = txn_op_new(recovery->ops, sizeof(*resolver), intent.key,
+                                           recovery->env->now.ns + TIMEOUT_MS * MS, resolver_end);
+
+    ASSERT(inquiry->known);
+    resolver->recovery = recovery;
+    resolver->dot = intent.dot;
+    resolver->commit = bsearch(&intent, inquiry->chosen, inquiry->chosen_count, sizeof(intent),
+                               compare_chosen) != NULL;
+    recovery->resolving++;
+    if (resolver->commit || MUTANT(txn_no_reread)) {
+        txn_op_load(&resolver->op, resolve);
+    } else {
+        txn_op_round(&resolver->op, TXN_ROUND_READ, NULL, resolve);
+    }
+}
+
+/* -- Decisions. */
+
+static void finish_decision(struct inquiry *inquiry);
+
+static void on_committed(void *context, uint64_t token, const struct txn_reply *reply)
+{
+    struct inquiry *inquiry = context;
+
+    (void)token;
+    inquiry->calling = false;
+    inquiry->until_ns = inquiry->recovery->env->now.ns + TIMEOUT_MS * MS;
+    inquiry->finished += reply->outcome == TXN_COMMITTED;
+    if (reply->outcome == TXN_COMMITTED && !inquiry->stepping) {
+        finish_decision(inquiry);
+    }
+}
+
+/* Rule 16. */
+static void finish_decision(struct inquiry *inquiry)
+{
+    struct txn_recovery *recovery = inquiry->recovery;
+    bool advanced = !inquiry->calling;
+
+    inquiry->stepping = true;
+    while (advanced && inquiry->finished < inquiry->chosen_count && !MUTANT(txn_delete_early)) {
+        uint32_t at = inquiry->finished;
+        const struct txn_call call = {.kind = TXN_CALL_COMMIT,
+                                      .access.read.key = inquiry->chosen[at].key,
+                                      .dot = inquiry->chosen[at].dot,
+                                      .deadline_ns = recovery->env->now.ns + TIMEOUT_MS * MS};
+        inquiry->calling = true;
+        inquiry->until_ns = UINT64_MAX;
+        txn_call_start(recovery->calls, &call, QUORUM_MEMBER_NONE,
+                       (struct txn_call_waiter){on_committed, inquiry, 0});
+        advanced = inquiry->finished > at;
+    }
+    inquiry->stepping = false;
+    if (advanced) {
+        txn_paxos_delete(recovery->ops, &inquiry->name);
+    }
+}
+
+/* -- The walk over the index. */
+
+/* An entry that is due. It is a copy, because every write can remove entries from the index. */
+struct due {
+    struct txn_chosen intent; /* The dot is zero for a decision. */
+    struct decision_name name;
+};
+
+static bool is_due(const struct txn_recovery *recovery, const struct intent_entry *entry)
+{
+    const struct env *env = recovery->env;
+    uint16_t coordinator = entry->decision.member;
+    uint64_t age_ms = (env->now.ns - entry->since_ns) / MS;
+
+    if (env->now.ns < entry->retry_ns) {
+        return false;
+    }
+    if (entry->dot.counter == 0) {
+        return age_ms >=
+               DECISION_AGE_MS + 1000U * (unsigned)MAX(env->replicas[entry->partition].self, 0);
+    }
+    return age_ms >= INTENT_AGE_MS || coordinator >= env->options.members_count ||
+           !member_is_live(env, coordinator);
+}
+
+static void walk(struct txn_recovery *recovery, struct list *entries, uint64_t retry_ms)
+{
+    struct env *env = recovery->env;
+    size_t room = RESOLVING_MAX - recovery->resolving, count = 0;
+    struct due *due = ARENA_ARRAY(&env->step, struct due, RESOLVING_MAX);
+
+    for (struct list *link = entries->next; link != entries && count < room; link = link->next) {
+        struct intent_entry *entry = CONTAINER_OF(link, struct intent_entry, link);
+        if (!is_due(recovery, entry)) {
+            continue;
+        }
+        if (!txn_ops_is_ready(recovery->ops, entry->partition)) {
+            intent_index_postpone(entry, env->now.ns + UNREADY_MS * MS);
+            continue;
+        }
+        const struct inquiry *inquiry = find_inquiry(recovery, &entry->decision);
+        bool waits = inquiry != NULL ? !inquiry->known : recovery->inquiries.count >= INQUIRIES_MAX;
+        if (inquiry != NULL && inquiry->known) {
+            intent_index_postpone(entry, env->now.ns + retry_ms * MS);
+        }
+        if (!waits) {
+            due[count++] = (struct due){{arena_copy_bytes(&env->step, entry->key), entry->dot},
+                                        entry->decision};
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct inquiry *inquiry = find_inquiry(recovery, &due[i].name);
+        if (inquiry == NULL) {
+            inquire(recovery, &due[i].name);
+        } else if (inquiry->known && due[i].intent.dot.counter != 0) {
+            recover_intent(recovery, inquiry, due[i].intent);
+        } else if (inquiry->known) {
+            finish_decision(inquiry);
+        }
+    }
+    if (count == RESOLVING_MAX) {
+        recovery->next_ns = MIN(recovery->next_ns, env->now.ns + MS);
+    }
+}
+
+void txn_recovery_on_timer(void *context)
+{
+    struct txn_recovery *recovery = context;
+    uint64_t now_ns = recovery->env->now.ns;
+
+    recovery->next_ns = now_ns + PERIOD_MS * MS;
+    LIST_FOR_SAFE (link, after, &recovery->all) {
+        struct inquiry *inquiry = CONTAINER_OF(link, struct inquiry, link);
+        if (inquiry->until_ns <= now_ns) {
+            inquiry_free(inquiry);
+        }
+    }
+    walk(recovery, &recovery->index->intents, RETRY_MS);
+    walk(recovery, &recovery->index->decisions, UNREADY_MS);
+}
+
+uint64_t txn_recovery_deadline_ns(const void *context)
+{
+    const struct txn_recovery *recovery = context;
+    bool idle = recovery->index->by_key.count == 0 && recovery->inquiries.count == 0;
+
+    return idle || recovery->env->drain_ns != UINT64_MAX ? UINT64_MAX : recovery->next_ns;
+}
+
+void txn_recovery_init(struct txn_recovery *recovery, struct txn_ops *ops, struct txn_calls *calls)
+{
+    *recovery = (struct txn_recovery){
+        .env = ops->env, .index = &ops->layer->intents, .ops = ops, .calls = calls};
+    map_init(&recovery->inquiries);
+    list_init(&recovery->all);
+}
+
+void txn_recovery_release(struct txn_recovery *recovery)
+{
+    LIST_FOR_SAFE (link, after, &recovery->all) {
+        inquiry_free(CONTAINER_OF(link, struct inquiry, link));
+    }
+    map_release(&recovery->inquiries);
+}

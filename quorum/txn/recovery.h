@@ -1,0 +1,34 @@
+/* quorum/txn/recovery.h - finishes transactions whose coordinators have not (rules 15 and 16).
+ *
+ * Every replica looks at the intents and decisions that it has held for too long, whether or not a
+ * request waits for them. It first asks the coordinator, which may only be slow. If the coordinator
+ * does not answer or no longer knows the transaction, a replica of the decision runs Paxos. */
+#pragma once
+
+#include "base/list.h"
+#include "base/map.h"
+
+struct intent_index;
+struct txn_calls;
+struct txn_ops;
+
+struct txn_recovery {
+    struct env *env;
+    struct intent_index *index;
+    struct txn_ops *ops;
+    struct txn_calls *calls;
+
+    struct map inquiries; /* By the hash of the decision's name. */
+    struct list all;      /* The same inquiries, oldest first. */
+    size_t resolving;     /* The intents that are being resolved. */
+    uint64_t next_ns;     /* The index is not looked at before then. */
+    uint64_t recovered;   /* The number of intents that were resolved here. */
+};
+
+/* Initialize recovery. The arguments must outlive it. */
+void txn_recovery_init(struct txn_recovery *recovery, struct txn_ops *ops, struct txn_calls *calls);
+/* Free all memory. */
+void txn_recovery_release(struct txn_recovery *recovery);
+/* The deadline and the body of this module's task (env/timers.h). */
+uint64_t txn_recovery_deadline_ns(const void *context);
+void txn_recovery_on_timer(void *context);

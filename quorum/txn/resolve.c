@@ -1,0 +1,63 @@
+/* quorum/txn/resolve.c - turns an intent into a version, or removes it (rule 14). */
+#include "quorum/txn/resolve.h"
+
+#include "base/mutant.h"
+#include "quorum/record/intent.h"
+#include "quorum/record/rank.h"
+#include "quorum/txn/round.h"
+
+/* Return the higher of the intent and our highest version. The intent's value alone could bring the
+ * key back on replicas that have collected a later tombstone. No value at all would make replicas
+ * that lack the higher version serve the value from before the transaction. */
+static struct version committed_version(const struct object *object, const struct version *held,
+                                        const struct intent *intent)
+{
+    const struct version *top = object_top(object);
+    struct version version = {
+        .kind = intent->live ? VERSION_STRING : VERSION_TOMBSTONE,
+        .flags = held->flags & VERSION_LARGE,
+        .expiry_ms = intent->expiry_ms,
+        .payload = intent->value,
+    };
+    /* The copy of a sibling would be another sibling. */
+    bool outranked = top != NULL && rank_compare(rank_of(top), rank_of(held)) > 0 &&
+                     (top->kind == VERSION_TOMBSTONE || (top->flags & VERSION_CAUSAL) == 0) &&
+                     !MUTANT(txn_resolve_dominated);
+
+    if (outranked) {
+        version =
+            (struct version){.kind = top->kind,
+                             .flags = top->kind == VERSION_STRING ? top->flags & VERSION_LARGE : 0,
+                             .expiry_ms = top->expiry_ms,
+                             .payload = top->payload};
+    }
+    rank_assign(&version, rank_of(outranked ? top : held));
+    return version;
+}
+
+struct message *txn_resolve(struct txn_op *op, const struct object *object, struct dot dot,
+                            bool commit)
+{
+    const struct version *held = object_find(object, dot);
+    struct version version = {.kind = VERSION_TOMBSTONE};
+    struct intent intent;
+
+    if (held == NULL || !intent_decode(held, &intent)) {
+        return NULL;
+    }
+    uint32_t count = 1 + (commit ? (uint32_t)(intent.replaced.size / sizeof(struct dot)) : 0);
+    struct dot *replaced = ARENA_ARRAY(&op->arena, struct dot, count);
+    replaced[0] = dot;
+    for (uint32_t i = 1; i < count; i++) {
+        const uint8_t *at = intent.replaced.data + (i - 1) * sizeof(struct dot);
+        replaced[i] = (struct dot){be64_at(at), be64_at(at + 8)};
+    }
+    if (commit) {
+        version = committed_version(object, held, &intent);
+        version.payload = arena_copy_bytes(&op->arena, version.payload);
+    } else {
+        /* Every write needs a version. A tombstone at the lowest rank hides nothing. */
+        rank_assign(&version, RANK_BOTTOM);
+    }
+    return txn_op_issue(op, object, version, replaced, count);
+}

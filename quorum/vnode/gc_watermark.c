@@ -1,0 +1,58 @@
+/* quorum/vnode/gc_watermark.c - the highest rank that tombstone GC has removed from a vnode. */
+#include "quorum/vnode/gc_watermark.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/key.h"
+#include "quorum/vnode/commit.h"
+#include "quorum/vnode/vnodes.h"
+
+struct rank gc_watermark_of(const struct vnodes *vnodes, uint16_t partition)
+{
+    ASSERT(partition < vnodes->env->options.partitions_count);
+    return rank_max(vnodes->partitions[partition].gc_watermark, RANK_BOTTOM);
+}
+
+void gc_watermark_raise(struct vnodes *vnodes, uint16_t index, struct rank rank)
+{
+    struct vnode *partition = &vnodes->partitions[index];
+    struct rank before = gc_watermark_of(vnodes, index);
+    uint64_t written = partition->gc_watermark_sequence;
+    /* A power failure can drop an earlier batch and keep this one. */
+    bool at_risk = written > vnodes->commit->durable && written < vnodes->commit->sequence;
+    uint8_t name[3] = {'w'}, value[RANK_SIZE];
+
+    if (rank_compare(rank, before) <= 0 && !at_risk) {
+        return;
+    }
+    partition->gc_watermark = rank_max(rank, before);
+    partition->gc_watermark_sequence = vnodes->commit->sequence;
+    be16_set(name + 1, index);
+    rank_encode(partition->gc_watermark, value);
+    commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)},
+                    (struct bytes){value, sizeof(value)});
+}
+
+void gc_watermark_on_collected(struct vnodes *vnodes, struct bytes key, const struct object *before,
+                               const struct object *after)
+{
+    ASSERT(after->versions_count <= before->versions_count);
+    if (key_is_decision(key) || MUTANT(txn_no_watermark)) {
+        return;
+    }
+    for (uint32_t i = 0; i < before->versions_count; i++) {
+        if (object_find(after, before->versions[i].dot) == NULL) {
+            gc_watermark_raise(vnodes, partition_of_key(vnodes->env, key),
+                               rank_of(&before->versions[i]));
+        }
+    }
+}
+
+enum err gc_watermark_recover(struct vnodes *vnodes, uint16_t partition, struct bytes value)
+{
+    bool valid = partition < vnodes->env->options.partitions_count &&
+                 rank_decode(value, &vnodes->partitions[partition].gc_watermark);
+
+    return valid ? OK : ERR_MALFORMED;
+}
