@@ -273,6 +273,15 @@ static void chunk_applied(struct transfers *transfers, struct transfer *transfer
 {
     const struct dotset *clock = &transfer->chunk->clock->clock;
     bool ended = transfer->chunk->complete && transfer->apply_until.size == 0;
+    enum sync_reason reason = transfer->progress.reason;
+    struct rank watermark;
+
+    /* Rule 3 of model/txn_model.py. A vnode that has kept its data needs no other watermark. Any
+     * other issues no intent before it has the sender's dot set too. */
+    if (reason != SYNC_TRUNCATED && reason != SYNC_DRAINING && !MUTANT(txn_watermark_not_sent) &&
+        rank_decode(transfer->chunk->watermark, &watermark)) {
+        gc_watermark_raise(transfers->vnodes, transfer->partition, watermark);
+    }
 
     if (transfer->progress.cursor.size == 0) {
         dotset_copy(&transfer->progress.clock, clock);

@@ -162,10 +162,10 @@ static bool has_large_value(const struct service *service)
     struct blob *blob = blob_ref_decode(service->call.access.write.value, &ref)
                             ? blob_find_or_add(blobs, &ref, service->op.partition)
                             : NULL;
-    if (blob != NULL && !blob->whole) {
+    if (blob != NULL && !blob->complete) {
         blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
     }
-    return blob != NULL && blob->whole;
+    return blob != NULL && blob->complete;
 }
 
 /* Rule 7. */
