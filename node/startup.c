@@ -201,6 +201,10 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         identity_raise_boot(&node->identity, reader_be64(&in));
     } else if (name.size == 3 && !is_named(name, "hlc")) {
         load_numbered(node, name.data[0], be16_at(name.data + 1), value);
+    } else if (name.size == 3 && name.data[0] == 'w') {
+        if (quorum_recover_watermark(node->quorum, be16_at(name.data + 1), value) != OK) {
+            seems_damaged(node, "the GC watermark of a partition");
+        }
     } else if (name.size == 4 && name.data[0] == 'f') {
         suspect_corruption(
             node,
