@@ -135,6 +135,9 @@ static void dispatch(struct quorum *quorum, uint16_t from, const struct message 
     case MESSAGE_TXN_REPLY:
         txn_calls_on_message(&quorum->txn.calls, from, message);
         return;
+    case MESSAGE_TXN_FORWARD:
+    case MESSAGE_TXN_RESULT:
+    case MESSAGE_TXN_RESERVE:
     case MESSAGE_END:
         return;
     }
@@ -186,7 +189,9 @@ void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
     }
     env_enter(&quorum->env, now);
     hlc_observe(&quorum->env, message->hlc);
-    if (store_epoch_is_current(&quorum->store_epochs, from, message)) {
+    if (message->type >= MESSAGE_TXN_FORWARD && message->type <= MESSAGE_TXN_RESERVE) {
+        txn_scheduler_on_message(&quorum->scheduler, from, message); /* No epoch applies. */
+    } else if (store_epoch_is_current(&quorum->store_epochs, from, message)) {
         message_dispatch(quorum, from, message);
     }
     env_leave(&quorum->env);

@@ -53,6 +53,7 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
         transfer_send_on_member(&quorum->transfers, member, false, false);
     }
     reroute_retry_suspect_waits(&quorum->coordinator);
+    txn_scheduler_on_member(&quorum->scheduler, member, changed && fresh);
     env_leave(&quorum->env);
 }
 

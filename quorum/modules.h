@@ -22,6 +22,7 @@
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/txn/protocol.h"
+#include "quorum/txn/scheduler.h"
 #include "quorum/vnode/layer.h"
 
 struct quorum {
@@ -33,6 +34,7 @@ struct quorum {
     struct hints hints;
     struct coordinator coordinator;
     struct txn_protocol txn;
+    struct txn_scheduler scheduler;
     struct key_scans key_scans;
     struct dbsize dbsize;
     struct timestamps timestamps;

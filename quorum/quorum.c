@@ -44,6 +44,7 @@ struct quorum *quorum_new(const struct quorum_options *options)
     hints_init(&quorum->hints, &quorum->vnode);
     coordinator_init(&quorum->coordinator, &quorum->vnode, &quorum->blobs, &quorum->fence);
     txn_protocol_init(&quorum->txn, &quorum->vnode, &quorum->blobs, &quorum->fence);
+    txn_scheduler_init(&quorum->scheduler, &quorum->env, &quorum->coordinator, &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     timestamps_init(&quorum->timestamps, &quorum->vnode, &quorum->coordinator);
@@ -71,6 +72,7 @@ void quorum_free(struct quorum *quorum)
     timestamps_release(&quorum->timestamps);
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);
+    txn_scheduler_release(&quorum->scheduler);
     txn_protocol_release(&quorum->txn);
     coordinator_release(&quorum->coordinator);
     hints_release(&quorum->hints);
@@ -86,6 +88,7 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env);
     reroute_on_resume(&quorum->coordinator, paused_ns);
+    txn_scheduler_on_resume(&quorum->scheduler, paused_ns);
     key_scans_on_resume(&quorum->key_scans, paused_ns);
     dbsize_on_resume(&quorum->dbsize, paused_ns);
     timestamps_on_resume(&quorum->timestamps, paused_ns);
@@ -112,9 +115,10 @@ uint64_t quorum_hlc(const struct quorum *quorum)
 bool quorum_idle(const struct quorum *quorum)
 {
     return quorum->env.requests_in_flight == 0 && txn_protocol_is_idle(&quorum->txn) &&
-           quorum->vnode.store.loads_count == 0 && quorum->vnode.commit.waiters_count == 0 &&
-           quorum->key_scans.requests.count == 0 && quorum->key_scans.local_scans.count == 0 &&
-           quorum->dbsize.all.count == 0 && quorum->timestamps.all.count == 0;
+           txn_scheduler_is_idle(&quorum->scheduler) && quorum->vnode.store.loads_count == 0 &&
+           quorum->vnode.commit.waiters_count == 0 && quorum->key_scans.requests.count == 0 &&
+           quorum->key_scans.local_scans.count == 0 && quorum->dbsize.all.count == 0 &&
+           quorum->timestamps.all.count == 0;
 }
 
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
@@ -165,6 +169,7 @@ void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
     env_drain(&quorum->env, until_ns);
     reroute_on_drain(&quorum->coordinator);
     txn_calls_drain(&quorum->txn.calls);
+    txn_scheduler_drain(&quorum->scheduler);
     key_scans_drain(&quorum->key_scans);
     dbsize_drain(&quorum->dbsize);
     timestamps_drain(&quorum->timestamps);
@@ -214,7 +219,8 @@ void quorum_start(struct quorum *quorum, struct now now, const struct op *op, ui
     const struct quorum_io *io = &quorum->env.options.io;
 
     env_enter(&quorum->env, now);
-    coordinator_start(&quorum->coordinator, op, (struct op_waiter){io->done, io->context, token});
+    txn_scheduler_start_op(&quorum->scheduler, op,
+                           (struct op_waiter){io->done, io->context, token});
     env_leave(&quorum->env);
 }
 

@@ -33,6 +33,11 @@ static void average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATA
 void quorum_stats(const struct quorum *quorum, struct quorum_stats *out)
 {
     *out = quorum->env.stats;
+    out->scheduler.in_flight = quorum->scheduler.programs_count;
+    struct txn_protocol_stats txn = txn_protocol_stats(&quorum->txn);
+    out->txn_recoveries = txn.recoveries;
+    out->txn_intents = txn.intents;
+    out->txn_oldest_intent_ms = txn.oldest_intent_ms;
     out->cache_hits = quorum->vnode.store.cache.hits;
     out->cache_misses = quorum->vnode.store.cache.misses;
     out->cache_bytes = quorum->vnode.store.cache.bytes;

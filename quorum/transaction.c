@@ -6,10 +6,7 @@
 void quorum_txn_start(struct quorum *quorum, struct now now, const struct txn_request *request,
                       uint64_t id)
 {
-    const struct quorum_io *io = &quorum->env.options.io;
-
-    (void)request;
     env_enter(&quorum->env, now);
-    io->txn_done(io->context, id, &(struct txn_result){.status = TXN_STATUS_BUSY});
+    txn_scheduler_start(&quorum->scheduler, request, id);
     env_leave(&quorum->env);
 }

@@ -268,6 +268,9 @@ void ringfort_sections_put_transactions(struct clients *clients, struct buf *out
         {"txn_retries", s.scheduler.retries},
         {"txn_reservations", s.scheduler.reservations},
         {"txn_writes_delayed", s.scheduler.writes_delayed},
+        {"txn_recoveries", s.txn_recoveries},
+        {"txn_intents", s.txn_intents},
+        {"txn_oldest_intent_ms", s.txn_oldest_intent_ms},
     };
 
     put_fields(fields, ARRAY_COUNT(fields), out);

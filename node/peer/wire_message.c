@@ -146,6 +146,9 @@ static const struct binding LAYOUTS[MESSAGE_END][FIELDS_MAX] = {
                           ARRAY(FIELD_VERSIONS, txn_call.versions),
                           VALUE(FIELD_PIECE, txn_call.body)},
     [MESSAGE_TXN_REPLY] = {VALUE(FIELD_PIECE, txn_reply.body)},
+    [MESSAGE_TXN_FORWARD] = {VALUE(FIELD_PIECE, txn_schedule.body)},
+    [MESSAGE_TXN_RESULT] = {VALUE(FIELD_PIECE, txn_schedule.body)},
+    [MESSAGE_TXN_RESERVE] = {VALUE(FIELD_PIECE, txn_schedule.body)},
 };
 /* clang-format on */
 

@@ -18,6 +18,7 @@ struct scheduler_stats {
 
 struct quorum_stats {
     struct scheduler_stats scheduler;
+    uint64_t txn_recoveries, txn_intents, txn_oldest_intent_ms; /* See struct txn_protocol_stats. */
     uint64_t ttl_ms[QUORUM_DATABASES]; /* The mean TTL of the local keys that have one. */
 
     /* Coordinator. */

@@ -191,6 +191,11 @@ static void copy_request_body(struct message *copy, struct arena *arena)
             copy_versions(copy->txn_call.versions, copy->txn_call.versions_count, arena);
         copy->txn_call.body = arena_copy_bytes(arena, copy->txn_call.body);
         return;
+    case MESSAGE_TXN_FORWARD:
+    case MESSAGE_TXN_RESULT:
+    case MESSAGE_TXN_RESERVE:
+        copy->txn_schedule.body = arena_copy_bytes(arena, copy->txn_schedule.body);
+        return;
     case MESSAGE_TXN_REPLY:
         copy->txn_reply.body = arena_copy_bytes(arena, copy->txn_reply.body);
         return;

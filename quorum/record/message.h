@@ -39,6 +39,9 @@ enum message_type {
     MESSAGE_TIMESTAMP_RESPONSE,
     MESSAGE_TXN_CALL,
     MESSAGE_TXN_REPLY,
+    MESSAGE_TXN_FORWARD,
+    MESSAGE_TXN_RESULT,
+    MESSAGE_TXN_RESERVE,
     MESSAGE_END, /* One past the last type. */
 };
 
@@ -294,6 +297,11 @@ struct message_txn_reply {
     struct bytes body;
 };
 
+/* A forwarded transaction or its result (txn/job.c), or a reservation (txn/reservation.c). */
+struct message_txn_schedule {
+    struct bytes body;
+};
+
 /* Only the member of the union that belongs to `type` is valid. */
 struct message {
     enum message_type type;
@@ -333,6 +341,7 @@ struct message {
         struct message_timestamp_response timestamp_response;   /* MESSAGE_TIMESTAMP_RESPONSE */
         struct message_txn_call txn_call;                       /* MESSAGE_TXN_CALL */
         struct message_txn_reply txn_reply;                     /* MESSAGE_TXN_REPLY */
+        struct message_txn_schedule txn_schedule; /* MESSAGE_TXN_FORWARD, _RESULT, _RESERVE */
     };
 };
 

@@ -34,7 +34,7 @@ struct txn_batch {
     uint64_t attempt_began_ns;
     int64_t started_ms; /* Of the oldest job. */
     uint32_t conflicts;
-    uint32_t learned; /* Keys added to the running job since its attempt or the last eviction. */
+    uint32_t learned;   /* Keys added to the running job since its attempt or the last eviction. */
     uint64_t *reserved; /* The hashes of the reserved keys; NULL without a reservation. */
     uint32_t reserved_count;
 };
@@ -202,7 +202,7 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
 
 static bool is_blocked(struct txn_batch *batch)
 {
-    LIST_FOR(item, &batch->jobs) {
+    LIST_FOR (item, &batch->jobs) {
         const struct txn_job *job = job_at(item);
         if (!job->read_only &&
             txn_reservations_block(batch->batches->reservations, job, batch->started_ms)) {
@@ -225,7 +225,7 @@ static void batch_finish(struct txn_batch *batch)
 static void prepare_retry(struct txn_batch *batch)
 {
     end_attempt(batch);
-    LIST_FOR(item, &batch->jobs) {
+    LIST_FOR (item, &batch->jobs) {
         job_at(item)->state = TXN_JOB_QUEUED;
     }
 }
@@ -239,7 +239,7 @@ static void on_conflict(struct txn_batch *batch)
 
     env->stats.scheduler.retries++;
     batch->conflicts++;
-    LIST_FOR(item, &batch->jobs) {
+    LIST_FOR (item, &batch->jobs) {
         txn_routes_learn_job(batches->routes, job_at(item), attempt->blocker);
     }
     for (uint32_t i = 0; i < attempt->stale_count; i++) {
@@ -287,7 +287,7 @@ static bool can_isolate_failure(struct txn_batch *batch)
     if (attempt->outcome == TXN_COMMITTED || attempt->outcome == TXN_UNCERTAIN) {
         return false;
     }
-    LIST_FOR(item, &batch->jobs) {
+    LIST_FOR (item, &batch->jobs) {
         if (declares_partition(batch->batches->env, job_at(item), attempt->partition)) {
             return true;
         }
@@ -306,7 +306,7 @@ static void on_decision(struct txn_batch *batch)
     uint64_t programs_count = 0;
 
     ASSERT(attempt->outcome != TXN_CONFLICT);
-    LIST_FOR_SAFE(item, after, &batch->jobs) {
+    LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
         if (isolates && !declares_partition(batches->env, job, attempt->partition)) {
             continue;
@@ -340,7 +340,7 @@ static bool begin_attempt(struct txn_batch *batch)
     struct env *env = batches->env;
 
     txn_queue_close(&batch->entry);
-    LIST_FOR_SAFE(item, after, &batch->jobs) {
+    LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
         if (job->deadline_ns <= env->now.ns ||
             txn_routes_choose(batches->routes, job, true /* can_commit */) != env->options.self) {
@@ -356,12 +356,13 @@ static bool begin_attempt(struct txn_batch *batch)
         list_push_back(&batches->blocked, &batch->link);
         return false;
     }
-    LIST_FOR(item, &batch->jobs) {
+    LIST_FOR (item, &batch->jobs) {
         job_at(item)->state = TXN_JOB_RUNNING;
         job_at(item)->sealed = true;
     }
-    txn_executor_init(&batch->attempt, env, batches->protocol, &batch->jobs,
-                     (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
+    txn_executor_init(
+        &batch->attempt, env, batches->protocol, &batch->jobs,
+        (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
     batch->attempting = true;
     batch->attempt_began_ns = env->now.ns;
     return true;
@@ -412,7 +413,7 @@ bool txn_batches_have_work(const struct txn_batches *batches)
 
 void txn_batches_unblock(struct txn_batches *batches)
 {
-    LIST_FOR_SAFE(item, after, &batches->blocked) {
+    LIST_FOR_SAFE (item, after, &batches->blocked) {
         list_remove(item);
         make_ready(CONTAINER_OF(item, struct txn_batch, link));
     }
@@ -436,7 +437,7 @@ static void ignore_unblocked(struct txn_queue_entry *entry)
 void txn_batches_release(struct txn_batches *batches)
 {
     /* A batch depends only on older ones, so each has no blockers when its turn comes. */
-    LIST_FOR_SAFE(item, after, &batches->all) {
+    LIST_FOR_SAFE (item, after, &batches->all) {
         struct txn_batch *batch = CONTAINER_OF(item, struct txn_batch, all);
         while (!list_empty(&batch->jobs)) {
             list_remove(batch->jobs.next);

@@ -34,7 +34,8 @@ uint64_t txn_allowance_ns(size_t keys_count)
 
 static uint64_t deadline_ns(const struct txn_executor *executor, uint64_t allowance_ns)
 {
-    return MIN(executor->env->now.ns + executor->timeout_ns + allowance_ns, executor->env->drain_ns);
+    return MIN(executor->env->now.ns + executor->timeout_ns + allowance_ns,
+               executor->env->drain_ns);
 }
 
 /* -- Loading. */
@@ -82,7 +83,8 @@ static void on_record_needed(void *context, uint32_t index, struct bytes key)
     }
     if (end == executor->wanted_capacity) {
         executor->wanted_capacity = MAX(8U, 2 * executor->wanted_capacity);
-        executor->wanted = mem_resize(executor->wanted, executor->wanted_capacity * sizeof(uint32_t));
+        executor->wanted =
+            mem_resize(executor->wanted, executor->wanted_capacity * sizeof(uint32_t));
     }
     executor->wanted[end] = index;
     executor->wanted_count++;
@@ -345,8 +347,9 @@ static void commit(struct txn_executor *executor)
 
 /* -- The attempt. */
 
-void txn_executor_init(struct txn_executor *executor, struct env *env, struct txn_protocol *protocol,
-                      struct list *jobs, struct txn_executor_hooks hooks)
+void txn_executor_init(struct txn_executor *executor, struct env *env,
+                       struct txn_protocol *protocol, struct list *jobs,
+                       struct txn_executor_hooks hooks)
 {
     const struct txn_view_options options = {
         .now_ms = env->now.wall_ms,
@@ -365,7 +368,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env, struct tx
         .view = txn_view_new(&options),
         .cursor = jobs->next,
     };
-    LIST_FOR(item, jobs) {
+    LIST_FOR (item, jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
         executor->timeout_ns = MAX(executor->timeout_ns, (uint64_t)job->timeout_ms * 1000000);
         buf_clear(&job->output);

@@ -73,8 +73,9 @@ struct txn_executor {
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,
  * except by eviction. The attempt must stay at its address. */
-void txn_executor_init(struct txn_executor *executor, struct env *env, struct txn_protocol *protocol,
-                      struct list *jobs, struct txn_executor_hooks hooks);
+void txn_executor_init(struct txn_executor *executor, struct env *env,
+                       struct txn_protocol *protocol, struct list *jobs,
+                       struct txn_executor_hooks hooks);
 /* Free an attempt that has ended, or whose protocol will call no more waiters. */
 void txn_executor_release(struct txn_executor *executor);
 /* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */

@@ -58,10 +58,10 @@ struct txn_job {
 
     /* The remaining fields belong to the scheduler. */
     enum txn_job_state state;
-    struct list link;   /* In the list that corresponds to `state`. */
-    struct list all;    /* In the list of all jobs. */
-    struct timer timer; /* Set while the job is queued or forwarded. */
-    uint64_t stream;    /* The hash of the stream and the key; 0: none. */
+    struct list link;         /* In the list that corresponds to `state`. */
+    struct list all;          /* In the list of all jobs. */
+    struct timer timer;       /* Set while the job is queued or forwarded. */
+    uint64_t stream;          /* The hash of the stream and the key; 0: none. */
     struct txn_job *follower; /* The next job of the stream. */
     bool sealed;              /* The job has run or was forwarded, and takes no more programs. */
     bool runs_first;          /* The job reads stamps, so it must precede the writes of a batch. */

@@ -45,7 +45,7 @@ static bool covers(const struct active *active, uint64_t hash)
 
 static bool is_reserved(const struct txn_reservations *reservations, uint64_t hash)
 {
-    LIST_FOR(item, &reservations->active) {
+    LIST_FOR (item, &reservations->active) {
         if (covers(CONTAINER_OF(item, struct active, link), hash)) {
             return true;
         }
@@ -84,7 +84,7 @@ static void on_timer(void *context, struct timer *timer)
     uint64_t now_ns = reservations->env->now.ns;
 
     ASSERT(timer == &reservations->timer);
-    LIST_FOR_SAFE(item, after, &reservations->active) {
+    LIST_FOR_SAFE (item, after, &reservations->active) {
         struct active *active = CONTAINER_OF(item, struct active, link);
         if (active->until_ns <= now_ns) {
             remove_active(reservations, active);
@@ -92,7 +92,7 @@ static void on_timer(void *context, struct timer *timer)
             wake_at(reservations, active->until_ns);
         }
     }
-    LIST_FOR_SAFE(item, after, &reservations->writes) {
+    LIST_FOR_SAFE (item, after, &reservations->writes) {
         struct delayed_write *write = CONTAINER_OF(item, struct delayed_write, link);
         if (write->until_ns > now_ns && is_reserved(reservations, write->hash)) {
             wake_at(reservations, write->until_ns);
@@ -118,10 +118,10 @@ void txn_reservations_init(struct txn_reservations *reservations, struct env *en
 void txn_reservations_release(struct txn_reservations *reservations)
 {
     timer_cancel(&reservations->env->timers, &reservations->timer);
-    LIST_FOR_SAFE(item, after, &reservations->active) {
+    LIST_FOR_SAFE (item, after, &reservations->active) {
         remove_active(reservations, CONTAINER_OF(item, struct active, link));
     }
-    LIST_FOR_SAFE(item, after, &reservations->writes) {
+    LIST_FOR_SAFE (item, after, &reservations->writes) {
         free_write(reservations, CONTAINER_OF(item, struct delayed_write, link));
     }
 }
@@ -132,7 +132,7 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
     size_t size = reservation->hashes_count * sizeof(uint64_t);
 
     ASSERT(reservation->hashes_count <= TXN_RESERVATION_KEYS_MAX);
-    LIST_FOR_SAFE(item, after, &reservations->active) {
+    LIST_FOR_SAFE (item, after, &reservations->active) {
         struct active *old = CONTAINER_OF(item, struct active, link);
         if (old->reservation.member == reservation->member &&
             old->reservation.id == reservation->id) {
@@ -242,7 +242,7 @@ bool txn_reservations_block(const struct txn_reservations *reservations, const s
 {
     uint16_t self = reservations->env->options.self;
 
-    LIST_FOR(item, &reservations->active) {
+    LIST_FOR (item, &reservations->active) {
         const struct active *active = CONTAINER_OF(item, struct active, link);
         const struct txn_reservation *other = &active->reservation;
         bool is_older = other->started_ms < started_ms ||

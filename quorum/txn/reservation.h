@@ -4,9 +4,9 @@
  * repeated conflicts, the coordinator announces a reservation of the keys to all nodes. Each node
  * then delays the plain writes of its own clients, and its younger transactions, on those keys.
  *
- * A reservation is advisory and is kept only in memory. It ends when its holder releases it or after
- * a short time, and a plain write is delayed by at most a quarter of its timeout. Safety never
- * depends on a reservation. */
+ * A reservation is advisory and is kept only in memory. It ends when its holder releases it or
+ * after a short time, and a plain write is delayed by at most a quarter of its timeout. Safety
+ * never depends on a reservation. */
 #pragma once
 
 #include "base/list.h"

@@ -172,8 +172,8 @@ static void forward(struct txn_scheduler *scheduler, struct txn_job *job, uint16
     env->stats.scheduler.forwarded += job->programs_count;
     buf_init(&body, SIZE_MAX);
     txn_job_encode(job, (uint32_t)MIN(left_ms, (uint64_t)UINT32_MAX), &body);
-    send_body(env, target, (struct message){.type = MESSAGE_TXN_FORWARD, .request = job->forward_id},
-              &body);
+    send_body(env, target,
+              (struct message){.type = MESSAGE_TXN_FORWARD, .request = job->forward_id}, &body);
 }
 
 static void end_forward(struct txn_scheduler *scheduler, struct txn_job *job)
@@ -254,7 +254,7 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     const struct member *peer = &env->members[member];
 
     /* The timers do the work, because a result may start other requests. */
-    LIST_FOR(item, &scheduler->forwarded) {
+    LIST_FOR (item, &scheduler->forwarded) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
         if (job->target != member || (peer->live && !reconnected)) {
             continue;
@@ -497,7 +497,7 @@ static void on_reservation_end(void *context)
 
 void txn_scheduler_on_resume(struct txn_scheduler *scheduler, uint64_t paused_ns)
 {
-    LIST_FOR(item, &scheduler->jobs) {
+    LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         if (job->origin == QUORUM_MEMBER_NONE) {
             job->deadline_ns = MIN(job->deadline_ns + paused_ns, scheduler->env->drain_ns);
@@ -514,7 +514,7 @@ void txn_scheduler_drain(struct txn_scheduler *scheduler)
     uint64_t drain_ns = scheduler->env->drain_ns;
 
     ASSERT(drain_ns != UINT64_MAX);
-    LIST_FOR(item, &scheduler->jobs) {
+    LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         job->deadline_ns = MIN(job->deadline_ns, drain_ns);
         if (job->timer.item.place != 0 && job->timer.item.key > drain_ns) {
@@ -556,7 +556,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct env *env,
 void txn_scheduler_release(struct txn_scheduler *scheduler)
 {
     txn_batches_release(&scheduler->batches);
-    LIST_FOR_SAFE(item, after, &scheduler->jobs) {
+    LIST_FOR_SAFE (item, after, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         timer_cancel(&scheduler->env->timers, &job->timer);
         list_remove(&job->link);

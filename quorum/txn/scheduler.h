@@ -4,8 +4,8 @@
  * (batch.h) or forwards it to another node (route.h). Conflicts are retried, so a caller never sees
  * one. docs/internals/transactions.md describes the design.
  *
- * A job is applied at most once. It is in one place at a time, and a node takes a forwarded job back
- * only if the peer has answered that nothing was applied, or if the job cannot write.
+ * A job is applied at most once. It is in one place at a time, and a node takes a forwarded job
+ * back only if the peer has answered that nothing was applied, or if the job cannot write.
  *
  * Events only record their work, and a timer that is due at once performs it. All requests of one
  * turn of the event loop can thus share a batch, and no callback re-enters the scheduler. */
@@ -25,11 +25,11 @@ struct txn_scheduler {
     struct txn_reservations reservations;
     struct txn_batches batches;
 
-    struct list jobs;      /* All jobs, oldest first. */
-    struct list incoming;  /* Jobs to be routed. */
-    struct list forwarded; /* Jobs that wait for a peer. */
-    struct map forwards;   /* The forwarded jobs, by request id. */
-    struct map streams;    /* The last job of each stream and key. */
+    struct list jobs;             /* All jobs, oldest first. */
+    struct list incoming;         /* Jobs to be routed. */
+    struct list forwarded;        /* Jobs that wait for a peer. */
+    struct map forwards;          /* The forwarded jobs, by request id. */
+    struct map streams;           /* The last job of each stream and key. */
     size_t programs_count, bytes; /* Of all jobs. */
     struct timer turn;
     bool in_turn;

@@ -316,6 +316,15 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_READ_RESPONSE:
         format_read_response(world, out, message);
         return;
+    case MESSAGE_TXN_FORWARD:
+        buf_printf(out, "coordinate a transaction");
+        return;
+    case MESSAGE_TXN_RESULT:
+        buf_printf(out, "result of the forwarded transaction");
+        return;
+    case MESSAGE_TXN_RESERVE:
+        buf_printf(out, message->txn_schedule.body.size > 12 ? "reserve keys" : "release the keys");
+        return;
     case MESSAGE_HINT:
         buf_printf(out, "keep for %s:", world->nodes[message->hint.target].name);
         format_versions(world, out, message->hint.versions, message->hint.versions_count);

@@ -383,6 +383,11 @@ static inline void fill_body(struct maker *maker, struct message *message)
         message->txn_call.versions = some_versions(maker, message->txn_call.versions_count, false);
         message->txn_call.body = some_bytes(maker, some(maker));
         return;
+    case MESSAGE_TXN_FORWARD:
+    case MESSAGE_TXN_RESULT:
+    case MESSAGE_TXN_RESERVE:
+        message->txn_schedule.body = some_bytes(maker, some(maker));
+        return;
     case MESSAGE_TXN_REPLY:
         message->txn_reply.body = some_bytes(maker, some(maker));
         return;

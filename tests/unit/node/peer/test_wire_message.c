@@ -252,6 +252,10 @@ static bool body_equal(const struct message *a, const struct message *b)
         return versions_equal(a->txn_call.versions, b->txn_call.versions,
                               a->txn_call.versions_count, b->txn_call.versions_count) &&
                bytes_equal(a->txn_call.body, b->txn_call.body);
+    case MESSAGE_TXN_FORWARD:
+    case MESSAGE_TXN_RESULT:
+    case MESSAGE_TXN_RESERVE:
+        return bytes_equal(a->txn_schedule.body, b->txn_schedule.body);
     case MESSAGE_TXN_REPLY:
         return bytes_equal(a->txn_reply.body, b->txn_reply.body);
     case MESSAGE_END:

@@ -171,7 +171,8 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
         event->blocker = intent != 0 ? (uint16_t)(intent - 1) : event->blocker;
     }
     for (uint32_t i = 0; event->blocker == QUORUM_MEMBER_NONE && i < count; i++) {
-        cell_of(accesses[i].read.key)->intent = accesses[i].writes ? (uint16_t)(event->from + 1) : 0;
+        cell_of(accesses[i].read.key)->intent =
+            accesses[i].writes ? (uint16_t)(event->from + 1) : 0;
     }
 }
 
@@ -189,7 +190,8 @@ static inline void end_commit(const struct event *event)
             stale[result.stale_count++] = i;
         }
         cell->intent = event->blocker == QUORUM_MEMBER_NONE ? 0 : cell->intent;
-        if (world.failing_key != 0 && bytes_equal(access->read.key, letter_key(world.failing_key))) {
+        if (world.failing_key != 0 &&
+            bytes_equal(access->read.key, letter_key(world.failing_key))) {
             result.outcome = world.failure;
             result.partition = partition_of_key(&world.nodes[0].env, access->read.key);
         }
@@ -238,8 +240,8 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
     (void)context;
     world.executions++;
     for (uint32_t i = 0; i < (verb == 'm' ? WIDE_KEYS : program.size - 1); i++) {
-        struct bytes key = verb == 'm' ? wide_key(txn_view_arena(view), i)
-                                       : letter_key((char)program.data[i + 1]);
+        struct bytes key =
+            verb == 'm' ? wide_key(txn_view_arena(view), i) : letter_key((char)program.data[i + 1]);
         struct txn_value value = {0};
         struct txn_stamp stamp = {0};
         enum txn_get found =
@@ -254,7 +256,9 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
         }
     }
     buf_put(output, number, verb == 'y' ? 0 : 8);
-    return verb == 'y' ? TXN_EXECUTION_YIELD : verb == 'a' ? TXN_EXECUTION_ABORT : TXN_EXECUTION_DONE;
+    return verb == 'y'   ? TXN_EXECUTION_YIELD
+           : verb == 'a' ? TXN_EXECUTION_ABORT
+                         : TXN_EXECUTION_DONE;
 }
 
 static inline void on_done(void *context, uint64_t id, const struct txn_result *result)
@@ -337,14 +341,15 @@ static inline void world_release(void)
 static inline void tick(void)
 {
     set_time(world.now_ns + TICK_NS);
-    LIST_FOR_SAFE(item, after, &world.events) {
+    LIST_FOR_SAFE (item, after, &world.events) {
         struct event *event = CONTAINER_OF(item, struct event, link);
         if (event->at_ns > world.now_ns) {
             continue;
         }
         list_remove(item);
         if (event->message != NULL) {
-            txn_scheduler_on_message(&world.nodes[event->to].scheduler, event->from, event->message);
+            txn_scheduler_on_message(&world.nodes[event->to].scheduler, event->from,
+                                     event->message);
         } else if (event->reader.on_read != NULL) {
             answer_read(event->key, event->reader);
         } else {

@@ -318,7 +318,8 @@ TEST(many_keys_are_loaded_in_bounded_steps_and_executed_once)
         for (uint32_t i = 0; i < WIDE_KEYS; i++) {
             keys[i] = wide_key(&world.arena, i);
         }
-        start_request(0, (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = WIDE_KEYS});
+        start_request(0,
+                      (struct txn_request){bytes_of("m"), .keys = keys, .keys_count = WIDE_KEYS});
         tick();
         ck_assert_uint_le(world.reads, 2048);
         assert_all_done();
@@ -353,4 +354,18 @@ TEST(truncated_messages_are_refused)
     world_release();
 }
 
-UNIT_MAIN(waiting_jobs_commit_together_in_arrival_order, jobs_without_common_keys_commit_in_parallel, an_abort_or_a_limit_affects_only_its_own_program, a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node, transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too, a_stream_keeps_its_order_while_its_route_changes, a_transaction_commits_beside_a_stream_of_plain_writes, a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere, a_lost_forward_is_uncertain_only_if_it_may_write, a_stopping_node_declines_a_forward, a_token_applies_once_through_any_node_until_it_expires, an_unavailable_partition_fails_only_the_jobs_that_need_it, an_uncertain_commit_is_never_repeated, an_endless_program_meets_the_time_limit_and_writes_nothing, a_full_queue_and_a_shutdown_answer_busy, many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused)
+UNIT_MAIN(waiting_jobs_commit_together_in_arrival_order,
+          jobs_without_common_keys_commit_in_parallel,
+          an_abort_or_a_limit_affects_only_its_own_program,
+          a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node,
+          transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too,
+          a_stream_keeps_its_order_while_its_route_changes,
+          a_transaction_commits_beside_a_stream_of_plain_writes,
+          a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere,
+          a_lost_forward_is_uncertain_only_if_it_may_write, a_stopping_node_declines_a_forward,
+          a_token_applies_once_through_any_node_until_it_expires,
+          an_unavailable_partition_fails_only_the_jobs_that_need_it,
+          an_uncertain_commit_is_never_repeated,
+          an_endless_program_meets_the_time_limit_and_writes_nothing,
+          a_full_queue_and_a_shutdown_answer_busy,
+          many_keys_are_loaded_in_bounded_steps_and_executed_once, truncated_messages_are_refused)

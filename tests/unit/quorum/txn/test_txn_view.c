@@ -121,8 +121,8 @@ TEST(siblings_can_be_read_and_replaced_but_not_updated)
 {
     struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
 
-    txn_view_supply(view,
-                    &(struct txn_record){.key = key(view, "a"), .live = true, .has_siblings = true});
+    txn_view_supply(
+        view, &(struct txn_record){.key = key(view, "a"), .live = true, .has_siblings = true});
     ck_assert_int_eq(get(view, "a"), TXN_GET_FOUND);
     ck_assert(!put(view, "a", "1"));
     ck_assert_int_eq(txn_view_status(view), TXN_STATUS_SIBLINGS);
