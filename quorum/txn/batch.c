@@ -133,7 +133,7 @@ static void on_attempt_evict(void *context, struct txn_job *job)
 {
     struct txn_batch *batch = context;
 
-    job->requeues += batch->learned > 0;
+    job->requeues = (uint8_t)(job->requeues + (batch->learned > 0));
     batch->learned = 0;
     batch->batches->hooks.on_evict(batch->batches->hooks.context, job);
 }

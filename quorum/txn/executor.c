@@ -340,6 +340,11 @@ static void commit(struct txn_executor *executor)
         }
     }
     executor->accessed_count = count;
+    if (count == 0) {
+        executor->phase = TXN_EXECUTOR_DECIDED;
+        executor->outcome = TXN_COMMITTED;
+        return;
+    }
     executor->phase = TXN_EXECUTOR_COMMITTING;
     txn_commit(executor->protocol, accesses, count, deadline_ns(executor, txn_allowance_ns(count)),
                (struct txn_commit_waiter){on_commit, executor, 0});

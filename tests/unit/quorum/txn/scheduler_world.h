@@ -100,14 +100,14 @@ static inline struct cell *cell_of(struct bytes key)
     return cell;
 }
 
-static inline uint64_t number_of(struct bytes bytes)
+static inline uint64_t counter_in(struct bytes bytes)
 {
     return bytes.size == 8 ? be64_at(bytes.data) : 0;
 }
 
 static inline uint64_t stored(char letter)
 {
-    return number_of(cell_of(letter_key(letter))->bytes);
+    return counter_in(cell_of(letter_key(letter))->bytes);
 }
 
 static inline struct event *add_event(uint16_t from, uint64_t delay_ns)
@@ -249,7 +249,7 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
         if (found == TXN_GET_NOT_LOADED || found == TXN_GET_FAILED) {
             return TXN_EXECUTION_NEEDS_RECORDS;
         }
-        be64_set(number, verb == 'w' ? stamp.timestamp : number_of(value.bytes));
+        be64_set(number, verb == 'w' ? stamp.timestamp : counter_in(value.bytes));
         if (verb == 'i' || verb == 'a' || verb == 'y') {
             be64_set(number, be64_at(number) + 1);
             txn_view_put(view, key, &(struct txn_value){.bytes = {number, 8}});
@@ -265,7 +265,7 @@ static inline void on_done(void *context, uint64_t id, const struct txn_result *
 {
     ck_assert(!world.results[id].done);
     world.results[id] = (struct outcome_of_request){true, result->replayed, result->status,
-                                                    number_of(result->output)};
+                                                    counter_in(result->output)};
     world.finished++;
     if (world.on_result != NULL) {
         world.on_result(self_of(context));

@@ -337,6 +337,7 @@ TEST(truncated_messages_are_refused)
     world_init(3);
     struct txn_request request = request_of("ix");
     struct txn_job *job = txn_job_new();
+    request.timeout_ms = TIMEOUT_MS;
     txn_job_append(job, &request, 0);
     buf_init(&body, SIZE_MAX);
     txn_job_encode(job, 100, &body);
