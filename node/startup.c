@@ -133,6 +133,9 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     } else if (kind == 'm') {
         suspect_corruption(node, peer_record_load(&node->records, number, value),
                            "a record of the last commit");
+    } else if (kind == 'w') {
+        suspect_corruption(node, quorum_recover_watermark(quorum, number, value),
+                           "the GC watermark of a partition");
     } else if (kind == 'e') {
         require_record(node, quorum_recover_store_epoch(quorum, number, value),
                        "the store epoch of member", number);
@@ -201,10 +204,6 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         identity_raise_boot(&node->identity, reader_be64(&in));
     } else if (name.size == 3 && !is_named(name, "hlc")) {
         load_numbered(node, name.data[0], be16_at(name.data + 1), value);
-    } else if (name.size == 3 && name.data[0] == 'w') {
-        if (quorum_recover_watermark(node->quorum, be16_at(name.data + 1), value) != OK) {
-            seems_damaged(node, "the GC watermark of a partition");
-        }
     } else if (name.size == 4 && name.data[0] == 'f') {
         suspect_corruption(
             node,
