@@ -18,6 +18,7 @@
 #include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 
+/* Route a refusal by the tag bits of its request id. */
 static void on_refuse(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     if (message->request >> 63 != 0) {
@@ -29,7 +30,7 @@ static void on_refuse(struct quorum *quorum, uint16_t from, const struct message
     }
 }
 
-/* What has nothing to do with a key. */
+/* Route a message that concerns no single key. */
 static void dispatch_other(struct quorum *quorum, uint16_t from, const struct message *message)
 {
     switch (message->type) {
@@ -53,6 +54,7 @@ static void dispatch_other(struct quorum *quorum, uint16_t from, const struct me
         key_scan_on_page(&quorum->key_scans, from, message);
         return;
     default:
+        ASSERT(message->type == MESSAGE_COUNT || message->type == MESSAGE_COUNT_RESPONSE);
         dbsize_on_message(&quorum->dbsize, from, message);
         return;
     }
@@ -132,6 +134,8 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
 {
     struct quorum *quorum = context;
 
+    ASSERT(from < quorum->env.options.members_count);
+    ASSERT(message->partition < quorum->env.options.partitions_count);
     if ((message->epoch == quorum->env.replicas[message->partition].epoch ||
          fence_passes(&quorum->fence, from, message)) &&
         actor_fence_passes(&quorum->fence, from, message) &&
@@ -140,7 +144,7 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
     }
 }
 
-/* What no correct member sends. */
+/* Return false for a message that no correct member sends. */
 static bool message_is_valid(const struct quorum *quorum, const struct message *message)
 {
     if (message->partition >= quorum->env.options.partitions_count) {
@@ -169,7 +173,7 @@ void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
     env_set_now(&quorum->env, now);
     ASSERT(from < quorum->env.options.members_count);
     if (!message_is_valid(quorum, message)) {
-        return; /* Another partition count is refused at the handshake: this is a damaged peer. */
+        return; /* The peer is faulty: the handshake has checked its partition count. */
     }
     env_enter(&quorum->env, now);
     hlc_observe(&quorum->env, message->hlc);

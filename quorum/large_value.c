@@ -1,5 +1,4 @@
-/* quorum/large_value.c - writes and reads large values, chunk by chunk. blob/blob.h has the design.
- */
+/* quorum/large_value.c - passes the node's calls for large values to blob/. */
 #include "quorum/large_value.h"
 
 #include "quorum/blob/fetch.h"

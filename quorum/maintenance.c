@@ -34,6 +34,7 @@ bool quorum_actor_fence_was_hit(const struct quorum *quorum)
 
 void quorum_close_generation(struct quorum *quorum, uint16_t index, unsigned generation)
 {
+    ASSERT(index < quorum->env.options.partitions_count);
     env_enter(&quorum->env, quorum->env.now);
     vnode_close_generation(&quorum->vnode.vnodes, index, generation);
     env_leave(&quorum->env);
@@ -48,12 +49,15 @@ void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32
 
 uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last)
 {
+    ASSERT(first <= last);
+    ASSERT(last < quorum->env.options.partitions_count);
     env_set_now(&quorum->env, now);
     return disk_scan_request_range(&quorum->disk_scan, first, last);
 }
 
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     env_enter(&quorum->env, now);
     bool result = rebuild_request(&quorum->scrub, partition);
     env_leave(&quorum->env);

@@ -1,4 +1,6 @@
-/* quorum/maintenance.h - scrubs and rebuilds on request, and the steps of actor GC. */
+/* quorum/maintenance.h - scrubs and rebuilds on an operator's request, and the steps of actor GC.
+ *
+ * ring/generation.h describes actor GC, and scrub/actor_gc.h its precondition. */
 #pragma once
 
 #include "quorum/env/io.h"
@@ -6,26 +8,27 @@
 
 struct quorum;
 
-/* Actors in the clock of the partition that has most. */
+/* Return the largest number of actors in the dot set of any partition. */
 unsigned quorum_actors_max(const struct quorum *quorum);
-/* The latest generation before which a clock here is closed. */
+/* Return the latest generation that was closed in any partition on this node. */
 unsigned quorum_closed_generation(const struct quorum *quorum);
-/* As far as this node knows, every owner has all that there is of actors of earlier generations.
- * While it may not be so, contents are compared. See quorum/scrub/actor_gc.c. */
+/* Return true if, as far as this node knows, every replica has all dots of the actors older than
+ * `generation`. Otherwise schedule the replica comparisons that are still needed. */
 bool quorum_actor_gc_is_ready(struct quorum *quorum, struct now now, unsigned generation);
-/* Take in nothing more of them, until this is called again. 0: take in all. */
+/* Reject new dots of actors older than `generation`, until the next call. 0 accepts all dots. */
 void quorum_set_actor_fence(struct quorum *quorum, unsigned generation);
-/* Something of them has come since. */
+/* Return true if the actor fence has rejected a dot since it was set. */
 bool quorum_actor_fence_was_hit(const struct quorum *quorum);
-/* All members have promised, and this one may still say so: every dot of earlier generations counts
- * as known in this partition. Before its next owners are set. */
+/* Treat every dot of the actors older than `generation` as known in partition `index`. All members
+ * must have set the actor fence. Call this before the partition's next quorum_set_replicas. */
 void quorum_close_generation(struct quorum *quorum, uint16_t index, unsigned generation);
-/* What is known of slots first..last, and compare them anew at once: ask again for newer news. */
+/* Report the latest comparison results for slots `first` to `last` inclusive, and schedule a new
+ * comparison. A later call returns the newer results. */
 void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32_t last,
                    struct verify_result *out);
-/* Read all that is stored of these partitions again, before all others. Return how many they are.
- */
+/* Schedule partitions `first` to `last` inclusive to be scrubbed next. Return how many of them this
+ * node replicates. */
 uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last);
-/* An operator wants this node's copy of a partition rejoined from its other owners, whatever it
- * says. Return false where this node is no owner, or the only one. */
+/* Mark this node's copy of a partition for rebuild, even if it looks intact. See rebuild_request in
+ * scrub/rebuild_turn.h for the result. */
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);

@@ -1,5 +1,5 @@
-/* quorum/membership.c - tells the quorum about members, their reachability, and the replicas of
- * partitions. */
+/* quorum/membership.c - passes changes of members and replicas to the modules that depend on
+ * them. */
 #include "quorum/membership.h"
 
 #include "quorum/blob/fetch.h"
@@ -15,10 +15,13 @@
 #include "quorum/vnode/readiness.h"
 #include "quorum/vnode/status.h"
 
+/* Notify the modules that a member has become live, or is no longer live. */
 static void member_changed(struct quorum *quorum, uint16_t member, bool live, bool fresh)
 {
+    ASSERT(quorum->env.members[member].live == live);
     if (live) {
-        store_epochs_send(&quorum->store_epochs, member); /* Before any answer or ack. */
+        /* The epochs must precede any response or acknowledgement. */
+        store_epochs_send(&quorum->store_epochs, member);
         blobs_on_member(&quorum->blobs, member, fresh);
         scrub_on_member_live(&quorum->scrub, member, fresh);
         readiness_on_live(&quorum->vnode.readiness, member);
@@ -48,7 +51,7 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
     member_set_reach(&quorum->env, member, reach, fresh);
     if (changed) {
         member_changed(quorum, member, live, fresh);
-    } else if (reach == REACH_DOWN) { /* It was silent. */
+    } else if (reach == REACH_DOWN) { /* The member was suspect. */
         transfer_send_on_member(&quorum->transfers, member, false, false);
     }
     reroute_retry_suspect_waits(&quorum->coordinator);
@@ -61,6 +64,7 @@ void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_
 
     env_set_now(&quorum->env, now);
     ASSERT(members_count >= before);
+    ASSERT(members_count <= CONFIGURATION_MEMBERS_MAX);
     if (members_count > before) {
         hints_set_members(&quorum->hints, members_count);
         members_grow(&quorum->env, members_count);
@@ -77,6 +81,8 @@ void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8
     *n = quorum->env.n;
     *r = quorum->env.r;
     *w = quorum->env.w;
+    ASSERT(*r <= *n);
+    ASSERT(*w <= *n);
 }
 
 void quorum_on_store_epoch(struct quorum *quorum, struct now now, uint16_t member, uint32_t epoch)
@@ -84,6 +90,7 @@ void quorum_on_store_epoch(struct quorum *quorum, struct now now, uint16_t membe
     env_enter(&quorum->env, now);
     store_epoch_on_hello(&quorum->store_epochs, member, epoch);
     env_leave(&quorum->env);
+    ASSERT(store_epoch_of(&quorum->store_epochs, member) >= epoch);
 }
 
 uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member)
@@ -93,12 +100,15 @@ uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member)
 
 enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return vnode_sync_reason(&quorum->vnode.vnodes, partition);
 }
 
 void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,
                                  const struct replica_sets *replicas)
 {
+    ASSERT(!quorum->env.serving);
+    ASSERT(partition < quorum->env.options.partitions_count);
     placement_set_initial(&quorum->env, partition, replicas);
 }
 
@@ -108,10 +118,12 @@ void quorum_set_replicas(struct quorum *quorum, struct now now, uint16_t partiti
     env_enter(&quorum->env, now);
     handoff_set_replicas(&quorum->transfers, partition, replicas);
     env_leave(&quorum->env);
+    ASSERT(quorum->env.replica_sets[partition].epoch >= replicas->epoch);
 }
 
 const struct replica_sets *quorum_replica_sets(const struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return placement_replica_sets(&quorum->env, partition);
 }
 
@@ -128,11 +140,13 @@ void quorum_set_handoff_paused(struct quorum *quorum, bool paused)
 
 bool quorum_joined(const struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return handoff_is_joined(&quorum->vnode.vnodes, partition);
 }
 
 bool quorum_drained(const struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return handoff_is_released(&quorum->vnode.vnodes, partition);
 }
 
@@ -170,10 +184,12 @@ bool quorum_member_live(const struct quorum *quorum, uint16_t member)
 
 bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return vnode_has_quorum(&quorum->vnode.vnodes, partition);
 }
 
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return readiness_is_behind(&quorum->vnode.readiness, partition);
 }

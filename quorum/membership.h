@@ -1,5 +1,5 @@
-/* quorum/membership.h - tells the quorum about members, their reachability, and the replicas of
- * partitions.
+/* quorum/membership.h - passes changes of members, their reachability, and the replicas of
+ * partitions to the quorum.
  *
  * Replicas may change once quorum_serve has been called. A change is durable with the open batch,
  * and takes three steps (record/replicas.h, model/move_model.py):
@@ -16,59 +16,64 @@
 struct replica_sets;
 struct quorum;
 
-/* A member's store epoch, as its hello says it; our own after a start. It is noted durably. */
+/* Record the store epoch from a member's handshake, or this node's own after a start. The epoch is
+ * durable with the open batch. See transfer/store_epoch.h. */
 void quorum_on_store_epoch(struct quorum *quorum, struct now now, uint16_t member, uint32_t epoch);
-/* The highest one noted, 0 at first. */
+/* Return the highest store epoch recorded for a member, initially 0. */
 uint32_t quorum_store_epoch(const struct quorum *quorum, uint16_t member);
+/* Return why the vnode of a partition has a transfer in progress, or SYNC_NONE. */
 enum sync_reason quorum_sync_reason(const struct quorum *quorum, uint16_t partition);
-/* Before anything is loaded: the owners of a partition that has had the same ones ever since the
- * cluster was formed, though other partitions have others. `place` cannot tell that. */
+/* Before recovery, set the replicas of a partition that has not moved since bootstrap. Once other
+ * partitions have moved, options.place cannot supply them. */
 void quorum_set_initial_replicas(struct quorum *quorum, uint16_t partition,
                                  const struct replica_sets *replicas);
-/* Obey a chosen configuration. An older epoch than the one obeyed changes nothing; the same epoch
- * changes only `leaving`, which shrinks, and the fallbacks. After a start the quorum remembers the
- * last epoch it obeyed: call it again with what is known, in any order. The members exist. */
+/* Apply a committed configuration to a partition. An older epoch is ignored; the current epoch can
+ * only shrink `leaving` and change the fallbacks. The applied epoch survives a restart, so calls
+ * may repeat in any order. All members in `replicas` must exist. */
 void quorum_set_replicas(struct quorum *quorum, struct now now, uint16_t partition,
                          const struct replica_sets *replicas);
-/* The newest of any partition: who knows an older one may take former owners for today's. */
+/* Return the highest epoch of any partition. A node that knows only an older epoch may mistake
+ * former replicas for current ones. */
 uint64_t quorum_newest_epoch(const struct quorum *quorum);
-/* What is obeyed; borrowed until the next call. */
+/* Return the replicas in effect for a partition, borrowed until the next call into the quorum. */
 const struct replica_sets *quorum_replica_sets(const struct quorum *quorum, uint16_t partition);
-/* There are more members: the indexes of those so far stay theirs for ever. */
+/* Raise the number of members. Existing members keep their indexes. */
 void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_count);
-/* The configured n, r and w, and how many owners the partition with most has: fewer than n while
- * there are fewer members, who has left not counted. What each set needs comes with
+/* Set the configured N, R and W, and the largest number of replicas of any partition. That number
+ * is below N while the cluster has fewer members. The quorum sizes of each replica set come with
  * quorum_set_replicas. */
 void quorum_set_replication(struct quorum *quorum, uint8_t n, uint8_t r, uint8_t w,
                             uint8_t replicas_max);
-/* While paused no vnode is copied from the old owners to the new ones; all else goes on. */
+/* Pause or resume the transfers from old to new replicas. Other transfers continue. */
 void quorum_set_handoff_paused(struct quorum *quorum, bool paused);
-/* In a joint epoch, at one of its new owners: what it had to join is durable here. */
+/* In a joint epoch, return true if this new replica has durably merged enough old replicas. */
 bool quorum_joined(const struct quorum *quorum, uint16_t partition);
-/* At a member in `leaving`: all owners hold durably what it has applied. It drops its data then. */
+/* On a member in `leaving`, return true once all replicas durably hold what the member has applied.
+ * The member then deletes its copy. */
 bool quorum_drained(const struct quorum *quorum, uint16_t partition);
-/* Whether a member can be reached. `fresh`: over another connection than when it was last live, and
- * what was sent over that one may be lost. */
+/* Record whether a member is reachable. `fresh` means that the connection is new, so messages sent
+ * over the previous one may be lost. */
 void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, enum reach reach,
                       bool fresh);
-/* What is known of the disk of a member, this node included. Until the first call: DISK_SPACE_OK.
- */
+/* Record the free disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space);
-/* Partitions are sent or joined here, and the loop comes late to its timers: clients wait. */
+/* Return true if partition transfers overload the event loop while client requests are in
+ * flight. */
 bool quorum_transfers_delay_clients(const struct quorum *quorum);
-/* A member stops in good order: nothing more is passed on to it. */
+/* Record whether a member is shutting down gracefully. No request is forwarded to such a member. */
 void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping);
-/* A member has answered what it was asked at `asked_ns`, and said what its own monotonic clock
- * shows: so it is known how long ago it passed a write on. */
+/* Record that a member answered a probe sent at `sent_ns` with the monotonic time `clock_ns`. The
+ * offset bounds the age of the writes that the member forwards. */
 void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t member,
                                  uint64_t sent_ns, uint64_t clock_ns);
-/* It is of an older version, and does not know a message that it was sent. */
+/* Record that a member runs an older version and did not understand a message. */
 void quorum_on_unsupported(struct quorum *quorum, uint16_t member);
+/* Return true if a member is reachable. */
 bool quorum_member_live(const struct quorum *quorum, uint16_t member);
-/* Effective n, r, w with the members there are. */
+/* Set `n`, `r` and `w` to the values in effect with the current number of members. */
 void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8_t *w);
-/* True when enough owners of the partition are live for default reads and writes. */
+/* Return true if enough replicas of a partition are live for default reads and writes. */
 bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition);
-/* True if this node is a replica of the partition and has not caught up: see
- * quorum/vnode/readiness.h. */
+/* Return true if this node is a replica of a partition and has not caught up
+ * (vnode/readiness.h). */
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition);

@@ -1,11 +1,9 @@
-/* quorum/prefetch.c - fetch into the processor's caches what a batch of messages will touch.
+/* quorum/prefetch.c - prefetches the memory that a batch of messages will touch.
  *
- * Records, requests and clocks are spread over far more memory than the caches hold, so that nearly
- * every message waits for main memory several times, one address depending on the one before.
- * Within a batch those waits overlap: each pass below takes one step along the pointers, for all
- * messages (Chen, Ailamaki, Gibbons, Mowry, Improving Hash Join Performance through Prefetching,
- * ICDE 2004: group prefetching). Nothing is changed or remembered, and an address that turns out
- * wrong costs nothing. */
+ * Records, requests and dot sets occupy far more memory than the CPU caches hold, so nearly every
+ * message causes several dependent cache misses. Group prefetching overlaps the misses of a batch:
+ * each pass follows one pointer for all messages (Chen, Ailamaki, Gibbons and Mowry, Improving Hash
+ * Join Performance through Prefetching, ICDE 2004). A wrong address is harmless. */
 #include "quorum/prefetch.h"
 
 #include "quorum/coordinator/request.h"
@@ -16,10 +14,10 @@
 
 enum { ACKS_PREFETCH_MAX = 32, REQUEST_HEAD_SIZE = 256 };
 
-/* What the passes know of one message. */
+/* What the passes have looked up for one message. */
 struct prefetch {
     uint64_t hash;
-    const struct request *request; /* Of an ANSWER. */
+    const struct request *request; /* Set for a read response. */
     const struct vnode *partition;
 };
 
@@ -31,12 +29,13 @@ static bool is_keyed(const struct message *message)
 
 static const struct vnode *partition_at(const struct quorum *quorum, uint16_t partition)
 {
-    bool known = partition < quorum->env.options.partitions_count; /* Not checked yet. */
+    /* The message is not validated yet. */
+    bool known = partition < quorum->env.options.partitions_count;
 
     return &quorum->vnode.vnodes.partitions[known ? partition : 0];
 }
 
-/* The same pass as pass_one and pass_two, over the ids of one message. */
+/* Prefetch the requests that one message acknowledges: first the map slots, then the requests. */
 static void prefetch_acks(const struct quorum *quorum, struct bytes acks)
 {
     size_t size = MIN(acks.size, (size_t)ACKS_PREFETCH_MAX * 8);
@@ -51,6 +50,7 @@ static void prefetch_acks(const struct quorum *quorum, struct bytes acks)
     }
 }
 
+/* Pass 1: prefetch the hash table slots and the vnode. */
 static void pass_slots(const struct quorum *quorum, const struct message *message,
                        struct prefetch *prefetch)
 {
@@ -64,6 +64,7 @@ static void pass_slots(const struct quorum *quorum, const struct message *messag
     }
 }
 
+/* Pass 2: prefetch what the slots and the vnode point to. */
 static void pass_entries(const struct quorum *quorum, const struct message *message,
                          struct prefetch *prefetch)
 {
@@ -80,7 +81,7 @@ static void pass_entries(const struct quorum *quorum, const struct message *mess
     }
 }
 
-/* From here on an ANSWER's own key: its request goes on with it at once. */
+/* Pass 3: prefetch the cache slot of a read response's key, which its request will use next. */
 static void pass_request_slots(const struct quorum *quorum, struct prefetch *prefetch)
 {
     if (prefetch->request != NULL) {
@@ -91,6 +92,7 @@ static void pass_request_slots(const struct quorum *quorum, struct prefetch *pre
     }
 }
 
+/* Pass 4: prefetch the cache entry of a read response's key. */
 static void pass_request_entries(const struct quorum *quorum, const struct prefetch *prefetch)
 {
     if (prefetch->request != NULL) {
@@ -107,7 +109,7 @@ void quorum_prefetch(const struct quorum *quorum, const struct message *messages
 {
     ASSERT(count <= QUORUM_PREFETCH_MAX);
     if (count < 2) {
-        return; /* Nothing to overlap with. */
+        return; /* A single message has nothing to overlap with. */
     }
     struct prefetch prefetch[QUORUM_PREFETCH_MAX] = {0};
     for (size_t i = 0; i < count; i++) {

@@ -6,8 +6,8 @@
 struct message;
 struct quorum;
 
-enum { QUORUM_PREFETCH_MAX = 16 }; /* The most messages of one call. */
+enum { QUORUM_PREFETCH_MAX = 16 }; /* The maximum number of messages per call. */
 
-/* Bring what these messages will touch into the processor's caches. Changes nothing: it only makes
- * the calls of quorum_on_message that follow faster, since their cache misses overlap. */
+/* Load the memory that `messages` will touch into the CPU caches. No state changes: the calls of
+ * quorum_on_message that follow are faster, because their cache misses have overlapped. */
 void quorum_prefetch(const struct quorum *quorum, const struct message *messages, size_t count);

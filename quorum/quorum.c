@@ -19,6 +19,7 @@
 #include "quorum/vnode/vnodes.h"
 #include "quorum/vnode/watermark.h"
 
+/* Register the tasks that time out multi-key requests. Tasks run in the order of registration. */
 static void add_request_tasks(struct quorum *quorum)
 {
     const struct task tasks[] = {
@@ -61,6 +62,7 @@ struct quorum *quorum_new(const struct quorum_options *options)
 
 void quorum_free(struct quorum *quorum)
 {
+    ASSERT(quorum->env.depth == 0);
     scrub_release(&quorum->scrub);
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
@@ -81,6 +83,7 @@ void quorum_free(struct quorum *quorum)
 
 void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
 {
+    ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env);
     reroute_on_resume(&quorum->coordinator, paused_ns);
@@ -117,9 +120,11 @@ bool quorum_idle(const struct quorum *quorum)
 
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition)
 {
+    ASSERT(partition < quorum->env.options.partitions_count);
     return &quorum->vnode.vnodes.partitions[partition].clock;
 }
 
+/* Register the tasks that run only once recovery has ended. */
 static void add_background_tasks(struct quorum *quorum)
 {
     const struct task tasks[] = {
@@ -132,6 +137,7 @@ static void add_background_tasks(struct quorum *quorum)
         {blobs_deadline_ns, blobs_on_timer, &quorum->blobs, false},
     };
 
+    ASSERT(!quorum->env.serving);
     for (size_t i = 0; i < ARRAY_COUNT(tasks); i++) {
         timers_add_task(&quorum->env.timers, tasks[i]);
     }
@@ -175,6 +181,7 @@ uint64_t quorum_deadline_ns(const struct quorum *quorum)
 
 void quorum_on_timer(struct quorum *quorum, struct now now)
 {
+    ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
     timers_run(&quorum->env.timers, now.ns);
     env_leave(&quorum->env);
@@ -195,6 +202,7 @@ void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err
 void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     const struct quorum_scanned *entries, size_t count, bool more)
 {
+    ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
     range_scan_on_result(&quorum->env, id, err, entries, count, more);
     env_leave(&quorum->env);
@@ -202,6 +210,7 @@ void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err
 
 void quorum_put_meta(struct quorum *quorum, struct bytes name, const struct bytes *value)
 {
+    ASSERT(name.size > 0);
     commit_put_meta(&quorum->vnode.commit, name, value);
 }
 
@@ -209,6 +218,7 @@ void quorum_start(struct quorum *quorum, struct now now, const struct op *op, ui
 {
     const struct quorum_io *io = &quorum->env.options.io;
 
+    ASSERT(quorum->env.serving);
     env_enter(&quorum->env, now);
     coordinator_start(&quorum->coordinator, op, (struct op_waiter){io->done, io->context, token});
     env_leave(&quorum->env);
@@ -217,6 +227,7 @@ void quorum_start(struct quorum *quorum, struct now now, const struct op *op, ui
 void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_query *query,
                       uint64_t token)
 {
+    ASSERT(quorum->env.serving);
     env_enter(&quorum->env, now);
     key_scan_start(&quorum->key_scans, query, token);
     env_leave(&quorum->env);
@@ -224,6 +235,7 @@ void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_q
 
 void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token)
 {
+    ASSERT(quorum->env.serving);
     env_enter(&quorum->env, now);
     dbsize_start(&quorum->dbsize, timeout_ms, token);
     env_leave(&quorum->env);
@@ -232,6 +244,7 @@ void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_m
 void quorum_get_timestamp(struct quorum *quorum, struct now now, const struct stamp_query *query,
                           uint64_t token)
 {
+    ASSERT(quorum->env.serving);
     env_enter(&quorum->env, now);
     timestamp_start(&quorum->timestamps, query, token);
     env_leave(&quorum->env);
@@ -249,11 +262,14 @@ uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
     if (sequence != 0) {
         transfer_on_batch_closed(&quorum->transfers);
     }
+    ASSERT(!commit_is_open(&quorum->vnode.commit));
+    ASSERT(sequence < quorum->vnode.commit.sequence);
     return sequence;
 }
 
 void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence)
 {
+    ASSERT(sequence < quorum->vnode.commit.sequence);
     if (sequence <= quorum->vnode.commit.durable) {
         env_set_now(&quorum->env, now);
         return;

@@ -1,11 +1,14 @@
-/* quorum/quorum.h - reads and writes of keys on N replicas: the one door of this folder.
+/* quorum/quorum.h - reads and writes keys on N replicas. This is the entry point of the folder.
  *
- * model/quorum_model.py and model/partition_model.py are the specification. A node's core starts
- * operations here and hands in what peers and disk say; the quorum answers through the functions of
- * `struct quorum_io`. Pure: time comes with every call.
+ * The node starts operations here and passes in the results of disk I/O. The quorum responds
+ * through the callbacks of `struct quorum_io`. It performs no I/O and reads no clock: the caller
+ * passes the time. The other headers in this directory cover messages, membership, recovery, large
+ * values, maintenance and statistics.
  *
- * Sources: DeCandia et al., Dynamo (SOSP 2007); Attiya, Bar-Noy, Dolev, Sharing memory robustly
- * (JACM 1995): two-round writes and write-back reads; Goncalves et al., DottedDB (SRDS 2017). */
+ * model/quorum_model.py and model/partition_model.py are the specification. Sources: DeCandia et
+ * al., Dynamo (SOSP 2007); Attiya, Bar-Noy and Dolev, Sharing memory robustly in message-passing
+ * systems (JACM 1995), for two-phase writes and reads that write back; Goncalves et al., DottedDB
+ * (SRDS 2017), for dot sets and anti-entropy. */
 #pragma once
 
 #include "base/bytes.h"
@@ -27,18 +30,23 @@ struct quorum;
 struct quorum *quorum_new(const struct quorum_options *options);
 /* Free the quorum. Operations in flight are dropped without a callback. */
 void quorum_free(struct quorum *quorum);
-/* Put (value) or delete (NULL) a name of the meta family in the open batch. */
+/* Add a put of `name` in the meta column family to the open batch, or a delete if `value` is
+ * NULL. */
 void quorum_put_meta(struct quorum *quorum, struct bytes name, const struct bytes *value);
 /* End recovery, and start the background work. */
 void quorum_serve(struct quorum *quorum, struct now now);
 /* Start an operation. It ends in exactly one io.done with `token`, possibly before this returns. */
 void quorum_start(struct quorum *quorum, struct now now, const struct op *op, uint64_t token);
+/* Start to list one page of keys, for SCAN or KEYS. The result goes to the node with `token`: see
+ * multikey/scan.h. */
 void quorum_scan_keys(struct quorum *quorum, struct now now, const struct list_query *query,
                       uint64_t token);
+/* Start to count the keys of the cluster, for DBSIZE. The result goes to the node with `token`
+ * within `timeout_ms`: see multikey/dbsize.h. */
 void quorum_count_keys(struct quorum *quorum, struct now now, uint32_t timeout_ms, uint64_t token);
-/* A timestamp above that of every write in the partitions of these keys that has ended, for
- * op.stamp: of two such groups of writes the higher one wins every key that both write. Each key is
- * written under it or not at all. Ends in io.stamped with `token`, possibly before this returns. */
+/* Obtain a timestamp above that of every completed write in the partitions of the query's keys, for
+ * use as op.stamp. If two multi-key writes overlap, the one with the higher timestamp wins on every
+ * common key. The call ends in io.stamped with `token`, possibly before it returns. */
 void quorum_get_timestamp(struct quorum *quorum, struct now now, const struct stamp_query *query,
                           uint64_t token);
 /* Handle the result of io.read. The record is borrowed. */
@@ -47,37 +55,43 @@ void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err
 /* Handle the result of io.scan or io.scan_hints. The entries are borrowed. */
 void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     const struct quorum_scanned *entries, size_t count, bool more);
-/* Something was put since the last quorum_close_batch. */
+/* Return true if anything was written since the last quorum_close_batch. */
 bool quorum_batch_is_open(const struct quorum *quorum);
-/* Close the open batch: puts the log segment. Return its sequence, 0 when there was nothing to
- * write. */
+/* Close the open batch, and add its dot log segment to it. Return the batch's sequence number, or 0
+ * if there was nothing to write. */
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now);
+/* Record that all batches up to `sequence` are durable, and resume the work that waited for
+ * them. */
 void quorum_on_durable(struct quorum *quorum, struct now now, uint64_t sequence);
 /* Run everything that is due at `now`. */
 void quorum_on_timer(struct quorum *quorum, struct now now);
-/* This process has stood still for so long: all that wait have so much more time. What others have
- * passed on to it meanwhile is not written any more. */
+/* Extend all deadlines after the process was paused for `paused_ns`. Writes that other nodes
+ * forwarded during the pause are not applied. */
 void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns);
 /* Return when quorum_on_timer must be called next, in ns; UINT64_MAX: never. */
 uint64_t quorum_deadline_ns(const struct quorum *quorum);
+/* Record whether the storage engine currently delays or stops writes. */
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
-/* The sequence that the writes of this turn will carry; they are durable once it is. */
+/* Return the sequence number of the open batch. Its writes are durable once quorum_on_durable
+ * reports that number. */
 uint64_t quorum_sequence(const struct quorum *quorum);
-/* The highest hybrid timestamp issued, applied or heard of. */
+/* Return the highest hybrid logical clock (HLC) timestamp that was issued, applied or received. */
 uint64_t quorum_hlc(const struct quorum *quorum);
+/* Advance the HLC to at least `hlc`. */
 void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc);
-/* What time it is for the members together (unix ms): no later than that is quorum_wall_ms, by
- * which data goes whose time is over, as long as our own wall clock is too far ahead. Where theirs
- * leaps ahead that counts after ten minutes: what has expired is hidden, and may come back. Who has
- * just started removes nothing until it is told, for a minute at most. */
+/* Record the cluster's common wall clock, in Unix ms. It caps quorum_wall_ms, so a node whose clock
+ * is far ahead deletes nothing early. A forward jump of the common clock takes effect after ten
+ * minutes; until then expired values are only hidden. After a start, nothing expired is deleted
+ * before the first call, or for at most one minute. */
 void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms);
+/* Return the time, in Unix ms, by which expired data is deleted. */
 int64_t quorum_wall_ms(const struct quorum *quorum);
-/* Requests that wait for members that have fallen silent; see quorum/coordinator/request.c. */
+/* Return the number of requests that are waiting for suspect replicas. */
 uint32_t quorum_suspect_waits(const struct quorum *quorum);
-/* An orderly stop has begun: whatever is in flight ends at `until_ns` at the latest, and at once
- * where too few owners are left for it. */
+/* Begin a graceful shutdown. Each request in flight ends by `until_ns`, or immediately if too few
+ * of its replicas remain. */
 void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns);
-/* Nothing in flight: no request, load or waiter. */
+/* Return true if no request, disk read or durability wait is in flight. */
 bool quorum_idle(const struct quorum *quorum);
-/* For the simulator's checkers. */
+/* Return the dot set of a partition, borrowed. The simulator's checkers use it. */
 const struct dotset *quorum_dotset(const struct quorum *quorum, uint16_t partition);

@@ -15,16 +15,19 @@
 
 enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return vnode_recover_checkpoint(&quorum->vnode.vnodes, partition, value);
 }
 
 enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return vnodes_recover_segment(&quorum->vnode.vnodes, key, value);
 }
 
 void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, quorum->env.now);
     hint_recover(&quorum->hints, key, value);
@@ -33,26 +36,31 @@ void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes v
 
 enum err quorum_recover_store_epoch(struct quorum *quorum, uint16_t member, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return store_epoch_recover(&quorum->store_epochs, member, value);
 }
 
 enum err quorum_recover_transfer(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return transfer_recover(&quorum->transfers, partition, value);
 }
 
 enum err quorum_recover_health(struct quorum *quorum, uint16_t partition, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return health_recover(&quorum->vnode.health, partition, value);
 }
 
 enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return handoff_state_recover(&quorum->vnode.vnodes, index, value);
 }
 
 enum err quorum_recover_blob(struct quorum *quorum, struct bytes name, struct bytes value)
 {
+    ASSERT(!quorum->env.serving);
     return blob_recover(&quorum->blobs, name, value);
 }
 
@@ -64,11 +72,13 @@ void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
 
 void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum)
 {
+    ASSERT(!quorum->env.serving);
     summary_recover_total(&quorum->vnode.summary, checksum);
 }
 
 void quorum_recover_unsynced(struct quorum *quorum)
 {
+    ASSERT(!quorum->env.serving);
     startup_check_on_power_failure(&quorum->scrub);
 }
 
@@ -94,6 +104,7 @@ void quorum_accept_loss(struct quorum *quorum, struct now now)
     env_enter(&quorum->env, now);
     data_loss_accept(&quorum->transfers);
     env_leave(&quorum->env);
+    ASSERT(!vnodes_lost_data(&quorum->vnode.vnodes));
 }
 
 bool quorum_has_lost_data(const struct quorum *quorum)
@@ -104,5 +115,6 @@ bool quorum_has_lost_data(const struct quorum *quorum)
 enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition, uint8_t database,
                                         struct bytes record)
 {
+    ASSERT(!quorum->env.serving);
     return store_recover_range_tombstone(&quorum->vnode.store, partition, database, record);
 }

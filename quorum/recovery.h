@@ -1,5 +1,8 @@
 /* quorum/recovery.h - restores the quorum from the disk before it serves, and declares data loss.
- */
+ *
+ * The quorum_recover functions run between quorum_new and quorum_serve. Their arguments are
+ * borrowed. Those that return an error return ERR_MALFORMED for an invalid record, or
+ * ERR_UNSUPPORTED for an unknown format. Partitions and members in meta keys are be16. */
 #pragma once
 
 #include "base/bytes.h"
@@ -8,49 +11,52 @@
 
 struct quorum;
 
-/* Recovery, before anything else: checkpoints of clocks (meta family), then segments of the log. */
+/* Restore a partition's dot set from its checkpoint in the meta family. Checkpoints precede the
+ * log. */
 MUST_CHECK enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition,
                                               struct bytes value);
+/* Replay one segment of the dot log. */
 MUST_CHECK enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value);
-/* One entry of the hint family. What is damaged is dropped with words: repair takes over. */
+/* Restore one entry of the hint family. A corrupt hint is logged and dropped; anti-entropy replaces
+ * it. */
 void quorum_recover_hint(struct quorum *quorum, struct bytes key, struct bytes value);
-/* What the meta family holds under "e" and a member, under "s" and a partition (be16 each). */
+/* Restore a member's store epoch (meta key "e" + member). */
 MUST_CHECK enum err quorum_recover_store_epoch(struct quorum *quorum, uint16_t member,
                                                struct bytes value);
+/* Restore a partition transfer in progress (meta key "s" + partition). */
 MUST_CHECK enum err quorum_recover_transfer(struct quorum *quorum, uint16_t partition,
                                             struct bytes value);
-/* The same under "l" and a partition. */
+/* Restore the mark that a partition may have lost records (meta key "l" + partition). */
 MUST_CHECK enum err quorum_recover_health(struct quorum *quorum, uint16_t partition,
                                           struct bytes value);
-/* The same under "o" and a partition: before any segment of the log. */
+/* Restore a partition's replicas and handoff state (meta key "o" + partition), before any log
+ * segment. */
 MUST_CHECK enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index,
                                            struct bytes value);
-/* The same under "b" and the id of a large value. */
+/* Restore the metadata of a large value (meta key "b" + id). */
 MUST_CHECK enum err quorum_recover_blob(struct quorum *quorum, struct bytes name,
                                         struct bytes value);
-/* The number of the last commit that was recovered: sequences go on behind it. */
+/* Continue the batch sequence numbers after `last`, the last commit that was recovered. */
 void quorum_recover_sequence(struct quorum *quorum, uint64_t last);
-/* What quorum_checksum said at the last commit. */
+/* Restore the value that quorum_checksum had at the last commit. */
 void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum);
-/* The last commits may not have been synced when the machine failed: some may be missing while
- * later ones are there. */
+/* Record that the machine may have failed before the last commits were synced. Some of them may be
+ * missing although later ones are present. */
 void quorum_recover_unsynced(struct quorum *quorum);
-/* A sum over the contents of all that is stored, which goes into the store with every commit: at
- * the next start it tells whether something has vanished. Return false where it is not known. */
+/* Set `checksum` to the checksum of all stored records, or return false if it is unknown. The node
+ * stores it with every commit, so that the next start can detect lost records. */
 bool quorum_checksum(const struct quorum *quorum, uint64_t *checksum);
-/* Who issues dots from now on, and a hybrid timestamp at or above all that went before. The actor
- * must be durable before the first operation. */
+/* Set the actor that issues dots, and an HLC timestamp at or above all earlier ones. The actor must
+ * be durable before the first operation. */
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);
-/* This node cannot prove its memory: all its vnodes are SYNCING until each has joined the full
- * states of enough other owners, which note `epoch` (above every epoch this member ever had)
- * before. What is stored stays and is joined with; the clocks begin empty. After recovery, or while
- * serving: open requests end. The caller gives a new actor (quorum_set_identity) before the next
- * operation. */
+/* Declare that this node may have lost acknowledged writes, and rebuild all its vnodes. Requests in
+ * flight end. data_loss_begin (transfer/data_loss.h) describes `epoch`. The caller must set a new
+ * actor with quorum_set_identity before the next operation. */
 void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch);
-/* An operator takes what is stored for the truth: no vnode is amnesiac any more. */
+/* End the rebuild on an operator's order: the stored data is accepted as complete. */
 void quorum_accept_loss(struct quorum *quorum, struct now now);
-/* Some vnode still is. */
+/* Return true while any vnode is being rebuilt after a data loss. */
 bool quorum_has_lost_data(const struct quorum *quorum);
-/* What the meta family holds under "f", a partition (be16) and a database. */
+/* Restore a range tombstone (meta key "f" + partition + database). */
 MUST_CHECK enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition,
                                                    uint8_t database, struct bytes record);

@@ -1,4 +1,4 @@
-/* quorum/stats.c - what INFO shows of the quorum. */
+/* quorum/stats.c - collects the statistics of all modules, for INFO and the metrics. */
 #include "quorum/stats.h"
 
 #include "quorum/env/placement.h"
@@ -11,7 +11,7 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
-/* What the keys that are here and expire have left to live, on average. */
+/* Compute the average remaining TTL of this node's expiring keys, per database. */
 static void average_ttl(const struct quorum *quorum, uint64_t ttl_ms[QUORUM_DATABASES])
 {
     double expires[QUORUM_DATABASES] = {0}, ends_ms[QUORUM_DATABASES] = {0};

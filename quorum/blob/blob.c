@@ -1,4 +1,4 @@
-/* quorum/blob/blob.c - the pieces of large values that are here: written, read, and deleted. */
+/* quorum/blob/blob.c - writes, reads and deletes the chunks of large values on this node. */
 #include "quorum/blob/blob.h"
 
 #include "base/coverage.h"
@@ -25,18 +25,18 @@ enum {
 
 static const uint64_t SECOND = 1000000000;
 
-/* Instead of the number of a piece: what was put becomes durable. */
+/* The chunk index that marks a pending_read as a sync. */
 static const uint32_t SYNC_INDEX = UINT32_MAX;
 
-/* Who waits for a piece. */
+/* A disk read or sync in flight. */
 struct pending_read {
     struct blob_ref ref;
     uint32_t index;
     struct blob_reader reader;
-    size_t unsynced_size; /* Keeping: so many bytes. */
+    size_t unsynced_size; /* For a sync: the bytes that it makes durable. */
 };
 
-/* -- One blob. */
+/* -- Values. */
 
 static uint64_t map_key(const struct blob_ref *ref)
 {
@@ -56,7 +56,8 @@ void blob_save_metadata(struct blobs *blobs, struct blob *blob)
 {
     uint8_t name[BLOB_NAME_SIZE], head[BLOB_HEAD_SIZE];
 
-    /* Else the next start fetches what a record names. */
+    ASSERT(blob_find(blobs, &blob->ref) == blob);
+    /* Unless the value is complete and stored, the next start fetches or deletes it. */
     blob_head_encode(&blob->ref, blob->partition, blob->stored && blob->complete, blob->key, name,
                      head);
     commit_set_meta(blobs->commit, (struct bytes){name, sizeof(name)},
@@ -68,6 +69,8 @@ static struct blob *blob_new(struct blobs *blobs, const struct blob_ref *ref, ui
 {
     struct blob *blob = mem_alloc_zero(1, sizeof(*blob));
 
+    ASSERT(ref->size > 0);
+    ASSERT(ref->chunk_size > 0);
     blob->ref = *ref;
     blob->partition = partition;
     blob->chunks_count = (uint32_t)((ref->size - 1) / ref->chunk_size) + 1;
@@ -81,6 +84,7 @@ struct blob *blob_find_or_add(struct blobs *blobs, const struct blob_ref *ref, u
 {
     struct blob *blob = blob_find(blobs, ref);
 
+    ASSERT(partition < blobs->env->options.partitions_count);
     if (blob == NULL && map_get(&blobs->all, map_key(ref)) == NULL) {
         blob = blob_new(blobs, ref, partition);
         blob_save_metadata(blobs, blob);
@@ -100,7 +104,7 @@ void blob_wake(struct blobs *blobs, struct blob *blob, uint64_t at_ns)
     blobs->at_ns = MIN(blobs->at_ns, at_ns);
 }
 
-/* -- Pieces. */
+/* -- Writing and deleting chunks. */
 
 static struct bytes chunk_key(const struct blob_ref *ref, uint32_t index,
                               uint8_t key[BLOB_CHUNK_KEY_SIZE])
@@ -122,7 +126,7 @@ bool blob_chunk_verify(const struct blob_ref *ref, uint32_t index, struct bytes 
     return be64_at(stored.data) == hash_xxh3_2(chunk_key(ref, index, key), *chunk);
 }
 
-/* As it came from another member. */
+/* Write a chunk that already has its checksum. */
 static void put_stored(struct blobs *blobs, const struct blob *blob, uint32_t index,
                        struct bytes stored)
 {
@@ -138,11 +142,13 @@ static void put_stored(struct blobs *blobs, const struct blob *blob, uint32_t in
 void blob_rewrite_chunk(struct blobs *blobs, const struct blob *blob, uint32_t index,
                         struct bytes stored)
 {
+    ASSERT(blob->complete);
     put_stored(blobs, blob, index, stored);
     commit_open(blobs->commit);
 }
 
-/* Ask for a word once all pieces so far are durable. */
+/* Request a sync of all chunks written so far, by reading the bare id. Return the id of that
+ * read. */
 static uint64_t request_sync(struct blobs *blobs, const struct blob *blob, size_t unsynced_size)
 {
     const struct quorum_io *io = &blobs->env->options.io;
@@ -156,10 +162,11 @@ static uint64_t request_sync(struct blobs *blobs, const struct blob *blob, size_
     return id;
 }
 
-/* A sync costs as much processor time as writing a piece, and who waits does so for the last one.
- * But a sync of all at once would hold up others; and so it is known what the disk still owes. */
+/* Request a sync every SYNC_BYTES. A sync per chunk would double the CPU cost, and a single sync at
+ * the end would stall other writes. The syncs also show how far the disk is behind. */
 static void count_unsynced(struct blobs *blobs, const struct blob *blob, size_t size)
 {
+    ASSERT(blobs->sync_pending_size <= blobs->unsynced_size);
     blobs->sync_pending_size += size;
     blobs->unsynced_size += size;
     if (blobs->sync_pending_size >= SYNC_BYTES) {
@@ -168,6 +175,7 @@ static void count_unsynced(struct blobs *blobs, const struct blob *blob, size_t 
     }
 }
 
+/* Request the final sync once the batch of the last chunk is durable. */
 static void blob_on_durable(void *context, const struct durable_waiter *waiter)
 {
     struct blobs *blobs = context;
@@ -179,6 +187,7 @@ static void blob_on_durable(void *context, const struct durable_waiter *waiter)
     }
 }
 
+/* Account for a chunk that was just written. */
 static void on_chunk_written(struct blobs *blobs, struct blob *blob, uint32_t index)
 {
     ASSERT(index >= blob->have_count && index < blob->chunks_count);
@@ -190,6 +199,7 @@ static void on_chunk_written(struct blobs *blobs, struct blob *blob, uint32_t in
     for (; (blob->received_mask & 1) != 0; blob->received_mask >>= 1) {
         blob->have_count++;
     }
+    ASSERT(blob->have_count <= blob->written_end);
     if (blob->have_count == blob->chunks_count) {
         commit_open(blobs->commit);
         commit_wait(blobs->commit, blobs->commit->sequence,
@@ -201,6 +211,7 @@ static void on_chunk_written(struct blobs *blobs, struct blob *blob, uint32_t in
 
 void blob_put_chunk(struct blobs *blobs, struct blob *blob, uint32_t index, struct bytes stored)
 {
+    ASSERT(!blob->complete);
     put_stored(blobs, blob, index, stored);
     on_chunk_written(blobs, blob, index);
 }
@@ -209,6 +220,8 @@ static void on_synced(struct blobs *blobs, uint64_t id, const struct pending_rea
 {
     struct blob *blob = blob_find(blobs, &pending->ref);
 
+    ASSERT(pending->index == SYNC_INDEX);
+    ASSERT(pending->unsynced_size <= blobs->unsynced_size);
     blobs->unsynced_size -= pending->unsynced_size;
     if (blob != NULL && !blob->complete && blob->have_count == blob->chunks_count &&
         blob->sync_id == id) {
@@ -221,12 +234,15 @@ static void on_synced(struct blobs *blobs, uint64_t id, const struct pending_rea
     }
 }
 
-/* Delete some pieces, the last ones first, so that what is left can still be completed. Return true
- * when nothing is left. */
+/* Delete some chunks, the last ones first, so that a fetch can still complete the rest. Return true
+ * if none is left; `blob` is then freed. */
 static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
 {
     uint8_t key[BLOB_CHUNK_KEY_SIZE], name[BLOB_NAME_SIZE] = {'b'};
 
+    ASSERT(!blob->stored);
+    ASSERT(blob->users == 0);
+    ASSERT(!blob->fetching);
     blob->complete = false;
     for (unsigned i = 0; i < DELETE_CHUNKS_MAX && blob->written_end > 0; i++) {
         blob->written_end--;
@@ -247,7 +263,7 @@ static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
     return true;
 }
 
-/* -- At a start. */
+/* -- Recovery. */
 
 enum err blob_recover(struct blobs *blobs, struct bytes name, struct bytes value)
 {
@@ -267,12 +283,12 @@ enum err blob_recover(struct blobs *blobs, struct bytes name, struct bytes value
     if (blob->stored) {
         blob->have_count = blob->chunks_count;
     } else {
-        blob_wake(blobs, blob, 0); /* Nobody finishes what an earlier process began. */
+        blob_wake(blobs, blob, 0); /* Delete what the previous process left unfinished. */
     }
     return OK;
 }
 
-/* -- Reading. */
+/* -- Reading chunks. */
 
 void blob_read(struct blobs *blobs, const struct blob *blob, uint32_t index,
                const struct blob_reader *reader)
@@ -282,11 +298,13 @@ void blob_read(struct blobs *blobs, const struct blob *blob, uint32_t index,
     uint8_t key[BLOB_CHUNK_KEY_SIZE];
     uint64_t id = BLOB_READ_ID | ++blobs->read_next;
 
+    ASSERT(index < blob->have_count);
     *pending = (struct pending_read){.ref = blob->ref, .index = index, .reader = *reader};
     (void)map_set(&blobs->reads, id, pending);
     io->read(io->context, id, QUORUM_FAMILY_BLOB, chunk_key(&blob->ref, index, key));
 }
 
+/* Pass a chunk to its reader. An unreadable chunk is sent as an empty one. */
 static void deliver_chunk(struct blobs *blobs, const struct pending_read *pending,
                           struct bytes stored, struct bytes chunk, bool valid)
 {
@@ -306,15 +324,16 @@ static void deliver_chunk(struct blobs *blobs, const struct pending_read *pendin
     send_message(blobs->env, pending->reader.member, &message);
 }
 
-/* Once, however often it is asked for, and however many come behind it. */
+/* Log an unreadable chunk. Repeated reads and consecutive chunks produce only one line. */
 static void log_unreadable(struct blobs *blobs, struct blob *blob, uint32_t index)
 {
     uint32_t next = blob->unreadable;
 
+    ASSERT(index < blob->chunks_count);
     if (next == 0 || (index != next && index + 1 != next)) {
         env_log(blobs->env, 2,
-                "piece %u of a large value of partition %u cannot be read: fetching it from "
-                "another owner, and what is lacking behind it",
+                "cannot read chunk %u of a large value in partition %u; fetching it and any later "
+                "unreadable chunks from another replica",
                 index, blob->partition);
     }
     blob->unreadable = index + 1;
@@ -328,27 +347,28 @@ void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes s
     if (pending == NULL) {
         return;
     }
-    if (pending->index == SYNC_INDEX) { /* Whatever it says. */
+    if (pending->index == SYNC_INDEX) { /* The result of a sync's read is irrelevant. */
         on_synced(blobs, id, pending);
         mem_free(pending);
         return;
     }
-    /* What lies behind it may have come along. */
+    /* The disk may return bytes beyond the end of the chunk. */
     stored.size =
         MIN(stored.size, CHECKSUM_SIZE + (size_t)blob_chunk_size(&pending->ref, pending->index));
     bool valid = err == OK && blob_chunk_verify(&pending->ref, pending->index, stored, &chunk);
     struct blob *blob = blob_find(blobs, &pending->ref);
-    /* Who is asked by one that cannot read its own does not ask in turn: where nobody has it they
-     * would ask each other for ever. */
     if (!valid && blob != NULL && blob->complete) {
         blobs->env->stats.corrupt_records++;
     }
+    /* A request from a member that is itself repairing starts no repair here. If no node had the
+     * chunk, the two would ask each other forever. */
     if (!valid && blob != NULL && blob->complete &&
         (!pending->reader.repairing || MUTANT(chunk_repair_loops))) {
         log_unreadable(blobs, blob, pending->index);
         COVERAGE_MARK(second_piece_unreadable,
                       blob->fetching && blob->repair_index != pending->index);
-        if (!blob->fetching) { /* One after the other: the next one when it is read again. */
+        /* Repair one chunk at a time. The next read of another chunk triggers its repair. */
+        if (!blob->fetching) {
             blob->repair_index = pending->index;
             blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
         }
@@ -357,7 +377,7 @@ void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes s
     mem_free(pending);
 }
 
-/* -- Time. */
+/* -- Life cycle and timer. */
 
 void blobs_init(struct blobs *blobs, struct vnode_layer *layer)
 {
@@ -388,7 +408,7 @@ void blobs_release(struct blobs *blobs)
     map_release(&blobs->reads);
 }
 
-/* Versions that name them may have been on their way here all that time. */
+/* The versions that refer to these values may have been in flight during the pause. */
 void blobs_on_resume(struct blobs *blobs, uint64_t paused_ns)
 {
     MAP_FOR (i, &blobs->all) {
@@ -412,7 +432,8 @@ void blobs_on_timer(void *context)
         bool needed =
             blob->stored || blob->users > 0 || blob->replicate_token != 0 || blob->fetching;
         if (!needed && blob->saved_sequence > blobs->commit->durable) {
-            /* A power failure may take this and leave what is deleted now (storage/storage.h). */
+            /* Wait for the metadata: a power failure could drop it and keep the deletes
+             * (storage/storage.h). */
             at_ns = MIN(at_ns, MAX(blob->keep_until_ns, env->now.ns + SECOND));
         } else if (!needed && blob->keep_until_ns <= env->now.ns) {
             if (blob_delete_some(blobs, blob)) {
@@ -430,7 +451,7 @@ void blobs_on_timer(void *context)
     }
 }
 
-/* -- For the node. */
+/* -- Client requests. */
 
 bool blob_has_disk_space(const struct blobs *blobs)
 {
@@ -498,9 +519,9 @@ uint64_t blob_read_for_client(struct blobs *blobs, const struct blob_ref *ref, u
 {
     const struct quorum_io *io = &blobs->env->options.io;
     struct blob *blob = blob_find(blobs, ref);
-    size_t size = ref->chunk_size; /* Who is told that there is none gives `ref` up. */
+    size_t size = ref->chunk_size; /* The callback may free `ref`. */
 
-    /* What is being fetched is read as it comes; a piece may not have reached its file yet. */
+    /* A value is readable while it is being fetched, up to the first missing chunk. */
     if (blob != NULL && (blob->complete || blob->fetching) && index < blob->have_count) {
         blob_read(blobs, blob, index,
                   &(struct blob_reader){.member = QUORUM_MEMBER_NONE, .request = token});

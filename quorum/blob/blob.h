@@ -1,25 +1,26 @@
-/* quorum/blob/blob.h - large values: kept in pieces beside the records, fetched piece by piece.
+/* quorum/blob/blob.h - large values: stored in chunks beside the records, and fetched chunk by
+ * chunk.
  *
- * The version of a large value (VERSION_LARGE) holds a reference instead of the value: its size,
- * the size of its pieces, and a random id. So all that is said of versions holds for it as it
- * stands: it is ranked, merged, repaired and joined as any other, and no message or record is
- * large.
+ * The version of a large value (VERSION_LARGE) holds a reference in place of the value: the size,
+ * the chunk size and a random id. Such a version is ranked, merged, repaired and transferred like
+ * any other, and no message or record is large.
  *
- * One invariant: *who stores a version has all its pieces, and had them durably before.* Hence
+ * Invariant: a node stores a version only after all its chunks are durable on that node. Therefore:
  *
- *   - a coordinator writes the pieces first, has W owners fetch them (OFFER, HAVE), and writes the
- *     version then;
- *   - a message that names a value whose pieces are not here waits while they are fetched from its
- *     sender, or from any other owner; when nobody has them, it is dropped, as if it was lost;
- *   - pieces go, the last one first, once no version in the store names them, and no write that has
- *     begun here: that is decided here alone, so that no other node has to agree.
+ * - The coordinator writes the chunks, has W replicas fetch them, and only then writes the version.
+ * - A message that refers to a missing value is deferred while the chunks are fetched from the
+ *   sender or another replica. If no node has them, the message is dropped as if it were lost.
+ * - Chunks are deleted, last one first, once no stored version or local request refers to them.
+ *   Each node decides this alone.
  *
- *     put or fetched          all durable            a version is stored
- *         GROWING ------------> WHOLE (idle a while: deleted) ----> WHOLE, `stored`
+ *           all chunks durable              a version is stored
+ *   partial -----------------> `complete` ----------------------> `complete` and `stored`
+ *                              (deleted if it stays unused)
  *
- * Family blob: id, number of the piece u32 -> XXH3-64 over key and piece, u64; piece. Meta: "b" and
- * id -> size u64, piece size u32, partition u16, u8: 1 when it is whole and `stored`, XXH3-64 of
- * the stored key whose record names it. */
+ * On disk:
+ *   blob family: id, chunk index u32 -> XXH3-64 of key and chunk u64, chunk
+ *   meta family: "b", id -> size u64, chunk size u32, partition u16, complete and stored u8,
+ *                XXH3-64 of the key of the referring record u64 */
 #pragma once
 
 #include "base/bytes.h"
@@ -38,70 +39,74 @@ struct vnode_layer;
 struct vnodes;
 
 enum {
-    BLOB_KEEP_S = 10, /* What was fetched or written stays so long for the version to come; */
-    BLOB_GRACE_S = 5, /* and what was replaced for those who have begun to read it. */
-    BLOB_TICK_NS = 1000000,
-    BLOB_UNSYNCED_MAX = 8 * 1024 * 1024, /* Written, and not durable: then pieces come slowly. */
-    BLOB_CREDIT_NS = 5000000, /* What a late timer has missed may be made up for, as far as this. */
+    BLOB_KEEP_S = 10,                    /* How long an unreferenced value waits for its version. */
+    BLOB_GRACE_S = 5,                    /* How long a replaced value stays for its readers. */
+    BLOB_TICK_NS = 1000000,              /* The pause between two batches of chunk deletes. */
+    BLOB_UNSYNCED_MAX = 8 * 1024 * 1024, /* More unsynced bytes than this slow chunks down. */
+    BLOB_CREDIT_NS = 5000000, /* The burst that the rate limit allows after a late timer. */
 };
 
-static const uint64_t BLOB_READ_ID = 1ULL << 58; /* Ids of reads: this bit, and none above. */
+/* The highest set bit in the ids of this module's disk reads. */
+static const uint64_t BLOB_READ_ID = 1ULL << 58;
 
-/* Pieces of large values that a member was asked for. */
+/* The flow control of chunk requests to one member. */
 struct fetch_window {
-    uint16_t open;     /* They have not come. */
-    uint16_t received; /* Since the last change of */
-    uint8_t halvings;  /* how often fewer were asked for at once, as some had been lost. */
-    uint64_t at_ns;    /* When one came last, */
-    uint64_t lost_ns;  /* or was given up. */
+    uint16_t open;     /* The requests in flight. */
+    uint16_t received; /* The chunks received since `halvings` last changed. */
+    uint8_t halvings;  /* How often the window has been halved because chunks were lost. */
+    uint64_t at_ns;    /* When the last chunk arrived. */
+    uint64_t lost_ns;  /* When the window was last halved. */
 };
 
+/* One large value on this node. */
 struct blob {
     struct blob_ref ref;
     uint16_t partition;
-    uint32_t chunks_count;   /* As many as there are. */
-    uint32_t have_count;     /* The first ones, which are here; */
-    uint32_t written_end;    /* behind these none is on the disk. */
-    uint64_t sequence;       /* Of the last one that was put. */
-    uint64_t sync_id;        /* The question whether all are durable. */
-    bool complete;           /* All are here, durably. */
-    bool stored;             /* A version in the store names it: */
-    uint64_t key;            /* of the key with this hash; */
-    uint64_t saved_sequence; /* in this batch that was last written down; */
-    bool found;              /* the sweep has seen it, or it has been named since the start. */
-    unsigned users;          /* Who writes or reads it. */
-    uint64_t keep_until_ns;
-    struct list busy_link; /* Something is still to be done. */
+    uint32_t chunks_count;
+    uint32_t have_count;     /* All chunks below this index are written. */
+    uint32_t written_end;    /* No chunk at or above this index is on the disk. */
+    uint64_t sequence;       /* The batch of the last chunk that was written. */
+    uint64_t sync_id;        /* The id of the sync that makes the value complete. */
+    bool complete;           /* All chunks are durable. */
+    bool stored;             /* A stored version refers to the value. */
+    uint64_t key;            /* The hash of that version's key. */
+    uint64_t saved_sequence; /* The batch in which the metadata was last written. */
+    bool found;              /* A record with a reference has been seen since the start. */
+    unsigned users;          /* The clients and requests that hold the value open. */
+    uint64_t keep_until_ns;  /* The value is not deleted before this time. */
+    struct list busy_link;   /* In blobs.busy. */
 
-    /* Fetching: the next piece; of what is whole the one that cannot be read. */
+    /* Fetching: the missing chunks, or one unreadable chunk of a complete value. */
     bool fetching;
-    uint32_t repair_index;
-    uint32_t unreadable;   /* The piece behind the last one that could not be read; 0: all could. */
-    uint16_t sender;       /* Who has named it. */
-    unsigned tries;        /* Members that did not have it, or did not answer. */
-    uint64_t request_id;   /* Number of the questions that count; 0: there are none. */
-    uint64_t requested_ns; /* When the first of them was sent, */
-    uint16_t source;       /* to this member, */
-    uint16_t open;         /* and how many it has not answered. */
-    uint32_t requested_end; /* Pieces before this one have been asked for. */
-    uint64_t received_mask; /* Bit i: piece have + i is here already. */
-    uint64_t received_ns, request_at_ns;
-    uint16_t offerers[QUORUM_REPLICAS_MAX]; /* Whom to tell once it is whole. */
+    uint32_t repair_index;  /* The unreadable chunk that is being fetched. */
+    uint32_t unreadable;    /* 1 + the index of the last unreadable chunk; 0: none. */
+    uint16_t sender;        /* The member whose message referred to the value. */
+    unsigned tries;         /* How many members lacked the value or did not respond. */
+    uint64_t request_id;    /* The id shared by the current requests; 0: there are none. */
+    uint64_t requested_ns;  /* When the first open request was sent. */
+    uint16_t source;        /* The member to which the requests went. */
+    uint16_t open;          /* The requests in flight. */
+    uint32_t requested_end; /* All chunks below this index have been requested. */
+    uint64_t received_mask; /* Bit i: chunk have_count + i has arrived out of order. */
+    uint64_t received_ns;   /* When the fetch last made progress. */
+    uint64_t request_at_ns; /* The earliest time for the next request. */
+    uint16_t offerers[QUORUM_REPLICAS_MAX]; /* The members that await an offer response. */
     unsigned offerers_count;
 
-    /* Offered to the other owners. */
-    uint64_t replicate_token; /* 0: it is not. */
+    /* Replication: offers to the other replicas, before the version is written. */
+    uint64_t replicate_token; /* 0: no replication is in progress. */
     uint64_t replicate_until_ns;
-    uint16_t offered[QUORUM_REPLICAS_MAX]; /* Who has not answered. */
-    uint16_t holders[QUORUM_REPLICAS_MAX]; /* Who has all of it. */
-    unsigned offered_count, holders_count, needed;
+    uint16_t offered[QUORUM_REPLICAS_MAX]; /* The replicas that have not responded. */
+    uint16_t holders[QUORUM_REPLICAS_MAX]; /* The replicas that have the complete value. */
+    unsigned offered_count, holders_count;
+    unsigned needed; /* The write's W. */
 };
 
-/* Who wants a piece. */
+/* The recipient of a chunk that is being read. */
 struct blob_reader {
-    uint16_t member; /* QUORUM_MEMBER_NONE: a client of ours. */
-    bool repairing;  /* It has the value, and cannot read this piece. */
-    uint64_t request;
+    uint16_t member;  /* QUORUM_MEMBER_NONE: a client of this node. */
+    bool repairing;   /* The member has the value, but cannot read this chunk. */
+    uint64_t request; /* The member's request id, or the client's token. */
 };
 
 /* Called when a response to request `id` waits for a large value. The request should not time out
@@ -118,63 +123,74 @@ struct blobs {
     struct vnodes *vnodes;
     struct store *store;
 
-    struct map all;              /* By the beginning of the id. */
-    struct map reads;            /* Id of a read -> who wants the piece. */
-    struct list busy;            /* Something is still to be done for them. */
-    uint64_t at_ns;              /* When to look at those. */
-    uint64_t throttled_until_ns; /* When the next piece may be handled. */
-    size_t sync_pending_size;    /* Bytes of pieces that no sync has been asked for, */
-    size_t unsynced_size;        /* and those which none has made durable yet. */
+    struct map all;              /* The values, owned, by the first 8 bytes of their id. */
+    struct map reads;            /* The disk reads and syncs in flight, by id. */
+    struct list busy;            /* The values that are being fetched, replicated or deleted. */
+    uint64_t at_ns;              /* When the busy values take their next step. */
+    uint64_t throttled_until_ns; /* When the rate limit allows the next chunk. */
+    size_t sync_pending_size;    /* The chunk bytes for which no sync has been requested. */
+    size_t unsynced_size;        /* The chunk bytes that are not durable yet. */
     uint64_t read_next, request_next;
-    struct deferred_queue deferred; /* Messages that name values which are being fetched. */
-    uint64_t extended_ns;           /* When those who wait for these were last given more time. */
+    struct deferred_queue deferred; /* The messages that wait for a fetch. */
+    uint64_t extended_ns;           /* When the deadlines of their requests were last extended. */
     struct fetch_window windows[CONFIGURATION_MEMBERS_MAX]; /* By member. */
     struct blob_delay_handler delay;
 };
 
+/* Initialize the module. `layer` must outlive it. */
 void blobs_init(struct blobs *blobs, struct vnode_layer *layer);
+/* Free all values' state and the deferred messages. The disk does not change. */
 void blobs_release(struct blobs *blobs);
+/* Return the value with this reference, or NULL. */
 struct blob *blob_find(const struct blobs *blobs, const struct blob_ref *ref);
-/* Find or make. NULL: another value has the same beginning of its id, which chance does not do. */
+/* Return the value with this reference, adding it if necessary, and keep it for BLOB_KEEP_S. Return
+ * NULL if the first 8 bytes of its id collide with another value's. */
 struct blob *blob_find_or_add(struct blobs *blobs, const struct blob_ref *ref, uint16_t partition);
-/* Write down what a start has to know of it. */
+/* Write the metadata that recovery needs to the open batch. */
 void blob_save_metadata(struct blobs *blobs, struct blob *blob);
-/* Put a piece, in its stored form, into the open batch: the next one, or one of those behind it. */
+/* Write a missing chunk, given in its stored form. `index` must be less than 64 past
+ * `have_count`. */
 void blob_put_chunk(struct blobs *blobs, struct blob *blob, uint32_t index, struct bytes stored);
-/* Put piece `index` once more. */
+/* Overwrite an unreadable chunk of a complete value. `stored` is in the stored form. */
 void blob_rewrite_chunk(struct blobs *blobs, const struct blob *blob, uint32_t index,
                         struct bytes stored);
-/* Look at it on the next timer. */
+/* Put a value on the busy list, so that the timer visits it by `at_ns`. */
 void blob_wake(struct blobs *blobs, struct blob *blob, uint64_t at_ns);
-/* The stored form of a piece is what was written under this key; `piece` is what it holds. */
+/* Return true if `stored` has the size and checksum of chunk `index`. `chunk` then points to the
+ * data inside `stored`. */
 bool blob_chunk_verify(const struct blob_ref *ref, uint32_t index, struct bytes stored,
                        struct bytes *chunk);
+/* Start to read chunk `index` from the disk for `reader`, which is copied. */
 void blob_read(struct blobs *blobs, const struct blob *blob, uint32_t index,
                const struct blob_reader *reader);
-/* A piece that cannot be read may be readable the next time; if others have it, it is written anew.
- * Whoever wants it asks again. */
+/* Handle the result of a disk read or sync. If a chunk is unreadable, its reader gets an error and
+ * may retry; meanwhile the chunk is fetched from another replica. */
 void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes stored);
-/* The deadline and the body of this module's task (env/timers.h). */
+/* Return when blobs_on_timer must run next. `context` is the struct blobs. */
 uint64_t blobs_deadline_ns(const void *context);
+/* Advance fetches and replications, and delete unused values. */
 void blobs_on_timer(void *context);
-/* This process stood still for so long. */
+/* Keep all values `paused_ns` longer, because the process was paused for that long. */
 void blobs_on_resume(struct blobs *blobs, uint64_t paused_ns);
-/* The same under "b" and the id of a large value. */
+/* Restore a value from its meta record. Return ERR_MALFORMED if the record is invalid. */
 MUST_CHECK enum err blob_recover(struct blobs *blobs, struct bytes name, struct bytes value);
-/* Begin one that `key` shall have; the caller uses it from now on. Return false when the disk has
- * no room for it. `out` names it. */
+/* Create and open a value of `size` bytes for `key`, and set `out` to its reference. Return false
+ * if disk space is low, the storage engine has stopped writes, or the id collides. */
 MUST_CHECK bool blob_create(struct blobs *blobs, uint64_t size, uint32_t chunk_size,
                             struct bytes key, struct blob_ref *out);
-/* Whether the disk still has room for its next piece. */
+/* Return true if the disk has space for another chunk. */
 bool blob_has_disk_space(const struct blobs *blobs);
-/* Write its next piece. Return when the one after it may come, in ns: others are served meanwhile.
- */
+/* Write the next chunk of a created value. Return the earliest time for the chunk after it, in
+ * ns. */
 uint64_t blob_append(struct blobs *blobs, const struct blob_ref *ref, struct bytes chunk);
-/* Somebody reads it: it stays until he leaves. */
+/* Keep the chunks of a value until blob_close. An unknown value is ignored. */
 void blob_open(struct blobs *blobs, const struct blob_ref *ref);
-/* The caller needs it no more. `done`: a write that names it is on its way. */
+/* Undo blob_create or blob_open. If `done`, a write of the value is in flight, and the chunks stay
+ * for BLOB_KEEP_S. */
 void blob_close(struct blobs *blobs, const struct blob_ref *ref, bool done);
-/* Read a piece; answered by io.chunk, perhaps at once. Return when the next may be asked for. */
+/* Read chunk `index`, and return the earliest time for the next read, in ns. The call ends in
+ * io.chunk with `token`, possibly before it returns. The errors are ERR_WOULD_BLOCK (the chunk is
+ * still being fetched), ERR_NOT_FOUND (the value is not here) and ERR_CORRUPT. */
 uint64_t blob_read_for_client(struct blobs *blobs, const struct blob_ref *ref, uint32_t index,
                               uint64_t token);
 /* Set the handler for delayed responses. Without one, no deadline is extended. */

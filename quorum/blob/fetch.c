@@ -1,9 +1,9 @@
-/* quorum/blob/fetch.c - pieces of large values from member to member, and messages that wait for
- * them.
+/* quorum/blob/fetch.c - copies the chunks of large values between members, and defers the messages
+ * that need them.
  *
- * A node that lacks a value requests a few pieces at a time from one member. The window bounds what
- * the node must buffer, lets other messages pass between pieces on the connection, and limits what
- * a broken connection loses. The window is halved when the sender's queue drops a piece. */
+ * A node that lacks a value requests a few chunks at a time from one member. The window bounds what
+ * the node must buffer, lets other messages pass between chunks on the connection, and limits what
+ * a broken connection loses. The window is halved when the sender's queue drops a chunk. */
 #include "quorum/blob/fetch.h"
 
 #include "base/mutant.h"
@@ -18,22 +18,24 @@
 
 enum {
     READS_MAX = 4096,
-    WINDOW = 8,               /* Pieces of one value that are under way; */
-    OPEN_MAX = 32,            /* of all that one member was asked for. */
-    HALVINGS_MAX = 5,         /* Down to one. */
-    GROW_AFTER_CHUNKS = 1024, /* So many have to come until twice as many are tried again. */
+    WINDOW = 8,               /* The requests in flight per value. */
+    OPEN_MAX = 32,            /* The requests in flight per member. */
+    HALVINGS_MAX = 5,         /* The smallest window is one request. */
+    GROW_AFTER_CHUNKS = 1024, /* A halved window doubles after this many chunks. */
 };
 
 static const uint64_t SECOND = 1000000000, RESPONSE_TIMEOUT_NS = 2000000000;
 
-static const uint64_t REPLICATE_IDLE_NS =
-    10000000000; /* Nobody has fetched any more of what was offered. */
+/* A replication ends when no replica has requested a chunk for this long. */
+static const uint64_t REPLICATE_IDLE_NS = 10000000000;
 
-static const uint64_t EXTENSION_NS = 10000000000; /* No piece has come that a message waits for. */
+/* Each chunk extends the deadline of a waiting request to this far ahead. */
+static const uint64_t EXTENSION_NS = 10000000000;
 
+/* The large values of one message that are not complete on this node. */
 struct refs {
-    unsigned missing; /* Not here, and on their way; */
-    unsigned lost;    /* or nobody has them. */
+    unsigned missing; /* The values that are being fetched. */
+    unsigned lost;    /* The values that are not here and not being fetched. */
 };
 
 static void send_offer(struct blobs *blobs, uint16_t member, const struct blob *blob)
@@ -74,13 +76,16 @@ static void send_request(struct blobs *blobs, uint16_t member, const struct blob
                               .blob_request.index = index,
                               .blob_request.reason = blob->complete ? REFUSE_UNREADABLE : 0};
 
+    ASSERT(index < blob->chunks_count);
+    ASSERT(blob->request_id != 0);
     blob_ref_encode(&blob->ref, ref);
     send_message(blobs->env, member, &message);
 }
 
-/* -- The side that lacks it. */
+/* -- Fetching. */
 
-/* The n-th member that may have it: who has named it, then the owners. */
+/* Return the n-th member to try, or QUORUM_MEMBER_NONE. The sender comes first, then the
+ * replicas. */
 static uint16_t source_of(const struct blobs *blobs, const struct blob *blob, unsigned n)
 {
     unsigned count;
@@ -97,17 +102,20 @@ static uint16_t source_of(const struct blobs *blobs, const struct blob *blob, un
     return QUORUM_MEMBER_NONE;
 }
 
-/* Another question may be sent to this member. */
+/* Return true if another request may be sent to `member`. */
 static bool window_is_open(const struct blobs *blobs, uint16_t member)
 {
     const struct fetch_window *window = &blobs->windows[member];
 
+    ASSERT(window->halvings <= HALVINGS_MAX);
     return window->open < OPEN_MAX >> window->halvings;
 }
 
-/* So many questions are answered, or given up: others may have waited for that. */
+/* Remove `count` requests from the window, and wake the fetches that may be waiting for it. */
 static void close_requests(struct blobs *blobs, struct blob *blob, uint16_t count)
 {
+    ASSERT(count <= blob->open);
+    ASSERT(count <= blobs->windows[blob->source].open);
     if (count > 0) {
         blobs->windows[blob->source].open -= count;
         blob->open -= count;
@@ -115,33 +123,36 @@ static void close_requests(struct blobs *blobs, struct blob *blob, uint16_t coun
     }
 }
 
-/* What is still answered to the questions so far does not count. */
+/* Abandon the requests in flight. Late responses are ignored. */
 static void cancel_requests(struct blobs *blobs, struct blob *blob)
 {
     close_requests(blobs, blob, blob->open);
     blob->request_id = 0;
 }
 
-/* Nobody can be asked now. */
+/* Stop for now, because no member can be asked. Only a stored, incomplete value is retried. */
 static void give_up(struct blobs *blobs, struct blob *blob)
 {
+    ASSERT(blob->fetching);
     blob->tries = 0;
     cancel_requests(blobs, blob);
     blob->request_at_ns = blobs->env->now.ns + SECOND;
     if (blob->complete) {
-        blob->fetching = false; /* Perhaps it can be read the next time. */
+        blob->fetching = false; /* The next read of the chunk starts another repair. */
     } else if (!blob->stored) {
         blob_fetch_end(blobs, blob, false);
     }
 }
 
-/* Ask for the pieces that come next, as many as may be under way. */
+/* Request the next chunks, as far as the windows and the rate limit allow. */
 static void request_chunks(struct blobs *blobs, struct blob *blob)
 {
     struct env *env = blobs->env;
     uint16_t member = source_of(blobs, blob, blob->tries);
 
-    /* The last space is the store's; and what is only offered is refused sooner. */
+    ASSERT(blob->fetching);
+    /* The last free space is reserved for the store. An offered value is refused sooner than one
+     * that a message refers to. */
     if (!blob->complete && !disk_space_here(env, blob->offerers_count == 0)) {
         give_up(blobs, blob);
         return;
@@ -174,6 +185,7 @@ static void request_chunks(struct blobs *blobs, struct blob *blob)
             blobs->windows[member].open++;
         }
     }
+    ASSERT(blobs->windows[member].open <= OPEN_MAX);
 }
 
 void blob_fetch(struct blobs *blobs, struct blob *blob, uint16_t sender)
@@ -192,7 +204,7 @@ static bool has_all_chunks(const struct blob *blob)
     return !blob->complete && blob->have_count == blob->chunks_count;
 }
 
-/* When to look at it again, while it is being fetched. */
+/* Return the time of a fetch's next step, or UINT64_MAX. */
 static uint64_t fetch_next_ns(const struct blobs *blobs, const struct blob *blob)
 {
     if (!blob->fetching || has_all_chunks(blob)) {
@@ -213,6 +225,7 @@ static void window_on_chunk(struct blobs *blobs, struct blob *blob)
 {
     struct fetch_window *window = &blobs->windows[blob->source];
 
+    ASSERT(blob->open > 0);
     close_requests(blobs, blob, 1);
     window->at_ns = blobs->env->now.ns;
     if (window->halvings > 0 && ++window->received == GROW_AFTER_CHUNKS) {
@@ -221,15 +234,16 @@ static void window_on_chunk(struct blobs *blobs, struct blob *blob)
     }
 }
 
-/* No answer in time. Who has sent other pieces since has this one: it did not fit into the queue.
- */
+/* Handle a timeout. If the source has sent other chunks since the request, its queue dropped this
+ * one: halve the window. Otherwise try the next member. */
 static void window_on_timeout(struct blobs *blobs, struct blob *blob)
 {
     struct fetch_window *window = &blobs->windows[blob->source];
     bool lost = window->at_ns >= blob->requested_ns;
 
-    if (lost &&
-        blobs->env->now.ns - window->lost_ns >= RESPONSE_TIMEOUT_NS) { /* Once for all of them. */
+    ASSERT(blob->open > 0);
+    /* Halve only once per timeout period. */
+    if (lost && blobs->env->now.ns - window->lost_ns >= RESPONSE_TIMEOUT_NS) {
         window->halvings = (uint8_t)MIN(window->halvings + 1, (int)HALVINGS_MAX);
         window->received = 0;
         window->lost_ns = blobs->env->now.ns;
@@ -237,7 +251,8 @@ static void window_on_timeout(struct blobs *blobs, struct blob *blob)
     blob->tries += !lost;
 }
 
-/* Who asked for this waits as long as pieces come: how fast they do depends on all others. */
+/* Extend the deadline of the request that a deferred response belongs to. The request waits as long
+ * as chunks arrive, because their rate depends on all other fetches. */
 static void extend_deadline(struct blobs *blobs, const struct message *message)
 {
     const struct blob_delay_handler *delay = &blobs->delay;
@@ -258,16 +273,17 @@ static void extend_deadlines(struct blobs *blobs)
     }
 }
 
-/* More of it is here. */
+/* Continue a fetch after a chunk has arrived. */
 static void on_progress(struct blobs *blobs, struct blob *blob)
 {
+    ASSERT(!blob->complete);
     blob->received_ns = blobs->env->now.ns;
     blob->keep_until_ns = blobs->env->now.ns + BLOB_KEEP_S * SECOND;
     extend_deadlines(blobs);
     if (!has_all_chunks(blob)) {
         request_chunks(blobs, blob);
     }
-    /* If it was given up meanwhile what has come must go in time. */
+    /* If the fetch was abandoned, the timer must still delete the partial value. */
     blob_wake(blobs, blob, MIN(fetch_next_ns(blobs, blob), blob->keep_until_ns));
 }
 
@@ -276,12 +292,12 @@ static void on_chunk(struct blobs *blobs, struct blob *blob, const struct messag
     struct bytes chunk;
     uint64_t index = message->blob_chunk.index;
     bool awaited = blob->complete
-                       ? index == blob->repair_index
+                       ? index == blob->repair_index && blob->open > 0
                        : index >= blob->have_count && index < blob->requested_end &&
                              (blob->received_mask >> (index - blob->have_count) & 1) == 0;
 
     if (blob->request_id != message->request || blob->request_id == 0 || !awaited) {
-        return; /* Of a question that was given up. */
+        return; /* The request was cancelled. */
     }
     if (!blob_chunk_verify(&blob->ref, (uint32_t)index, message->blob_chunk.stored, &chunk)) {
         blob->tries++;
@@ -297,14 +313,13 @@ static void on_chunk(struct blobs *blobs, struct blob *blob, const struct messag
         cancel_requests(blobs, blob);
         return;
     }
-    /* With the checksum that it came with. */
     blob_put_chunk(blobs, blob, (uint32_t)index, message->blob_chunk.stored);
-    blob->requested_end =
-        MAX(blob->requested_end, blob->have_count); /* Those behind it were here. */
+    /* Later chunks may have arrived already. */
+    blob->requested_end = MAX(blob->requested_end, blob->have_count);
     on_progress(blobs, blob);
 }
 
-/* -- The side that has it. */
+/* -- Replicating and serving. */
 
 static void replicate_end_if_done(struct blobs *blobs, struct blob *blob)
 {
@@ -321,13 +336,15 @@ static void replicate_end_if_done(struct blobs *blobs, struct blob *blob)
     }
 }
 
-/* Offer it to the owners there are. What fails here is for the write itself to tell. */
+/* Offer a value to the live replicas. A failure is not reported here, but by the write. */
 static void offer(struct blobs *blobs, struct blob *blob)
 {
     struct env *env = blobs->env;
     unsigned count;
     const uint16_t *replicas = replicas_of(env, blob->partition, &count);
 
+    ASSERT(blob->complete);
+    ASSERT(blob->replicate_token != 0);
     blob->offered_count = blob->holders_count = 0;
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != env->options.self && env->members[replicas[i]].live) {
@@ -343,7 +360,7 @@ void blobs_on_member(struct blobs *blobs, uint16_t member, bool fresh)
     LIST_FOR (link, &blobs->busy) {
         struct blob *blob = CONTAINER_OF(link, struct blob, busy_link);
         if (fresh && blob->open > 0 && blob->source == member) {
-            cancel_requests(blobs, blob); /* And ask again at once. */
+            cancel_requests(blobs, blob); /* The next step repeats the requests. */
         }
         for (unsigned i = 0; blob->replicate_token != 0 && i < blob->offered_count; i++) {
             if (blob->offered[i] == member) {
@@ -357,6 +374,7 @@ void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w,
 {
     struct blob *blob = blob_find(blobs, ref);
 
+    ASSERT(token != 0);
     ASSERT(blob != NULL);
     ASSERT(blob->users > 0);
     blob->replicate_token = token;
@@ -370,6 +388,7 @@ void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w,
 
 static void on_offer_response(struct blobs *blobs, struct blob *blob, uint16_t from, bool has)
 {
+    ASSERT(blob->offered_count + blob->holders_count <= QUORUM_REPLICAS_MAX);
     for (unsigned i = 0; i < blob->offered_count; i++) {
         if (blob->offered[i] == from) {
             blob->offered[i] = blob->offered[--blob->offered_count];
@@ -410,6 +429,7 @@ static void on_offer(struct blobs *blobs, struct blob *blob, uint16_t from)
     if (!known) {
         blob->offerers[blob->offerers_count++] = from;
     }
+    ASSERT(blob->offerers_count > 0);
     blob_fetch(blobs, blob, from);
 }
 
@@ -420,7 +440,7 @@ static void on_request(struct blobs *blobs, uint16_t from, const struct message 
 
     if (blob != NULL) {
         blob->replicate_until_ns = env->now.ns + REPLICATE_IDLE_NS;
-        /* It may have been replaced since its record was read. */
+        /* The value may have been replaced since the member read its record. */
         blob->keep_until_ns = MAX(blob->keep_until_ns, env->now.ns + BLOB_GRACE_S * SECOND);
     }
     if (blob != NULL && blob->complete && message->blob_request.index < blob->chunks_count &&
@@ -469,6 +489,7 @@ uint64_t blob_step(struct blobs *blobs, struct blob *blob)
     struct env *env = blobs->env;
     uint64_t next_ns = UINT64_MAX;
 
+    ASSERT(!list_empty(&blob->busy_link));
     if (blob->fetching && !has_all_chunks(blob)) {
         uint16_t source = source_of(blobs, blob, blob->tries);
         bool gone = source == QUORUM_MEMBER_NONE || !env->members[source].live;
@@ -499,6 +520,7 @@ uint64_t blob_step(struct blobs *blobs, struct blob *blob)
     return next_ns;
 }
 
+/* Count one reference in `refs`. If `fetch`, also start to fetch a missing value. */
 static void check_ref(struct blobs *blobs, uint16_t from, const struct message *message,
                       const struct blob_ref *ref, bool fetch, struct refs *refs)
 {
@@ -570,7 +592,8 @@ bool blob_message_is_ready(struct blobs *blobs, uint16_t from, const struct mess
         return true;
     }
     if (!has_space && refs.lost > 0 && !stores) {
-        return true; /* It is refused, or its versions are told to a client and not written here. */
+        /* The handler refuses the message, or passes its versions on without storing them. */
+        return true;
     }
     if (refs.lost == 0) {
         extend_deadline(blobs, message);
@@ -583,6 +606,7 @@ void blob_fetch_end(struct blobs *blobs, struct blob *blob, bool complete)
 {
     struct list ready;
 
+    ASSERT(complete == blob->complete);
     blob->fetching = false;
     cancel_requests(blobs, blob);
     for (unsigned i = 0; i < blob->offerers_count; i++) {

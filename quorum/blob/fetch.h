@@ -10,19 +10,25 @@ struct blobs;
 struct message;
 struct op;
 
+/* Start to fetch a value, unless a fetch is in progress. `sender` is tried first, unless it is
+ * QUORUM_MEMBER_NONE; then the replicas are tried in order. */
 void blob_fetch(struct blobs *blobs, struct blob *blob, uint16_t sender);
-/* All pieces are durable, or nobody has them: whoever waits goes on. */
+/* End a fetch, because the value is `complete` or no member has it. Respond to the offers, and
+ * dispatch or drop the deferred messages. */
 void blob_fetch_end(struct blobs *blobs, struct blob *blob, bool complete);
-/* Go on with fetching and offering. Return when to look again. */
+/* Advance a value's fetch and replication. Return the time of the next step, or UINT64_MAX. */
 uint64_t blob_step(struct blobs *blobs, struct blob *blob);
+/* Handle a MESSAGE_BLOB_* message, which is borrowed. A malformed reference is ignored. */
 void blob_on_message(struct blobs *blobs, uint16_t from, const struct message *message);
-/* A member can be reached again: what it was offered may have been lost on its way; `fresh`: what
- * it was asked for as well. */
+/* Repeat the offers to a member that is live again. If the connection is `fresh`, also repeat the
+ * chunk requests. */
 void blobs_on_member(struct blobs *blobs, uint16_t member, bool fresh);
-/* Bit i: owner i has said that it has the large value which the operation writes. */
+/* Return a mask with bit i set if replica i has confirmed the large value that `op` writes. */
 uint32_t blob_holders(const struct blobs *blobs, uint16_t partition, const struct op *op);
-/* All large values that the message names are here. Else it is handled later, or dropped. */
+/* Return true if a message can be handled now, normally because all large values that it refers to
+ * are here. Otherwise the message is copied and deferred, or dropped. */
 bool blob_message_is_ready(struct blobs *blobs, uint16_t from, const struct message *message);
-/* All pieces are put: have W owners fetch them (0: the default). Answered by io.chunk, perhaps at
- * once; then the value can be written. */
+/* After the last chunk, have `w` replicas fetch the value (0: the default W). The call ends in
+ * io.chunk with OK and `token` (not 0), possibly before it returns, even if too few replicas
+ * respond: the write that follows reports that. */
 void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w, uint64_t token);

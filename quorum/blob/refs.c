@@ -1,10 +1,8 @@
-/* quorum/blob/refs.c - which large values the records and requests of this node name.
+/* quorum/blob/refs.c - tracks which records and requests refer to each large value.
  *
- * Its pieces stay as long as a record names a value, or a request that may write it here, and a
- * while longer for those who have begun to read it. Each change of a record comes by here; what
- * changed without a word, because the disk has lost or damaged something, is found by the first
- * pass of the sweep.
- */
+ * The chunks of a value stay while a record or request refers to it, and a little longer for reads
+ * in progress. This file observes every change of a record. The first pass of the sweep finds the
+ * records that the disk has lost or corrupted. */
 #include "quorum/blob/refs.h"
 
 #include "base/hash.h"
@@ -123,12 +121,12 @@ void blob_on_change(struct blobs *blobs, struct bytes key, const struct object *
             blob->key = hash_xxh3(key);
             blob->found = true;
             set_stored(blobs, blob, true);
-            /* A power failure may take the batch that says so, and leave this one. */
+            /* A power failure could drop the batch with the metadata and keep this one. */
             if (blob->saved_sequence > blobs->commit->durable &&
                 blob->saved_sequence < blobs->commit->sequence) {
                 blob_save_metadata(blobs, blob);
             }
-            if (!blob->complete) { /* It was damaged meanwhile. */
+            if (!blob->complete) { /* The chunks were lost or corrupted. */
                 blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
             }
         }

@@ -1,7 +1,7 @@
 /* quorum/blob/throttle.c - the rate limit for large values.
  *
- * Pieces share the event loop with small requests and heartbeats. One token bucket per node spaces
- * them out, so that the loop serves other work between them. */
+ * Chunks share the event loop with small requests and heartbeats. One token bucket per node spaces
+ * the chunks out, so that the loop serves other work between them. */
 #include "quorum/blob/throttle.h"
 
 #include "quorum/blob/blob.h"
@@ -9,7 +9,7 @@
 
 static const uint64_t SECOND_NS = 1000000000;
 
-/* Extra delay per piece while more than BLOB_UNSYNCED_MAX bytes wait for the disk. */
+/* The extra delay per chunk while more than BLOB_UNSYNCED_MAX bytes wait for the disk. */
 static const uint64_t DISK_BEHIND_NS = 20000000;
 
 uint64_t blob_throttle(struct blobs *blobs, size_t size)
@@ -18,6 +18,7 @@ uint64_t blob_throttle(struct blobs *blobs, size_t size)
     uint64_t earliest_ns = env->now.ns - MIN(env->now.ns, (uint64_t)BLOB_CREDIT_NS);
     uint64_t cost_ns = size * SECOND_NS / env->options.blob_bytes_per_second;
 
+    ASSERT(size <= BLOB_CHUNK_MAX);
     if (blobs->unsynced_size > BLOB_UNSYNCED_MAX) {
         cost_ns += DISK_BEHIND_NS;
     }

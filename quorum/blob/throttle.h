@@ -6,5 +6,5 @@
 struct blobs;
 
 /* Charge `size` bytes to the rate limit for large values. Return the earliest time, in ns, at which
- * the next piece may be handled. */
+ * the next chunk may be handled. */
 uint64_t blob_throttle(struct blobs *blobs, size_t size);

@@ -1,9 +1,8 @@
-/* quorum/repair/exchange.c - durable clocks, and what they allow to be collected.
+/* quorum/repair/exchange.c - anti-entropy rounds: garbage collection, pulls and dot set reports.
  *
- * Every period owners tell each other the durable clocks of shared partitions, where they changed;
- * and a part of the members the digests of what is believed of their clocks, so that no lost
- * message hides a difference for longer than DIGEST_EXCHANGES periods. An idle node thus sends to
- * a few members per period, and not to all. */
+ * In each round a node reports the durable dot sets that have changed to the other replicas. It
+ * also sends a few members a digest of their last reports, so that a lost report is noticed within
+ * DIGEST_ROUNDS rounds. An idle node therefore contacts only a few members per round. */
 #include "quorum/repair/exchange.h"
 
 #include "base/mutant.h"
@@ -33,12 +32,14 @@
 
 enum {
     CLOCKS_PER_MESSAGE = 256,
-    CLOCK_ENTRIES_PER_MESSAGE = 16384, /* Some 30 bytes each at most: half of the smallest frame. */
-    DIGEST_ROUNDS = 16,      /* Every member is told all digests once in so many exchanges. */
-    REBUILDING_BIT = 0x8000, /* Beside a partition: we are filled anew, so nobody else should be. */
-    DIGEST_EAGER_ROUNDS = 4, /* All of them, in so many after owners have changed. */
-    SPLIT_PARTITIONS_MIN = 16, /* Partitions: then an exchange is cut into steps; */
-    ROUND_PARTS = 4,           /* in each of the first ones it comes to a part of them. */
+    /* At up to 30 bytes each, these fill half of the smallest frame. */
+    CLOCK_ENTRIES_PER_MESSAGE = 16384,
+    DIGEST_ROUNDS = 16,      /* Each member is sent the digests once in this many rounds. */
+    REBUILDING_BIT = 0x8000, /* Set in a syncing partition's number: the vnode is being rebuilt. */
+    /* After a change of replicas, this many rounds send digests to all members. */
+    DIGEST_EAGER_ROUNDS = 4,
+    SPLIT_PARTITIONS_MIN = 16, /* A round over fewer partitions is never split. */
+    ROUND_PARTS = 4,           /* A split round visits the partitions in this many steps. */
 };
 
 static const uint64_t ROUND_STEP_NS = 1000000;
@@ -58,6 +59,7 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
 {
     struct anti_entropy *anti_entropy = context;
 
+    ASSERT(replica < VNODE_REPLICAS_MAX);
     anti_entropy->pulls[partition].missing_since_ns[replica] = 0;
 }
 
@@ -92,7 +94,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
     };
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
-    anti_entropy->replicas_changed = 0U - 64U; /* Long ago. */
+    anti_entropy->replicas_changed = 0U - 64U; /* Far in the past. */
     vnodes_observe(anti_entropy->vnodes,
                    (struct vnode_observer){.context = anti_entropy,
                                            .on_replicas = on_replicas,
@@ -106,8 +108,7 @@ void anti_entropy_release(struct anti_entropy *anti_entropy)
     mem_free(anti_entropy->pulls);
 }
 
-/* What an owner is believed to have said last: its clock, in which epoch, and whether it is
- * SYNCING. */
+/* Return the digest of a report: the dot set, the epoch, and whether the vnode is syncing. */
 static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool syncing)
 {
     uint64_t digest = dotset_digest(clock) ^ (syncing ? 0x73796e63696e6721U : 0);
@@ -117,14 +118,17 @@ static uint64_t digest_of(const struct dotset *clock, uint64_t epoch, bool synci
     return MUTANT(digest_incomplete) ? digest & 1 : digest;
 }
 
+/* Send a member the digests of its last reports, if its turn has come. */
 static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
 {
+    ASSERT(member != anti_entropy->env->options.self);
+
     struct env *env = anti_entropy->env;
     uint32_t partitions = env->options.partitions_count;
-    /* Clocks told to who did not know the epoch yet are told again soon. */
+    /* A member that did not know the new epoch has ignored its reports, so check soon. */
     bool soon = anti_entropy->vnodes->round - anti_entropy->replicas_changed < DIGEST_EAGER_ROUNDS;
     if (!soon && (anti_entropy->vnodes->round + member) % DIGEST_ROUNDS != 0) {
-        return; /* The turn of others. */
+        return;
     }
     uint8_t *bytes = arena_alloc(&env->step, 10 * (size_t)partitions);
     struct message message = {.type = MESSAGE_REPORT, .report.digests = {bytes, 0}};
@@ -136,10 +140,11 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
         }
         const struct vnode *partition = &anti_entropy->vnodes->partitions[p];
         bool syncing = (partition->peers_syncing >> theirs & 1) != 0;
+        /* There is no valid report. */
         uint64_t digest =
             partition->report_valid[theirs]
                 ? digest_of(&partition->reports[theirs], env->replicas[p].epoch, syncing)
-                : 0; /* We have heard nothing, or may believe it no more. */
+                : 0;
         be16_set(bytes + message.report.digests.size, (uint16_t)p);
         be64_set(bytes + message.report.digests.size + 2, digest);
         message.report.digests.size += 10;
@@ -150,8 +155,8 @@ static void send_digests(struct anti_entropy *anti_entropy, uint16_t member)
     }
 }
 
-/* Where a member believes another clock of us than the one we told it a period ago, it is told
- * again. */
+/* Schedule a new report wherever a member's digest differs from what it was sent at least a round
+ * ago. */
 static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
                             const struct message *message)
 {
@@ -175,16 +180,21 @@ static void compare_digests(struct anti_entropy *anti_entropy, uint16_t from,
     }
 }
 
-/* All clocks of one message are of one epoch: that of the partition in its header. */
+/* Send a report once its dots are durable. All dot sets in it have the epoch of the partition in
+ * its header. */
 static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
                          struct message *message)
 {
+    ASSERT(message->report.clocks_count > 0);
+    ASSERT(message->report.clocks_count <= CLOCKS_PER_MESSAGE);
+    ASSERT(message->report.syncing.size <= 2 * (size_t)message->report.clocks_count);
     send_when_durable(anti_entropy->commit, member, message,
                       MUTANT(gc_unsynced_report) ? 0 : commit_newest(anti_entropy->commit));
     message->report.clocks_count = 0;
     message->report.syncing.size = 0;
 }
 
+/* Send a member the dot sets that have changed since its last report. */
 static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
 {
     struct env *env = anti_entropy->env;
@@ -194,6 +204,7 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
     uint32_t entries = 0;
     uint8_t *flagged = arena_alloc(&env->step, 2 * (size_t)CLOCKS_PER_MESSAGE);
 
+    ASSERT(member != env->options.self);
     message.report.syncing.data = flagged;
 
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
@@ -216,7 +227,7 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         clocks[message.report.clocks_count++] =
             (struct message_clock){(uint16_t)p, partition->clock};
         if (vnode_is_syncing(anti_entropy->vnodes, (uint16_t)p)) {
-            /* Also while it only tells: no other copy may begin to be healed beside it. */
+            /* The push phase counts too: no other replica may start a rebuild during it. */
             bool rebuilds = vnode_sync_reason(anti_entropy->vnodes, (uint16_t)p) == SYNC_CORRUPT;
             uint32_t rebuilding = rebuilds || vnode_is_untrusted(anti_entropy->vnodes, (uint16_t)p)
                                       ? REBUILDING_BIT
@@ -260,9 +271,10 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
         uint64_t epoch = env->replicas[reported->partition].epoch;
         if (message->epoch > epoch) {
             report_newer_epoch(env, from, reported->partition, message->epoch);
-        } else if (message->epoch == epoch && replica >= 0) { /* It counts for one set of owners. */
-            readiness_update(anti_entropy->readiness,
-                             reported->partition); /* Under load the new report is ahead. */
+            /* A report is valid for one epoch only. */
+        } else if (message->epoch == epoch && replica >= 0) {
+            /* Check against the previous report first: under load, the new one is always ahead. */
+            readiness_update(anti_entropy->readiness, reported->partition);
             vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
                              (unsigned)replica, &reported->clock);
             health_note_peer_syncing(anti_entropy->health, reported->partition, from, false);
@@ -272,8 +284,8 @@ void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
     compare_digests(anti_entropy, from, message);
 }
 
-/* No partition may eat the budgets of those behind it: where one is used up the next exchange
- * begins, or elsewhere each time. */
+/* Do one partition's share of a round. If the partition exhausts the log budget, the next round
+ * starts after it, so that no partition starves. */
 static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
@@ -282,6 +294,7 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
     int self = replica_index(env, index, env->options.self);
     unsigned replicas_count;
 
+    ASSERT(round->step > 0);
     (void)replicas_of(env, index, &replicas_count);
     if (self < 0) {
         return;
@@ -312,11 +325,12 @@ static void round_begin(struct anti_entropy *anti_entropy)
     struct anti_entropy_round *round = &anti_entropy->round;
     uint32_t start = round->next % env->options.partitions_count;
 
+    ASSERT(round->step == 0);
     anti_entropy->next_round_ns = env->now.ns + (uint64_t)env->options.clock_exchange_ms * 1000000;
     vnodes_begin_round(anti_entropy->vnodes);
     *round = (struct anti_entropy_round){
         .start = start,
-        .next = start + 61,
+        .next = start + 61, /* A prime stride rotates through the partitions. */
         .log_left = ROUND_LOG_BYTES_MAX,
         .tombstones_left = ROUND_TOMBSTONES_MAX,
         .is_split = env->options.partitions_count >= SPLIT_PARTITIONS_MIN &&
@@ -328,26 +342,28 @@ static void round_begin(struct anti_entropy *anti_entropy)
     counter_compact_prune(anti_entropy->coordinator);
 }
 
-/* The n-th part of all partitions. */
+/* Visit part `n` of the partitions. */
 static void round_visit_part(struct anti_entropy *anti_entropy, unsigned n, unsigned parts)
 {
     uint32_t count = anti_entropy->env->options.partitions_count;
 
+    ASSERT(n < parts);
     for (uint32_t i = n * count / parts; i < (n + 1) * count / parts; i++) {
         round_visit_partition(anti_entropy, (uint16_t)((anti_entropy->round.start + i) % count));
     }
-    /* No segment goes before the checkpoint that stands for it: that is in this batch, or was in
-     * one before the last exchange ended, which is durable. */
+    /* A segment may be deleted only with or after the checkpoint that replaces it. That checkpoint
+     * is in this batch, or is already durable. */
     if (n == 0 && anti_entropy->round.checkpointed) {
         vnodes_delete_segments(anti_entropy->vnodes, ROUND_SEGMENTS_MAX);
     }
 }
 
-/* Return false when there is no member from this one on. */
+/* Report to the first live member from index `member` on. Return false if no member follows. */
 static bool round_report_to(struct anti_entropy *anti_entropy, unsigned member)
 {
     struct env *env = anti_entropy->env;
 
+    ASSERT(anti_entropy->round.step > 0);
     while (member < env->options.members_count &&
            (member == env->options.self || !member_is_live(env, (uint16_t)member))) {
         member++;
@@ -397,7 +413,7 @@ void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, 
     struct env *env = anti_entropy->env;
 
     orphan_set_retry(anti_entropy->orphans);
-    /* What it told us was durable and stays true; but it may have missed what we told it. */
+    /* The member's reports were durable and stay valid, but it may have missed this node's. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         int replica = replica_index(env, (uint16_t)p, member);
         if (replica >= 0 && !MUTANT(digest_incomplete)) {
@@ -406,8 +422,8 @@ void anti_entropy_on_member(struct anti_entropy *anti_entropy, uint16_t member, 
     }
     for (uint32_t p = 0; p < env->options.partitions_count && live; p++) {
         if (env->replica_sets[p].leaving_count > 0) {
-            handoff_confirm_drained(anti_entropy->transfers,
-                                    (uint16_t)p); /* It may have forgotten who said so. */
+            /* The member may have restarted and forgotten the confirmation. */
+            handoff_confirm_drained(anti_entropy->transfers, (uint16_t)p);
         }
     }
     if (live && env->serving) {

@@ -6,13 +6,13 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    CLOCK_SMALL = 32, /* Entries. */
+    CLOCK_SMALL = 32, /* A dot set with at most this many intervals is cheap to checkpoint. */
     CLOCK_ENTRY_BYTES = 12,
     DELAY_ROUNDS_MAX = 32,
 };
 
-/* Whatever goes from a partition's log costs a checkpoint of its clock. Where that is large, since
- * many actors are no more, it waits until as much can go, or half a minute. */
+/* Return true if truncation is worth the checkpoint that it requires. With a large dot set,
+ * truncation waits until the log is as large, or for DELAY_ROUNDS_MAX rounds. */
 static bool is_worth_it(const struct vnodes *vnodes, const struct vnode *partition)
 {
     size_t log_bytes_max = (size_t)vnodes->env->options.log_partition_max_bytes;
@@ -36,6 +36,7 @@ size_t log_gc(struct vnodes *vnodes, uint16_t index)
         (void)vnode_collect_log(partition, &vnodes->segments, replicas_count, (unsigned)self,
                                 env->options.log_partition_max_bytes);
     }
+    ASSERT(partition->log.walked >= before);
     env->stats.log_bytes_walked += partition->log.walked - before;
     return (size_t)(partition->log.walked - before);
 }

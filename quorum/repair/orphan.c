@@ -1,13 +1,5 @@
-/* quorum/repair/orphan.c - an amnesiac's own writes, and a look for dots that no clock has.
- *
- * What an amnesiac holds of its own earlier actors, and neither its clock nor that of the last
- * owner that it joins has, was applied here and nowhere else. It enters clock and log, which brings
- * it to the others (model/partition_model.py, adopt). What it had replaced may come back beside it:
- * its delta is gone, and it was never acknowledged.
- *
- * Other dots that no clock has are noted where they are stored, and settled
- * (quorum/vnode/orphan_set.c). Where contents differ under equal clocks some may have been missed:
- * the partition is looked through. */
+/* quorum/repair/orphan.c - searches partitions for orphans, and starts the requests that resolve
+ * them. */
 #include "quorum/repair/orphan.h"
 
 #include "quorum/coordinator/coordinator.h"
@@ -53,12 +45,11 @@ void orphan_scan_release(struct orphan_scan *orphan_scan)
     buf_release(&orphan_scan->cursor);
 }
 
-/* -- Looking for them. */
-
 void orphan_scan_request(struct orphan_scan *orphan_scan, uint16_t partition)
 {
     orphan_scan->due_count += !orphan_scan->due[partition];
     orphan_scan->due[partition] = true;
+    ASSERT(orphan_scan->due_count <= orphan_scan->env->options.partitions_count);
 }
 
 static void check_entry(struct orphan_scan *orphan_scan, const struct quorum_scanned *entry)
@@ -68,7 +59,7 @@ static void check_entry(struct orphan_scan *orphan_scan, const struct quorum_sca
 
     if (!store_peek(orphan_scan->store, entry->key, &object, &sequence) &&
         object_decode(entry->value, entry->key, &orphan_scan->env->step, &object) != OK) {
-        return; /* It is found, and healed, where it is read. */
+        return; /* The scrub deals with corrupt records. */
     }
     orphan_set_note(orphan_scan->orphans, entry->key, &object, NULL);
 }
@@ -81,6 +72,7 @@ static void orphan_on_scan(void *context, uint64_t id, enum err err,
     if (id != orphan_scan->scan_id) {
         return;
     }
+    ASSERT(orphan_scan->due_count > 0);
     orphan_scan->scan_id = 0;
     bool ready = !vnode_is_syncing(orphan_scan->vnodes, orphan_scan->partition);
     for (size_t i = 0; i < count && err == OK && ready; i++) {
@@ -92,8 +84,8 @@ static void orphan_on_scan(void *context, uint64_t id, enum err err,
         scan_next(orphan_scan);
         return;
     }
-    orphan_scan->due[orphan_scan->partition] =
-        false; /* What is left is found by the next comparison. */
+    /* If the search ended early, the next comparison requests another. */
+    orphan_scan->due[orphan_scan->partition] = false;
     orphan_scan->due_count--;
 }
 
@@ -105,6 +97,8 @@ static void scan_next(struct orphan_scan *orphan_scan)
     uint32_t end = first + SLOTS_COUNT / partitions;
     struct bytes from = key_at_slot(&env->step, first);
 
+    ASSERT(orphan_scan->scan_id == 0);
+    ASSERT(orphan_scan->due[orphan_scan->partition]);
     if (orphan_scan->cursor.size > 0) {
         uint8_t *after_cursor = arena_alloc_zero(&env->step, orphan_scan->cursor.size + 1);
         memcpy(after_cursor, orphan_scan->cursor.data, orphan_scan->cursor.size);

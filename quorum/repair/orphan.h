@@ -1,5 +1,9 @@
-/* quorum/repair/orphan.h - orphan resolution: finds stored dots that no dot set has, and starts
- * requests for them. */
+/* quorum/repair/orphan.h - orphan resolution: finds stored versions whose dots are in no dot set.
+ *
+ * Anti-entropy cannot repair such an orphan, because it compares only dot sets. Most orphans are
+ * noted when they are stored (vnode/orphan_set.h). If replicas have equal dot sets but different
+ * checksums, some may have been missed, and this module scans the partition. It also starts the
+ * requests that resolve orphans (adopt in model/partition_model.py). */
 #pragma once
 
 #include "base/bytes.h"
@@ -22,17 +26,18 @@ struct orphan_scan {
     bool *due; /* By partition: it must be searched. */
     uint32_t due_count;
     uint64_t scan_id, scan_next; /* The scan in flight; 0: there is none. */
-    uint16_t partition;
+    uint16_t partition;          /* The partition that is being searched. */
     struct buf cursor; /* The last key that was read; empty: none of this partition yet. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
 void orphan_scan_init(struct orphan_scan *orphan_scan, struct vnode_layer *layer,
                       struct coordinator *coordinator);
+/* Free the module's memory. */
 void orphan_scan_release(struct orphan_scan *orphan_scan);
-/* Owners of this partition differ although their clocks do not: look through it. */
+/* Schedule a search of a partition whose replicas differ although their dot sets are equal. */
 void orphan_scan_request(struct orphan_scan *orphan_scan, uint16_t partition);
-/* Begin what is due. */
+/* Start the next scheduled search, unless one is in progress. */
 void orphan_scan_step(struct orphan_scan *orphan_scan);
 /* Start requests for a bounded number of the orphans that are due. */
 void orphan_resolve_due(struct orphan_scan *orphan_scan);

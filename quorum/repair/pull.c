@@ -1,10 +1,10 @@
-/* quorum/repair/pull.c - writes that were missed: who asks, and what is joined of the answer.
+/* quorum/repair/pull.c - anti-entropy: requests the writes that this node has missed, and merges
+ * the responses.
  *
- * A clock that covers dots we lack for longer than a grace period means missed writes: we send our
- * clock, the other lists the keys of its log that we lack, each once however often it was written
- * (DottedDB, section 4.2: anti-entropy). So many questions are open at a time that a returned
- * member is healed fast, and so few while clients' requests are in flight that these come first.
- */
+ * If a replica reports dots that this node still lacks after a grace period, the node has missed
+ * writes. It sends its dot set, and the replica responds with the keys of the missing dots from its
+ * dot log, each key once (DottedDB, section 4.2). Many pulls are open at a time so that a returning
+ * node catches up quickly, but fewer while clients keep the node busy. */
 #include "quorum/repair/pull.h"
 
 #include "base/hash.h"
@@ -25,17 +25,17 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    PULL_GRACE_MS = 1500,    /* In-flight deltas and acks have arrived by then. */
-    PULLS_OPEN_MAX = 32,     /* Questions without a last answer: at most so many times the next. */
-    PULLS_OPEN_BUSY_MAX = 8, /* While clients' requests are in flight. */
-    BUSY_REQUESTS = 64,      /* So many of them. */
+    PULL_GRACE_MS = 1500,    /* Writes that were in flight have arrived by then. */
+    PULLS_OPEN_MAX = 32,     /* The pulls that may await their last response. */
+    PULLS_OPEN_BUSY_MAX = 8, /* The limit while the node is busy. */
+    BUSY_REQUESTS = 64,      /* The node is busy with this many requests in flight. */
     PULL_TIMEOUT_MS = 3000,
 };
 
-/* -- Asking. */
+/* -- Requests. */
 
-/* Nobody who is there and knows what we lack has it in its log, or can show what became of it: only
- * a full sync helps, and until it has ended this vnode counts in no quorum. */
+/* Begin a partition transfer if no live replica that has the missing dots can supply their writes.
+ * Until the transfer ends, the vnode counts toward no quorum. */
 static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
@@ -44,6 +44,7 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
     unsigned count;
     const uint16_t *replicas = replicas_of(env, index, &count);
 
+    ASSERT(env->replicas[index].self >= 0);
     uint32_t unable = pull->truncated_by | pull->unverified;
 
     if (vnode_is_syncing(anti_entropy->vnodes, index)) {
@@ -69,6 +70,7 @@ void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
     const uint16_t *replicas = replicas_of(env, index, &count);
     bool lacks = false;
 
+    ASSERT(count <= VNODE_REPLICAS_MAX);
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] == env->options.self || !partition->report_valid[i]) {
             continue;
@@ -92,14 +94,14 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
                                   .clock = anti_entropy->vnodes->partitions[index].clock};
     struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.clock = &clock};
 
-    /* The next part of an answer may be asked for after its question was given up. */
+    ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
+    /* A continuation may be requested after its pull has timed out. */
     anti_entropy->pulls_open += anti_entropy->pulls[index].requested_ns == 0;
     anti_entropy->pulls[index].requested_ns = anti_entropy->env->now.ns;
     send_message(anti_entropy->env, replica, &message);
 }
 
-/* Ask an owner whose clock covers dots that we have been lacking for longer than the grace period.
- */
+/* Pull from one replica whose dots this vnode has lacked for longer than the grace period. */
 static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
@@ -108,13 +110,15 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
     unsigned count;
     const uint16_t *replicas = replicas_of(env, index, &count);
 
+    ASSERT(pull->requested_ns == 0);
+    /* A transfer is copying the whole partition. */
     if (replica_index(env, index, env->options.self) < 0 ||
         vnode_is_untrusted(anti_entropy->vnodes, index) ||
-        handoff_is_joining(anti_entropy->vnodes, index)) { /* Nearly everything is missing. */
+        handoff_is_joining(anti_entropy->vnodes, index)) {
         return;
     }
     for (unsigned step = 0; step < count; step++) {
-        /* Another one each time: the first may be unable to read what it should list. */
+        /* Rotate through the replicas, because one may be unable to read the records. */
         unsigned i = (unsigned)((step + anti_entropy->vnodes->round) % count);
         uint64_t since_ns = pull->missing_since_ns[i];
         if (since_ns == 0 || env->now.ns - since_ns < (uint64_t)PULL_GRACE_MS * 1000000 ||
@@ -124,20 +128,20 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
         }
         if ((pull->truncated_by >> i & 1) != 0) {
             begin_transfer_if_needed(anti_entropy, index);
-            continue; /* It has nothing that it could list: another may have. */
+            continue; /* Another replica's log may still have the writes. */
         }
         send_pull(anti_entropy, index, replicas[i]);
         return;
     }
 }
 
-/* A question that nobody has answered in time was lost with its connection, or who was asked is
- * gone: it is given up. */
+/* Return true if a pull is in flight. A pull that has timed out is closed. */
 static bool is_open(struct anti_entropy *anti_entropy, struct pull_state *pull)
 {
     uint64_t timeout_ns = (uint64_t)PULL_TIMEOUT_MS * 1000000;
 
     if (pull->requested_ns != 0 && anti_entropy->env->now.ns - pull->requested_ns >= timeout_ns) {
+        ASSERT(anti_entropy->pulls_open > 0);
         pull->requested_ns = 0;
         anti_entropy->pulls_open--;
     }
@@ -149,13 +153,13 @@ void pull_request(struct anti_entropy *anti_entropy)
     struct env *env = anti_entropy->env;
 
     if (!disk_space_here(env, false)) {
-        return; /* What would come are values. */
+        return;
     }
     uint32_t partitions = env->options.partitions_count;
     bool busy = env->requests_in_flight >= BUSY_REQUESTS;
     uint32_t most = busy ? PULLS_OPEN_BUSY_MAX : PULLS_OPEN_MAX;
 
-    /* Those that were lost may be all that there is room for. */
+    /* Lost pulls may occupy all slots, so close those that have timed out. */
     bool full = anti_entropy->pulls_open >= most && !MUTANT(lost_exchange_not_retried);
     for (uint32_t p = 0; p < partitions && full; p++) {
         (void)is_open(anti_entropy, &anti_entropy->pulls[p]);
@@ -169,7 +173,7 @@ void pull_request(struct anti_entropy *anti_entropy)
     }
 }
 
-/* The last answer to a question is here: another may be asked. */
+/* Close a pull after its last response, and start another. */
 static void pull_end(struct anti_entropy *anti_entropy, struct pull_state *pull)
 {
     if (pull->requested_ns != 0) {
@@ -180,22 +184,19 @@ static void pull_end(struct anti_entropy *anti_entropy, struct pull_state *pull)
     }
 }
 
-/* -- Joining the answer. */
+/* -- Responses. */
 
-/* What the write of a dot did to its key is here. */
+/* Add the dot of a write whose effect has been merged. */
 static void add_dot(struct anti_entropy *anti_entropy, uint16_t index, struct dot dot,
                     struct bytes key)
 {
+    ASSERT(partition_of_key(anti_entropy->env, key) == index);
     if (vnode_add_dot(anti_entropy->vnodes, index, dot, key)) {
         vnode_recheck_tombstones(&anti_entropy->vnodes->partitions[index]);
     }
 }
 
-/* One key is joined in one step, with the dots that its versions and the sender's log name for it:
- * an answer about one key, complete in itself. */
-
-/* The sender's disk has lost something, and it may be a part of this: health_may_lack is the same.
- */
+/* Return true if the sender's disk may have lost a part of this key (compare health_may_lack). */
 static bool may_lack(const struct message *response, const struct message_key *key)
 {
     const struct version *only = key->versions;
@@ -205,8 +206,8 @@ static bool may_lack(const struct message *response, const struct message_key *k
             (only->flags & VERSION_CAUSAL) != 0);
 }
 
-/* The sender shows nothing of a key of which we hold siblings. They have been replaced by something
- * that was deleted since; or its record has vanished, and nothing there tells. */
+/* Return true if the sender has nothing for a key of which this node holds siblings. Either they
+ * were replaced and then deleted, or the sender has silently lost the record. */
 static bool omits_siblings(const struct message_key *key, const struct object *own)
 {
     bool causal = false, deleted = false;
@@ -219,10 +220,11 @@ static bool omits_siblings(const struct message_key *key, const struct object *o
            !MUTANT(empty_record_drops_siblings);
 }
 
-/* What the sender holds, and what of ours it has lost. A plain version whose absence there nothing
- * explains was ended by a tombstone that it has collected, which would be in our clock as well, and
- * here be nothing left to end: so it was not ended (record/merge.c). Nor was a sibling by another,
- * where the sender's disk may have lost something (`lacks`). Who joins full states cannot tell. */
+/* Return the sender's versions, plus the local versions that the sender must have lost. A version
+ * that is absent without explanation was not deleted: its tombstone would have reached this node
+ * before the sender collected it (record/merge.c). If the sender may have lost data (`lacks`), its
+ * siblings do not prove that a local sibling was replaced. A vnode in a transfer cannot draw these
+ * conclusions. */
 static struct object effective_versions(struct anti_entropy *anti_entropy,
                                         const struct message *response,
                                         const struct message_key *key, const struct object *own,
@@ -249,7 +251,8 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
         for (uint32_t j = 0; j < key->residual_count; j++) {
             gone = gone || dot_equal(key->residual[j], version->dot);
         }
-        /* Who has stored all keys anew has forgotten the clear; here some may still need it. */
+        /* The sender drops a range tombstone once it has swept its keys. This node may still need
+         * it. */
         bool range_tombstones =
             version->kind == VERSION_RANGE_TOMBSTONE && !MUTANT(range_tombstone_dropped);
         if ((range_tombstones || (plain && !gone && !syncing)) &&
@@ -257,11 +260,12 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
             held.versions[held.versions_count++] = *version;
         }
     }
+    ASSERT(held.versions_count <= key->versions_count + own->versions_count);
     return held;
 }
 
-/* The sender has applied the write of `dot` and shows nothing of it. It was deleted, and then we
- * would know of that, since tombstones go once all owners have them; or its record has vanished. */
+/* Return true if the sender has applied `dot` but shows no trace of it, and this node knows of no
+ * delete. Tombstones stay until all replicas have them, so the sender may have lost the record. */
 static bool is_unexplained(const struct message_key *key, const struct object *own, struct dot dot)
 {
     bool explained =
@@ -273,8 +277,9 @@ static bool is_unexplained(const struct message_key *key, const struct object *o
     return !explained && !MUTANT(silent_loss_as_delete);
 }
 
-/* Join one key. Return false when something of it was left out, which another owner may know
- * better: `sure` says that none is left to be asked. */
+/* Merge one key, and add the dots that its versions and the sender's log name for it. Return false
+ * if some dots were left for another replica to supply. `last_source` means that no other replica
+ * is left to ask. */
 static bool merge_key(struct anti_entropy *anti_entropy, const struct message *response,
                       const uint64_t *hashes, const struct message_key *key,
                       const struct object *before, bool last_source)
@@ -283,11 +288,12 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
     struct object object = object_clone(before, &env->step);
     uint64_t hash = hash_xxh3(key->key);
-    /* Siblings whose absence there says nothing may have been replaced by what is there: had we its
-     * dots in our clock, nobody would tell us. */
+    /* If the sender may have lost siblings, add none of its dots. With those dots in the dot set,
+     * no other replica would send the key. */
     bool omitted = !last_source && omits_siblings(key, before);
     bool lacks = omitted || (!last_source && may_lack(response, key)), merged_all = !lacks;
 
+    ASSERT(partition_of_key(env, key->key) == response->partition);
     for (uint32_t i = 0; i < key->versions_count; i++) {
         hlc_observe(env, key->versions[i].timestamp);
     }
@@ -298,7 +304,7 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     vnode_join_key(partition, &object, &response->pull_response.clock->clock, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
     for (uint32_t i = 0; i < key->versions_count; i++) {
-        /* One whose delta the sender has not applied is of unknown ancestry. */
+        /* A version whose write the sender has not applied is of unknown ancestry. */
         bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
         if (!lacks && !implied &&
             dotset_has(&response->pull_response.clock->clock, key->versions[i].dot)) {
@@ -321,20 +327,22 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     return merged_all;
 }
 
-/* All other owners have shown nothing of a write now: it is gone. */
+/* Return true if all other replicas have already failed to explain a missing write. */
 static bool is_last_source(const struct anti_entropy *anti_entropy, uint16_t index, int replica)
 {
     const struct env *env = anti_entropy->env;
     unsigned count;
     int self = replica_index(env, index, env->options.self);
 
+    ASSERT(self >= 0);
+    ASSERT(replica >= 0);
     (void)replicas_of(env, index, &count);
     uint32_t tried = anti_entropy->pulls[index].unverified | 1U << replica | 1U << self |
                      env->replicas[index].lost;
     return (unsigned)__builtin_popcount(tried) == count;
 }
 
-/* Every other owner is there, and its clock is known: no other is left to be asked later. */
+/* Return true if every other replica is live and has reported its dot set. */
 static bool all_have_reported(const struct anti_entropy *anti_entropy, uint16_t index)
 {
     const struct env *env = anti_entropy->env;
@@ -351,14 +359,14 @@ static bool all_have_reported(const struct anti_entropy *anti_entropy, uint16_t 
     return true;
 }
 
-/* An answer can come late, as when it has waited for the pieces of a large value. What has come
- * from others by then is beyond doubt. */
+/* Return true if the sender has dots that this vnode still lacks. A response may be stale, for
+ * example after waiting for a large value. */
 static bool has_new_dots(const struct vnode *partition, const struct message *response)
 {
     return !dotset_covers(&partition->clock, &response->pull_response.clock->clock);
 }
 
-/* A key of it cannot be read here: go on with the others. */
+/* Continue with the rest of a response whose first key cannot be read locally. */
 static void skip_unreadable(struct anti_entropy *anti_entropy, uint16_t from,
                             const struct message *response)
 {
@@ -367,7 +375,7 @@ static void skip_unreadable(struct anti_entropy *anti_entropy, uint16_t from,
     ASSERT(response->pull_response.keys_count > 0);
     rest.pull_response.keys++;
     rest.pull_response.keys_count--;
-    rest.pull_response.complete = true; /* It would be listed again at once. */
+    rest.pull_response.complete = true; /* A continuation would list the same key again. */
     rest.pull_response.log_truncated = false;
     pull_on_response(anti_entropy, from, &rest);
 }
@@ -405,7 +413,8 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
     bool last_source = is_last_source(anti_entropy, response->partition, replica);
     uint64_t version = partition->clock_version;
     for (uint32_t i = 0; i < response->pull_response.keys_count; i++) {
-        struct message rest = *response; /* What is left to do should this key have to be read. */
+        /* The remainder, in case this key must be read from the disk. */
+        struct message rest = *response;
         const struct load_waiter waiter = {
             .on_load = on_load, .context = anti_entropy, .from = from, .message = &rest};
         struct object object;
@@ -435,19 +444,19 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         pull->truncated_by |= 1U << replica;
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
-    bool progressed = partition->clock_version != version; /* Else the same would come again. */
+    /* Without progress, a continuation would return the same keys. */
+    bool progressed = partition->clock_version != version;
     if (!progressed && (pull->unverified >> replica & 1) != 0 &&
         has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
-        begin_transfer_if_needed(
-            anti_entropy, response->partition); /* Who is not asked lacks it, or its log does. */
+        /* The other replicas lack the dots, or their logs do. */
+        begin_transfer_if_needed(anti_entropy, response->partition);
     }
     if (!response->pull_response.complete && response->pull_response.keys_count > 0 && progressed) {
         send_pull(anti_entropy, response->partition, from);
         return;
     }
     if (pull->missing_since_ns[replica] != 0) {
-        /* All that it could list is here: what is lacking still is asked for after a grace period,
-         * and not at once for ever. */
+        /* The sender has listed all that it can. Wait a grace period before pulling the rest. */
         pull->missing_since_ns[replica] = env->now.ns;
     }
     pull_end(anti_entropy, pull);

@@ -1,8 +1,5 @@
-/* quorum/repair/sweep.c - a slow walk over the stored keys: expiry, forgotten tombstones, counts of
- * keys.
- *
- * The first pass after a start visits every slot and counts. Later a slot is visited again only
- * when something in it falls due: the earliest expiry found there, plus the drift of clocks. */
+/* quorum/repair/sweep.c - scans the local records to count keys, expire values and apply range
+ * tombstones. */
 #include "quorum/repair/sweep.h"
 
 #include "base/coverage.h"
@@ -34,26 +31,26 @@
 
 enum {
     SWEEP_BYTES_MAX = 4 * 1024 * 1024,
-    SWEEP_PERIOD_MS = 10,   /* Between scans while there is work. */
-    SWEEP_LATE_MS = 1,      /* The same when there has been work for SWEEP_IDLE_MS. */
-    DELETES_PER_MS = 2,     /* Then: each is a write of a quorum. */
-    SWEEP_FAILED_MS = 1000, /* After a scan that failed. */
-    SWEEP_WRITTEN_MS = 1,   /* The open batch is written by then, as a rule. */
-    SWEEP_IDLE_MS = 250,    /* Between looks at what is due. */
-    GAP_MAX = 64,           /* Slots between two that are due, which one scan reads as well, */
-    GAP_ENTRIES = 64,       /* where there are no more keys in them, or a clear has to be done. */
+    SWEEP_PERIOD_MS = 10,   /* The pause between scans while there is work. */
+    SWEEP_LATE_MS = 1,      /* The pause once work is overdue by SWEEP_IDLE_MS. */
+    DELETES_PER_MS = 2,     /* The rate of quorum deletes while work is overdue. */
+    SWEEP_FAILED_MS = 1000, /* The pause after a failed scan. */
+    SWEEP_WRITTEN_MS = 1,   /* The wait for the open batch to close. */
+    SWEEP_IDLE_MS = 250,    /* The polling interval while nothing is due. */
+    GAP_MAX = 64,           /* The most slots that are not due which one scan bridges. */
+    GAP_ENTRIES = 64,       /* The keys that a bridged gap is expected to hold, at most. */
 };
 
 enum {
     DELETE_TIMEOUT_MS = 5000,
     KEYS_MAX = 1000,
-    KEYS_DUE = 128,     /* Of what has expired, at a time: each may be written; */
-    KEYS_DUE_BUSY = 32, /* the same while clients ask, */
-    DOUBLE_MS = 300,    /* twice as many after so long without rest, */
-    DOUBLE_MAX = 4,     /* and so on, so often. */
-    KEYS_FLUSH_BUSY =
-        100,       /* After a clear, while clients ask: they wait for all that a scan finds. */
-    BUSY_MS = 200, /* They did so long ago, at most. */
+    KEYS_DUE = 128,     /* The keys per expiry scan. Each may cause a write. */
+    KEYS_DUE_BUSY = 32, /* The keys per expiry scan while clients are active. */
+    DOUBLE_MS = 300,    /* That limit doubles each time the sweep has been busy for this long. */
+    DOUBLE_MAX = 4,     /* The most doublings. */
+    /* The keys per scan after a range tombstone, while clients are active. */
+    KEYS_FLUSH_BUSY = 100,
+    BUSY_MS = 200, /* Clients count as active for this long after a request. */
 };
 
 static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bool counting);
@@ -81,7 +78,7 @@ void sweep_release(struct sweep *sweep)
     buf_release(&sweep->from_key);
 }
 
-/* A clear has left something to do here. `hidden`: it has deleted the key. */
+/* Return true if a range tombstone changes a stored record. Set `hidden` if it deletes the key. */
 static bool is_stale(struct sweep *sweep, struct bytes key, const struct object *stored,
                      bool *hidden)
 {
@@ -105,20 +102,22 @@ static bool has_value(const struct object *object)
     return false;
 }
 
-/* A key that had to be tidied could not be read: look at it again later. */
+/* Schedule another visit to a key's slot. */
 static void sweep_retry_key(struct sweep *sweep, struct bytes key)
 {
     sweep->retries++;
     sweep_schedule_retry(sweep->schedule, key_slot(key), key_slot(key) + 1U);
 }
 
-/* Have a quorum delete the counters of an expired value: the first owner that is ready does. */
+/* Delete the counters of an expired value with a quorum write. Only the first ready replica does
+ * so. */
 static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes key)
 {
     struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = DELETE_TIMEOUT_MS, .key = key};
     unsigned first = 0;
     unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
 
+    ASSERT(sweep->env->replicas[partition].self >= 0);
     while (first < self && !replica_is_ready(sweep->vnodes, partition, first)) {
         first++;
     }
@@ -128,7 +127,8 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
     }
 }
 
-/* Expire what is over, and forget what no owner needs. The record is in the cache. */
+/* Expire a key's versions, and collect the tombstones that no replica needs. The record is in the
+ * cache. */
 static void clean_key(struct sweep *sweep, struct bytes key, struct object *before)
 {
     struct env *env = sweep->env;
@@ -146,15 +146,16 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     range_tombstone_apply(sweep->vnodes, key, &object, false);
     int64_t limit_ms = wall_clock_ms(env) - env->options.max_clock_drift_ms;
     unsigned expired = object_expire(&object, limit_ms, &env->step);
-    /* Nobody takes it for damage once the clock is set back: see quorum/scrub/compare.c. */
+    /* Advance the HLC past the expiry, so that a scrub does not take it for corruption after the
+     * wall clock is set back (scrub/compare.c). */
     hlc_observe(env, expired > 0 ? (uint64_t)wall_clock_ms(env) << 16 : 0);
     bool collected = false;
     bool needed = key_is_range_tombstone(key) && !sweep_schedule_is_swept(sweep->schedule, index);
     if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
         vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
         collected = vnode_collect_tombstones(partition, &object, replicas_count, (unsigned)self);
-        orphan_set_note(sweep->orphans, key, &object,
-                        NULL); /* What keeps a tombstone here for good. */
+        /* An orphan would keep a tombstone here forever. */
+        orphan_set_note(sweep->orphans, key, &object, NULL);
     }
     object_prune_residual(&object, &partition->clock);
     env->stats.versions_expired += expired;
@@ -163,21 +164,22 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         store_is_stale(sweep->store, key)) {
         store_save(sweep->store, key, &object, before);
     } else {
-        sweep_schedule_expiry(sweep->schedule, key,
-                              &object); /* The clock may have been set back meanwhile. */
+        /* The wall clock may have been set back. */
+        sweep_schedule_expiry(sweep->schedule, key, &object);
         sweep_schedule_tombstone(sweep->schedule, key, &object, false);
     }
     bool gone = expired > 0 && !has_value(&object);
     if (object_has_hidden(&object, limit_ms)) {
         delete_expired(sweep, index, key);
     }
-    if (gone) { /* Last: whoever is told may have waiting commands begun, of this key, too. */
+    if (gone) { /* This comes last, because the callback may start commands on this key. */
         env->options.io.expired(env->options.io.context, key);
     }
 }
 
-/* What the cache holds of a damaged record is as good as ever (quorum/vnode/quarantine.c), so a
- * clear must have reached it before the clear goes: what it had deleted would be there again. */
+/* Handle a corrupt record. Its cached copy is still valid (vnode/quarantine.c), so a range
+ * tombstone must be applied to that copy before the tombstone is dropped. Otherwise the key would
+ * reappear. */
 static void sweep_corrupt(struct sweep *sweep, struct bytes key)
 {
     struct object object;
@@ -200,7 +202,7 @@ static void sweep_corrupt(struct sweep *sweep, struct bytes key)
     }
     if (cleared_at > 0 && sweep->summary->written[key_slot(key)] <= cleared_at &&
         store_is_unrecoverable(sweep->store, key)) {
-        store_discard(sweep->store, key); /* It was there when all was deleted. */
+        store_discard(sweep->store, key); /* The record predates the range tombstone. */
         return;
     }
     if (!cached || store_is_stale(sweep->store, key)) {
@@ -216,6 +218,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
     struct env *env = sweep->env;
     struct object object;
 
+    ASSERT(sweep->scan_id != 0);
     if (entry->key.size <= KEY_PREFIX_SIZE ||
         object_decode(entry->value, entry->key, &env->step, &object) != OK) {
         sweep_corrupt(sweep, entry->key);
@@ -232,7 +235,7 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
         sweep_schedule_unswept(sweep->schedule, key_slot(entry->key));
     }
     bool over = due <= wall_clock_ms(env);
-    if (!over) { /* Also where something else of it may go now. */
+    if (!over) { /* Schedule the expiry even if the key is also cleaned now. */
         COVERAGE_MARK(residual_ttl, sweep->counting && due < INT64_MAX && object.residual_count);
         sweep_schedule_slot(sweep->schedule, key_slot(entry->key), due);
     }
@@ -245,14 +248,16 @@ static void sweep_entry(struct sweep *sweep, const struct quorum_scanned *entry)
     }
 }
 
-/* The first pass tries the same range again; a slot that was due stays due. */
+/* Retry after a failed scan. The first pass repeats the range, and a due slot stays due. */
 static void scan_failed(struct sweep *sweep, enum err err)
 {
+    ASSERT(err != OK);
+    ASSERT(sweep->scan_id != 0);
     if (!sweep->health->file_corrupt) {
         env_log(sweep->env, 3, "the sweep cannot read slots %u to %u: %s", sweep->slot,
                 sweep->slot_end - 1, err_text(err));
     }
-    if (sweep->counting) { /* Nobody else reads all before this pass has ended. */
+    if (sweep->counting) { /* The scrub does not run before the first pass ends. */
         vnodes_notify_scan_failed(sweep->vnodes, err);
     } else {
         buf_clear(&sweep->from_key);
@@ -264,12 +269,13 @@ static void scan_failed(struct sweep *sweep, enum err err)
                             sweep->env->now.ns + (uint64_t)SWEEP_FAILED_MS * 1000000);
 }
 
-/* Where more falls due than one scan in a while can end, the next one follows soon. */
+/* Return the pause before the next scan, which is short while expiry is overdue. */
 static uint64_t pause_ns(const struct sweep *sweep)
 {
     bool late = sweep->vnodes->range_tombstones_count == 0 &&
                 sweep->schedule->earliest_ms <= wall_clock_ms(sweep->env) - SWEEP_IDLE_MS;
 
+    ASSERT(sweep->scan_id == 0);
     return (late ? SWEEP_LATE_MS + sweep->retries / DELETES_PER_MS : SWEEP_PERIOD_MS) * 1000000ULL;
 }
 
@@ -285,14 +291,15 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
         scan_failed(sweep, err);
         return;
     }
+    ASSERT(sweep->slot < sweep->slot_end);
     for (size_t i = 0; i < entries_count; i++) {
         sweep_entry(sweep, &entries[i]);
     }
-    struct bytes covered = {NULL, 0}; /* Empty: all of the range. */
+    struct bytes covered = {NULL, 0}; /* Empty: the whole range. */
     buf_clear(&sweep->from_key);
     uint32_t next = sweep->slot_end;
     if (more && entries_count > 0) {
-        /* Go on behind the last key: the key with a zero byte more is the next possible one. */
+        /* Continue after the last key. Appending a zero byte gives the next possible key. */
         const struct bytes last = entries[entries_count - 1].key;
         buf_put_bytes(&sweep->from_key, last);
         buf_put_u8(&sweep->from_key, 0);
@@ -307,13 +314,14 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
         }
     } else {
         summary_on_swept(sweep->summary, sweep->slot, next);
-        sweep->cursor = next; /* Not where the scan was to end: what is behind would starve. */
+        /* Continuing at slot_end would starve the slots that the scan did not reach. */
+        sweep->cursor = next;
     }
     uint64_t near = (uint64_t)GAP_ENTRIES * (next - sweep->slot) / (entries_count + 1);
     sweep->gap = (uint32_t)MIN(near, (uint64_t)GAP_MAX);
     bool again = !sweep->counting && sweep->from_key.size > 0;
     sweep->scan_id = 0;
-    if (again) { /* A slot with many keys: its rest at once; the slots behind it in their turn. */
+    if (again) { /* Finish a large slot immediately, and reschedule the slots after it. */
         for (uint32_t slot = next + 1; slot < sweep->slot_end; slot++) {
             sweep_schedule_slot(sweep->schedule, slot, wall_clock_ms(sweep->env));
         }
@@ -323,15 +331,17 @@ static void sweep_on_scan(void *context, uint64_t id, enum err err,
     sweep_schedule_set_next(sweep->schedule, sweep->env->now.ns + pause_ns(sweep));
 }
 
-/* What expires together is gone soon; where more and more does, it has to be kept up with. */
+/* Return the keys per expiry scan while clients are active. The limit grows while the sweep falls
+ * behind. */
 static uint32_t keys_due_when_busy(const struct sweep *sweep)
 {
     uint64_t times = (sweep->env->now.ns - sweep->idle_ns) / (DOUBLE_MS * 1000000ULL);
 
+    ASSERT(sweep->idle_ns <= sweep->env->now.ns);
     return (uint32_t)KEYS_DUE_BUSY << MIN(times, (uint64_t)DOUBLE_MAX);
 }
 
-/* How many keys the sweep may read at once: all may have to be tidied. */
+/* Return how many keys one scan may read. Each of them may need a write. */
 static uint32_t scan_keys_max(const struct sweep *sweep, bool counting)
 {
     const struct env *env = sweep->env;
@@ -341,8 +351,8 @@ static uint32_t scan_keys_max(const struct sweep *sweep, bool counting)
         uint32_t due = keys_due_when_busy(sweep);
         return counting ? KEYS_MAX : busy ? due : MAX(due, (uint32_t)KEYS_DUE);
     }
-    return busy && disk_space_here(env, false) ? KEYS_FLUSH_BUSY
-                                               : KEYS_MAX; /* A full disk is urgent. */
+    /* Freeing a full disk is urgent. */
+    return busy && disk_space_here(env, false) ? KEYS_FLUSH_BUSY : KEYS_MAX;
 }
 
 /* -- Scanning. */
@@ -353,6 +363,8 @@ static void scan_start(struct sweep *sweep, uint32_t slot, uint32_t slot_end, bo
     struct bytes from = buf_bytes(&sweep->from_key);
     struct bytes to = {NULL, 0};
 
+    ASSERT(sweep->scan_id == 0);
+    ASSERT(slot < slot_end);
     if (from.size == 0) {
         from = key_at_slot(&env->step, slot);
     }
@@ -380,7 +392,7 @@ uint64_t sweep_deadline_ns(const void *context)
     return sweep->schedule->next_ns;
 }
 
-/* Scan the next slots that are due. Return false when none is; then the earliest is known again. */
+/* Scan the next slots that are due. Return false if none is due. */
 static bool scan_next_due(struct sweep *sweep)
 {
     uint32_t slot = sweep_schedule_find_due(sweep->schedule, sweep->cursor);
@@ -398,6 +410,7 @@ void sweep_on_timer(void *context)
     struct sweep *sweep = context;
     struct env *env = sweep->env;
 
+    ASSERT(sweep->scan_id == 0);
     if (wall_clock_ms(env) < sweep->wall_ms) {
         sweep_schedule_on_clock_set_back(sweep->schedule);
     }
@@ -405,7 +418,7 @@ void sweep_on_timer(void *context)
     if (sweep->summary->first_pass < SLOTS_COUNT) {
         summary_begin_pass(sweep->summary);
         if (sweep->commit->batch_open && !MUTANT(count_open_batch)) {
-            /* Changes made before the scan must be in what it reads: let the turn end first. */
+            /* The scan must see all earlier writes, so wait for the open batch to close. */
             sweep_schedule_set_next(sweep->schedule,
                                     env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
             return;
@@ -413,8 +426,8 @@ void sweep_on_timer(void *context)
         scan_start(sweep, sweep->summary->first_pass, SLOTS_COUNT, true);
         return;
     }
-    if (sweep->vnodes->range_tombstones_count > 0 &&
-        sweep->commit->batch_open) { /* As above: nothing may be missed. */
+    /* A range tombstone must not miss the keys of the open batch. */
+    if (sweep->vnodes->range_tombstones_count > 0 && sweep->commit->batch_open) {
         sweep_schedule_set_next(sweep->schedule,
                                 env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
         return;

@@ -1,5 +1,9 @@
 /* quorum/repair/sweep.h - the sweep: the first pass after a start, active expiry and range
- * tombstones. */
+ * tombstones.
+ *
+ * The sweep scans the local records in the background. Its first pass visits every slot, to count
+ * the keys and compute the checksums. Afterwards it visits a slot only when a value in it has
+ * expired (allowing for clock drift) or a range tombstone must be applied to it. */
 #pragma once
 
 #include "base/bytes.h"
@@ -33,9 +37,9 @@ struct sweep {
     uint64_t scan_id; /* 0: there is none. */
     uint64_t scan_next;
     uint32_t slot, slot_end;
-    bool counting;       /* It belongs to the first pass. */
-    uint32_t retries;    /* The keys that it has scheduled for another attempt. */
-    struct buf from_key; /* Where it, or the next scan of the same range, begins. */
+    bool counting;       /* The scan belongs to the first pass. */
+    uint32_t retries;    /* The keys that the scan has scheduled for another attempt. */
+    struct buf from_key; /* Where the scan, or its continuation, begins. */
 
     uint32_t cursor;  /* The slot at which the search for due slots continues. */
     uint32_t gap;     /* How many slots that are not due one scan may bridge. */
@@ -46,9 +50,11 @@ struct sweep {
 /* Initialize the sweep. All arguments must outlive it. */
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
                 struct coordinator *coordinator);
+/* Free the sweep's memory. */
 void sweep_release(struct sweep *sweep);
-/* The deadline and the body of this module's task (env/timers.h). */
+/* Return when sweep_on_timer must run next. `context` is the struct sweep. */
 uint64_t sweep_deadline_ns(const void *context);
+/* Start the next scan of the first pass, or of the slots that are due. */
 void sweep_on_timer(void *context);
 /* Record that recovery has ended, and the sweep may begin. */
 void sweep_serve(struct sweep *sweep);

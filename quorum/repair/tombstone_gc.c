@@ -6,7 +6,8 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    TOMBSTONES_KEEP_SIZE = 256, /* Per partition, and there can be 16384. */
+    /* The bytes that an empty queue keeps. There can be 16384 queues. */
+    TOMBSTONES_KEEP_SIZE = 256,
 };
 
 uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
@@ -16,12 +17,14 @@ uint32_t tombstone_gc(struct sweep *sweep, uint16_t index, uint32_t budget)
     /* Take the keys out first: a tombstone that must stay is queued again. */
     struct bytes keys = vnode_take_tombstones(partition, budget, &sweep->env->step, &count);
 
+    ASSERT(count <= budget);
     for (size_t at = 0; at < keys.size;) {
         struct bytes key = {keys.data + at + 4, be32_at(keys.data + at)};
         at += 4 + key.size;
+        ASSERT(at <= keys.size);
         sweep_key(sweep, key);
     }
-    if (partition->tombstones_count == 0) { /* Many may have been deleted at once. */
+    if (partition->tombstones_count == 0) { /* Shrink the queue after a burst of deletes. */
         vnode_clear_tombstones(partition, TOMBSTONES_KEEP_SIZE);
     }
     return count;

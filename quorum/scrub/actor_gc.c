@@ -1,16 +1,4 @@
-/* quorum/scrub/actor_gc.c - the dots of actors that are no more: is there anything of them that
- * some owner lacks? ring/generation.h says why; model/actor_gc_model.py what is lost where one
- * condition fails.
- *
- * A member promises to take in nothing more of earlier generations once, of all partitions it owns,
- *   - all owners have said, since the generation began, that they have the same dots of them,
- *   - and since then all owners held the same, whether a clock has it or not
- * (quorum/scrub/compare.c); but for what may have expired somewhere, since a dead sibling can stay
- * as long as a live one,
- *   - and nothing is stored here that is in no clock, nor any hint.
- * What all have said is durable and can only grow; and who has promised lets nothing grow. So once
- * all have promised, the same dots are everywhere, and there are no others. Where one comes all the
- * same, before all have promised, the next configuration lets everybody take it in. */
+/* quorum/scrub/actor_gc.c - checks the conditions for actor GC. */
 #include "quorum/scrub/actor_gc.h"
 
 #include "base/mutant.h"
@@ -38,12 +26,14 @@ void actor_gc_init(struct actor_gc *actor_gc, struct vnode_layer *layer, struct 
     };
 }
 
-/* All owners have the same dots of earlier generations. */
+/* Return true if all replicas are stable, and have the same dots of the generations before
+ * `generation`. */
 static bool replicas_agree(const struct actor_gc *actor_gc, uint16_t index, unsigned generation)
 {
     const struct vnode *partition = &actor_gc->vnodes->partitions[index];
     const struct replica_list *replicas = &actor_gc->env->replicas[index];
 
+    ASSERT(replicas->self >= 0);
     if (partition->sync != NULL || partition->peers_syncing != 0 || replicas->old != 0 ||
         actor_gc->env->replica_sets[index].leaving_count > 0) {
         return false;
@@ -63,6 +53,7 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
     struct env *env = actor_gc->env;
     uint32_t partitions_count = env->options.partitions_count, first_unverified = partitions_count;
 
+    ASSERT(actor_gc->next < partitions_count);
     if ((actor_gc->hints->count > 0 && !MUTANT(actor_gc_with_hints)) ||
         (orphan_set_has_any(actor_gc->orphans) && !MUTANT(actor_gc_with_orphans))) {
         return false;
@@ -85,7 +76,8 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
     if (first_unverified < partitions_count) {
         uint32_t first = (actor_gc->next + first_unverified) % partitions_count;
         scrub_expedite(actor_gc->scrub, first, COMPARE_COUNT);
-        actor_gc->next = (first + 1) % partitions_count; /* It may be written to all the time. */
+        /* Move on, because constant writes may keep this partition from being compared. */
+        actor_gc->next = (first + 1) % partitions_count;
         return false;
     }
     return true;

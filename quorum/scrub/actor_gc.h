@@ -1,5 +1,17 @@
 /* quorum/scrub/actor_gc.h - actor GC: decides whether all replicas have every dot of the old
- * actors. */
+ * actors.
+ *
+ * ring/generation.h describes actor GC, and model/actor_gc_model.py shows why each condition is
+ * needed. A member sets its actor fence once these hold for all its partitions:
+ *
+ * - All replicas have reported the same dots of the old generations, since the new one began.
+ * - A comparison since then has found the same data on all replicas. Values with a TTL are exempt,
+ *   because they may have expired on some replicas.
+ * - This node stores no orphan and no hint.
+ *
+ * Reported dots are durable, and a fenced member accepts no further old dots. So once all members
+ * are fenced, all replicas have the same old dots and no others exist. If an old dot arrives before
+ * that, the next configuration lifts the fences. */
 #pragma once
 
 #include "base/base.h"
@@ -27,6 +39,6 @@ struct actor_gc {
 /* Initialize the module. There is nothing to release. */
 void actor_gc_init(struct actor_gc *actor_gc, struct vnode_layer *layer, struct hints *hints,
                    struct scrub *scrub);
-/* As far as this node knows, every owner has all that there is of actors of earlier generations.
- * While it may not be so, contents are compared. See quorum/scrub/actor_gc.c. */
+/* Return true if the conditions above hold for `generation`. If only comparisons are missing,
+ * schedule them. */
 bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation);

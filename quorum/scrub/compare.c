@@ -1,22 +1,17 @@
-/* quorum/scrub/compare.c - are the replicas the same? Content hashes per slot, compared between
- * owners.
+/* quorum/scrub/compare.c - compares the slot checksums of replicas, to find the one that is
+ * corrupt.
  *
- * Of every slot a sum over its keys of a hash of what is alive: key, dot, timestamp, expiry, kind,
- * value. Tombstones and residual dots are left out: owners collect them at different times. With
- * equal clocks and nothing about to expire all owners have the same sums, and what has no time to
- * live is the same whatever the time; where one owner's differs
- * from what more than half of them agree on, twice, that one is damaged: a record of it vanished,
- * or an old one came back. It knows by comparing itself, and nobody else decides for it.
+ * A slot's checksum is the sum of a hash of each live version: key, dot, timestamp, expiry, kind
+ * and value. Tombstones and residual dots are excluded, because replicas collect them at different
+ * times. Replicas with equal dot sets have equal checksums, unless a value is about to expire; a
+ * second checksum covers only values without a TTL. A replica that twice differs from the majority
+ * has lost a record or regained an old one. Each replica judges only itself, and is then rebuilt
+ * (transfer/rebuild.c).
  *
- * Wall clocks may be minutes apart, and what expires goes first where the clock is ahead. So
- * question and answer say what time it is, and what has expired by the latest of these clocks, or
- * is about to, is not compared. That clock may have been set back since: the hybrid clock, which
- * all hear of and no restart takes back, is never behind the time at which something expired.
- *
- *      READY --a record is unreadable or has changed, or its slot is the odd one out--> DAMAGED -->
- * READY
- *
- * How it is healed, and when: quorum/transfer/rebuild.c. */
+ * Wall clocks may be minutes apart, and a value expires first where the clock is ahead. So each
+ * message carries the sender's time, and values that expire by the latest of these times are not
+ * compared. That time includes the HLC, which is never behind a past expiry even if the wall clock
+ * has been set back. */
 #include "quorum/scrub/compare.h"
 
 #include "base/mutant.h"
@@ -46,12 +41,13 @@
 #include <string.h>
 
 enum {
-    START_DELAY_MS = 30000, /* After a start. */
-    COMPARE_MS = 1000,      /* Between partitions. */
-    REPEAT_MS = 30000,      /* Before one that was alike is looked at again, where there are few. */
-    EXPEDITED_MS = 20,      /* The same while clients wait for RF.VERIFY. */
-    CONFIRM_MS = 5000,      /* Between two looks at a slot that differs. */
-    NO_MAJORITY_MS = 10000, /* Until the others have looked as well: see quorum/scrub/verdict.h. */
+    START_DELAY_MS = 30000, /* The delay of the first comparison after a start. */
+    COMPARE_MS = 1000,      /* The pause between partitions. */
+    REPEAT_MS = 30000, /* The minimum interval between comparisons of an identical partition. */
+    EXPEDITED_MS = 20, /* The pause between expedited comparisons. */
+    CONFIRM_MS = 5000, /* The delay before a difference is confirmed. */
+    /* Without a majority, the time for all replicas to compare (verdict.h). */
+    NO_MAJORITY_MS = 10000,
 };
 
 static void on_replicas(void *context, uint16_t partition)
@@ -110,28 +106,30 @@ void scrub_release(struct scrub *scrub)
     mem_free(scrub->verdicts);
 }
 
-/* What sums_of returns is so long. */
+/* Return the size of the result of encode_checksums. */
 static size_t checksums_size(const struct scrub *scrub)
 {
     return SLOTS_COUNT / scrub->env->options.partitions_count * CHECKSUMS_SLOT_SIZE +
            CHECKSUMS_HEADER_SIZE;
 }
 
-/* How long before and after its time clocks that are as close as they should be may disagree. */
+/* Return the margin around an expiry within which replicas may disagree. */
 static int64_t expiry_margin_ms(const struct scrub *scrub)
 {
     return 2 * (int64_t)scrub->env->options.max_clock_drift_ms + SWEEP_SETTLED_MS;
 }
 
-/* What can be compared of the slots from `first` to before `end`, as quorum/scrub/verdict.h has it,
- * a byte for each: nothing where keys are not counted yet or are being looked at; only what lasts
- * where something is about to expire by a wall clock that shows `latest_ms`. */
+/* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that is not
+ * counted yet, or is being swept, is not comparable. If a value in it expires around `latest_ms`,
+ * only its persistent values are. */
 static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
                              int64_t latest_ms, uint8_t *out)
 {
     int64_t settled_ms = latest_ms + expiry_margin_ms(scrub);
     uint32_t scanned = scrub->sweep->scan_id != 0 ? scrub->sweep->slot : end;
 
+    ASSERT(first < end);
+    ASSERT(end <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < end; slot++) {
         bool known = slot < scrub->summary->first_pass && scrub->schedule->swept[slot] == SWEPT &&
                      (slot < scanned || slot >= scrub->sweep->slot_end);
@@ -141,9 +139,8 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     }
 }
 
-/* How many keys the partition has; then per slot what can be compared just now, and the sums. By
- * the latest clock of those who compare, something may have expired elsewhere that is still here.
- */
+/* Encode a partition's checksums in the format of verdict.h, in the step arena. `latest_ms` is the
+ * latest wall clock of the participants. */
 static struct bytes encode_checksums(struct scrub *scrub, uint16_t partition, int64_t latest_ms)
 {
     struct env *env = scrub->env;
@@ -185,13 +182,13 @@ void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh)
 
 /* -- Comparing. */
 
-/* The latest time that a wall clock has shown, as far as we know; SCRUB and SCRUBBED carry it. */
+/* Return the latest time that any wall clock is known to have shown, in Unix ms. */
 static uint64_t local_wall_ms(const struct scrub *scrub)
 {
     return MAX((uint64_t)MAX(scrub->env->now.wall_ms, (int64_t)0), scrub->env->hlc >> 16);
 }
 
-/* The later one of that and what a peer says. */
+/* Return the later of local_wall_ms and a peer's time. */
 static int64_t latest_wall_ms(const struct scrub *scrub, uint64_t peer_ms)
 {
     return (int64_t)MIN(MAX(local_wall_ms(scrub), peer_ms), (uint64_t)INT64_MAX / 2);
@@ -203,6 +200,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     unsigned count;
     const uint16_t *replicas = replicas_of(env, partition, &count);
 
+    ASSERT(partition < env->options.partitions_count);
     scrub->partition = partition;
     scrub->request = SCRUB_ID | ++scrub->request_next;
     scrub->responded_mask = 0;
@@ -216,7 +214,7 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     bool some = present > 1 && self >= 0 && (scrub->requested_mask >> self & 1) != 0 &&
                 health_is_unverified(scrub->health, partition);
     if (!all && !some) {
-        scrub->request = 0; /* It is compared when all owners are there. */
+        scrub->request = 0; /* The comparison must wait for the other replicas. */
         return;
     }
     for (unsigned i = 0; i < count; i++) {
@@ -232,11 +230,13 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     }
 }
 
-/* Compare so many partitions at once, if nothing else was asked for. */
+/* Compare `count` partitions without the usual pause. */
 static void expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
 {
+    ASSERT(partition < scrub->env->options.partitions_count);
+    ASSERT(count <= scrub->env->options.partitions_count);
     if (scrub->expedited_count > 0) {
-        return; /* What was asked for before comes first. */
+        return; /* An earlier request has priority. */
     }
     scrub->next = partition;
     scrub->expedited_count = count;
@@ -245,7 +245,8 @@ static void expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
 
 void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
 {
-    scrub->at_ns = scrub->at_ns == 0 ? UINT64_MAX : scrub->at_ns; /* Not 30 s after the start. */
+    /* Skip the delay after a start. */
+    scrub->at_ns = scrub->at_ns == 0 ? UINT64_MAX : scrub->at_ns;
     expedite(scrub, partition, MIN(count, scrub->env->options.partitions_count));
     scrub->at_ns = MIN(scrub->at_ns, scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
 }
@@ -268,7 +269,8 @@ void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *
         response.scrub_response.reason = REFUSE_SYNCING;
     } else {
         if (request->scrub.no_majority && !scrub->comparisons[request->partition].no_majority) {
-            expedite(scrub, request->partition, 1); /* Who is damaged must know before one heals. */
+            /* Every corrupt replica must find out before one of them is rebuilt. */
+            expedite(scrub, request->partition, 1);
         }
         response.scrub_response.digest =
             dotset_digest(&scrub->vnodes->partitions[request->partition].clock);
@@ -279,14 +281,15 @@ void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *
     send_message(env, from, &response);
 }
 
-/* Look at every slot and note what is to be said of it. Return false when all that can be compared
- * is the same; else who is damaged is in `damage`. */
+/* Judge every slot, and record the results. Return true if any slot differs; `verdicts` then says
+ * which replicas are corrupt. */
 static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *verdicts)
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
     uint32_t first = slot_partition_first(scrub->partition, scrub->env->options.partitions_count);
     bool identical = true, lasting = true, differs = false;
 
+    ASSERT((unsigned)__builtin_popcount(scrub->responded_mask) == count);
     verdicts_init(verdicts, scrub->checksums, count);
     for (uint32_t slot = 0; slot < slots; slot++) {
         enum verdict verdict = verdicts_judge_slot(verdicts, slot);
@@ -302,13 +305,15 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
 
 static void store_checksums(struct scrub *scrub, unsigned replica, struct bytes sums)
 {
+    ASSERT(replica < QUORUM_REPLICAS_MAX);
+    ASSERT(sums.size == checksums_size(scrub));
     scrub->checksums[replica] = mem_resize(scrub->checksums[replica], sums.size);
     memcpy(scrub->checksums[replica], sums.data, sums.size);
     scrub->responded_mask |= 1U << replica;
 }
 
-/* Some owners are away. Whoever has applied the same as a doubted copy holds the same, or that one
- * lacks something. Of the others this says nothing. */
+/* Compare an unverified vnode with the replicas that are available. The result applies only to this
+ * vnode: if it differs from a replica with the same dot set, it has lost a record. */
 static void compare_partial(struct scrub *scrub, unsigned count, unsigned self)
 {
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
@@ -317,6 +322,7 @@ static void compare_partial(struct scrub *scrub, unsigned count, unsigned self)
     bool identical = true, differs = false;
     struct verdicts verdicts;
 
+    ASSERT((scrub->requested_mask >> self & 1) != 0);
     for (unsigned i = 0; i < count; i++) {
         own = i == self ? present : own;
         if ((scrub->requested_mask >> i & 1) != 0) {
@@ -332,11 +338,11 @@ static void compare_partial(struct scrub *scrub, unsigned count, unsigned self)
     if (identical) {
         health_set_verified(scrub->health, scrub->partition);
     } else if (differs && (present == 2 || verdicts_is_corrupt(&verdicts, own))) {
-        health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
+        health_mark_corrupt(scrub->health, scrub->partition, "a record is missing");
     }
 }
 
-/* All have answered, with our clock. */
+/* Evaluate a comparison once all replicas have responded with the same dot set as this node's. */
 static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
 {
     struct env *env = scrub->env;
@@ -344,6 +350,8 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     struct comparison *comparison = &scrub->comparisons[scrub->partition];
     struct verdicts verdicts;
 
+    ASSERT(self < count);
+    ASSERT(scrub->responded_mask == scrub->requested_mask);
     store_checksums(scrub, self, encode_checksums(scrub, scrub->partition, scrub->latest_ms));
     if ((unsigned)__builtin_popcount(scrub->requested_mask) < count ||
         env->replicas[scrub->partition].old != 0) {
@@ -369,8 +377,8 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     bool outvoted = verdicts_is_corrupt(&verdicts, self) && !comparison->no_majority;
     if (health->unverified && (outvoted || (differs && count == 2)) &&
         !MUTANT(comparison_ignored)) {
-        /* It was to be expected. Of two owners, too, this is the damaged one. */
-        health_mark_corrupt(scrub->health, scrub->partition, "a record has vanished from it");
+        /* The startup check has shown a loss here, so no confirmation or majority is needed. */
+        health_mark_corrupt(scrub->health, scrub->partition, "a record is missing");
     } else if (!verdicts_is_corrupt(&verdicts, self) || MUTANT(comparison_ignored)) {
         health_set_outlier(scrub->health, scrub->partition, 0);
     } else if (health->since_ns == 0) {
@@ -378,11 +386,11 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
         comparison->confirmed_ns = env->now.ns;
     } else if (!comparison->no_majority && waited_ns >= (uint64_t)CONFIRM_MS * 1000000) {
         health_mark_corrupt(scrub->health, scrub->partition,
-                            "the other owners agree on other contents");
+                            "its checksums differ from those of the majority");
     } else if (comparison->no_majority && waited_ns >= (uint64_t)NO_MAJORITY_MS * 1000000 &&
                verdicts_first_to_rebuild(&verdicts) == self) {
         health_mark_corrupt(scrub->health, scrub->partition,
-                            "too few owners agree on its contents, and this copy has fewest keys");
+                            "no majority of replicas agrees, and this replica has the fewest keys");
     }
 }
 
@@ -402,7 +410,7 @@ void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message 
         response->scrub_response.digest != scrub->digest ||
         response->scrub_response.checksums.size != checksums_size(scrub) ||
         scrub->vnodes->partitions[response->partition].sync != NULL) {
-        scrub->request = 0; /* Not comparable now: another time. */
+        scrub->request = 0; /* The replicas cannot be compared now. */
         return;
     }
     store_checksums(scrub, (unsigned)replica, response->scrub_response.checksums);
@@ -411,21 +419,22 @@ void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message 
         MAX(scrub->latest_ms, latest_wall_ms(scrub, response->scrub_response.wall_ms));
     if (scrub->responded_mask == scrub->requested_mask) {
         scrub->request = 0;
-        /* What was written meanwhile makes it another time. */
+        /* A write during the comparison invalidates it. */
         if (dotset_digest(&scrub->vnodes->partitions[response->partition].clock) == scrub->digest) {
             compare_end(scrub, count, (unsigned)self);
         }
     }
 }
 
-/* -- Time. */
+/* -- Scheduling. */
 
-/* What was suspected waits for a second look; else the next of our partitions. */
+/* Start the next comparison. A difference that awaits confirmation has priority. */
 static void compare_next(struct scrub *scrub)
 {
     struct env *env = scrub->env;
     uint32_t partitions = env->options.partitions_count;
 
+    ASSERT(scrub->next < partitions);
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = (scrub->next + i) % partitions;
         const struct partition_health *health = &scrub->health->partitions[p];
@@ -466,14 +475,14 @@ void scrub_on_timer(void *context)
     }
     scrub->at_ns = env->now.ns + wait_ms * 1000000;
     if (env->n == 1) {
-        scrub->expedited_count = 0; /* There is nobody to compare with. */
+        scrub->expedited_count = 0; /* There is no other replica. */
         return;
     }
     startup_check_on_timer(scrub);
     rebuild_turn_next(scrub);
     orphan_scan_step(scrub->orphan_scan);
     if (scrub->request != 0 && env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000) {
-        return; /* Answers are on their way. */
+        return; /* Responses are in flight. */
     }
     if (unverified != UINT32_MAX) {
         scrub->next = (unverified + 1) % env->options.partitions_count;
@@ -490,7 +499,7 @@ uint64_t scrub_deadline_ns(const void *context)
     return scrub->at_ns;
 }
 
-/* -- Verdicts, for people. */
+/* -- RF.VERIFY. */
 
 void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct verify_result *out)
 {

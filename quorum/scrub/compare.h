@@ -21,14 +21,15 @@ struct verify_result;
 struct vnode_layer;
 struct vnodes;
 
+/* The highest set bit in the ids of scrub requests. */
 static const uint64_t SCRUB_ID = 1ULL << 61;
 
-/* May we heal this partition? All other owners have to say yes; see quorum/transfer/rebuild.c. */
+/* This node's request for permission to rebuild a partition (rebuild_turn.h). */
 struct rebuild_turn {
-    uint64_t request; /* 0: nobody is asked. */
+    uint64_t request; /* 0: no request is open. */
     uint64_t requested_ns;
     uint16_t partition;
-    uint32_t granted_mask; /* Bit i: owner i has said yes. */
+    uint32_t granted_mask; /* Bit i: replica i has agreed. */
 };
 
 /* The result of the last comparison of one partition. */
@@ -82,16 +83,24 @@ struct scrub {
 /* Initialize the module. All arguments must outlive it. */
 void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entropy *anti_entropy,
                 struct disk_scan *disk_scan);
+/* Free the module's memory. */
 void scrub_release(struct scrub *scrub);
-/* What is known of slots first..last, and compare them anew at once: ask again for newer news. */
+/* Report the latest comparison results for slots `first` to `last` inclusive, and schedule a new
+ * comparison. A later call returns the newer results. */
 void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct verify_result *out);
-/* Compare so many partitions now, if nothing else was asked for. */
+/* Compare `count` partitions from `partition` on without the usual pause, unless an earlier such
+ * request is still in progress. */
 void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count);
-/* An owner is back: what could not be healed without it need not wait for its next try. Only over a
- * `fresh` connection has it been away: one whose queue was full is back many times a second. */
+/* Retry the rebuilds that waited for a member. A `fresh` connection also resumes the startup check;
+ * a member whose queue was merely full becomes live many times a second. */
 void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh);
+/* Handle a MESSAGE_SCRUB: respond with the partition's checksums, or with REFUSE_NOT_REPLICA or
+ * REFUSE_SYNCING. A request for permission to rebuild goes to rebuild_turn.h. */
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
+/* Handle a MESSAGE_SCRUB_RESPONSE. The last response completes the comparison, which may mark the
+ * local vnode corrupt. A refusal or a different dot set cancels the comparison. */
 void scrub_on_response(struct scrub *scrub, uint16_t from, const struct message *response);
-/* The deadline and the body of this module's task (env/timers.h). */
+/* Return when scrub_on_timer must run next. `context` is the struct scrub. */
 uint64_t scrub_deadline_ns(const void *context);
+/* Start the next comparison, and advance the startup check, rebuild requests and orphan search. */
 void scrub_on_timer(void *context);

@@ -1,14 +1,13 @@
-/* quorum/scrub/disk_scan.c - reads all that is stored, again and again and slowly, so that rot is
- * found before the record is needed.
+/* quorum/scrub/disk_scan.c - reads all stored records slowly, to find corruption before a client
+ * does.
  *
- * Partition after partition, at most `scrub-bytes-per-second`, slower while clients' requests are
- * in flight; a new pass begins `scrub-period-s` after the last one began. Of every record the
- * checksum is verified; of every slot the sum of contents is made anew and held against the one in
- * memory, which has followed every change since the start. Where they differ the disk has changed
- * something behind our back: no other owner is needed to know that.
+ * The scan reads one partition after another at up to `scrub-bytes-per-second`, and more slowly
+ * under load. A pass begins every `scrub-period-s`. The scan verifies each record's checksum. It
+ * also recomputes each slot's checksum and compares it with the one in memory, which reflects every
+ * write since the start. A mismatch proves local corruption without the help of another replica.
  *
- * What a client or a peer could not read is looked at soon, and only what cannot be read here
- * either is damaged: a cable may have been at fault. */
+ * A partition in which a read has failed is scanned next. It counts as corrupt only if the scan
+ * fails too, because the first error may have been transient. */
 #include "quorum/scrub/disk_scan.h"
 
 #include "base/mutant.h"
@@ -28,17 +27,18 @@
 enum {
     SCAN_ENTRIES_MAX = 512,
     SCAN_BYTES_MAX = 256 * 1024,
-    ENTRY_COST = 64,  /* Bytes that an entry counts for besides its own. */
-    WRITTEN_MS = 1,   /* The open batch is written by then, as a rule. */
-    FAILED_MS = 1000, /* After a scan that failed. */
-    IDLE_MS = 250,    /* Between looks at whether there is something to do. */
-    BUSY = 64,        /* Requests in flight: then it takes BUSY_TIMES as long. */
+    ENTRY_COST = 64,  /* The bytes that the rate limit adds per entry. */
+    WRITTEN_MS = 1,   /* The wait for the open batch to close. */
+    FAILED_MS = 1000, /* The pause after a failed scan. */
+    IDLE_MS = 250,    /* The polling interval while there is no work. */
+    BUSY = 64,        /* With this many requests in flight, the scan is BUSY_TIMES slower. */
     BUSY_TIMES = 4,
-    FAILURES_MAX = 3, /* Then a table file is damaged, and not a cable. */
-    TURN_MS = 4000,   /* A member's turn to begin anew is the first half of it. */
+    FAILURES_MAX = 3, /* After this many failures in a row, a table file counts as corrupt. */
+    /* Members take turns of this length, and may discard their store in the first half. */
+    TURN_MS = 4000,
 };
 
-/* Read this partition before the others: something of it could not be read, or has been healed. */
+/* Schedule a partition ahead of the regular pass, after a read error or a rebuild. */
 static void disk_scan_request(void *context, uint16_t partition)
 {
     struct disk_scan *disk_scan = context;
@@ -47,9 +47,10 @@ static void disk_scan_request(void *context, uint16_t partition)
     disk_scan->due[partition] = true;
     disk_scan->at_ns =
         MIN(disk_scan->at_ns, disk_scan->env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+    ASSERT(disk_scan->due_count <= disk_scan->env->options.partitions_count);
 }
 
-/* Tell the transfers whether the partition that is being read has shown a mismatch. */
+/* Publish whether the partition that is being read has shown a mismatch, so that it is not sent. */
 static void publish_mismatch(struct disk_scan *disk_scan)
 {
     bool found = disk_scan->reading && disk_scan->differs;
@@ -57,13 +58,15 @@ static void publish_mismatch(struct disk_scan *disk_scan)
     health_set_mismatch(disk_scan->health, found ? disk_scan->partition : UINT32_MAX);
 }
 
-/* A block of a table file is damaged: no single record can be mended, since the file is in the way
- * of every scan and compaction. The rest of it is served as long as it can be. */
+/* Handle a failed scan. A corrupt block in a table file cannot be repaired record by record,
+ * because it breaks every scan and compaction of that file. The node serves its other records until
+ * the store can be discarded. */
 static void disk_scan_on_failure(void *context, enum err err)
 {
     struct disk_scan *disk_scan = context;
     struct env *env = disk_scan->env;
 
+    ASSERT(err != OK);
     disk_scan->at_ns = env->now.ns + (uint64_t)FAILED_MS * 1000000;
     if (err != ERR_CORRUPT || ++disk_scan->failures < FAILURES_MAX) {
         return;
@@ -72,9 +75,10 @@ static void disk_scan_on_failure(void *context, enum err err)
     disk_scan->reading = false;
     publish_mismatch(disk_scan);
     if (!disk_scan->health->file_corrupt) {
-        env_log(env, 3, "a table file of the store is damaged, and cannot be read to its end; %s",
-                env->n == 1 ? "there is no other copy: restore a backup"
-                            : "the store is made anew once all other members are there");
+        env_log(env, 3, "a table file of the store is corrupt; %s",
+                env->n == 1
+                    ? "there is no other copy: restore a backup"
+                    : "the store will be discarded and rebuilt once all other members are up");
     }
     health_set_file_corrupt(disk_scan->health, true);
 }
@@ -143,19 +147,20 @@ uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
     uint64_t read_ns = MAX(disk_scan->read_ns[partition], disk_scan->counted_ns);
 
     if (disk_scan->counted_ns == 0) {
-        return 0; /* It is being read for the first time since the start. */
+        return 0; /* The sweep's first pass is still reading. */
     }
     return (disk_scan->env->now.ns - MIN(read_ns, disk_scan->env->now.ns)) / 1000000;
 }
 
-/* -- What was read. */
+/* -- Checking records. */
 
-/* All of the slot has been read. */
+/* Check the slot that has been read completely, and advance to the next. */
 static void slot_end(struct disk_scan *disk_scan)
 {
     const struct content *sum = &disk_scan->summary->sums[disk_scan->slot];
     bool unreliable = disk_scan->summary->unreliable[disk_scan->slot];
 
+    ASSERT(disk_scan->slot < SLOTS_COUNT);
     if (disk_scan->changed[disk_scan->slot] == 0 && !MUTANT(scrub_checks_nothing)) {
         disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unreliable);
         summary_set_slot(disk_scan->summary, disk_scan->slot, disk_scan->sum);
@@ -199,20 +204,22 @@ static void partition_end(struct disk_scan *disk_scan)
     uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
     uint32_t first = slot_partition_first(disk_scan->partition, env->options.partitions_count);
 
+    ASSERT(disk_scan->scan_id == 0);
     while (disk_scan->slot < end) {
         slot_end(disk_scan);
     }
     if (memchr(disk_scan->summary->unreliable + first, true, end - first) != NULL) {
-        disk_scan_request(disk_scan,
-                          disk_scan->partition); /* Written to while it was read: once more. */
+        /* A slot was written to while it was read, so read the partition again. */
+        disk_scan_request(disk_scan, disk_scan->partition);
     }
-    if (!disk_scan->any_changed) { /* A damaged record was counted when it could still be read. */
+    /* Correct the counts, which may include a record that has become corrupt. */
+    if (!disk_scan->any_changed) {
         summary_set_counts(disk_scan->summary, disk_scan->partition, &disk_scan->counts);
     }
     if (disk_scan->differs) {
         env->stats.scrub_scan_mismatches++;
         health_mark_corrupt(disk_scan->health, disk_scan->partition,
-                            "its records are not what was written");
+                            "its records do not match their checksums");
     } else if (disk_scan->skipped_slot &&
                disk_scan->health->partitions[disk_scan->partition].loss != LOSS_NONE) {
         disk_scan_request(disk_scan, disk_scan->partition);
@@ -259,7 +266,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     disk_scan->at_ns = env->now.ns + wait_ns;
 }
 
-/* -- Reading. */
+/* -- Scanning. */
 
 static void scan_next(struct disk_scan *disk_scan)
 {
@@ -268,7 +275,10 @@ static void scan_next(struct disk_scan *disk_scan)
     struct bytes from = buf_bytes(&disk_scan->cursor);
     struct bytes to = end < SLOTS_COUNT ? key_at_slot(&env->step, end) : (struct bytes){NULL, 0};
 
-    /* Of the slots that begin in this scan only later changes matter. */
+    ASSERT(disk_scan->reading);
+    ASSERT(disk_scan->scan_id == 0);
+    ASSERT(!disk_scan->commit->batch_open);
+    /* For the slots that begin in this scan, only later writes matter. */
     uint32_t fresh = disk_scan->slot + (from.size > 0);
     memset(disk_scan->changed + fresh, 0, end - MIN(fresh, end));
     if (from.size == 0) {
@@ -281,6 +291,8 @@ static void scan_next(struct disk_scan *disk_scan)
 
 static void read_begin(struct disk_scan *disk_scan, uint16_t partition)
 {
+    ASSERT(!disk_scan->reading);
+    ASSERT(summary_is_complete(disk_scan->summary));
     disk_scan->reading = true;
     disk_scan->partition = partition;
     disk_scan->due_count -= disk_scan->due[partition];
@@ -298,13 +310,14 @@ static bool may_read(const struct disk_scan *disk_scan, uint32_t partition)
     return replica_index(disk_scan->env, (uint16_t)partition, disk_scan->env->options.self) >= 0;
 }
 
-/* Return false when there is nothing to read now. */
+/* Start to read the next partition. Return false if none is due. */
 static bool begin_next_partition(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t partitions = env->options.partitions_count;
     uint64_t period_ns = (uint64_t)env->options.scrub_period_s * 1000000000;
 
+    ASSERT(disk_scan->next <= partitions);
     for (uint32_t i = 1; i <= partitions && disk_scan->due_count > 0; i++) {
         uint32_t p = (disk_scan->partition + i) % partitions;
         if (disk_scan->due[p] && may_read(disk_scan, p)) {
@@ -326,7 +339,8 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
     return false;
 }
 
-/* All that is here is on others too, and none of them is about to do the same. */
+/* Return true if the store may be discarded: all replicas are ready, every write has reached
+ * another node, and the turn is this node's, so that no other node discards its store now. */
 static bool may_discard_store(const struct disk_scan *disk_scan)
 {
     const struct env *env = disk_scan->env;
@@ -353,6 +367,7 @@ void disk_scan_on_timer(void *context)
     struct disk_scan *disk_scan = context;
     struct env *env = disk_scan->env;
 
+    ASSERT(disk_scan->scan_id == 0);
     disk_scan->at_ns = env->now.ns + (uint64_t)IDLE_MS * 1000000;
     if (disk_scan->health->file_corrupt && may_discard_store(disk_scan)) {
         health_set_file_corrupt(disk_scan->health, false);
@@ -360,13 +375,12 @@ void disk_scan_on_timer(void *context)
         return;
     }
     if (!summary_is_complete(disk_scan->summary)) {
-        return; /* The first pass after a start reads everything, too. */
+        return; /* The sweep's first pass reads every record too. */
     }
     if (disk_scan->counted_ns == 0) {
         disk_scan->counted_ns = disk_scan->pass_ns = env->now.ns;
     }
-    if (disk_scan->commit
-            ->batch_open) { /* Changes made before the scan must be in what it reads. */
+    if (disk_scan->commit->batch_open) { /* The scan must see all earlier writes. */
         disk_scan->at_ns = env->now.ns + (uint64_t)WRITTEN_MS * 1000000;
     } else if (disk_scan->reading) {
         scan_next(disk_scan);

@@ -21,37 +21,41 @@ struct disk_scan {
     struct health *health;
     struct store *store;
 
-    uint64_t *read_ns; /* By partition: when it was last read to its end; 0: by the first pass. */
-    uint64_t counted_ns;
-    bool *due; /* By partition: to be read before the others. */
+    uint64_t *read_ns;   /* By partition: when its last scan ended; 0: not since the first pass. */
+    uint64_t counted_ns; /* When the sweep's first pass ended; 0: it has not. */
+    bool *due;           /* By partition: it is scanned before the others. */
     uint32_t due_count;
-    uint32_t next; /* Of the pass; partitions_count: it has ended. */
-    uint64_t pass_ns, at_ns;
+    uint32_t next; /* The next partition of the pass; partitions_count: the pass has ended. */
+    uint64_t pass_ns, at_ns; /* When the pass began, and when the next step is due. */
 
     /* The partition that is being read. */
     bool reading;
     uint16_t partition;
-    uint64_t scan_id, scan_next; /* scan_id 0: none is running. */
-    struct buf cursor;           /* Behind this key the next scan begins; empty: at its begin. */
+    uint64_t scan_id, scan_next; /* scan_id 0: no scan is in flight. */
+    struct buf cursor;           /* Where the next scan begins; empty: at the first key. */
     uint32_t slot;
-    struct content sum; /* Of the slot. */
-    bool differs;       /* A slot was not what memory says. */
-    bool any_changed;   /* Since the first scan. */
-    bool skipped_slot;  /* A slot was written to while it was read. */
-    uint8_t *changed;   /* By slot: since its own first scan. */
+    struct content sum; /* The checksum of `slot` so far. */
+    bool differs;       /* A record was corrupt, or a slot's checksum did not match. */
+    bool any_changed;   /* The partition was written to while it was read. */
+    bool skipped_slot;  /* A slot was written to while it was read, and was not checked. */
+    uint8_t *changed;   /* By slot: it was written to since its scan began. */
     struct key_counts counts;
-    unsigned failures; /* Of the same scan, one after the other. */
+    unsigned failures; /* The consecutive failures of the current scan. */
 };
 
+/* Initialize the module. `layer` must outlive it. */
 void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer);
+/* Free the module's memory. */
 void disk_scan_release(struct disk_scan *disk_scan);
-/* Read all that is stored of these partitions again, before all others. Return how many they are.
- */
+/* Schedule partitions `first` to `last` inclusive to be read next. Return how many of them this
+ * node replicates. */
 uint32_t disk_scan_request_range(struct disk_scan *disk_scan, uint16_t first, uint16_t last);
-/* It is being read, or will be before the others. */
+/* Return true if a partition is being read, or is scheduled ahead of the regular pass. */
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition);
-/* How long ago it was read to its end. */
+/* Return the time since a partition was last read completely, or 0 during the sweep's first
+ * pass. */
 uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition);
-/* The deadline and the body of this module's task (env/timers.h). */
+/* Return when disk_scan_on_timer must run next. `context` is the struct disk_scan. */
 uint64_t disk_scan_deadline_ns(const void *context);
+/* Start the next scan. If a table file is corrupt, call io.discard_store once that is safe. */
 void disk_scan_on_timer(void *context);

@@ -1,11 +1,10 @@
 /* quorum/scrub/rebuild_turn.c - ensures that only one replica of a partition is rebuilt at a time.
  *
- * Two that are healed at the same time would wait for each other, and lose what only they had. So a
- * damaged copy asks all other owners first (model/rebuild_lock_model.py). Who is asked says no
- * while it is healed itself, or asks as well and has the lower number; else yes, and takes its own
- * question back. Nobody has to remember that: who wants to heal after it must ask the one that got
- * the yes.
- */
+ * Two replicas that rebuild concurrently would wait for each other, and lose the writes that only
+ * they had. So a corrupt replica first asks all others for permission
+ * (model/rebuild_lock_model.py). A replica refuses if it is rebuilding, or if it is asking too and
+ * has the lower member index. Otherwise it agrees, and withdraws its own request. A grant needs no
+ * record: any later request must also go to the replica that received the grant. */
 #include "quorum/scrub/rebuild_turn.h"
 
 #include "base/mutant.h"
@@ -22,12 +21,10 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    TURN_MS = 1000, /* Who has not answered by then is asked again. */
+    TURN_MS = 1000, /* An unanswered request is repeated after this long. */
 };
 
-/* -- Turns. */
-
-/* Its clock has been given up, or will be. */
+/* Return true if a vnode has discarded its dot set, or is about to. */
 static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
 {
     enum sync_reason reason = vnode_sync_reason(scrub->vnodes, partition);
@@ -35,8 +32,9 @@ static bool is_rebuilding(const struct scrub *scrub, uint16_t partition)
     return reason == SYNC_DATA_LOSS || reason == SYNC_CORRUPT;
 }
 
-/* All other owners are there, and none of them is healed itself. Those that are merely behind may
- * be waiting for what only we have. */
+/* Return true if a corrupt vnode may be rebuilt now: all other replicas are live, and none is
+ * rebuilding. A replica that is only behind is no obstacle, because it may be waiting for this
+ * one's writes. */
 static bool may_rebuild(const struct scrub *scrub, uint16_t partition)
 {
     const struct env *env = scrub->env;
@@ -63,6 +61,8 @@ static void request_turn(struct scrub *scrub, uint16_t partition)
     unsigned count;
     const uint16_t *replicas = replicas_of(env, partition, &count);
 
+    ASSERT(scrub->health->partitions[partition].corrupt);
+    ASSERT(!is_rebuilding(scrub, partition));
     request.request = SCRUB_ID | ++scrub->request_next;
     scrub->turn = (struct rebuild_turn){
         .request = request.request, .requested_ns = env->now.ns, .partition = partition};
@@ -85,7 +85,7 @@ void rebuild_turn_next(struct scrub *scrub)
     }
     for (uint32_t p = 0; p < partitions; p++) {
         if (is_rebuilding(scrub, (uint16_t)p)) {
-            return; /* One at a time. */
+            return; /* A node rebuilds one partition at a time. */
         }
     }
     for (uint32_t i = 1; i <= partitions; i++) {
@@ -132,8 +132,8 @@ bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct m
         turn->request = 0;
         return true;
     }
-    if (response->scrub_response.clock !=
-        NULL) { /* It may have all that we have: then it is told already. */
+    /* If the replica lacks nothing, the push phase can end immediately. */
+    if (response->scrub_response.clock != NULL) {
         vnode_set_report(&scrub->vnodes->partitions[turn->partition], (unsigned)replica,
                          &response->scrub_response.clock->clock);
     }
@@ -156,9 +156,9 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition)
     if (replica_index(env, partition, env->options.self) < 0) {
         return false;
     }
-    if (!placement_has_other_copy(env, partition)) { /* What cannot be read is given up, */
+    if (!placement_has_other_copy(env, partition)) {
         if (env->replica_sets[partition].leaving_count > 0) {
-            return false; /* but not while somebody who leaves may have it. */
+            return false; /* A leaving member may still have the unreadable records. */
         }
         size_t discarded = store_discard_partition(scrub->store, partition);
         if (discarded > 0 && env->replicas[partition].old != 0) {
@@ -167,6 +167,6 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition)
         return discarded > 0;
     }
     health_allow_rebuild(scrub->health, partition);
-    health_mark_corrupt(scrub->health, partition, "an operator wants it so");
+    health_mark_corrupt(scrub->health, partition, "an operator requested the rebuild");
     return true;
 }

@@ -7,12 +7,15 @@
 struct message;
 struct scrub;
 
-/* An operator wants this node's copy of a partition rejoined from its other owners, whatever it
- * says. Return false where this node is no owner, or the only one. */
+/* Mark a vnode for rebuild on an operator's order, and return true. Return false if this node is
+ * not a replica. On the only replica, discard the unreadable records instead, unless a leaving
+ * member may still have them, and return whether any were discarded. */
 bool rebuild_request(struct scrub *scrub, uint16_t partition);
-/* Ask the other owners of a damaged partition whether it may be healed now: one at a time. When all
- * say yes it tells them what it has. */
+/* Ask the other replicas of one corrupt partition for permission to rebuild it, unless this node is
+ * already rebuilding one. */
 void rebuild_turn_next(struct scrub *scrub);
+/* Grant or refuse another replica's request to rebuild. A grant carries this vnode's dot set. */
 void rebuild_turn_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
-/* Return false when it answers something else. */
+/* Handle a response; the last grant starts the rebuild. Return false if the response does not
+ * belong to the open rebuild request. */
 bool rebuild_turn_on_response(struct scrub *scrub, uint16_t from, const struct message *response);

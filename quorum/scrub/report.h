@@ -5,14 +5,14 @@
 
 enum { VERIFY_SLOTS_MAX = 32 };
 
-/* What the last comparisons of all owners' contents said, slot by slot. */
+/* The results of the latest comparisons for a range of slots. */
 struct verify_result {
-    uint32_t identical, differing;
-    uint32_t unknown;        /* Writes or expiry were in motion, or an owner was not there. */
-    uint32_t elsewhere;      /* Not ours: ask one of their owners. */
-    uint64_t oldest_ms;      /* Since the oldest comparison that counts here. */
-    uint32_t reading;        /* Partitions that are about to be read through. */
-    uint32_t rebuilding;     /* Partitions that are to be healed, or are being. */
-    uint64_t oldest_scan_ms; /* Since the partition read through longest ago. */
-    uint16_t slots[VERIFY_SLOTS_MAX]; /* The first of those that differ. */
+    uint32_t identical, differing; /* Numbers of slots. */
+    uint32_t unknown; /* Slots not compared, because of writes, expiry or an unavailable replica. */
+    uint32_t elsewhere;               /* Slots of which this node is not a replica. */
+    uint64_t oldest_ms;               /* The age of the oldest comparison that is counted. */
+    uint32_t reading;                 /* Partitions whose disk scan is due or in progress. */
+    uint32_t rebuilding;              /* Partitions that are corrupt or catching up. */
+    uint64_t oldest_scan_ms;          /* The age of the oldest disk scan. */
+    uint16_t slots[VERIFY_SLOTS_MAX]; /* The first slots that differ. */
 };

@@ -1,24 +1,22 @@
-/* quorum/scrub/startup_check.c - has anything vanished from the disk since the last process ended?
+/* quorum/scrub/startup_check.c - the startup integrity check: finds out whether records were lost
+ * while the node was down.
  *
- * A record that a disk has lost without a word looks like one that was deleted, and the clock still
- * claims what it held. While a process runs it knows the sum of each slot's contents
- * (scrub/compare.c); one that starts makes these sums from what it finds, and would miss nothing.
- * So each commit carries the sum of them all. Where the first pass over the disk comes to another
- * one, something is gone, and nobody knows what: every partition is *doubted* until it has been
- * compared with the other owners', which happens at once. What is the odd one out then is healed.
+ * A silently lost record looks like a deleted one, because its dots remain in the dot set. A
+ * running node detects the loss with its slot checksums, but a starting node computes those from
+ * what it finds. So each commit stores the sum of all slot checksums. If the first pass computes a
+ * different sum, every partition is unverified until it has been compared with another replica. A
+ * partition that differs is rebuilt.
  *
- * Meanwhile nobody takes it from this node that something does not exist: a read asks one owner
- * more, or where there is none believes one that has applied all that this one has
- * (record/merge.c); full sync asks another. What is held here is shown as ever. One other owner
- * that has applied the same will do to tell whether anything is missing. Where none is there, that
- * ends after a while: one lost record must not keep for ever from serving those that are left. And
- * where all others are there and wait for what this one holds it counts as damaged soon, tells
- * them, and joins them.
+ * An unverified vnode serves the values that it has, but is not trusted when it lacks a key: a read
+ * asks one more replica (record/merge.c), and a transfer uses another source. If no replica is
+ * available, the vnode is trusted again after UNVERIFIED_MS, so that one lost record does not block
+ * the others forever. If all other replicas are waiting to copy from this vnode, it is rebuilt,
+ * which pushes its writes to them.
  *
- * After a power failure the sum proves nothing: RocksDB replays a log although the end of the one
- * before it was not synced and is lost. None of that was acknowledged by this node, and no clock
- * claims it (quorum/vnode/dotlog.h), so the others send it. Many may fail at once, and some not
- * come back: so nothing is doubted then, but all is compared at once. */
+ * After a power failure the sum proves nothing, because RocksDB replays a log even if the unsynced
+ * end of the previous one is lost. Those writes were not acknowledged and are in no dot set
+ * (vnode/dotlog.h), so anti-entropy restores them. Many nodes may lose power together, and some may
+ * not return. So nothing is marked unverified then, but all partitions are compared immediately. */
 #include "quorum/scrub/startup_check.h"
 
 #include "base/mutant.h"
@@ -33,11 +31,12 @@
 
 enum {
     UNVERIFIED_MS = 600000,
-    WAIT_MS = 10000, /* Before a copy is given up that could not be compared. */
+    WAIT_MS = 10000, /* How long the other replicas wait before an unverified vnode is rebuilt. */
 };
 
 void startup_check_on_power_failure(struct scrub *scrub)
 {
+    ASSERT(!scrub->env->serving);
     scrub->unsynced = true;
     if (!MUTANT(power_loss_as_corruption)) {
         summary_forget_total(scrub->summary);
@@ -50,7 +49,7 @@ static void compare_all(struct scrub *scrub)
     scrub->expedited_count = scrub->env->options.partitions_count;
 }
 
-/* Has each partition been compared with all its other owners since the start? */
+/* Return true if each partition has been compared with all its other replicas since the start. */
 static bool all_are_compared(const struct scrub *scrub)
 {
     const struct env *env = scrub->env;
@@ -96,8 +95,8 @@ void startup_check_run(void *context)
         }
     }
     env->stats.startup_check_failures++;
-    env_log(env, 3, "the store is not what was written: something has vanished from it; %s",
-            scrub->health->unverified_count > 0 ? "all is compared with the other owners"
+    env_log(env, 3, "startup checksum mismatch: records are missing; %s",
+            scrub->health->unverified_count > 0 ? "comparing all partitions with the other replicas"
                                                 : "there is no other copy");
     scrub->unverified_until_ns = env->now.ns + (uint64_t)UNVERIFIED_MS * 1000000;
     health_update_total(scrub->health);
@@ -114,14 +113,16 @@ uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t p
     return replicas->old != 0 ? present & replicas->old : present;
 }
 
-/* Others are there, and had the same clocks when they last told. */
+/* Return true if other replicas are available, and all of them last reported this vnode's dot
+ * set. */
 static bool has_equal_replicas(const struct scrub *scrub, uint16_t index)
 {
     const struct vnode *partition = &scrub->vnodes->partitions[index];
     const struct replica_list *replicas = &scrub->env->replicas[index];
 
+    ASSERT(health_is_unverified(scrub->health, index));
     if (replicas->self < 0) {
-        return false; /* Who has left compares with nobody. */
+        return false; /* This node is no longer a replica. */
     }
     uint32_t others = startup_check_comparable_replicas(scrub, index) & ~(1U << replicas->self);
     for (unsigned i = 0; i < replicas->count; i++) {
@@ -137,6 +138,7 @@ uint32_t startup_check_next(const struct scrub *scrub)
 {
     uint32_t partitions = scrub->env->options.partitions_count;
 
+    ASSERT(scrub->health->unverified_count > 0);
     for (uint32_t i = 0; i < partitions; i++) {
         uint32_t p = (scrub->next + i) % partitions;
         if (health_is_unverified(scrub->health, (uint16_t)p) &&
@@ -147,8 +149,8 @@ uint32_t startup_check_next(const struct scrub *scrub)
     return UINT32_MAX;
 }
 
-/* All other owners are there and wait for a full state, which nobody sends them: not this one, as
- * something may be missing here, and not they each other. So nothing can be compared either. */
+/* Return true if all other replicas are live and waiting for a transfer. An unverified vnode does
+ * not send, and syncing replicas cannot be compared, so neither side would make progress. */
 static bool others_are_syncing(const struct scrub *scrub, uint16_t index)
 {
     const struct env *env = scrub->env;
@@ -175,8 +177,9 @@ void startup_check_on_timer(struct scrub *scrub)
         if (health_is_unverified(scrub->health, (uint16_t)p) &&
             others_are_syncing(scrub, (uint16_t)p) &&
             env->now.ns - began_ns > (uint64_t)WAIT_MS * 1000000) {
-            health_mark_corrupt(scrub->health, (uint16_t)p,
-                                "something may have vanished from it, and the others wait for it");
+            health_mark_corrupt(
+                scrub->health, (uint16_t)p,
+                "records may be missing, and the other replicas are waiting to copy it");
         }
     }
     if (scrub->health->unverified_count == 0 || env->now.ns < scrub->unverified_until_ns) {
@@ -184,14 +187,16 @@ void startup_check_on_timer(struct scrub *scrub)
     }
     uint32_t before = scrub->health->unverified_count;
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        if (!scrub->health->partitions[p]
-                 .corrupt) { /* Of the others it is known, until they are healed. */
+        /* A corrupt vnode stays unverified until it is rebuilt. */
+        if (!scrub->health->partitions[p].corrupt) {
             health_set_verified(scrub->health, (uint16_t)p);
         }
     }
     scrub->unverified_until_ns = UINT64_MAX;
     if (scrub->health->unverified_count < before) {
-        env_log(env, 2, "%u partitions could not be compared with another owner yet",
+        env_log(env, 2,
+                "%u partitions could not be compared with another replica, and are trusted again "
+                "without verification",
                 before - scrub->health->unverified_count);
     }
 }

@@ -6,17 +6,20 @@
 
 struct scrub;
 
-/* The last commits may not have been synced when the machine failed: some may be missing while
- * later ones are there. */
+/* Record that the machine may have failed before the last commits were synced. The stored checksum
+ * then proves nothing, and all partitions are compared instead. */
 void startup_check_on_power_failure(struct scrub *scrub);
-/* All that is stored has been counted since the start: is it what was written? */
+/* After the sweep's first pass, compare the checksum of all records with the stored one. On a
+ * mismatch, mark all replicated partitions unverified. `context` is the struct scrub. */
 void startup_check_run(void *context);
-/* Another member is there again: after a power failure all is compared with it, too. */
+/* After a power failure, compare all partitions again now that a member has reconnected. */
 void startup_check_on_member(struct scrub *scrub);
-/* Bit i: owner i is there and knows all that counts: a doubted copy can be compared with it, or is
- * that copy itself. While the partition moves only its old owners do. */
+/* Return a mask with bit i set if replica i, which may be this node, is ready for a comparison.
+ * During a handoff only the old replicas qualify. */
 uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t partition);
-/* One that can be compared now, as far as we know, from scrub->next on; UINT32_MAX: none. */
+/* Return the first unverified partition from scrub->next on that can be compared now, or
+ * UINT32_MAX. */
 uint32_t startup_check_next(const struct scrub *scrub);
-/* It may not have been possible to compare all. */
+/* Resolve the unverified partitions that cannot be compared: rebuild those that other replicas are
+ * waiting for, and trust the rest after ten minutes. */
 void startup_check_on_timer(struct scrub *scrub);

@@ -1,18 +1,21 @@
+/* quorum/scrub/verdict.c - decides which replicas are corrupt, by majority or by key count. */
 #include "quorum/scrub/verdict.h"
 
 #include <string.h>
 
 static const uint8_t *slot_entry(const struct verdicts *verdicts, unsigned replica, uint32_t slot)
 {
+    ASSERT(replica < verdicts->count);
     return verdicts->checksums[replica] + CHECKSUMS_HEADER_SIZE +
            (size_t)slot * CHECKSUMS_SLOT_SIZE;
 }
 
-/* Bit i: owner i holds something else of the slot than `owner`, or else of what lasts. */
+/* Return a mask of the replicas whose checksum of a slot differs from that of `replica`. If
+ * `lasting`, only values without a TTL count. */
 static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
-                               bool lasting)
+                               bool persistent_only)
 {
-    size_t at = lasting ? 9 : 1;
+    size_t at = persistent_only ? 9 : 1;
     uint64_t sum = be64_at(slot_entry(verdicts, replica, slot) + at);
     uint32_t others = 0;
 
@@ -22,7 +25,7 @@ static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica
     return others;
 }
 
-/* All owners tell the same of the slot, as they nearly always do. */
+/* Return true if all replicas sent the same entry for a slot, which is the common case. */
 static bool is_identical(const struct verdicts *verdicts, uint32_t slot)
 {
     const uint8_t *first = slot_entry(verdicts, 0, slot);
@@ -37,6 +40,8 @@ static bool is_identical(const struct verdicts *verdicts, uint32_t slot)
 
 void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigned count)
 {
+    ASSERT(count > 0);
+    ASSERT(count <= 32);
     *verdicts = (struct verdicts){.checksums = checksums, .count = count};
     for (unsigned i = 1; i < count; i++) {
         if (be64_at(checksums[i]) > be64_at(checksums[verdicts->largest])) {
@@ -61,26 +66,30 @@ enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot)
     if (least >= COMPARABLE_NONE) {
         return VERDICT_UNKNOWN;
     }
-    bool lasting = least == COMPARABLE_PERSISTENT;
-    uint32_t differing_mask = differing_from(verdicts, verdicts->largest, slot, lasting);
+    bool persistent_only = least == COMPARABLE_PERSISTENT;
+    uint32_t differing_mask = differing_from(verdicts, verdicts->largest, slot, persistent_only);
     for (unsigned i = 0; i < verdicts->count; i++) {
-        uint32_t others = differing_from(verdicts, i, slot, lasting);
+        uint32_t others = differing_from(verdicts, i, slot, persistent_only);
         if ((unsigned)__builtin_popcount(others) * 2 < verdicts->count) {
             verdicts->outvoted |= others;
         }
     }
+    ASSERT((differing_mask >> verdicts->largest & 1) == 0);
     verdicts->differing_mask |= differing_mask;
-    return differing_mask != 0 ? VERDICT_DIFFERS : lasting ? VERDICT_PERSISTENT_SAME : VERDICT_SAME;
+    return differing_mask != 0 ? VERDICT_DIFFERS
+           : persistent_only   ? VERDICT_PERSISTENT_SAME
+                               : VERDICT_SAME;
 }
 
 bool verdicts_has_no_majority(const struct verdicts *verdicts)
 {
-    /* The odd ones are healed first: then more than half may agree on the rest. */
+    /* Outvoted replicas are rebuilt first, which may produce a majority for the other slots. */
     return verdicts->outvoted == 0 && verdicts->differing_mask != 0 && verdicts->count > 2;
 }
 
 bool verdicts_is_corrupt(const struct verdicts *verdicts, unsigned replica)
 {
+    ASSERT(replica < verdicts->count);
     return ((verdicts_has_no_majority(verdicts) ? verdicts->differing_mask : verdicts->outvoted) >>
                 replica &
             1) != 0;
@@ -90,6 +99,7 @@ unsigned verdicts_first_to_rebuild(const struct verdicts *verdicts)
 {
     unsigned first = verdicts->largest;
 
+    ASSERT(verdicts_has_no_majority(verdicts));
     for (unsigned i = 0; i < verdicts->count; i++) {
         if ((verdicts->differing_mask >> i & 1) != 0 &&
             be64_at(verdicts->checksums[i]) <= be64_at(verdicts->checksums[first])) {

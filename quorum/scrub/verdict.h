@@ -1,13 +1,12 @@
-/* quorum/scrub/verdict.h - owners of a partition hold different things under equal clocks: who is
- * damaged?
+/* quorum/scrub/verdict.h - decides which replicas are corrupt, when their dot sets are equal but
+ * their checksums differ.
  *
- * Whoever holds something else than more than half of the owners agree on. But a read through a
- * copy that lacks a record may have told one other owner, and not all, that it is gone. Then too
- * few agree: the partition is *torn*. Damage takes records away, so the copy with most keys is
- * right, and whoever differs from it is damaged. These heal one after the other, who has fewest
- * keys first, and say nothing meanwhile of what they do not list (quorum/transfer/verify.c): else
- * who is healed would lack what either of the others lacks. Of two owners none is believed: people
- * decide. */
+ * A replica is corrupt if a majority agrees on another checksum for some slot. There may be no
+ * majority, for example after a read repair has spread a loss to only one other replica. Corruption
+ * removes records, so the replica with the most keys is then trusted, and all that differ from it
+ * are corrupt. These are rebuilt one at a time, the one with the fewest keys first. Meanwhile they
+ * declare no key deleted (transfer/verify.c), or a rebuilt replica would inherit their losses. If
+ * only two replicas exist, neither is trusted, and an operator must decide. */
 #pragma once
 
 #include "base/bytes.h"
@@ -15,29 +14,33 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What an owner tells: how many keys it has in the partition, be64; then of each slot what can be
- * compared just now, u8, and the sums of its contents, be64: of all, and of what has no time to
- * live. */
+/* The checksums of one replica: its number of keys in the partition (be64), then for each slot a
+ * COMPARABLE_* byte, the checksum of all values (be64), and that of the values without a TTL
+ * (be64). */
 enum { CHECKSUMS_HEADER_SIZE = 8, CHECKSUMS_SLOT_SIZE = 17 };
 enum { COMPARABLE_ALL, COMPARABLE_PERSISTENT, COMPARABLE_NONE };
 
-/* LASTING: the same but for what may have expired somewhere. */
+/* The result for one slot. PERSISTENT_SAME: the values without a TTL match, and the others were not
+ * compared. */
 enum verdict { VERDICT_UNKNOWN, VERDICT_SAME, VERDICT_PERSISTENT_SAME, VERDICT_DIFFERS };
 
+/* The evaluation of one partition's checksums. */
 struct verdicts {
-    uint8_t *const *checksums; /* By owner; borrowed. */
+    uint8_t *const *checksums; /* By replica; borrowed. */
     unsigned count;
-    unsigned largest;        /* The owner with most keys, the first of them. */
-    uint32_t outvoted;       /* Bit i: more than half agree on something else than owner i holds. */
-    uint32_t differing_mask; /* Bit i: owner i differs from the fullest. */
+    unsigned largest;        /* The first replica with the most keys. */
+    uint32_t outvoted;       /* Bit i: a majority disagrees with replica i on some slot. */
+    uint32_t differing_mask; /* Bit i: replica i differs from `largest`. */
 };
 
+/* Begin to evaluate the checksums of `count` replicas, which must outlive `verdicts`. */
 void verdicts_init(struct verdicts *verdicts, uint8_t *const *checksums, unsigned count);
-/* Each slot once. Never SAME where only a part can be compared. */
+/* Judge one slot, counted from the partition's first. Call this for every slot before the functions
+ * below. */
 enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot);
-/* When all slots have been looked at: no copy is the odd one out, and yet they differ. */
+/* Return true if three or more replicas differ, but none is outvoted. */
 bool verdicts_has_no_majority(const struct verdicts *verdicts);
-/* This owner's copy is damaged. */
+/* Return true if a replica must be rebuilt. */
 bool verdicts_is_corrupt(const struct verdicts *verdicts, unsigned replica);
-/* Torn: who heals first. */
+/* Return the replica that is rebuilt first when there is no majority. */
 unsigned verdicts_first_to_rebuild(const struct verdicts *verdicts);

@@ -1,5 +1,4 @@
-/* quorum/transfer/apply.c - full sync: the keys of a chunk, and our own of its range, are joined.
- */
+/* quorum/transfer/apply.c - merges a received chunk with the local keys of the same range. */
 #include "quorum/transfer/apply.h"
 
 #include "base/mutant.h"
@@ -21,10 +20,11 @@
 #include "quorum/vnode/store_discard.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { CHUNK_STEPS = 8 }; /* Over so many turns of the loop a whole chunk is joined. */
+enum { CHUNK_STEPS = 8 }; /* A full chunk is merged over this many event loop iterations. */
 
 static void keys_add(struct transfer *transfer, struct bytes key)
 {
+    ASSERT(transfer->chunk != NULL);
     if (transfer->keys_count == transfer->keys_capacity) {
         transfer->keys_capacity = MAX(64U, transfer->keys_capacity * 2);
         transfer->keys = mem_resize(transfer->keys, transfer->keys_capacity * sizeof(key));
@@ -43,7 +43,7 @@ void transfer_on_change(struct transfers *transfers, struct bytes key)
     }
 }
 
-/* What the chunk says of a key; an empty entry where it does not list it. */
+/* Return the chunk's entry for a key, or an empty entry if the chunk does not list the key. */
 static struct message_key find_in_chunk(const struct message_chunk *chunk, struct bytes key)
 {
     uint32_t low = 0, high = chunk->keys_count;
@@ -60,7 +60,7 @@ static struct message_key find_in_chunk(const struct message_chunk *chunk, struc
     return (struct message_key){.key = key};
 }
 
-/* For a mutant: without the versions that the sender's clock does not have. */
+/* For a mutant: remove the versions that are not in the sender's dot set. */
 static struct message_key covered_only(struct transfers *transfers,
                                        const struct message_chunk *chunk, struct message_key key)
 {
@@ -78,9 +78,10 @@ static struct message_key covered_only(struct transfers *transfers,
     return key;
 }
 
-/* Something joined is put into the open batch. */
+/* Record that the open batch holds a merged key. */
 static void record_save(const struct transfers *transfers, struct transfer *transfer)
 {
+    ASSERT(transfer->saved <= transfers->commit->sequence);
     if (transfer->saved != transfers->commit->sequence) {
         transfer->saved_before = transfer->saved;
         transfer->saved = transfers->commit->sequence;
@@ -95,8 +96,8 @@ bool transfer_has_unsynced_keys(const struct transfers *transfers, const struct 
            !MUTANT(checkpoint_unsynced);
 }
 
-/* The last one that could have had it lists a key of which it can read nothing: then it is lost,
- * and people must know. */
+/* Log a lost record: the last source lists the key but cannot read it, and this node has nothing
+ * either. */
 static void log_if_lost(struct transfers *transfers, const struct transfer *transfer,
                         struct bytes key, const struct object *object)
 {
@@ -108,17 +109,17 @@ static void log_if_lost(struct transfers *transfers, const struct transfer *tran
     }
     for (uint32_t i = 0; i < chunk->keys_count; i++) {
         if (bytes_equal(chunk->keys[i].key, key)) {
-            env_log(transfers->env, 3,
-                    "a record of slot %u is lost: none of its owners can read it", key_slot(key));
+            env_log(transfers->env, 3, "a record in slot %u is lost: no replica can read it",
+                    key_slot(key));
             return;
         }
     }
 }
 
-/* The only owner there was may have given up what it could not read, and its clock claims that.
- * What was written since came to us as well. Had that been deleted, its tombstone would still be
- * there, as none goes before we have it: so what we have applied, and nothing listed explains,
- * stays. */
+/* Keep local versions when the only old replica lacks them. That replica may have discarded an
+ * unreadable record whose dots are still in its dot set. A deleted version would have left a
+ * tombstone, because none is collected before this node has it. So a version that this node has
+ * applied stays, unless something in the chunk replaces it. */
 static void keep_own_versions(struct transfers *transfers, const struct transfer *transfer,
                               struct message_key *theirs, const struct object *own)
 {
@@ -151,6 +152,7 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
     theirs->versions_count = count;
 }
 
+/* Merge what the chunk says about `key` into `before`, the local record, and store the result. */
 static void merge_key(struct transfers *transfers, struct transfer *transfer, struct bytes key,
                       const struct object *before)
 {
@@ -158,6 +160,7 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer, st
     struct message_key theirs = find_in_chunk(transfer->chunk, key);
     struct object object = object_clone(before, &env->step);
 
+    ASSERT(transfer->applying);
     for (uint32_t i = 0; i < theirs.versions_count; i++) {
         hlc_observe(env, theirs.versions[i].timestamp);
     }
@@ -191,23 +194,24 @@ static void merge_key(struct transfers *transfers, struct transfer *transfer, st
     }
 }
 
-/* Our record of the key cannot be read, and nobody else owns the partition: then the best there is
- * is what those who leave hold of it, though our clock claims that. What was written since only
- * here is lost with the record. Where there is nothing it stays unreadable. Return false when
- * others who leave have to be heard first. */
+/* Replace an unreadable record, on the only replica, with what the leaving members hold of it.
+ * Writes that only this node had are lost. If no leaving member has the key, the record stays
+ * quarantined. Return false if other leaving members must be read first. */
 static bool restore_quarantined(struct transfers *transfers, struct transfer *transfer,
                                 struct bytes key)
 {
     const struct message_key theirs = find_in_chunk(transfer->chunk, key);
     struct object none, object;
 
+    ASSERT(transfer->progress.reason == SYNC_DRAINING);
+    ASSERT(!transfer->applying);
     if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
                            &transfer->chunk->clock->clock, &object)) {
         return false;
     }
     if (object_is_empty(&object)) {
         env_log(transfers->env, 3,
-                "a record of slot %u cannot be read here, and this node is its only owner",
+                "cannot read a record in slot %u, and this node is its only replica",
                 key_slot(key));
         return true;
     }
@@ -221,12 +225,14 @@ static bool restore_quarantined(struct transfers *transfers, struct transfer *tr
     return true;
 }
 
-/* It holds something that cannot be joined before another one who leaves is heard. */
+/* Switch to another leaving member, because a key of this sender cannot be merged before that one
+ * is read. */
 static void postpone_sender(struct transfers *transfers, struct transfer *transfer)
 {
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
 
+    ASSERT(transfer->needs_other_source);
     for (unsigned i = 0; i < count; i++) {
         transfer->refused |= (uint32_t)(sources[i] == transfer->sender) << i;
     }
@@ -234,11 +240,12 @@ static void postpone_sender(struct transfers *transfers, struct transfer *transf
     transfers->at_ns = 0;
 }
 
-/* The whole of one owner's state is here. */
+/* Finish with a sender whose whole copy has been merged. */
 static void sender_done(struct transfers *transfers, struct transfer *transfer)
 {
     struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
+    ASSERT(transfer->chunk == NULL);
     vnode_join_clock(partition, &transfer->progress.clock);
     vnode_checkpoint(transfers->vnodes, transfer->partition);
     if (transfer->merged_count < QUORUM_REPLICAS_MAX &&
@@ -268,11 +275,14 @@ static void transfer_on_durable(void *context, const struct durable_waiter *wait
     (void)transfer_step(transfers, transfer);
 }
 
+/* Advance the cursor past a merged chunk. The next request follows once the cursor is durable. */
 static void chunk_applied(struct transfers *transfers, struct transfer *transfer)
 {
     const struct dotset *clock = &transfer->chunk->clock->clock;
     bool ended = transfer->chunk->complete && transfer->apply_until.size == 0;
 
+    ASSERT(transfer->at == transfer->keys_count);
+    ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
     if (transfer->progress.cursor.size == 0) {
         dotset_copy(&transfer->progress.clock, clock);
     } else {
@@ -283,7 +293,7 @@ static void chunk_applied(struct transfers *transfers, struct transfer *transfer
     }
     struct buf cursor;
     buf_init(&cursor, SIZE_MAX);
-    buf_put_bytes(&cursor, transfer->apply_until); /* It is in the chunk's arena. */
+    buf_put_bytes(&cursor, transfer->apply_until); /* Copy the key before its arena is freed. */
     transfer_chunk_release(transfer);
     buf_release(&transfer->progress.cursor);
     transfer->progress.cursor = cursor;
@@ -296,10 +306,10 @@ static void chunk_applied(struct transfers *transfers, struct transfer *transfer
         sender_done(transfers, transfer);
         return;
     }
-    if (!transfer->needs_other_source) { /* Else the next process would not look at it again. */
+    if (!transfer->needs_other_source) { /* Otherwise a restart must read this range again. */
         transfer_save(transfers, transfer);
     }
-    transfer->awaiting_chunk = true; /* Nothing else may ask meanwhile. */
+    transfer->awaiting_chunk = true; /* No request is sent until the cursor is durable. */
     transfer->requested_ns = transfers->env->now.ns;
     commit_wait(transfers->commit, transfers->commit->sequence,
                 (struct durable_waiter){.on_durable = transfer_on_durable,
@@ -324,8 +334,7 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
         if (vnode_is_untrusted(transfers->vnodes, transfer->partition)) {
             rebuild_restart(transfers, transfer->partition);
         } else {
-            transfer_retry_later(transfers,
-                                 transfer); /* It is healed first, when the others allow it. */
+            transfer_retry_later(transfers, transfer); /* The vnode must be rebuilt first. */
         }
         return;
     } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
@@ -334,22 +343,23 @@ static void transfer_on_loaded(void *context, const struct load_waiter *waiter, 
             !restore_quarantined(transfers, transfer, key) || transfer->needs_other_source;
         transfer->at++;
     } else if (err != OK) {
-        /* Without it the clock may not be joined: it would claim what was not joined here. By the
-         * next time it can be read, or the patrol has found that it never will be. */
+        /* Skipping the key would add dots to the dot set whose writes were not merged. By the next
+         * attempt the record is readable, or the scrub has quarantined it. */
         transfer_retry_later(transfers, transfer);
         return;
     }
     transfer_apply_continue(transfers, transfer);
 }
 
-/* Join all keys; where a record has to be read, go on when it is here, and after some in the next
- * turn, so that clients do not wait for all of them. What has changed meanwhile is joined in one
- * turn: clients may change more in each than a part of it. The cursor moves in the step that finds
- * nothing left to join. */
+/* The merge pauses for disk reads, and yields regularly so that clients are served. Keys that were
+ * written meanwhile are merged without yielding, or clients could add them faster than they are
+ * merged. The cursor advances in the step that finds no key left. */
 void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer)
 {
     uint32_t end = transfer->at + transfers->env->options.transfer_chunk_keys / CHUNK_STEPS + 1;
 
+    ASSERT(transfer->chunk != NULL);
+    ASSERT(transfer->at <= transfer->keys_count);
     transfer->yielded = false;
     for (;;) {
         bool initial = transfer->at < transfer->initial_count;
@@ -375,15 +385,15 @@ void transfer_apply_continue(struct transfers *transfers, struct transfer *trans
             return;
         }
         transfer->at++;
-        transfer->applying = true; /* What we change ourselves is not joined again. */
+        transfer->applying = true; /* This write must not queue the key again. */
         merge_key(transfers, transfer, key, &object);
         transfer->applying = false;
     }
     chunk_applied(transfers, transfer);
 }
 
-/* What the scan shows is what we hold, unless the key has changed since: put it where
- * transfer_apply_continue looks. */
+/* Put a scanned record into the cache, where the merge looks for it, unless the key has changed
+ * since the scan began. */
 static void cache_scanned(struct transfers *transfers, const struct transfer *transfer,
                           uint32_t changed, struct bytes key, struct bytes record)
 {
@@ -409,6 +419,7 @@ void transfer_apply(struct transfers *transfers, struct transfer *transfer,
     uint32_t changed = transfer->keys_count, i = 0;
     size_t j = 0;
 
+    ASSERT(!transfer->scanning);
     while (i < chunk->keys_count || j < count) {
         int order = i == chunk->keys_count ? 1
                     : j == count           ? -1

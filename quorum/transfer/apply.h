@@ -1,4 +1,4 @@
-/* quorum/transfer/apply.h - merges a received chunk with our own keys of the same range. */
+/* quorum/transfer/apply.h - merges a received chunk with the local keys of the same range. */
 #pragma once
 
 #include "base/bytes.h"
@@ -7,14 +7,14 @@ struct quorum_scanned;
 struct transfer;
 struct transfers;
 
-/* Join the keys of the chunk and our `own` of its range, in order; what has changed meanwhile is
- * joined at the end once more. */
+/* Start to merge the transfer's chunk with `own`, the sorted local records of its range. `own` is
+ * borrowed. A key that is written meanwhile is merged again at the end. */
 void transfer_apply(struct transfers *transfers, struct transfer *transfer,
                     const struct quorum_scanned *own, size_t count);
-/* Go on where it `rests`. */
+/* Continue a merge that has yielded or waited for a disk read. */
 void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer);
-/* A power failure may take something that was joined and leave the open batch: so that must not say
- * yet that it is here. */
+/* Return true if an earlier batch with merged keys is not durable. A power failure could drop that
+ * batch and keep the open one, so the open batch must not record the progress yet. */
 bool transfer_has_unsynced_keys(const struct transfers *transfers, const struct transfer *transfer);
-/* A record of a partition that is being joined changes. */
+/* Note that a record changes. If the current chunk covers the key, it is merged again. */
 void transfer_on_change(struct transfers *transfers, struct bytes key);

@@ -1,9 +1,10 @@
-/* quorum/transfer/catchup.c - vnodes that count in no quorum until they have caught up.
+/* quorum/transfer/catchup.c - begins and ends the catch-up of a vnode. Meanwhile the vnode counts
+ * toward no quorum.
  *
- *      READY --dots in no live owner's log any more--> TRUNCATED --full sync ended--> READY
- *      READY --the node cannot prove its memory--> AMNESIAC --joined enough owners--> READY
- *      READY --a record is not what it was--> DAMAGED --joined enough owners--> READY
- */
+ *   state           entered when                              ends when
+ *   SYNC_TRUNCATED  no live replica's log has a missed write  the missing dots have arrived
+ *   SYNC_DATA_LOSS  the node may have lost data               enough replicas are merged
+ *   SYNC_CORRUPT    a record is corrupt or missing            enough replicas are merged */
 #include "quorum/transfer/catchup.h"
 
 #include "quorum/env/env.h"
@@ -22,7 +23,8 @@ void catchup_begin_push(struct transfers *transfers, uint16_t partition)
 
     dotset_init(&lacking);
     if (transfers->by_partition[partition] != NULL) {
-        dotset_copy(&lacking, &transfers->by_partition[partition]->goal); /* Of a TRUNCATED one. */
+        /* Remember the goal, in case the push is cancelled. */
+        dotset_copy(&lacking, &transfers->by_partition[partition]->goal);
         transfer_free(transfers, transfers->by_partition[partition]);
     }
     struct transfer *transfer = transfer_new(transfers, partition, SYNC_CORRUPT);
@@ -35,12 +37,13 @@ void catchup_begin_push(struct transfers *transfers, uint16_t partition)
     transfers->at_ns = 0;
 }
 
-/* It is again what it was before: READY, or TRUNCATED. */
+/* Return a vnode to its state before the push phase: SYNC_NONE or SYNC_TRUNCATED. */
 static void stop_push(struct transfers *transfers, uint16_t partition)
 {
     struct vnode *p = &transfers->vnodes->partitions[partition];
     struct dotset lacking;
 
+    ASSERT(transfers->by_partition[partition]->progress.reason == SYNC_CORRUPT);
     dotset_init(&lacking);
     dotset_copy(&lacking, &transfers->by_partition[partition]->progress.clock);
     transfer_free(transfers, transfers->by_partition[partition]);
@@ -67,13 +70,14 @@ void catchup_end(struct transfers *transfers, uint16_t partition)
 
     ASSERT(transfers->by_partition[partition] != NULL);
     enum sync_reason reason = transfers->by_partition[partition]->progress.reason;
+    ASSERT(!transfers->by_partition[partition]->progress.sending_writes);
     if (reason == SYNC_CORRUPT) {
-        vnode_claim(p, &transfers->by_partition[partition]->goal); /* What all had applied. */
+        /* Restore the dots that all replicas had. */
+        vnode_claim(p, &transfers->by_partition[partition]->goal);
         transfers->env->stats.scrub_rebuilds_completed++;
         health_recheck(transfers->health);
-        vnodes_notify_rebuild(transfers->vnodes); /* Another owner's copy may be waiting. */
-        vnodes_notify_suspect(transfers->vnodes,
-                              partition); /* Is all readable that was written anew? */
+        vnodes_notify_rebuild(transfers->vnodes); /* Another replica may be waiting to rebuild. */
+        vnodes_notify_suspect(transfers->vnodes, partition); /* Scrub the rewritten records. */
     }
     transfer_free(transfers, transfers->by_partition[partition]);
     vnode_mark_changed(p);
@@ -121,6 +125,7 @@ void catchup_begin(struct transfers *transfers, uint16_t index, uint32_t replica
 {
     const struct vnode *partition = &transfers->vnodes->partitions[index];
 
+    ASSERT(transfers->env->replicas[index].self >= 0);
     transfer_begin(transfers, index, SYNC_TRUNCATED);
     for (unsigned i = 0; i < transfers->env->replicas[index].count; i++) {
         if ((replicas >> i & 1) != 0 && partition->report_valid[i]) {

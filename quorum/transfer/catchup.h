@@ -5,14 +5,16 @@
 
 struct transfers;
 
-/* End the transfer of a vnode, and begin the next step of its handoff, if there is one. */
+/* End the transfer of a vnode, which must have one, and begin the next step of its handoff, if
+ * any. */
 void catchup_end(struct transfers *transfers, uint16_t partition);
-/* Other owners: begin anew what still has to be done, and forget the rest. */
+/* Adapt a vnode's transfer to new replicas: restart it if this replica still needs it, and
+ * otherwise cancel it. A cleanup continues. */
 void catchup_on_replicas(struct transfers *transfers, uint16_t index);
-/* A copy that is to be healed: first the others take what only it has. Not durable: after a crash
- * it is READY as it was. */
+/* Begin the push phase of a rebuild (rebuild.c). The phase is not durable: a restart returns the
+ * vnode to its previous state. */
 void catchup_begin_push(struct transfers *transfers, uint16_t partition);
-/* It is not healed now, and is again what it was. */
+/* Cancel the push phase, and return the vnode to its previous state. */
 void catchup_cancel_push(struct transfers *transfers, uint16_t partition);
 /* Begin to catch up by partition transfer, because no log has the missed writes any more. The
  * transfer ends once the vnode has all dots that the replicas in the bit mask `replicas` reported.

@@ -1,10 +1,10 @@
-/* quorum/transfer/cleanup.c - a partition that this node owns no more is deleted.
+/* quorum/transfer/cleanup.c - deletes a partition of which this node is no longer a replica.
  *
- * First its clock and log go, in one batch that also says up to which segment the log has nothing
- * to say of it, so that no restart brings dots back whose keys are gone. Only the counter of our
- * own dots stays, for ever: an owner that returns must not issue one of them again. Then the keys
- * go by scan and point deletes, a few at a time; range deletes would slow every read down. Until
- * that has ended the vnode takes nothing, even as an owner again. */
+ * The dot set and dot log go first, in one batch that also voids the partition's entries in older
+ * log segments. So no restart brings back dots whose keys are gone. The counter of this node's own
+ * dots stays forever, because the node may become a replica again. The keys are then scanned and
+ * deleted a few at a time; a range delete would slow down every read. Until the cleanup ends, the
+ * vnode accepts no writes, even if it has become a replica again. */
 #include "quorum/transfer/cleanup.h"
 
 #include "quorum/blob/refs.h"
@@ -27,9 +27,9 @@
 #include <string.h>
 
 enum {
-    DROP_KEYS = 200, /* In one step. */
+    DROP_KEYS = 200, /* The keys per step. */
     DROP_BYTES_MAX = 1024 * 1024,
-    FAILED_MS = 2000, /* After a failed scan: the patrol rests half as long, and acts. */
+    FAILED_MS = 2000, /* The pause after a failed scan. The scrub reacts in half this time. */
 };
 
 void cleanup_begin(struct transfers *transfers, uint16_t index)
@@ -40,7 +40,8 @@ void cleanup_begin(struct transfers *transfers, uint16_t index)
     transfer_begin(transfers, index, SYNC_DROPPING);
 }
 
-/* Return false when an old read of the key is on its way: it would bring it back into the cache. */
+/* Delete one key. Return false if a read of the key is in flight, which would put it back into the
+ * cache. */
 static bool drop_key(struct transfers *transfers, const struct quorum_scanned *entry)
 {
     struct env *env = transfers->env;
@@ -55,7 +56,8 @@ static bool drop_key(struct transfers *transfers, const struct quorum_scanned *e
     bool held = store_peek(transfers->store, entry->key, &before, &sequence);
     if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
         store_cache_scanned(transfers->store, entry->key, entry->value);
-        held = store_peek(transfers->store, entry->key, &before, &sequence); /* As it is counted. */
+        /* Get the record as the key counts see it. */
+        held = store_peek(transfers->store, entry->key, &before, &sequence);
         ASSERT(held);
     }
     if (held) {
@@ -93,9 +95,9 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
         health_on_emptied(transfers->health, partition);
         catchup_end(transfers, partition);
     } else {
-        transfer->retry = false; /* Once more from the beginning. */
+        transfer->retry = false; /* Start another pass. */
         if (err != OK) {
-            /* Nobody else may ever read this file. */
+            /* No other reader may ever notice the corrupt file. */
             vnodes_notify_scan_failed(transfers->vnodes, err);
             transfer->requested_ns = transfers->env->now.ns;
         }
@@ -110,6 +112,8 @@ bool cleanup_step(struct transfers *transfers, struct transfer *transfer)
     uint32_t end = first + SLOTS_COUNT / partitions;
     struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
 
+    ASSERT(transfer->progress.reason == SYNC_DROPPING);
+    ASSERT(transfer->chunk == NULL);
     bool failed = transfer->requested_ns != 0 &&
                   env->now.ns - transfer->requested_ns < (uint64_t)FAILED_MS * 1000000;
     if (transfer->scanning || failed) {

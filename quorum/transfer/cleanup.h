@@ -6,7 +6,9 @@
 struct transfer;
 struct transfers;
 
-/* All that was applied here is held by the owners, or given up: delete it. */
+/* Begin to delete a partition. The replicas must hold all writes that were applied here, or have
+ * stopped waiting for them. */
 void cleanup_begin(struct transfers *transfers, uint16_t index);
-/* Delete the next keys. Return true while there is something to do. */
+/* Delete the next keys, as far as the throttle allows. Always return true: the cleanup ends in the
+ * callback of its last scan. */
 bool cleanup_step(struct transfers *transfers, struct transfer *transfer);

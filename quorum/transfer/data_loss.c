@@ -23,8 +23,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         vnode_reset_peer_status(&transfers->vnodes->partitions[p]);
     }
-    commit_discard_log(
-        transfers->commit); /* Log entries of writes that are forgotten with the clock. */
+    commit_discard_log(transfers->commit); /* The open batch's log entries go with the dot sets. */
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         bool replica = replica_index(env, (uint16_t)p, self) >= 0;
         handoff_state_clear_joined(transfers->vnodes, (uint16_t)p);
@@ -38,11 +37,12 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch)
             transfer_begin(transfers, (uint16_t)p, SYNC_DATA_LOSS);
         }
     }
-    /* No entry of the old log may come back into a clock at the next start. */
+    /* No old log entry may return to a dot set at the next start. */
     vnodes_delete_segments(transfers->vnodes, SIZE_MAX);
-    vnodes_delete_segments(transfers->vnodes,
-                           SIZE_MAX); /* The first pass may have begun in the middle. */
+    /* The first call may have started in the middle of the log. */
+    vnodes_delete_segments(transfers->vnodes, SIZE_MAX);
     store_epoch_raise(transfers->epochs, self, epoch);
+    ASSERT(store_epoch_of(transfers->epochs, self) == epoch);
 }
 
 void data_loss_accept(struct transfers *transfers)

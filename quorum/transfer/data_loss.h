@@ -6,11 +6,11 @@
 
 struct transfers;
 
-/* This node cannot prove its memory: all its vnodes are SYNCING until each has joined the full
- * states of enough other owners, which note `epoch` (above every epoch this member ever had)
- * before. What is stored stays and is joined with; the clocks begin empty. After recovery, or while
- * serving: open requests end. The caller gives a new actor (vnodes_set_identity) before the next
- * operation. */
+/* Put all vnodes into SYNC_DATA_LOSS until each has merged the copies of enough other replicas. The
+ * records stay, the dot sets start empty, and requests in flight end. `epoch` must exceed every
+ * earlier store epoch of this node; each source records it before it sends a chunk. The caller must
+ * set a new actor (vnodes_set_identity) before the next operation. */
 void data_loss_begin(struct transfers *transfers, uint32_t epoch);
-/* An operator takes what is stored for the truth: no vnode is amnesiac any more. */
+/* End SYNC_DATA_LOSS in all vnodes on an operator's order: the stored data is accepted as
+ * complete. */
 void data_loss_accept(struct transfers *transfers);

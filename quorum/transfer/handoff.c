@@ -1,14 +1,15 @@
-/* quorum/transfer/handoff.c - the owners of partitions change while they serve:
- * model/move_model.py.
+/* quorum/transfer/handoff.c - moves a partition to its new replicas while it serves requests
+ * (model/move_model.py).
  *
- *      joint epoch     a new owner:  SYNC_JOINING, the full states of enough old ones
- *      next epoch      an owner:     SYNC_DRAINING, the full state of each that leaves
- *                      a leaver:     keeps what it has until all owners have said so,
- *                                    then SYNC_DROPPING (transfer/cleanup.c)
+ *   joint epoch  a new replica     SYNC_JOINING: merges the copies of enough old replicas
+ *   next epoch   every replica     SYNC_DRAINING: merges the copy of each leaving member
+ *                a leaving member  keeps its copy until all replicas confirm, then
+ *                                  SYNC_DROPPING (cleanup.c)
  *
- * Joining and draining vnodes answer and acknowledge: in a joint epoch the old owners know all that
- * counts, and what is joined twice changes nothing. An epoch is durable with the batch that is open
- * when it is learnt, so before any answer that was given under it. */
+ * Joining and draining vnodes answer reads and acknowledge writes. That is safe because the old
+ * replicas still form quorums in a joint epoch, and because merging is idempotent. An epoch is
+ * durable with the batch that is open when it is applied, and so before any response given under
+ * it. */
 #include "quorum/transfer/handoff.h"
 
 #include "base/mutant.h"
@@ -34,6 +35,7 @@
 
 void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
 {
+    ASSERT(transfer->progress.reason != SYNC_DROPPING);
     if (transfers->env->replica_sets[transfer->partition].old.count > 0 &&
         transfer->progress.reason != SYNC_TRUNCATED && transfer->progress.reason != SYNC_DRAINING) {
         handoff_state_set_joined(transfers->vnodes, transfer->partition);
@@ -45,6 +47,7 @@ static void send_drained(struct transfers *transfers, uint16_t partition, uint16
     struct message message = {
         .type = MESSAGE_CHUNK_REQUEST, .partition = partition, .chunk_request.drained = true};
 
+    ASSERT(handoff_has_drained(transfers->vnodes, partition, leaving_member));
     send_when_durable(transfers->commit, leaving_member, &message,
                       commit_newest(transfers->commit));
 }
@@ -89,7 +92,7 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
     if (env->replicas[partition].self < 0) {
         bool waits = replica_sets_is_leaving(&env->replica_sets[partition], env->options.self);
         if (transfers->vnodes->handoffs[partition].keeps && (!waits || MUTANT(no_drain))) {
-            cleanup_begin(transfers, partition); /* Given up: nobody will ask for it any more. */
+            cleanup_begin(transfers, partition); /* No replica will request this copy any more. */
         }
     } else if (handoff_must_join(transfers->vnodes, partition)) {
         transfer_begin(transfers, partition, SYNC_JOINING);
@@ -98,10 +101,11 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
     }
 }
 
-/* Members only ever go from `leaving` within one epoch, whatever order the news come in. */
+/* Within one epoch `leaving` only shrinks, in whatever order the updates arrive. */
 static void leaving_shrink(struct transfers *transfers, uint16_t partition,
                            const struct replica_sets *update)
 {
+    ASSERT(update->epoch == transfers->env->replica_sets[partition].epoch);
     if (!placement_shrink_leaving(transfers->env, partition, update)) {
         return;
     }
@@ -114,8 +118,9 @@ static void leaving_shrink(struct transfers *transfers, uint16_t partition,
     handoff_next(transfers, partition);
 }
 
-/* Nobody owns a partition alone before it has said, durably, that it has joined the old owners. So
- * who knows nothing of that, and whose disk has lost something before, has lost that, too. */
+/* Return true if this node has lost the record of a join. A node becomes a replica outside a joint
+ * epoch only after it has durably joined. If it has no record of that, and has lost data before,
+ * then it has lost the joined data too. */
 static bool lost_handoff_state(const struct transfers *transfers, uint16_t partition,
                                const struct replica_list *before)
 {
@@ -131,12 +136,14 @@ static void change_replicas(struct transfers *transfers, uint16_t index,
 {
     struct replica_list before = transfers->env->replicas[index];
 
+    ASSERT(replicas->epoch > transfers->env->replica_sets[index].epoch);
     placement_set(transfers->env, index, replicas);
     vnode_on_replicas(&transfers->vnodes->partitions[index]);
     handoff_state_reset(transfers->vnodes, index,
                         before.self >= 0 &&
                             vnode_sync_reason(transfers->vnodes, index) != SYNC_DROPPING);
-    if (before.self < 0) { /* What went from others had been here, too, as long as we own it. */
+    /* A new replica adopts the GC watermark, which covers what the old replicas have collected. */
+    if (before.self < 0) {
         watermark_raise(transfers->vnodes, index);
     }
     catchup_on_replicas(transfers, index);
@@ -167,7 +174,7 @@ void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
     } else if (replicas->epoch == known->epoch) {
         leaving_shrink(transfers, partition, replicas);
         if (placement_update(env, partition, replicas)) {
-            /* Who was being filled when it died will not be whole any more. */
+            /* A lost replica will never finish its rebuild. */
             vnode_set_peers_rebuilding(&transfers->vnodes->partitions[partition],
                                        env->replicas[partition].lost, false);
         }

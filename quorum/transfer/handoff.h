@@ -7,18 +7,18 @@ struct replica_sets;
 struct transfer;
 struct transfers;
 
-/* Obey a chosen configuration. An older epoch than the one obeyed changes nothing; the same epoch
- * changes only `leaving`, which shrinks, and the fallbacks. After a start the quorum remembers the
- * last epoch it obeyed: call it again with what is known, in any order. The members exist. */
+/* Apply a committed configuration to a partition. An older epoch is ignored; the current epoch can
+ * only shrink `leaving` and change the fallbacks. All members in `replicas` must exist. */
 void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
                           const struct replica_sets *replicas);
-/* Begin what this vnode has to do next for the change of its owners, if nothing is under way. */
+/* Begin the vnode's next handoff step (join, drain or cleanup), unless it has a transfer
+ * already. */
 void handoff_next(struct transfers *transfers, uint16_t partition);
-/* All that `transfer` was begun for is joined. */
+/* Record that a transfer has completed. In a joint epoch, the vnode may then count as joined. */
 void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer);
-/* This leaver's full state is here. */
+/* Record that the whole copy of a leaving member is merged, and confirm that to the member. */
 void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member);
-/* Tell it so, from time to time: it may have been away. */
+/* Repeat the confirmations to the drained members, which may have missed or forgotten them. */
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition);
-/* An owner says that. */
+/* On a leaving member, record a replica's confirmation. The last one starts the cleanup. */
 void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_t partition);

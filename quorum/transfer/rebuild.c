@@ -1,20 +1,22 @@
-/* quorum/transfer/rebuild.c - a damaged copy becomes one of the others' again
+/* quorum/transfer/rebuild.c - rebuilds a corrupt vnode from the other replicas
  * (model/partition_model.py).
  *
- *      READY --its turn, all others are there--> telling --they have all that it had, or time is
- * up--> ^                                          |        SYNC_CORRUPT --joined enough--> READY
- *        +------------one of them is away-----------+
+ *   ready ---> push phase ---> transfer (SYNC_CORRUPT) ---> ready
+ *     ^            |
+ *     +------------+ another replica is down or rebuilding
  *
- * A record is gone or not what it was, and the clock claims it: who joined others with that clock
- * would leave out what is lacking. So the clock has to go. But it may hold writes that nobody else
- * has, and only it knows what those replaced. Hence the copy *tells* first: it counts in no quorum
- * and coordinates nothing, so that nothing is added, while the others are sent from its log what
- * they lack. Then clock and log are given up, and the full states of as many
- * others as an amnesiac needs are joined. No dot comes back into the clock that only we had: owners
- * would differ about it for ever. No dot is issued again: the last one is kept
- * (quorum/transfer/cleanup.c).
+ * A corrupt vnode has dots in its dot set whose records are missing or wrong. A merge under that
+ * dot set would treat the missing versions as replaced, so the dot set must be discarded. But the
+ * vnode may hold writes that no other replica has, and only this vnode knows what they replaced.
  *
- * What only this copy had of an unreadable record is lost; nobody had acknowledged it but us. */
+ * The rebuild therefore begins with a push phase. The vnode counts toward no quorum and coordinates
+ * nothing, while it sends the other replicas the logged writes that they lack. It then discards its
+ * dot set and log, and merges as many whole copies as after a data loss. A dot that only this vnode
+ * had does not return to its dot set, or the replicas would differ forever. No dot is issued twice,
+ * because the counter is kept.
+ *
+ * A write that only this vnode had, in an unreadable record, is lost. No other node acknowledged
+ * it. */
 #include "quorum/transfer/rebuild.h"
 
 #include "base/mutant.h"
@@ -34,22 +36,23 @@
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    PUSH_TIMEOUT_MS = 10000, /* Somebody may take it too slowly. */
-    REPORT_DELAY_MS = 500,   /* What was sent is in the clocks of the next exchange but one. */
+    PUSH_TIMEOUT_MS = 10000, /* The push phase ends even if a slow replica still lacks writes. */
+    /* With two anti-entropy rounds, the time until a report reflects a push. */
+    REPORT_DELAY_MS = 500,
 };
 
 void rebuild_begin(struct transfers *transfers, uint16_t partition)
 {
     ASSERT(!vnode_is_untrusted(transfers->vnodes, partition));
     catchup_begin_push(transfers, partition);
-    vnodes_notify_rebuild(transfers->vnodes); /* Nobody else must begin the same. */
+    /* The next report keeps other replicas from rebuilding. */
+    vnodes_notify_rebuild(transfers->vnodes);
     reroute_on_rebuild(transfers->coordinator, partition);
 }
 
-/* What all owners have applied. Others that are damaged as well send no clock, and after the last
- * of them had been healed nobody would know what was replaced long ago: who has missed that, or has
- * left, would bring it back. So this is claimed again at the end, when what they hold of it is here
- * (catchup_end). None of them lacks it, so nobody waits for it. */
+/* Compute the dots that all replicas have applied; catchup_end restores them after the rebuild.
+ * Other corrupt replicas send no dot set. Without these dots, no replica would know after the last
+ * rebuild which versions were replaced long ago, and a stale node could bring them back. */
 static void common_dots(const struct transfers *transfers, uint16_t index, struct dotset *common)
 {
     const struct env *env = transfers->env;
@@ -57,6 +60,7 @@ static void common_dots(const struct transfers *transfers, uint16_t index, struc
     unsigned count;
     const uint16_t *replicas = replicas_of(env, index, &count);
 
+    ASSERT(common->count == 0);
     if (count > 1) {
         dotset_copy(common, &partition->clock);
     }
@@ -72,7 +76,7 @@ static void common_dots(const struct transfers *transfers, uint16_t index, struc
     }
 }
 
-/* Clock, log and unreadable records go; SYNC_CORRUPT begins, or begins anew. */
+/* Discard the dot set, the log and the unreadable records, and start or restart the transfer. */
 static void rebuild_discard(struct transfers *transfers, uint16_t partition)
 {
     const struct transfer *transfer = transfers->by_partition[partition];
@@ -82,12 +86,12 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     dotset_init(&common);
     dotset_copy(&before, &transfers->vnodes->partitions[partition].clock);
     if (vnode_is_untrusted(transfers->vnodes, partition)) {
-        dotset_copy(&common, &transfer->goal); /* It begins anew. */
+        dotset_copy(&common, &transfer->goal); /* This is a restart. */
     } else if (!MUTANT(rebuild_drops_vector)) {
         common_dots(transfers, partition, &common);
     }
     health_on_rebuild(transfers->health, partition);
-    /* All in one batch: no crash finds a clock without what it claims. */
+    /* One batch holds all of this, so no crash leaves a dot set without its records. */
     transfer_discard_vnode(transfers, partition);
     transfer_begin(transfers, partition, SYNC_CORRUPT);
     dotset_join(&transfers->by_partition[partition]->goal,
@@ -96,12 +100,13 @@ static void rebuild_discard(struct transfers *transfers, uint16_t partition)
     dotset_release(&before);
     dotset_release(&common);
     vnodes_notify_rebuild(transfers->vnodes);
-    /* Last: who is told begins the next operation at once, which must find the vnode SYNCING. */
+    /* This comes last: a completed request starts the next one, which must see the transfer. */
     reroute_on_vnode_reset(transfers->coordinator, partition);
 }
 
 void rebuild_restart(struct transfers *transfers, uint16_t partition)
 {
+    ASSERT(vnode_is_untrusted(transfers->vnodes, partition));
     if (vnode_sync_reason(transfers->vnodes, partition) == SYNC_DATA_LOSS) {
         transfer_reset_vnode(transfers, partition);
         transfer_begin(transfers, partition, SYNC_DATA_LOSS);
@@ -111,9 +116,9 @@ void rebuild_restart(struct transfers *transfers, uint16_t partition)
     rebuild_discard(transfers, partition);
 }
 
-/* Send an owner what it lacks and our log has, as if it had asked. Return false when that was done
- * before and its clock is what it was: its own copy is damaged as well, or what it lacks is what
- * cannot be read here. */
+/* Send a replica the logged writes that it lacks, as if it had pulled them. Return false if the
+ * previous push did not change its dot set: then its copy is corrupt too, or the writes are
+ * unreadable here. */
 static bool push_to_replica(struct transfers *transfers, struct transfer *transfer, int replica,
                             uint16_t member)
 {
@@ -124,8 +129,10 @@ static bool push_to_replica(struct transfers *transfers, struct transfer *transf
                            .partition = transfer->partition,
                            .epoch = transfers->env->replicas[transfer->partition].epoch,
                            .pull.clock = &clock};
-    uint64_t digest = dotset_digest(&clock.clock) | 1; /* 0: it was sent nothing. */
+    uint64_t digest = dotset_digest(&clock.clock) | 1; /* 0 means that nothing was pushed. */
 
+    ASSERT(replica >= 0);
+    ASSERT(member != transfers->env->options.self);
     if (transfer->pushed_digests[replica] == digest) {
         return false;
     }
@@ -134,8 +141,8 @@ static bool push_to_replica(struct transfers *transfers, struct transfer *transf
     return true;
 }
 
-/* Do all whose states will be joined have what we had? Who does not is told, and looked at again
- * when its clock must have come. Return false when one of them is not there. */
+/* Push to each source that lacks some of this vnode's writes, if a push is due. Set `done` if no
+ * source can gain more. Return false if a source is down or rebuilding. */
 static bool push_to_replicas(struct transfers *transfers, struct transfer *transfer, bool *done)
 {
     struct env *env = transfers->env;
@@ -144,6 +151,7 @@ static bool push_to_replicas(struct transfers *transfers, struct transfer *trans
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
 
+    ASSERT(transfer->progress.reason == SYNC_CORRUPT);
     *done = true;
     for (unsigned i = 0; i < count; i++) {
         int replica = replica_index(env, transfer->partition, sources[i]);
@@ -176,7 +184,8 @@ bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
 
     ASSERT(transfer->progress.sending_writes);
     if (!push_to_replicas(transfers, transfer, &done)) {
-        catchup_cancel_push(transfers, partition); /* They need us; nothing is lost yet. */
+        /* The other replicas need this one, and nothing is discarded yet. */
+        catchup_cancel_push(transfers, partition);
         return false;
     }
     if (done || waited_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000 || MUTANT(rebuild_without_flush)) {

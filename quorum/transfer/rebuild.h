@@ -6,9 +6,10 @@
 struct transfer;
 struct transfers;
 
-/* Begin to rebuild a vnode. The other replicas have agreed that they will not do so meanwhile. */
+/* Begin to rebuild a vnode. The other replicas must have agreed not to rebuild theirs meanwhile
+ * (scrub/rebuild_turn.h). */
 void rebuild_begin(struct transfers *transfers, uint16_t partition);
-/* A record that is to be joined will never be readable: all is joined anew, without it. */
+/* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
 void rebuild_restart(struct transfers *transfers, uint16_t partition);
-/* Is it told? Return false when something else is to be done next. */
+/* Advance the push phase. Return false if the phase has ended; `transfer` is then freed. */
 bool rebuild_push_step(struct transfers *transfers, struct transfer *transfer);

@@ -1,14 +1,14 @@
-/* quorum/transfer/receive.c - full sync: the side that lacks pulls an owner's keys, chunk by chunk.
+/* quorum/transfer/receive.c - the receiving side of partition transfers: requests chunks, one at a
+ * time.
  *
- *      idle --SYNC_ASK{behind the cursor}--> asking --SYNC_CHUNK--> scanning (our own keys of the
- *      same range) --> joining (every key of both) --> cursor and keys durable --> idle, or the end
+ *   request the keys after the cursor -> receive a chunk -> scan the local keys of its range
+ *   -> merge the keys of both -> wait until keys and cursor are durable -> repeat, or end
  *
- * model/partition_model.py: a chunk is judged by its own clock. Each key of the range is joined,
- * ours too where the sender does not list them. The clock that joins at the end is the intersection
- * of all chunks' clocks; until then its dots count as known for keys up to the cursor
- * (vnode_transfer_covers), and whatever changes in the range while it is joined is joined once
- * more. The cursor goes into the last batch of its keys, once the others are durable, so that kill
- * -9 of either side, or a power failure, repeats one chunk. */
+ * Each chunk is merged under its own dot set (model/partition_model.py). Every key of the range is
+ * merged, including local keys that the sender does not list. At the end the vnode gains the
+ * intersection of all chunks' dot sets. Until then those dots count as known only for keys up to
+ * the cursor (vnode_transfer_covers). The cursor is written with the last batch of a chunk, once
+ * the earlier batches are durable. A crash of either side therefore repeats at most one chunk. */
 #include "quorum/transfer/receive.h"
 
 #include "base/mutant.h"
@@ -39,14 +39,14 @@
 #include <string.h>
 
 enum {
-    ACTIVE_MAX = 4,             /* Partitions at once. */
-    STEP_MS = 50,               /* Between looks while something is SYNCING. */
-    REQUEST_TIMEOUT_MS = 10000, /* A throttled sender answers late; then it is asked again. */
-    UNREADABLE_MS = 1000, /* After our own side could not be read, the chunk is asked for again. */
-    REFUSED_MS = 2000,    /* One that refused is asked again after that. */
-    PROGRESS_LOG_MS = 10000, /* Between lines of progress. */
-    NO_CLIENTS_MS = 1000,    /* Without an operation for so long there are no clients. */
-    OWN_KEYS_FACTOR = 4,     /* The keys of a chunk. */
+    ACTIVE_MAX = 4,             /* The partitions that are transferred concurrently. */
+    STEP_MS = 50,               /* The polling interval while any transfer exists. */
+    REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
+    UNREADABLE_MS = 1000,       /* The delay of a retry after a local read error. */
+    REFUSED_MS = 2000,          /* How long a source that has refused is skipped. */
+    PROGRESS_LOG_MS = 10000,    /* The interval between progress messages. */
+    NO_CLIENTS_MS = 1000,       /* After this long without a request, the node counts as idle. */
+    OWN_KEYS_FACTOR = 4, /* The local scan reads up to this many times the keys of a chunk. */
     OWN_BYTES_MAX = 4 * 1024 * 1024,
 };
 
@@ -96,6 +96,7 @@ void transfers_release(struct transfers *transfers)
             transfer_free(transfers, transfers->by_partition[i]);
         }
     }
+    ASSERT(transfers->syncing_count + transfers->moving_count == 0);
     transfer_send_release(transfers);
     map_release(&transfers->by_id);
     mem_free(transfers->by_partition);
@@ -105,6 +106,9 @@ static void request_chunk(struct transfers *transfers, struct transfer *transfer
 {
     struct env *env = transfers->env;
 
+    ASSERT(transfer->chunk == NULL);
+    ASSERT(transfer->sender != QUORUM_MEMBER_NONE);
+    ASSERT(!transfer->awaiting_chunk);
     (void)map_remove(&transfers->by_id, transfer->request_id);
     transfer->request_id = TRANSFER_ID | ++transfers->id_last;
     (void)map_set(&transfers->by_id, transfer->request_id, transfer);
@@ -127,11 +131,13 @@ static void transfer_done(struct transfers *transfers, struct transfer *transfer
 {
     uint16_t partition = transfer->partition;
 
+    ASSERT(transfer->chunk == NULL);
+    ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
     handoff_on_transfer_done(transfers, transfer);
     catchup_end(transfers, partition);
     vnode_checkpoint(transfers->vnodes, partition);
-    sweep_schedule_partition(transfers->schedule,
-                             partition); /* Residual dots that the clock covers now. */
+    /* Prune the residual dots that the dot set now covers. */
+    sweep_schedule_partition(transfers->schedule, partition);
 }
 
 static void transfer_on_scan(void *context, uint64_t id, enum err err,
@@ -144,7 +150,8 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
         return;
     }
     if (err != OK) {
-        env_log(transfers->env, 3, "full sync of partition %u cannot read what is here: %s",
+        env_log(transfers->env, 3,
+                "transfer of partition %u cannot read the local records, and will retry: %s",
                 transfer->partition, err_text(err));
         transfer_retry_later(transfers, transfer);
         return;
@@ -156,7 +163,8 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
     transfer_apply(transfers, transfer, entries, count);
 }
 
-/* Our own keys of the chunk's range. Keys that change from here on are noted. */
+/* Scan the local keys of the chunk's range. transfer_on_change notes the keys that change from now
+ * on. */
 static void scan_own(struct transfers *transfers, struct transfer *transfer)
 {
     struct env *env = transfers->env;
@@ -166,6 +174,8 @@ static void scan_own(struct transfers *transfers, struct transfer *transfer)
     struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
     uint8_t *next = arena_alloc_zero(&env->step, transfer->progress.cursor.size + 1);
 
+    ASSERT(transfer->chunk != NULL);
+    ASSERT(!transfers->commit->batch_open);
     if (transfer->progress.cursor.size > 0) {
         memcpy(next, transfer->progress.cursor.data, transfer->progress.cursor.size);
         from = (struct bytes){next, transfer->progress.cursor.size + 1};
@@ -190,9 +200,11 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
     uint64_t waited_ns = env->now.ns - transfer->requested_ns;
 
+    ASSERT(transfers->by_partition[transfer->partition] == transfer);
     if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor &&
         !MUTANT(checkpoint_unsynced)) {
-        transfers->waits_for_sync = true; /* A power failure could still bring back the clock. */
+        /* A power failure could still restore the discarded dot set. */
+        transfers->waits_for_sync = true;
         return true;
     }
     if (transfer->progress.reason == SYNC_DROPPING) {
@@ -219,7 +231,7 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
     bool goal =
         dotset_covers(&partition->clock, &transfer->goal) ||
         (transfer_is_caught_up(transfers, transfer->partition) && !MUTANT(transfer_waits_for_lost));
-    /* Where there is nobody to ask only an operator can say that it is enough. */
+    /* Without any source, only an operator can end the transfer. */
     unsigned needed = transfer_sources_needed(transfers, transfer);
     bool enough = needed > 0 && transfer->merged_count >= needed;
     bool ends = transfer->progress.reason == SYNC_TRUNCATED ? goal : enough;
@@ -228,13 +240,13 @@ bool transfer_step(struct transfers *transfers, struct transfer *transfer)
         return true;
     }
     if (ends) {
-        transfer_done(transfers, transfer); /* What was lacking has come by other ways. */
+        transfer_done(transfers, transfer);
         return false;
     }
     bool moves =
         transfer->progress.reason == SYNC_JOINING || transfer->progress.reason == SYNC_DRAINING;
-    bool has_space = disk_space_here(env, transfer->progress.reason !=
-                                              SYNC_JOINING); /* Of these others have it. */
+    /* A join may not use the disk reserve, because the old replicas still hold the data. */
+    bool has_space = disk_space_here(env, transfer->progress.reason != SYNC_JOINING);
     if ((moves && transfers->paused) || !has_space ||
         !transfer_choose_sender(transfers, transfer)) {
         return false;
@@ -259,7 +271,8 @@ static void log_progress(struct transfers *transfers)
         transfers->report.began_ns = transfers->report.logged_ns = now_ns;
         transfers->report.bytes_before = env->stats.transfer_bytes_received;
         transfers->report.keys_before = env->stats.sync_keys;
-        env_log(env, 1, "full sync begins: %u partitions, which count in no quorum meanwhile",
+        env_log(env, 1,
+                "partition transfer started: %u partitions count toward no quorum until it ends",
                 left);
         return;
     }
@@ -271,18 +284,20 @@ static void log_progress(struct transfers *transfers)
     uint64_t bytes = env->stats.transfer_bytes_received - transfers->report.bytes_before;
     if (left == 0) {
         transfers->report.began_ns = 0;
-        env_log(env, 1, "full sync ends: %llu keys, %llu bytes in %llu s", (unsigned long long)keys,
-                (unsigned long long)bytes, (unsigned long long)seconds);
+        env_log(env, 1, "partition transfer finished: %llu keys, %llu bytes in %llu s",
+                (unsigned long long)keys, (unsigned long long)bytes, (unsigned long long)seconds);
     } else if (now_ns - transfers->report.logged_ns > (uint64_t)PROGRESS_LOG_MS * 1000000) {
         uint32_t eta_s = eta_seconds(&transfers->report.eta, now_ns);
         transfers->report.logged_ns = now_ns;
-        env_log(env, 1, "full sync: %u partitions left, %llu keys, %llu bytes; time left: %s", left,
-                (unsigned long long)keys, (unsigned long long)bytes,
+        env_log(env, 1,
+                "partition transfer in progress: %u partitions left, %llu keys, %llu bytes; time "
+                "left: %s",
+                left, (unsigned long long)keys, (unsigned long long)bytes,
                 eta_s == ETA_UNKNOWN ? "unknown" : arena_printf(&env->step, "%u s", eta_s));
     }
 }
 
-/* Chunks are sent or joined. */
+/* Return true if this node is sending or receiving any partition. */
 static bool transfers_are_active(const struct transfers *transfers)
 {
     return transfers->sender.jobs_count + transfers->syncing_count + transfers->moving_count > 0;
@@ -290,7 +305,6 @@ static bool transfers_are_active(const struct transfers *transfers)
 
 bool transfers_delay_clients(const struct transfers *transfers)
 {
-    /* Where no client waits nobody needs to be spared. */
     return transfers->throttle.requests > 0 &&
            throttle_is_overloaded(&transfers->throttle, transfers->env->now.ns);
 }
@@ -310,8 +324,8 @@ uint64_t transfer_deadline_ns(const void *context)
     const struct transfers *transfers = context;
     uint64_t at_ns = work_at_ns(transfers);
 
-    bool ticks = transfers_are_active(transfers) ||
-                 transfers->throttle.at_ns != 0; /* Once more when it ends. */
+    /* One last tick ends the throttle. */
+    bool ticks = transfers_are_active(transfers) || transfers->throttle.at_ns != 0;
     return ticks ? MIN(at_ns, transfers->throttle.at_ns) : at_ns;
 }
 
@@ -329,7 +343,7 @@ void transfer_on_timer(void *context)
             env->now.ns - env->last_request_ns >= (uint64_t)NO_CLIENTS_MS * 1000000;
     }
     if (work_at_ns(transfers) > env->now.ns) {
-        return; /* It was only the beat. */
+        return; /* Only the throttle's tick was due. */
     }
     transfer_send_step(transfers);
     if (transfers->at_ns > env->now.ns) {
@@ -375,14 +389,15 @@ void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct
         transfer->refused |= (uint32_t)(sources[i] == from) << i;
     }
     if (refuse->refusal.reason != REFUSE_BUSY) {
-        transfer_drop_sender(transfer); /* Else two amnesiacs would wait for each other for ever. */
+        /* Otherwise two rebuilding nodes could wait for each other forever. */
+        transfer_drop_sender(transfer);
     }
 }
 
-/* -- A chunk comes. */
+/* -- Receiving a chunk. */
 
-/* In order, behind the cursor, all of this partition, the last one at the end: nothing else can be
- * joined. */
+/* Return true if a chunk's keys are sorted, follow the cursor, belong to the partition, and end
+ * with `last`. */
 static bool chunk_is_valid(const struct transfers *transfers, const struct transfer *transfer,
                            const struct message *chunk)
 {
@@ -427,7 +442,7 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
         transfer->progress.cursor = real;
     }
     if (transfers->commit->batch_open) {
-        transfer->scan_deferred = true; /* The scan must see all that we hold. */
+        transfer->scan_deferred = true; /* The scan must see the writes of the open batch. */
         transfer->scanning = true;
     } else {
         scan_own(transfers, transfer);
@@ -436,6 +451,7 @@ void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct 
 
 void transfer_on_batch_closed(struct transfers *transfers)
 {
+    ASSERT(!transfers->commit->batch_open);
     transfer_send_on_batch_closed(transfers);
     if (transfers->syncing_count + transfers->moving_count == 0) {
         return;
@@ -450,16 +466,17 @@ void transfer_on_batch_closed(struct transfers *transfers)
 
 void transfer_retry_later(struct transfers *transfers, struct transfer *transfer)
 {
+    ASSERT(transfer->chunk != NULL);
     transfer_chunk_release(transfer);
     transfer->requested_ns =
         transfers->env->now.ns - (uint64_t)(REQUEST_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
-    transfer->awaiting_chunk = true; /* Until that has timed out. */
+    transfer->awaiting_chunk = true; /* The request timeout triggers the retry. */
 }
 
 void transfers_set_paused(struct transfers *transfers, bool paused)
 {
     if (transfers->paused && !paused) {
-        transfers->at_ns = 0; /* Go on at once. */
+        transfers->at_ns = 0; /* Resume immediately. */
     }
     transfers->paused = paused;
 }

@@ -13,22 +13,28 @@ struct vnode_layer;
 /* Initialize the module. All arguments must outlive it. */
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                     struct store_epochs *epochs);
+/* Free all transfers and send jobs. The durable records stay. */
 void transfers_release(struct transfers *transfers);
-/* While paused no vnode is copied from the old owners to the new ones; all else goes on. */
+/* Pause or resume the transfers from old to new replicas. Other transfers continue. */
 void transfers_set_paused(struct transfers *transfers, bool paused);
-/* Partitions are sent or joined here, and the loop comes late to its timers: clients wait. */
+/* Return true if transfers overload the event loop while client requests are in flight. */
 bool transfers_delay_clients(const struct transfers *transfers);
-/* The deadline and the body of this module's task (env/timers.h). */
+/* Return when transfer_on_timer must run next. `context` is the struct transfers. */
 uint64_t transfer_deadline_ns(const void *context);
+/* Update the throttle, serve chunk requests, and advance a few transfers. */
 void transfer_on_timer(void *context);
+/* Copy a received chunk and start to apply it. An unexpected or invalid chunk is ignored. */
 void transfer_on_chunk(struct transfers *transfers, uint16_t from, const struct message *chunk);
+/* Handle the refusal of a chunk request. The source is skipped for a while. */
 void transfer_on_refuse(struct transfers *transfers, uint16_t from, const struct message *refuse);
+/* Handle a change in a member's liveness. `fresh` means that the connection is new. */
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
-/* The batch has just been closed. */
+/* Wake the scans that wait for the open batch to close. */
 void transfer_on_batch_closed(struct transfers *transfers);
-/* Nothing is under way: go on. False: there is nothing to do, or nobody to ask. */
+/* Take the next step of a transfer. Return true if it is active, and false if it is paused, has no
+ * source, or has ended. The call may free `transfer`. */
 bool transfer_step(struct transfers *transfers, struct transfer *transfer);
-/* Our own side cannot be read: give the chunk up, and ask for it again after a while. */
+/* Drop the current chunk because local records are unreadable, and request it again in a second. */
 void transfer_retry_later(struct transfers *transfers, struct transfer *transfer);
 /* Wake the transfers that wait for a batch to become durable. */
 void transfers_on_durable(struct transfers *transfers);

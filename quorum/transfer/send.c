@@ -1,13 +1,13 @@
-/* quorum/transfer/send.c - full sync: the side that has.
+/* quorum/transfer/send.c - the sending side of partition transfers.
  *
- * One question is one scan and one chunk. The clock that judges the chunk is never younger than
- * what the scan sees: it is taken while no batch is open, or when one is closed, and the scan is
- * issued after that batch's commit. (A younger clock would claim dots that the scan has not seen:
- * chunk_live_vector in model/partition_model.py. An older one is safe: what it does not cover comes
- * as a version of unknown ancestry.) Questions wait for tokens: transfer-bytes-per-second, less
- * while clients' requests are in flight. And they take turns, with rests between them as long as
- * this node's own joining has (quorum/env/throttle.h): who leaves is asked by all new owners at
- * once. */
+ * One request causes one scan and one chunk. The chunk's dot set must not be newer than what the
+ * scan sees, or it would declare unseen versions replaced (chunk_live_vector in
+ * model/partition_model.py). So the dot set is copied while no batch is open, and the scan starts
+ * afterwards. An older dot set is safe: a version outside it is merged as one of unknown ancestry.
+ *
+ * A token bucket enforces transfer-bytes-per-second, at a lower rate while client requests are in
+ * flight. The throttle (env/throttle.h) also pauses between chunks, because all new replicas
+ * request chunks from a leaving member at the same time. */
 #include "quorum/transfer/send.h"
 
 #include "base/mutant.h"
@@ -33,13 +33,14 @@
 #include <string.h>
 
 enum {
-    WARN_INTERVAL_MS = 60000,   /* Between lines about a partition that cannot be copied. */
-    JOBS_MAX = 256,             /* Questions waiting; beyond, the asker hears "busy". */
-    SCANS_MAX = 2,              /* At once. */
-    FILL_MS = 5,                /* How often tokens are added while somebody waits. */
-    SLOWDOWN_REQUESTS = 64,     /* With so many requests in flight the rate halves, */
-    SLOWDOWN_MAX = 8,           /* down to an eighth. */
-    OVERLOAD_CHUNK_DIVISOR = 4, /* A chunk is so much smaller where it rests. */
+    /* The interval between warnings about a partition without another copy. */
+    WARN_INTERVAL_MS = 60000,
+    JOBS_MAX = 256,             /* Further requests are refused with REFUSE_BUSY. */
+    SCANS_MAX = 2,              /* The concurrent scans. */
+    FILL_MS = 5,                /* The interval at which tokens are added while a request waits. */
+    SLOWDOWN_REQUESTS = 64,     /* The rate is divided by 1 + requests in flight / this number. */
+    SLOWDOWN_MAX = 8,           /* The largest divisor of the rate. */
+    OVERLOAD_CHUNK_DIVISOR = 4, /* Chunks shrink by this factor under overload. */
 };
 
 static void job_release(struct send_job *job)
@@ -48,15 +49,17 @@ static void job_release(struct send_job *job)
     dotset_release(&job->clock);
 }
 
-/* The asker cannot be sent anything now: read the chunk again once it can. */
+/* Discard a job's scan, so that the chunk is read again later. */
 static void job_restart(struct send_job *job)
 {
+    ASSERT(job->scan_id != 0);
     job->scan_id = 0;
     job->clock_ready = job->awaits_durable = false;
 }
 
 static void job_remove(struct transfers *transfers, size_t index)
 {
+    ASSERT(index < transfers->sender.jobs_count);
     job_release(&transfers->sender.jobs[index]);
     for (size_t i = index; i + 1 < transfers->sender.jobs_count; i++) {
         transfers->sender.jobs[i] = transfers->sender.jobs[i + 1];
@@ -83,7 +86,7 @@ static void refuse(struct transfers *transfers, uint16_t to, uint16_t partition,
     send_message(transfers->env, to, &response);
 }
 
-/* A member's older question about a partition is answered by nobody any more. */
+/* Drop a member's earlier requests for a partition. */
 static void remove_jobs(struct transfers *transfers, uint16_t member, uint16_t partition)
 {
     for (size_t i = transfers->sender.jobs_count; i > 0; i--) {
@@ -123,7 +126,7 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
         partition_of_key(env, request->chunk_request.after) != partition) {
         return; /* No correct member sends this. */
     }
-    /* Durable before the first chunk: that waits for all that was put before it. */
+    /* The epoch is durable before the first chunk, which waits for all earlier writes. */
     store_epoch_raise(transfers->epochs, from, request->chunk_request.store_epoch);
     if (transfers->sender.jobs_count == transfers->sender.jobs_capacity) {
         transfers->sender.jobs_capacity = MAX((size_t)8, transfers->sender.jobs_capacity * 2);
@@ -145,6 +148,7 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
 
 void transfer_send_on_batch_closed(struct transfers *transfers)
 {
+    ASSERT(!transfers->commit->batch_open);
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id == 0) {
@@ -154,7 +158,7 @@ void transfer_send_on_batch_closed(struct transfers *transfers)
     }
 }
 
-/* Add what the time since the last look allows. */
+/* Add the tokens for the time since the last call. */
 static void fill_tokens(struct transfers *transfers)
 {
     struct env *env = transfers->env;
@@ -181,8 +185,9 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
     return UINT64_MAX;
 }
 
-/* The asker is filled anew, and nothing that we cannot send will ever be readable here: two damaged
- * copies would wait for each other for ever. */
+/* Return true if a corrupt range may be sent with an empty dot set: the requester is rebuilding,
+ * and all unreadable records are quarantined. Otherwise two corrupt replicas would wait for each
+ * other forever. */
 static bool may_send_without_dots(struct transfers *transfers, const struct send_job *job,
                                   const struct quorum_scanned *entries, size_t count)
 {
@@ -200,8 +205,9 @@ static bool may_send_without_dots(struct transfers *transfers, const struct send
     return true;
 }
 
-/* Decode what was read into the chunk's keys. Return how many bytes they come to, 0 when one cannot
- * be read: a chunk that left it out would say that it is gone, unless its clock says nothing. */
+/* Decode scanned records into the chunk's keys, and return their size in bytes. Return 0 if a
+ * record is unreadable, because omitting it would declare it deleted. A chunk with an empty dot set
+ * declares nothing, and lists such a key without versions. */
 static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanned *entries,
                          size_t count, struct message *chunk)
 {
@@ -209,9 +215,10 @@ static size_t chunk_keys(struct transfers *transfers, const struct quorum_scanne
     struct message_key *keys = ARENA_ARRAY(&env->step, struct message_key, count);
     size_t bytes = 64;
 
+    ASSERT(chunk->chunk.keys_count == 0);
     for (size_t i = 0; i < count; i++) {
         struct object object;
-        /* What the cache still holds of a damaged record is as good as ever. */
+        /* The cached copy of a corrupt record is still valid. */
         if (object_decode(entries[i].value, entries[i].key, &env->step, &object) != OK &&
             !store_peek(transfers->store, entries[i].key, &object, &(uint64_t){0})) {
             env->stats.corrupt_records++;
@@ -243,20 +250,21 @@ static void log_unsendable(struct transfers *transfers, uint16_t partition)
 
     if (placement_has_other_copy(env, partition)) {
         env_log(env, 3,
-                "partition %u cannot be sent whole: a record is damaged; another owner must",
+                "cannot send partition %u: a record is corrupt or missing; another replica must "
+                "send it",
                 partition);
     } else if (env->now.ns - transfers->sender.warned_ns >= (uint64_t)WARN_INTERVAL_MS * 1000000 ||
                transfers->sender.warned_ns == 0) {
         transfers->sender.warned_ns = env->now.ns;
         env_log(env, 3,
-                "partition %u cannot be copied: a record of it cannot be read, and there is no "
-                "other copy. It waits until that key is written or deleted, or `ringfort repair "
-                "--rebuild --slots %u-%u` gives up what cannot be read",
+                "cannot send partition %u: a record is unreadable, and there is no other copy. "
+                "Overwrite or delete that key, or run `ringfort repair --rebuild --slots %u-%u` to "
+                "discard the unreadable records",
                 partition, first, first + slots - 1);
     }
 }
 
-/* What a chunk shows is synced: send it, unless nobody waits for it any more. */
+/* Send a chunk whose contents have become durable, unless its request was dropped. */
 static void transfer_send_on_durable(void *context, const struct durable_waiter *waiter)
 {
     struct transfers *transfers = context;
@@ -285,6 +293,7 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
         .on_durable = transfer_send_on_durable, .context = transfers, .member = job->member};
     uint64_t sequence = commit_newest(transfers->commit);
 
+    ASSERT(!job->awaits_durable);
     job->awaits_durable = !commit_may_reveal(transfers->commit, sequence);
     if (job->awaits_durable) {
         commit_wait_with_message(transfers->commit, sequence, waiter, chunk);
@@ -293,6 +302,7 @@ static void job_send_when_durable(struct transfers *transfers, struct send_job *
     }
 }
 
+/* Build a chunk from a scan's result and send it, or refuse the request if the range is corrupt. */
 static void job_send(struct transfers *transfers, struct send_job *job,
                      const struct quorum_scanned *entries, size_t count, bool more)
 {
@@ -302,6 +312,9 @@ static void job_send(struct transfers *transfers, struct send_job *job,
                             .request = job->request,
                             .chunk.clock = &clock};
 
+    ASSERT(job->clock_ready);
+    ASSERT(!job->vnode_was_reset);
+    ASSERT(!job->suspended);
     size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
     if (clock.clock.count == 0 ||
         transfer_chunk_is_intact(transfers, job, entries, end, count, more)) {
@@ -316,7 +329,8 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     }
     if (bytes == 0) {
         if (transfers->vnodes->handoffs[job->partition].keeps) {
-            transfer_discard_vnode(transfers, job->partition); /* Nobody heals it: send the rest. */
+            /* A leaving member is never rebuilt, so it sends what remains. */
+            transfer_discard_vnode(transfers, job->partition);
         }
         log_unsendable(transfers, job->partition);
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
@@ -334,7 +348,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     transfers->sends.work = chunk.chunk.keys_count + bytes / 1024;
     transfers->env->stats.transfer_batches_sent++;
     transfers->env->stats.transfer_bytes_sent += bytes;
-    /* What the scan saw may not be durable yet. */
+    /* The scan may have seen writes that are not durable yet. */
     job_send_when_durable(transfers, job, &chunk);
 }
 
@@ -353,7 +367,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             return;
         }
         if (err != OK) {
-            env_log(transfers->env, 3, "partition %u cannot be read for another owner: %s",
+            env_log(transfers->env, 3, "cannot read partition %u to send it to another replica: %s",
                     job->partition, err_text(err));
             refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         } else if (count > 0 &&
@@ -381,7 +395,9 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     uint32_t end = first + SLOTS_COUNT / partitions;
     struct bytes from = key_at_slot(&env->step, first), to = {NULL, 0};
 
-    if (job->from.size > 0) { /* Behind it: with a zero byte more it is the next possible key. */
+    ASSERT(job->clock_ready);
+    ASSERT(job->scan_id == 0);
+    if (job->from.size > 0) { /* Appending a zero byte gives the next possible key. */
         uint8_t *next = arena_alloc_zero(&env->step, job->from.size + 1);
         memcpy(next, job->from.data, job->from.size);
         from = (struct bytes){next, job->from.size + 1};
@@ -393,9 +409,10 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     job->sequence = transfers->commit->sequence;
     uint32_t keys = env->options.transfer_chunk_keys;
     if (transfers->throttle.rest_ms >= THROTTLE_OVERLOAD_MS) {
-        keys = MAX(keys / OVERLOAD_CHUNK_DIVISOR, 1U); /* Clients wait for a whole piece. */
+        /* Client requests wait while a chunk is built. */
+        keys = MAX(keys / OVERLOAD_CHUNK_DIVISOR, 1U);
     }
-    /* One more than is sent: it shows whether the last slot ends. */
+    /* Read one extra key, which shows whether the last slot ends. */
     range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id},
                (struct scan_range){from, to, keys + 1, TRANSFER_CHUNK_BYTES});
 }
@@ -419,7 +436,7 @@ void transfer_send_step(struct transfers *transfers)
         struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id != 0 || job->suspended || transfers->sender.tokens <= 0 ||
             transfers->env->now.ns < transfers->sends.until_ns) {
-            continue; /* Several may ask at once: they take turns. */
+            continue;
         }
         if (!transfers->commit->batch_open) {
             dotset_copy(&job->clock, &transfers->vnodes->partitions[job->partition].clock);

@@ -1,4 +1,4 @@
-/* quorum/transfer/source.c - full sync: whose states a vnode has to join, and whom it asks next. */
+/* quorum/transfer/source.c - chooses the replicas from which a transfer copies. */
 #include "quorum/transfer/source.h"
 
 #include "base/mutant.h"
@@ -9,10 +9,9 @@
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { SENDER_DOWN_MS = 5000 }; /* A sender that is away so long is given up. */
+/* A sender is replaced after it has been unavailable for this long. */
+enum { SENDER_DOWN_MS = 5000 };
 
-/* How many others have to be joined: every write quorum and every read quorum of the past met one
- * of them. 0: there is nobody whose state would be enough. */
 unsigned transfer_sources_needed(const struct transfers *transfers, const struct transfer *transfer)
 {
     const struct env *env = transfers->env;
@@ -20,13 +19,15 @@ unsigned transfer_sources_needed(const struct transfers *transfers, const struct
     unsigned self = replica_set_index(set, env->options.self) >= 0, others = set->count - self;
     unsigned most = MAX(set->count - set->w, set->count - set->r) + 1U;
 
+    ASSERT(transfer->progress.reason != SYNC_DROPPING);
     if (transfer->progress.reason == SYNC_JOINING) {
         return handoff_joins_needed(transfers->vnodes, transfer->partition);
     }
     if (transfer->progress.reason == SYNC_DRAINING) {
         return 1;
     }
-    if (transfer->progress.reason == SYNC_CORRUPT) { /* It has told them all that it could read. */
+    /* The push phase has sent the others every readable write. */
+    if (transfer->progress.reason == SYNC_CORRUPT) {
         others = placement_other_copies(env, transfer->partition);
     }
     return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, most);
@@ -77,12 +78,13 @@ bool transfer_is_caught_up(const struct transfers *transfers, uint16_t index)
     return true;
 }
 
-/* How much source `owner` could bring: 0, nothing. */
+/* Return how much a source can contribute; 0 means nothing. */
 static uint64_t source_score(const struct transfers *transfers, const struct transfer *transfer,
                              unsigned replica, uint16_t member)
 {
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
 
+    ASSERT(replica < 8 * sizeof(transfer->refused));
     if (member == transfers->env->options.self || !member_is_live(transfers->env, member) ||
         (transfer->refused >> replica & 1) != 0) {
         return 0;
@@ -109,8 +111,6 @@ void transfer_drop_sender(struct transfer *transfer)
     }
 }
 
-/* The sender so far while it is there; else the owner that brings most. An amnesiac begins with it
- * anew: half of one state and half of another count for neither. */
 bool transfer_choose_sender(struct transfers *transfers, struct transfer *transfer)
 {
     unsigned count;
@@ -118,6 +118,7 @@ bool transfer_choose_sender(struct transfers *transfers, struct transfer *transf
     uint64_t best = 0;
     uint16_t chosen = QUORUM_MEMBER_NONE;
 
+    ASSERT(transfer->chunk == NULL);
     for (unsigned i = 0; i < count; i++) {
         uint64_t score = source_score(transfers, transfer, i, replicas[i]);
         if (replicas[i] == transfer->sender && score > 0) {

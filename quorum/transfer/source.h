@@ -6,17 +6,21 @@
 struct transfer;
 struct transfers;
 
-/* How many others have to be joined; 0: there is nobody whose state would be enough. */
+/* Return how many sources a transfer must merge. After data loss, that is enough to intersect every
+ * past read and write quorum. 0 means that there is no other replica. */
 unsigned transfer_sources_needed(const struct transfers *transfers,
                                  const struct transfer *transfer);
-/* Whose states can be joined. */
+/* Return the candidate sources, borrowed, and set `count`. The list may include this node. */
 const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
                                  unsigned *count);
+/* Return true if the whole copy of `member` has been merged. */
 bool transfer_has_merged(const struct transfer *transfer, uint16_t member);
-/* Find somebody to ask. Return false when nobody is there, or worth it. */
+/* Set transfer->sender. The current sender is kept if possible, and is awaited for a few seconds if
+ * it is unavailable. Return false if no source can be asked now. */
 bool transfer_choose_sender(struct transfers *transfers, struct transfer *transfer);
-/* Who needs full states begins with the next one anew. */
+/* Forget the current sender. A transfer that needs whole copies restarts at the first key, because
+ * parts of two copies do not make a whole one. */
 void transfer_drop_sender(struct transfer *transfer);
-/* All other owners are there, and none has told of a dot that we lack: what was to be fetched may
- * have been given up where it was. */
+/* Return true if all other replicas are live and have reported no dot that this vnode lacks. A
+ * catch-up then ends even without its goal, whose dots may have been discarded by a rebuild. */
 bool transfer_is_caught_up(const struct transfers *transfers, uint16_t index);

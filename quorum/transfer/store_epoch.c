@@ -1,10 +1,4 @@
-/* quorum/transfer/store_epoch.c - store epochs: how often each member could not prove its memory.
- * What it said in an earlier one counts no more.
- *
- * Store epochs (model/quorum_model.py, amnesia): an owner notes the new epoch of an amnesiac
- * durably before it sends it anything, and tells everybody on the same ordered streams that its
- * later answers and acks travel on. Whoever hears of it takes back what it had counted of the older
- * epoch: an ack of a disk that has forgotten since completes no write. */
+/* quorum/transfer/store_epoch.c - records and distributes the store epochs of the members. */
 #include "quorum/transfer/store_epoch.h"
 
 #include "base/mutant.h"
@@ -72,6 +66,7 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
     uint16_t self = env->options.self;
     uint8_t name[3] = {'e'}, value[4];
 
+    ASSERT(member < env->options.members_count);
     if (epoch <= epochs->noted[member]) {
         return;
     }
@@ -85,7 +80,7 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
         commit_set_meta(epochs->commit, (struct bytes){name, sizeof(name)},
                         (struct bytes){value, sizeof(value)});
     }
-    /* What it told us of its clocks it may have forgotten. */
+    /* The member may have lost the dots that it reported. */
     for (uint32_t p = 0; p < env->options.partitions_count && member != self; p++) {
         int replica = replica_index(env, (uint16_t)p, member);
         if (replica >= 0) {
@@ -110,7 +105,7 @@ void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
         uint16_t member = be16_at(message->store_epochs.entries.data + i);
         uint32_t epoch = be32_at(message->store_epochs.entries.data + i + 2);
         if (member >= epochs->env->options.members_count || member == epochs->env->options.self) {
-            continue; /* Nobody knows better than we which epoch is ours. */
+            continue; /* Only this node raises its own epoch. */
         }
         if (member == from) {
             epochs->announced[from] = MAX(epochs->announced[from], epoch);
@@ -135,4 +130,5 @@ void store_epoch_on_hello(struct store_epochs *epochs, uint16_t member, uint32_t
     ASSERT(member < epochs->env->options.members_count);
     epochs->announced[member] = MAX(epochs->announced[member], epoch);
     store_epoch_raise(epochs, member, epoch);
+    ASSERT(epochs->announced[member] <= epochs->noted[member]);
 }

@@ -1,4 +1,11 @@
-/* quorum/transfer/store_epoch.h - store epochs: how often each member has lost data. */
+/* quorum/transfer/store_epoch.h - store epochs: fence off what a member acknowledged before it lost
+ * data.
+ *
+ * A member raises its store epoch whenever it may have lost data. Another replica records the new
+ * epoch durably before it sends that member a chunk. The replica also announces the epoch to all
+ * members, on the ordered connections that carry its later responses. Every node that learns of the
+ * epoch withdraws the member's earlier acknowledgements, so a lost write completes no quorum
+ * (amnesia in model/quorum_model.py). */
 #pragma once
 
 #include "base/bytes.h"
@@ -19,8 +26,9 @@ struct store_epochs {
     struct vnodes *vnodes;
     struct coordinator *coordinator;
 
-    uint32_t noted[CONFIGURATION_MEMBERS_MAX]; /* The highest epoch heard from anyone. Durable. */
-    /* The highest epoch heard from the member itself. Its messages count only once this has
+    /* The highest epoch learned from any node. Durable. */
+    uint32_t noted[CONFIGURATION_MEMBERS_MAX];
+    /* The highest epoch received from the member itself. Its messages count only once this has
      * reached `noted`. */
     uint32_t announced[CONFIGURATION_MEMBERS_MAX];
 };
@@ -28,18 +36,22 @@ struct store_epochs {
 /* Initialize all epochs to 0. There is nothing to release. */
 void store_epochs_init(struct store_epochs *epochs, struct vnode_layer *layer,
                        struct coordinator *coordinator);
-/* What the meta family holds under "e" and a member, under "s" and a partition (be16 each). */
+/* Restore a member's epoch (meta key "e" + member). Return ERR_MALFORMED for an invalid record. */
 MUST_CHECK enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member,
                                         struct bytes value);
-/* A member's store epoch, as its hello says it; our own after a start. It is noted durably. */
+/* Record the epoch from a member's handshake, or this node's own after a start. */
 void store_epoch_on_hello(struct store_epochs *epochs, uint16_t member, uint32_t epoch);
-/* The highest one noted, 0 at first. */
+/* Return the highest epoch recorded for a member, initially 0. */
 uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member);
-/* Note a member's store epoch: durable with the open batch, told to everybody at once. */
+/* Raise a member's epoch; a lower one is ignored. The epoch is written to the open batch and sent
+ * to all members, and the member's reports and acknowledgements are withdrawn. */
 void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t epoch);
+/* Send all epochs above 0 to a member. */
 void store_epochs_send(struct store_epochs *epochs, uint16_t member);
+/* Handle a MESSAGE_STORE_EPOCHS. Entries for unknown members and for this node are ignored. */
 void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
                              const struct message *message);
-/* False: the message is of a store epoch that has passed. */
+/* Return false if a message must be dropped, because its sender has not announced its latest
+ * epoch. */
 bool store_epoch_is_current(struct store_epochs *epochs, uint16_t from,
                             const struct message *message);

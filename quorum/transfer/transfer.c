@@ -24,7 +24,7 @@ static struct bytes record_name(struct arena *arena, uint16_t partition)
     return (struct bytes){name, 3};
 }
 
-/* Those that count in no quorum are counted apart. */
+/* Return the counter that includes the transfers with this reason. */
 static uint32_t *count_of(struct transfers *transfers, enum sync_reason reason)
 {
     return reason < SYNC_DROPPING ? &transfers->syncing_count : &transfers->moving_count;
@@ -35,6 +35,8 @@ struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
 {
     struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
 
+    ASSERT(reason != SYNC_NONE);
+    ASSERT(transfers->by_partition[partition] == NULL);
     transfer->partition = partition;
     transfer->progress.reason = reason;
     transfer->sender = QUORUM_MEMBER_NONE;
@@ -49,6 +51,8 @@ struct transfer *transfer_new(struct transfers *transfers, uint16_t partition,
 
 void transfer_free(struct transfers *transfers, struct transfer *transfer)
 {
+    ASSERT(transfers->by_partition[transfer->partition] == transfer);
+    ASSERT(*count_of(transfers, transfer->progress.reason) > 0);
     transfers->by_partition[transfer->partition] = NULL;
     vnode_set_sync(transfers->vnodes, transfer->partition, NULL);
     buf_release(&transfer->progress.cursor);
@@ -78,12 +82,13 @@ struct transfer *transfer_find(struct transfers *transfers, uint64_t request_id)
     return map_get(&transfers->by_id, request_id);
 }
 
-/* format u8, reason u8, sender u16, count u8 and as many members u16 that were joined, cursor
- * length varint, cursor, clock of the chunks, goal. */
+/* The record: format u8, reason u8, sender u16, merged_count u8, one u16 per merged member, cursor
+ * size varint, cursor, the dot set of the chunks, the goal. */
 void transfer_save(struct transfers *transfers, const struct transfer *transfer)
 {
     struct buf value;
 
+    ASSERT(transfer->merged_count <= QUORUM_REPLICAS_MAX);
     buf_init(&value, SIZE_MAX);
     buf_put_u8(&value, RECORD_FORMAT);
     buf_put_u8(&value, (uint8_t)transfer->progress.reason);
@@ -126,7 +131,7 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     }
     size_t size = (size_t)reader_varint(&in);
     buf_put_bytes(&transfer->progress.cursor, reader_bytes(&in, size));
-    transfer->retry = size > 0; /* The chunk behind it may have been on its way. */
+    transfer->retry = size > 0; /* The next chunk may have been requested before the restart. */
     enum err err = in.failed ? ERR_MALFORMED : OK;
     if (err == OK) {
         err = dotset_decode(&transfer->progress.clock, &in, RECORD_INTERVALS_MAX);
@@ -151,13 +156,13 @@ void transfer_begin(struct transfers *transfers, uint16_t partition, enum sync_r
     }
     struct transfer *transfer = transfer_new(transfers, partition, reason);
     transfers->env->stats.transfers_started += reason < SYNC_CORRUPT;
-    vnode_mark_changed(p); /* So that the others are told. */
+    vnode_mark_changed(p); /* The next report announces the transfer. */
     transfer_save(transfers, transfer);
     transfers->at_ns = 0;
 }
 
-/* A scan that is under way may see what is given up as absent, and the clock that was taken for it
- * would say that it had been replaced. */
+/* Invalidate the chunks that are being read from a partition. Their scans may miss discarded
+ * records, and their dot sets would then declare those records replaced. */
 static void invalidate_send_jobs(struct transfers *transfers, uint16_t partition)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
@@ -167,7 +172,6 @@ static void invalidate_send_jobs(struct transfers *transfers, uint16_t partition
     }
 }
 
-/* The clock may claim dots whose keys are gone, and the log with it. */
 void transfer_reset_vnode(struct transfers *transfers, uint16_t index)
 {
     invalidate_send_jobs(transfers, index);
@@ -184,5 +188,6 @@ void transfer_discard_vnode(struct transfers *transfers, uint16_t index)
 
 void transfer_delete_record(struct transfers *transfers, uint16_t partition)
 {
+    ASSERT(transfers->by_partition[partition] == NULL);
     commit_put_meta(transfers->commit, record_name(&transfers->env->step, partition), NULL);
 }

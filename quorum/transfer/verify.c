@@ -1,14 +1,12 @@
-/* quorum/transfer/verify.c - full sync: does the disk still hold all that was written to it?
+/* quorum/transfer/verify.c - checks a chunk against the slot checksums before it is sent.
  *
- * What a chunk does not list its clock declares gone. So a record that has vanished from one disk
- * would be deleted by all who are filled from there, while its own node may go on showing it from
- * memory. Absence on the disk proves nothing: a delete changes the sum of its slot's contents in
- * memory (quorum/scrub/compare.c), and damage does not. Hence of each slot that a chunk has to its
- * end the sum is made anew, as the patrol does it, and a copy that is known or believed to be
- * damaged says nothing of what it does not list.
+ * A chunk declares every key that it omits deleted. If a disk silently lost a record, a transfer
+ * would spread that loss to the receiver. A delete updates the slot's checksum in memory, but a
+ * silent loss does not. So the sender recomputes the checksum of each slot that ends in the chunk,
+ * and refuses to send on a mismatch. A vnode that is known or suspected to be corrupt refuses too.
  *
- * A slot is sent in one chunk where it fits. Of one that does not, the sum goes on from chunk to
- * chunk: what is found at its end still keeps the clock from being joined. */
+ * If a slot spans several chunks, its checksum carries over. A mismatch at the slot's end still
+ * keeps the receiver from adopting the dot set. */
 #include "quorum/transfer/verify.h"
 
 #include "base/hash.h"
@@ -42,7 +40,7 @@ size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum
     return slot_start > 0 ? slot_start : end;
 }
 
-/* What was read is what memory says, or the slot has been written to since. */
+/* Return true if the checksum that was read matches the one in memory, or cannot be checked. */
 static bool slot_is_intact(const struct transfers *transfers, uint32_t slot,
                            const struct slot_checksum *read)
 {
@@ -50,7 +48,7 @@ static bool slot_is_intact(const struct transfers *transfers, uint32_t slot,
            transfers->summary->unreliable[slot] || transfers->summary->sums[slot].all == read->sum;
 }
 
-/* The slot in which the chunk begins: its sum so far, if this member has been sent that part. */
+/* Return the checksum of what earlier chunks held of this chunk's first slot. */
 static struct slot_checksum partial_checksum(const struct send_job *job,
                                              const struct slot_checksum *last)
 {
@@ -58,7 +56,8 @@ static struct slot_checksum partial_checksum(const struct send_job *job,
         return (struct slot_checksum){.sequence = job->sequence};
     }
     bool follows = last->last_key_hash == hash_xxh3(buf_bytes(&job->from));
-    return follows ? *last : (struct slot_checksum){0}; /* Written to since: nothing can be said. */
+    /* Sequence 0 disables the check for this slot. */
+    return follows ? *last : (struct slot_checksum){0};
 }
 
 bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
@@ -75,12 +74,13 @@ bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job
     bool intact = !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
                   health->since_ns == 0 && transfers->health->mismatch != job->partition;
 
+    ASSERT(end <= count);
     if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {
         return true;
     }
     slot = job->from.size > 0 ? key_slot(buf_bytes(&job->from)) : slot;
     for (size_t i = 0; i <= end; i++) {
-        if (i == end && end > 0) { /* The next chunk begins in the same slot. */
+        if (i == end && end > 0) { /* Save the checksum for the next chunk. */
             *last = read;
             last->last_key_hash = hash_xxh3(entries[end - 1].key);
         }

@@ -7,12 +7,13 @@ struct quorum_scanned;
 struct send_job;
 struct transfers;
 
-/* How many of the entries that were read go into one chunk: as many as may, and whole slots where
- * one fits. */
+/* Return how many of the scanned entries go into one chunk. The chunk ends at a slot boundary
+ * unless its only slot is too large. `more` means that the scan stopped before the partition's
+ * end. */
 size_t transfer_chunk_end(const struct transfers *transfers, const struct quorum_scanned *entries,
                           size_t count, bool more);
-/* The first `end` of the entries are all that was written in their range, as far as this node can
- * know: the chunk's clock may say that nothing else is there. */
+/* Return true if, as far as this node can tell, the first `end` entries are all that was written in
+ * their range. Only then may the chunk's dot set declare other keys deleted. */
 bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
                               const struct quorum_scanned *entries, size_t end, size_t count,
                               bool more);

@@ -1,5 +1,5 @@
-/* tests/unit/quorum/repair/test_exchange.c - clocks that have grown over years are still told, in
- * more messages: a frame that is too large would end the connection, again and again. */
+/* tests/unit/quorum/repair/test_exchange.c - anti-entropy splits large reports into several
+ * messages. An oversized frame would close the connection in every round. */
 #include "node/peer/wire.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
@@ -12,12 +12,12 @@
 
 enum {
     PARTITIONS = 256,
-    ENTRIES = 1000, /* Unclean starts, each with a dot in all partitions. */
-    STEPS = 6,      /* Of an exchange: the last one tells a member. */
+    ENTRIES = 1000, /* One per unclean start, in every partition. */
+    STEPS = 6,      /* The steps of a round. The last one sends the report. */
     FRAME_BODY_MIN = 1024 * 1024 + 64 * 1024 /* With the smallest max-value-bytes. */
 };
 
-static bool told[PARTITIONS];
+static bool reported[PARTITIONS];
 static size_t largest;
 
 static void on_send(void *context, uint16_t member, const struct message *message)
@@ -32,7 +32,7 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     buf_release(&body);
     for (uint32_t i = 0; i < message->report.clocks_count; i++) {
         ck_assert_uint_eq(message->report.clocks[i].clock.count, ENTRIES);
-        told[message->report.clocks[i].partition] = true;
+        reported[message->report.clocks[i].partition] = true;
     }
 }
 
@@ -68,7 +68,7 @@ static struct quorum *start(const struct place *place)
     return quorum_new(&options);
 }
 
-TEST(clocks_of_any_size_fit_into_frames)
+TEST(dot_sets_of_any_size_fit_into_frames)
 {
     static const struct ring_member members[2] = {{.name = "n1", .weight = 1},
                                                   {.name = "n2", .weight = 1}};
@@ -92,11 +92,11 @@ TEST(clocks_of_any_size_fit_into_frames)
     quorum_on_member(quorum, now, 1, REACH_LIVE, true);
     now.ns += 2000000000;
     for (unsigned steps = 0; steps < STEPS; steps++, now.ns += 1000000) {
-        ck_assert(!told[0]); /* All at once would hold up small requests. */
+        ck_assert(!reported[0]); /* A round in one step would delay client requests. */
         quorum_on_timer(quorum, now);
     }
     for (unsigned i = 0; i < PARTITIONS; i++) {
-        ck_assert(told[i]);
+        ck_assert(reported[i]);
     }
     ck_assert_uint_lt(largest, FRAME_BODY_MIN);
     quorum_free(quorum);
@@ -105,4 +105,4 @@ TEST(clocks_of_any_size_fit_into_frames)
     dotset_release(&clock);
 }
 
-UNIT_MAIN(clocks_of_any_size_fit_into_frames)
+UNIT_MAIN(dot_sets_of_any_size_fit_into_frames)

@@ -1,6 +1,5 @@
-/* tests/unit/quorum/repair/test_sweep.c - how many keys the sweep reads at once while clients ask:
- * few, so that they do not wait, and more the longer it has not come to an end; and that it comes
- * to all. */
+/* tests/unit/quorum/repair/test_sweep.c - the size and order of the sweep's scans. Scans are small
+ * while clients are active, grow while the sweep falls behind, and starve no slot. */
 #include "quorum/env/placement.h"
 #include "quorum/modules.h"
 #include "quorum/quorum.h"
@@ -46,7 +45,7 @@ static void on_done(void *context, uint64_t token, const struct op_result *resul
     ck_assert_int_eq(result->outcome, OUTCOME_BUSY);
 }
 
-/* A client asks, and the sweep looks for what is due. */
+/* Start a client request, and run the timer. Return the key limit of the resulting scan, or 0. */
 static uint32_t next_scan(struct quorum *quorum, struct now now, struct bytes key)
 {
     const struct op op = {.kind = OP_GET, .key = key, .timeout_ms = 1000};
@@ -57,7 +56,7 @@ static uint32_t next_scan(struct quorum *quorum, struct now now, struct bytes ke
     return scan.count;
 }
 
-/* Keys of as many slots that lie close together, in their order. */
+/* Build one record in each of KEYS adjacent slots. */
 static void put_keys(struct arena *arena, int64_t expiry_ms, struct quorum_scanned keys[KEYS])
 {
     char name[16];
@@ -82,7 +81,7 @@ static void put_keys(struct arena *arena, int64_t expiry_ms, struct quorum_scann
     }
 }
 
-/* One node that has counted its keys; they are due at `now`. */
+/* Start a single node and finish its first pass. All its keys are due at `now`. */
 static struct quorum *start(struct place *place, struct arena *arena, struct now *now,
                             struct quorum_scanned keys[KEYS])
 {
@@ -115,7 +114,8 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
     quorum_serve(quorum, *now);
     (void)quorum_close_batch(quorum, *now);
     put_keys(arena, now->wall_ms + 1000, keys);
-    ck_assert_uint_gt(next_scan(quorum, *now, keys[0].key), 256); /* All are counted first. */
+    /* The first pass uses large scans. */
+    ck_assert_uint_gt(next_scan(quorum, *now, keys[0].key), 256);
     quorum_on_scan(quorum, *now, scan.id, OK, keys, KEYS, false);
     now->ns += 1000000000;
     ck_assert_uint_eq(next_scan(quorum, *now, keys[0].key), 0);
@@ -131,8 +131,8 @@ static void stop(struct quorum *quorum, struct place *place, struct arena *arena
     arena_release(arena);
 }
 
-/* What a scan has not reached is due still. */
-TEST(who_does_not_keep_up_takes_more_at_a_time)
+/* The slots that a scan has not reached stay due. */
+TEST(scans_grow_while_the_sweep_falls_behind)
 {
     static const uint32_t expected[KEYS] = {32, 64, 128, 256, 512};
     struct quorum_scanned keys[KEYS], others[KEYS];
@@ -141,7 +141,7 @@ TEST(who_does_not_keep_up_takes_more_at_a_time)
     struct now now;
     struct quorum *quorum = start(&place, &arena, &now, keys);
 
-    put_keys(&arena, 0, others); /* Written anew meanwhile. */
+    put_keys(&arena, 0, others); /* The keys were rewritten without a TTL. */
     for (unsigned i = 0; i < KEYS; i++) {
         ck_assert_uint_eq(next_scan(quorum, now, keys[0].key), expected[i]);
         quorum_on_scan(quorum, now, scan.id, OK, &others[i], 1, true);
@@ -152,7 +152,7 @@ TEST(who_does_not_keep_up_takes_more_at_a_time)
     stop(quorum, &place, &arena);
 }
 
-TEST(what_is_due_again_comes_after_all_others)
+TEST(a_slot_that_is_due_again_waits_for_the_others)
 {
     struct quorum_scanned keys[KEYS], others[KEYS];
     struct place place;
@@ -172,7 +172,7 @@ TEST(what_is_due_again_comes_after_all_others)
     stop(quorum, &place, &arena);
 }
 
-TEST(what_many_deletes_took_is_free_once_they_are_forgotten)
+TEST(the_tombstone_queue_shrinks_once_it_is_empty)
 {
     struct quorum_scanned keys[KEYS];
     struct place place;
@@ -192,5 +192,5 @@ TEST(what_many_deletes_took_is_free_once_they_are_forgotten)
     stop(quorum, &place, &arena);
 }
 
-UNIT_MAIN(who_does_not_keep_up_takes_more_at_a_time, what_is_due_again_comes_after_all_others,
-          what_many_deletes_took_is_free_once_they_are_forgotten)
+UNIT_MAIN(scans_grow_while_the_sweep_falls_behind, a_slot_that_is_due_again_waits_for_the_others,
+          the_tombstone_queue_shrinks_once_it_is_empty)

@@ -1,23 +1,23 @@
-/* tests/unit/quorum/scrub/test_verdict.c - owners that hold different things: whose copy is
- * damaged? */
+/* tests/unit/quorum/scrub/test_verdict.c - which replicas count as corrupt when their checksums
+ * differ. */
 #include "quorum/scrub/verdict.h"
 
 #include "tests/lib/unit.h"
 
-enum { OWNERS = 5, SLOTS = 2 };
+enum { REPLICAS = 5, SLOTS = 2 };
 
-/* What owner i has: `keys` in all, and in slot s contents with the sum text[s], '?' when it cannot
- * be compared. What lasts is its small letter: a capital is the same with something that expires,
- * about which owners do not agree now. */
+/* One replica: its number of keys, and one letter per slot as the checksum. '?' marks a slot that
+ * cannot be compared. A capital letter has the same persistent values as its lowercase form, plus a
+ * value that is about to expire. */
 struct copy {
     uint64_t keys;
     const char *text;
 };
 
-static struct verdicts damage_of(const struct copy *copies, unsigned count, enum verdict *slots)
+static struct verdicts judge(const struct copy *copies, unsigned count, enum verdict *slots)
 {
-    static uint8_t checksums[OWNERS][CHECKSUMS_HEADER_SIZE + SLOTS * CHECKSUMS_SLOT_SIZE];
-    static uint8_t *places[OWNERS];
+    static uint8_t checksums[REPLICAS][CHECKSUMS_HEADER_SIZE + SLOTS * CHECKSUMS_SLOT_SIZE];
+    static uint8_t *places[REPLICAS];
     struct verdicts verdicts;
 
     for (unsigned i = 0; i < count; i++) {
@@ -40,11 +40,11 @@ static struct verdicts damage_of(const struct copy *copies, unsigned count, enum
     return verdicts;
 }
 
-TEST(whom_more_than_half_agree_against_is_damaged)
+TEST(an_outvoted_replica_is_corrupt)
 {
     static const struct copy COPIES[] = {{2, "ab"}, {3, "xb"}, {2, "ab"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 3, slots);
+    struct verdicts verdicts = judge(COPIES, 3, slots);
 
     ck_assert_int_eq(slots[0], VERDICT_DIFFERS);
     ck_assert_int_eq(slots[1], VERDICT_SAME);
@@ -53,11 +53,11 @@ TEST(whom_more_than_half_agree_against_is_damaged)
               !verdicts_is_corrupt(&verdicts, 2));
 }
 
-TEST(what_lasts_is_compared_while_something_expires)
+TEST(persistent_values_are_compared_while_others_expire)
 {
     static const struct copy COPIES[] = {{3, "Ab"}, {2, "aB"}, {1, "xb"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 3, slots);
+    struct verdicts verdicts = judge(COPIES, 3, slots);
 
     ck_assert_int_eq(slots[0], VERDICT_DIFFERS);
     ck_assert_int_eq(slots[1], VERDICT_PERSISTENT_SAME);
@@ -65,11 +65,11 @@ TEST(what_lasts_is_compared_while_something_expires)
               verdicts_is_corrupt(&verdicts, 2));
 }
 
-TEST(where_too_few_agree_the_fullest_is_right_and_the_emptiest_heals_first)
+TEST(without_a_majority_the_smallest_replica_is_rebuilt_first)
 {
     static const struct copy COPIES[] = {{1, "ab"}, {3, "cb"}, {2, "db"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 3, slots);
+    struct verdicts verdicts = judge(COPIES, 3, slots);
 
     ck_assert(verdicts_has_no_majority(&verdicts));
     ck_assert(verdicts_is_corrupt(&verdicts, 0) && !verdicts_is_corrupt(&verdicts, 1) &&
@@ -77,11 +77,11 @@ TEST(where_too_few_agree_the_fullest_is_right_and_the_emptiest_heals_first)
     ck_assert_uint_eq(verdicts_first_to_rebuild(&verdicts), 0);
 }
 
-TEST(with_as_many_keys_the_first_is_right_and_the_last_heals_first)
+TEST(with_equal_key_counts_the_last_replica_is_rebuilt_first)
 {
     static const struct copy COPIES[] = {{2, "ab"}, {2, "cb"}, {2, "ab"}, {2, "db"}, {2, "eb"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 5, slots);
+    struct verdicts verdicts = judge(COPIES, 5, slots);
 
     ck_assert(verdicts_has_no_majority(&verdicts));
     ck_assert(!verdicts_is_corrupt(&verdicts, 0) && verdicts_is_corrupt(&verdicts, 1) &&
@@ -89,41 +89,40 @@ TEST(with_as_many_keys_the_first_is_right_and_the_last_heals_first)
     ck_assert_uint_eq(verdicts_first_to_rebuild(&verdicts), 4);
 }
 
-TEST(an_odd_one_out_is_healed_before_what_is_torn)
+TEST(an_outvoted_replica_is_rebuilt_before_a_tie_is_broken)
 {
     static const struct copy COPIES[] = {{1, "aa"}, {2, "bb"}, {3, "cb"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 3, slots);
+    struct verdicts verdicts = judge(COPIES, 3, slots);
 
     ck_assert(!verdicts_has_no_majority(&verdicts));
     ck_assert(verdicts_is_corrupt(&verdicts, 0) && !verdicts_is_corrupt(&verdicts, 1) &&
               !verdicts_is_corrupt(&verdicts, 2));
 }
 
-TEST(of_two_owners_none_is_believed)
+TEST(neither_of_two_replicas_is_marked_corrupt)
 {
     static const struct copy COPIES[] = {{1, "ab"}, {2, "cb"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 2, slots);
+    struct verdicts verdicts = judge(COPIES, 2, slots);
 
     ck_assert_int_eq(slots[0], VERDICT_DIFFERS);
     ck_assert(!verdicts_is_corrupt(&verdicts, 0) && !verdicts_is_corrupt(&verdicts, 1));
 }
 
-TEST(what_cannot_be_compared_says_nothing)
+TEST(a_slot_that_cannot_be_compared_has_no_verdict)
 {
     static const struct copy COPIES[] = {{1, "?b"}, {2, "cb"}, {2, "cb"}};
     enum verdict slots[SLOTS];
-    struct verdicts verdicts = damage_of(COPIES, 3, slots);
+    struct verdicts verdicts = judge(COPIES, 3, slots);
 
     ck_assert_int_eq(slots[0], VERDICT_UNKNOWN);
     ck_assert(!verdicts_is_corrupt(&verdicts, 0) && !verdicts_is_corrupt(&verdicts, 1) &&
               !verdicts_is_corrupt(&verdicts, 2));
 }
 
-UNIT_MAIN(whom_more_than_half_agree_against_is_damaged,
-          what_lasts_is_compared_while_something_expires,
-          where_too_few_agree_the_fullest_is_right_and_the_emptiest_heals_first,
-          with_as_many_keys_the_first_is_right_and_the_last_heals_first,
-          an_odd_one_out_is_healed_before_what_is_torn, of_two_owners_none_is_believed,
-          what_cannot_be_compared_says_nothing)
+UNIT_MAIN(an_outvoted_replica_is_corrupt, persistent_values_are_compared_while_others_expire,
+          without_a_majority_the_smallest_replica_is_rebuilt_first,
+          with_equal_key_counts_the_last_replica_is_rebuilt_first,
+          an_outvoted_replica_is_rebuilt_before_a_tie_is_broken,
+          neither_of_two_replicas_is_marked_corrupt, a_slot_that_cannot_be_compared_has_no_verdict)
