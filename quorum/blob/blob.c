@@ -365,7 +365,7 @@ void blob_on_read(struct blobs *blobs, uint64_t id, enum err err, struct bytes s
     if (!valid && blob != NULL && blob->complete &&
         (!pending->reader.repairing || MUTANT(chunk_repair_loops))) {
         log_unreadable(blobs, blob, pending->index);
-        COVERAGE_MARK(second_piece_unreadable,
+        COVERAGE_MARK(second_chunk_unreadable,
                       blob->fetching && blob->repair_index != pending->index);
         /* Repair one chunk at a time. The next read of another chunk triggers its repair. */
         if (!blob->fetching) {
