@@ -73,7 +73,7 @@ def a_clock_that_is_wrong_is_named_until_it_is_set(cluster, skew):
             check_equal(connection.call("GET", "a minute"), b"there", "what the victim gave a minute, at n1")
 
 
-def what_has_expired_for_one_is_gone_for_all(cluster, _skew):
+def an_expired_value_is_gone_on_every_node(cluster, _skew):
     """One clock is 0.4 s ahead, which is not wrong. Every node is asked in turn while values end."""
     set_clock(os.path.join(cluster.directory, "skew"), 0.4)
     wait_until(lambda: 300 < clock_ahead_ms(cluster) < 500, "n1 knows that n3 is 0.4 s ahead")
@@ -97,7 +97,7 @@ def body():
     given = arguments("skew")
     with Cluster(given.ringfort) as cluster:
         run_claims([nobody_is_named_where_clocks_agree, a_clock_that_is_wrong_is_named_until_it_is_set,
-                    what_has_expired_for_one_is_gone_for_all],
+                    an_expired_value_is_gone_on_every_node],
                    cluster, given.skew)
 
 
